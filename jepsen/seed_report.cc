@@ -34,7 +34,7 @@ std::string_view read_name(std::istream& in) {
   std::string word;
   in >> word;
   std::ranges::replace(word, '_', ' ');
-  return lasting_name(word);
+  return intern_name(word);
 }
 
 std::string encode(const std::map<std::string_view, std::uint64_t>& counts) {
@@ -56,7 +56,7 @@ std::map<std::string_view, std::uint64_t> read_counts(std::istream& in) {
 
 }  // namespace
 
-std::string_view lasting_name(const std::string& name) {
+std::string_view intern_name(const std::string& name) {
   static std::set<std::string> names;
   return *names.insert(name).first;
 }
@@ -69,10 +69,11 @@ std::string report_line(const RunReport& report) {
                   report.ended, report.steps, counts.acked, counts.requests, counts.records,
                   counts.unknown, counts.failed, counts.mismatches, counts.reads, counts.tailed,
                   counts.killed, report.snapshots) +
-      encode(report.faults) + encode(report.rare) + fmt::format(" {}", report.struck.size());
-  for (const StrikeRecord& strike : report.struck) {
-    line += fmt::format(" {} {} {} {} {}", strike.id.kind, strike.id.number, strike.at, strike.node,
-                        word_of(strike.what));
+      encode(report.faults) + encode(report.buggify_points) +
+      fmt::format(" {}", report.injected.size());
+  for (const InjectionRecord& injection : report.injected) {
+    line += fmt::format(" {} {} {} {} {}", injection.id.kind, injection.id.number, injection.at,
+                        injection.node, word_of(injection.what));
   }
   std::string what = report.what;
   std::ranges::replace(what, '\n', ' ');
@@ -90,14 +91,14 @@ RunReport parse_report(const std::string& line) {
       report.snapshots;
   report.verdict = static_cast<Verdict>(verdict);
   report.faults = read_counts(in);
-  report.rare = read_counts(in);
-  std::size_t struck = 0;
-  in >> struck;
-  for (std::size_t i = 0; i < struck; ++i) {
-    StrikeRecord strike;
-    in >> strike.id.kind >> strike.id.number >> strike.at >> strike.node;
-    strike.what = read_name(in);
-    report.struck.push_back(strike);
+  report.buggify_points = read_counts(in);
+  std::size_t injected = 0;
+  in >> injected;
+  for (std::size_t i = 0; i < injected; ++i) {
+    InjectionRecord injection;
+    in >> injection.id.kind >> injection.id.number >> injection.at >> injection.node;
+    injection.what = read_name(in);
+    report.injected.push_back(injection);
   }
   CHECK(!in.fail());
   std::getline(in >> std::ws, report.what);
@@ -127,7 +128,7 @@ void print_by_name(const char* title, const Counts& counts) {
 
 }  // namespace
 
-Verdict FarmReport::worst() const {
+Verdict SeedRunnerReport::worst() const {
   for (const Verdict verdict : {Verdict::kSafety, Verdict::kCrash, Verdict::kLiveness}) {
     if (std::ranges::find(failed, verdict, &FailedSeed::verdict) != failed.end()) return verdict;
   }
@@ -142,24 +143,24 @@ void print_report(const RunReport& report) {
              static_cast<double>(report.simulated) / 1e6, report.steps, report.trace_hash);
   print_counts(report.counts, report.snapshots);
   print_by_name("faults", report.faults);
-  print_by_name("rare paths", report.rare);
+  print_by_name("rare paths", report.buggify_points);
 }
 
-void print_summary(const FarmReport& report) {
+void print_summary(const SeedRunnerReport& report) {
   const double simulated = static_cast<double>(report.simulated) / 1e6;
   if (report.interrupted) fmt::print("interrupted, after ");
   fmt::print("{} seeds, {} failed, {:.0f} s simulated in {:.1f} s by {} processes: ", report.seeds,
              report.failed.size(), simulated, report.seconds, report.jobs);
   fmt::print("{:.0f} simulated seconds a second and process, {:.0f} a second of a processor\n",
-             simulated / report.seconds / report.jobs, simulated / report.processor_seconds);
+             simulated / report.seconds / report.jobs, simulated / report.cpu_seconds);
   fmt::print(
       "  {} of the seeds with a crash or a partition, {} requests to append acknowledged in "
       "those\n",
-      report.shaken_seeds, report.requests_in_shaken);
+      report.disrupted_seeds, report.requests_in_disrupted);
   fmt::print("  {} events, traces {:016x}\n", report.steps, report.hash);
   print_counts(report.counts, report.snapshots);
   print_by_name("faults", report.faults);
-  print_by_name("rare paths", report.rare);
+  print_by_name("rare paths", report.buggify_points);
 }
 
 }  // namespace lignum::jepsen

@@ -21,7 +21,7 @@ namespace lignum::jepsen {
 
 // Returns a copy of the text that is never freed, because reports refer to the names of faults. Use
 // it only for the few names that exist.
-[[nodiscard]] std::string_view lasting_name(const std::string& name);
+[[nodiscard]] std::string_view intern_name(const std::string& name);
 
 // A failed run.
 struct FailedSeed {
@@ -30,7 +30,7 @@ struct FailedSeed {
   std::string what;
 };
 
-struct FarmReport {
+struct SeedRunnerReport {
   // Runs that have ended.
   std::uint64_t seeds = 0;
   // True if the user stopped before all runs had ended.
@@ -41,18 +41,18 @@ struct FarmReport {
   WorkloadCounts counts;
   // Seeds in which a node crashed or was disconnected under load, and the append requests that were
   // acknowledged in them.
-  std::uint64_t shaken_seeds = 0;
-  std::uint64_t requests_in_shaken = 0;
+  std::uint64_t disrupted_seeds = 0;
+  std::uint64_t requests_in_disrupted = 0;
   std::uint64_t snapshots = 0;
   std::map<std::string_view, std::uint64_t> faults;
   // Rare paths that were taken deliberately (raft/base/buggify.h), by name.
-  std::map<std::string_view, std::uint64_t> rare;
+  std::map<std::string_view, std::uint64_t> buggify_points;
   // Digest of all seeds in their order. Two uninterrupted runs of the same seeds must have the same
   // one.
   std::uint64_t hash = 0;
   double seconds = 0;
   // CPU time of all processors together.
-  double processor_seconds = 0;
+  double cpu_seconds = 0;
   unsigned jobs = 1;
 
   // Returns the worst verdict: safety, then crash, then liveness.
@@ -61,6 +61,6 @@ struct FarmReport {
 
 // Describes one run. For a crashed run there is only the reason.
 void print_report(const RunReport& report);
-void print_summary(const FarmReport& report);
+void print_summary(const SeedRunnerReport& report);
 
 }  // namespace lignum::jepsen

@@ -38,14 +38,14 @@ namespace lignum::jepsen {
 namespace {
 
 // A node lost its power or its process, or was cut off from others.
-bool shaken(const std::map<std::string_view, std::uint64_t>& faults) {
+bool disrupted(const std::map<std::string_view, std::uint64_t>& faults) {
   constexpr std::array<std::string_view, 5> kKinds = {
       "power cut", "power fails everywhere", "process killed", "partition", "leader deposed"};
   return std::ranges::any_of(kKinds, [&](std::string_view kind) { return faults.contains(kind); });
 }
 
 // Of the processes that have ended.
-double processor_seconds() {
+double cpu_seconds() {
   rusage usage{};
   CHECK(::getrusage(RUSAGE_CHILDREN, &usage) == 0);
   const auto seconds = [](const auto& time) {
@@ -58,7 +58,7 @@ double processor_seconds() {
 constexpr int kMappedBytesMin = 32 << 20;
 constexpr int kKeptBytes = 256 << 20;
 // How often the time is looked at.
-constexpr int kLookEveryMs = 100;
+constexpr int kPollIntervalMs = 100;
 
 // What a worker says before each run; then comes the report's line.
 constexpr std::string_view kBegin = "begin ";
@@ -70,20 +70,20 @@ struct Worker {
   std::optional<std::uint64_t> running{};
 };
 
-class Farm {
+class SeedRunner {
  public:
-  Farm(const std::vector<std::uint64_t>& seeds, const FarmOptions& options)
+  SeedRunner(const std::vector<std::uint64_t>& seeds, const SeedRunnerOptions& options)
       : seeds_(seeds),
         options_(options),
         jobs_(std::max<unsigned>(options.jobs, 1)),
         hashes_(seeds.size()) {}
 
-  FarmReport run() {
+  SeedRunnerReport run() {
     for (std::size_t slot = 0; slot < jobs_; ++slot) start(slot);
     while (!workers_.empty()) turn();
     if (progress_) fmt::print(stderr, "\r{:70}\r", "");
     report_.seconds = seconds();
-    report_.processor_seconds = processor_seconds() - used_before_;
+    report_.cpu_seconds = cpu_seconds() - used_before_;
     report_.jobs = jobs_;
     for (const std::uint64_t hash : hashes_) {
       report_.hash = (report_.hash ^ hash) * 0x9FB21C651E98DF25ULL;
@@ -119,7 +119,7 @@ class Farm {
     for (const Worker& worker : workers_) {
       files.push_back({.fd = worker.process.pipe(), .events = POLLIN});
     }
-    CHECK(::poll(files.data(), files.size(), kLookEveryMs) >= 0 || errno == EINTR);
+    CHECK(::poll(files.data(), files.size(), kPollIntervalMs) >= 0 || errno == EINTR);
     report_.interrupted = options_.interrupted != nullptr && *options_.interrupted;
     const bool late = options_.seconds_max > 0 && seconds() > options_.seconds_max;
     if (!stopping_ && (late || report_.interrupted)) stop_workers();
@@ -165,13 +165,13 @@ class Farm {
     sum.reads += run.counts.reads;
     sum.tailed += run.counts.tailed;
     sum.killed += run.counts.killed;
-    if (shaken(run.faults)) {
-      ++report_.shaken_seeds;
-      report_.requests_in_shaken += run.counts.requests;
+    if (disrupted(run.faults)) {
+      ++report_.disrupted_seeds;
+      report_.requests_in_disrupted += run.counts.requests;
     }
     report_.snapshots += run.snapshots;
     for (const auto& [kind, count] : run.faults) report_.faults[kind] += count;
-    for (const auto& [point, count] : run.rare) report_.rare[point] += count;
+    for (const auto& [point, count] : run.buggify_points) report_.buggify_points[point] += count;
     if (run.verdict != Verdict::kClean) {
       fail({.seed = run.seed, .verdict = run.verdict, .what = run.what});
     }
@@ -201,28 +201,29 @@ class Farm {
     workers_.erase(workers_.begin() + static_cast<std::ptrdiff_t>(index));
     std::string death = worker.process.wait();
     // Who is stopped while he dies of something else has failed all the same.
-    if (!worker.running || (stopping_ && !worker.process.left_last_words())) return;
+    if (!worker.running || (stopping_ && !worker.process.has_fatal_message())) return;
     ++report_.seeds;
     fail({.seed = *worker.running, .verdict = Verdict::kCrash, .what = std::move(death)});
     if (!stopping_) start(worker.next + jobs_);
   }
 
   const std::vector<std::uint64_t>& seeds_;
-  const FarmOptions options_;
+  const SeedRunnerOptions options_;
   const unsigned jobs_;
   const std::chrono::steady_clock::time_point begun_ = std::chrono::steady_clock::now();
-  const double used_before_ = processor_seconds();
+  const double used_before_ = cpu_seconds();
   bool stopping_ = false;
   std::vector<std::uint64_t> hashes_;
   std::vector<Worker> workers_;
-  FarmReport report_;
+  SeedRunnerReport report_;
   const bool progress_ = ::isatty(STDERR_FILENO) == 1;
 };
 
 }  // namespace
 
-FarmReport run_seeds(const std::vector<std::uint64_t>& seeds, const FarmOptions& options) {
-  return Farm(seeds, options).run();
+SeedRunnerReport run_seeds(const std::vector<std::uint64_t>& seeds,
+                           const SeedRunnerOptions& options) {
+  return SeedRunner(seeds, options).run();
 }
 
 namespace {
@@ -241,35 +242,36 @@ std::string expected_of(const MutantLine& line) {
 }
 
 // What failed for a reason that the list does not name shows nothing, but is worth a look.
-struct Hunt {
-  FarmReport report;
+struct MutantResult {
+  SeedRunnerReport report;
   const FailedSeed* shown = nullptr;
   const FailedSeed* other = nullptr;
   std::size_t others = 0;
 };
 
-void print_row(const MutantLine& line, const Hunt& hunt) {
-  fmt::print("{:<33} {:>7} {:>6.1f} {:>8}  {:<{}}  {}\n", line.name, hunt.report.seeds,
-             hunt.report.seconds, hunt.shown == nullptr ? "" : std::to_string(hunt.shown->seed),
-             hunt.shown == nullptr ? "SURVIVES" : noticed_by(line, *hunt.shown), kKillerColumns,
-             expected_of(line));
-  if (hunt.other != nullptr) {
-    std::string reason = reason_of(hunt.other->what);
+void print_row(const MutantLine& line, const MutantResult& run_mutant) {
+  fmt::print("{:<33} {:>7} {:>6.1f} {:>8}  {:<{}}  {}\n", line.name, run_mutant.report.seeds,
+             run_mutant.report.seconds,
+             run_mutant.shown == nullptr ? "" : std::to_string(run_mutant.shown->seed),
+             run_mutant.shown == nullptr ? "SURVIVES" : detected_by(line, *run_mutant.shown),
+             kKillerColumns, expected_of(line));
+  if (run_mutant.other != nullptr) {
+    std::string reason = reason_of(run_mutant.other->what);
     reason.resize(std::min(reason.size(), kOtherColumns));
-    fmt::print("  {} seeds failed otherwise: seed {}: {}: {}\n", hunt.others, hunt.other->seed,
-               verdict_name(hunt.other->verdict), reason);
+    fmt::print("  {} seeds failed otherwise: seed {}: {}: {}\n", run_mutant.others,
+               run_mutant.other->seed, verdict_name(run_mutant.other->verdict), reason);
   }
   std::fflush(stdout);
 }
 
-int tell_interruption(std::size_t shown) {
+int report_interruption(std::size_t shown) {
   fmt::print("interrupted: {} of {} bugs shown until then\n", shown, kMutantList.size());
   return kInterrupted;
 }
 
 }  // namespace
 
-std::string_view noticed_by(const MutantLine& line, const FailedSeed& failed) {
+std::string_view detected_by(const MutantLine& line, const FailedSeed& failed) {
   const std::string reason = reason_of(failed.what);
   for (const std::string_view killer : line.killers) {
     if (!killer.empty() && reason.contains(killer)) return killer;
@@ -277,38 +279,38 @@ std::string_view noticed_by(const MutantLine& line, const FailedSeed& failed) {
   return {};
 }
 
-int hunt_mutants(const std::vector<std::uint64_t>& seeds, const FarmOptions& options) {
+int kill_mutants(const std::vector<std::uint64_t>& seeds, const SeedRunnerOptions& options) {
   std::size_t shown = 0;
   std::size_t used = 0;
   fmt::print("{:<33} {:>7} {:>6} {:>8}  {:<{}}  {}\n", "bug", "seeds", "s", "at seed", "noticed by",
              kKillerColumns, "expected: one of");
   for (const MutantLine& line : kMutantList) {
     const auto shows = [&line](const FailedSeed& failed) {
-      return !noticed_by(line, failed).empty();
+      return !detected_by(line, failed).empty();
     };
-    FarmOptions one = options;
+    SeedRunnerOptions one = options;
     one.mutant = line.mutant;
     one.last = shows;
     one.quiet = true;
-    Hunt hunt{.report = run_seeds(seeds, one)};
-    if (hunt.report.interrupted) return tell_interruption(shown);
-    for (const FailedSeed& failed : hunt.report.failed) {
-      const FailedSeed*& first = shows(failed) ? hunt.shown : hunt.other;
+    MutantResult run_mutant{.report = run_seeds(seeds, one)};
+    if (run_mutant.report.interrupted) return report_interruption(shown);
+    for (const FailedSeed& failed : run_mutant.report.failed) {
+      const FailedSeed*& first = shows(failed) ? run_mutant.shown : run_mutant.other;
       if (first == nullptr) first = &failed;
-      if (!shows(failed)) ++hunt.others;
+      if (!shows(failed)) ++run_mutant.others;
     }
-    print_row(line, hunt);
-    if (hunt.shown != nullptr) {
+    print_row(line, run_mutant);
+    if (run_mutant.shown != nullptr) {
       ++shown;
-      used = std::max(used, static_cast<std::size_t>(hunt.report.seeds));
+      used = std::max(used, static_cast<std::size_t>(run_mutant.report.seeds));
     }
   }
   const std::vector<std::uint64_t> same(seeds.begin(),
                                         seeds.begin() + static_cast<std::ptrdiff_t>(used));
-  FarmOptions clean = options;
+  SeedRunnerOptions clean = options;
   clean.seconds_max = 0;
-  const FarmReport control = run_seeds(same, clean);
-  if (control.interrupted) return tell_interruption(shown);
+  const SeedRunnerReport control = run_seeds(same, clean);
+  if (control.interrupted) return report_interruption(shown);
   const std::size_t survived = kMutantList.size() - shown;
   fmt::print("{} of {} bugs shown, {} survive; without a bug {} of {} seeds fail\n", shown,
              kMutantList.size(), survived, control.failed.size(), control.seeds);

@@ -22,7 +22,7 @@ inline constexpr std::uint64_t kSeedsMax = 10'000'000;
 // Exit code of a program whose runs were interrupted before one of them failed.
 inline constexpr int kInterrupted = 130;
 
-struct FarmOptions {
+struct SeedRunnerOptions {
   unsigned jobs = 1;
   // The deliberate bug of every run; only in builds with such bugs.
   Mutant mutant = Mutant::kNone;
@@ -37,17 +37,18 @@ struct FarmOptions {
 };
 
 // Runs the seeds. Shows progress on a terminal, and prints every failing seed.
-[[nodiscard]] FarmReport run_seeds(const std::vector<std::uint64_t>& seeds,
-                                   const FarmOptions& options);
+[[nodiscard]] SeedRunnerReport run_seeds(const std::vector<std::uint64_t>& seeds,
+                                         const SeedRunnerOptions& options);
 
 // Returns the check of the list that made the seed fail. Empty if the seed failed for another
 // reason, such as another crash: that does not prove that the check works.
-[[nodiscard]] std::string_view noticed_by(const MutantLine& line, const FailedSeed& failed);
+[[nodiscard]] std::string_view detected_by(const MutantLine& line, const FailedSeed& failed);
 
 // Runs the seeds in order with each bug, until a check that the list names fails, for at most
 // `seconds_max` of the options. Then runs the same seeds without a bug; they must be clean. Prints
 // a table. Returns 0 if every bug was detected and the runs without bugs are clean, otherwise
 // kInterrupted or an exit code of Verdict.
-[[nodiscard]] int hunt_mutants(const std::vector<std::uint64_t>& seeds, const FarmOptions& options);
+[[nodiscard]] int kill_mutants(const std::vector<std::uint64_t>& seeds,
+                               const SeedRunnerOptions& options);
 
 }  // namespace lignum::jepsen

@@ -107,8 +107,8 @@ std::optional<std::vector<std::uint64_t>> read_corpus(const std::string& path) {
   return seeds;
 }
 
-int run_many(const std::vector<std::uint64_t>& seeds, const FarmOptions& options) {
-  const FarmReport report = run_seeds(seeds, options);
+int run_many(const std::vector<std::uint64_t>& seeds, const SeedRunnerOptions& options) {
+  const SeedRunnerReport report = run_seeds(seeds, options);
   print_summary(report);
   if (report.interrupted && report.failed.empty()) return kInterrupted;
   return static_cast<int>(report.worst());
@@ -136,7 +136,8 @@ int run_sim(const SimOptions& options) {
   selected_mutant() = *mutant;
 #endif
   if (options.seed) {
-    return tell_run(draw_plan(*options.seed), {.trace = options.trace, .shrink = options.shrink});
+    return run_and_print(draw_plan(*options.seed),
+                         {.trace = options.trace, .shrink = options.shrink});
   }
   std::vector<std::uint64_t> seeds;
   if (!options.corpus.empty()) {
@@ -156,10 +157,11 @@ int run_sim(const SimOptions& options) {
     }
   }
   catch_signals();
-  FarmOptions farm{.jobs = options.jobs, .mutant = *mutant, .interrupted = &interrupted};
-  if (!options.mutants) return run_many(seeds, farm);
-  farm.seconds_max = options.mutant_seconds;
-  return hunt_mutants(seeds, farm);
+  SeedRunnerOptions runner_options{
+      .jobs = options.jobs, .mutant = *mutant, .interrupted = &interrupted};
+  if (!options.mutants) return run_many(seeds, runner_options);
+  runner_options.seconds_max = options.mutant_seconds;
+  return kill_mutants(seeds, runner_options);
 }
 
 void add_scope(CLI::App& explore, Scope& scope) {

@@ -38,13 +38,13 @@ namespace lignum::jepsen {
 
 namespace {
 
-constexpr std::string_view kLastWords = "last words: ";
+constexpr std::string_view kFatalMessage = "last words: ";
 
 // Of this process, where it is a child.
 int pipe_to_parent = -1;
 
-void send_last_words(std::string_view text) {
-  send_line(pipe_to_parent, std::string(kLastWords) + std::string(text));
+void send_fatal_message(std::string_view text) {
+  send_line(pipe_to_parent, std::string(kFatalMessage) + std::string(text));
 }
 
 }  // namespace
@@ -75,7 +75,7 @@ RunProcess::RunProcess(FunctionRef<void(int pipe)> work) {
     ::signal(SIGINT, SIG_IGN);
     ::signal(SIGTERM, SIG_IGN);
     pipe_to_parent = ends[1];
-    set_last_words_writer(&send_last_words);
+    set_fatal_message_writer(&send_fatal_message);
     work(ends[1]);
     // Coverage and the search for leaks have their say at this end of a process only.
     std::exit(0);  // NOLINT(concurrency-mt-unsafe): one thread
@@ -93,8 +93,8 @@ std::optional<std::vector<std::string>> RunProcess::read() {
   for (std::size_t end = unread_.find('\n'); end != std::string::npos; end = unread_.find('\n')) {
     std::string line = unread_.substr(0, end);
     unread_.erase(0, end + 1);
-    if (line.starts_with(kLastWords)) {
-      last_words_ = line.substr(kLastWords.size());
+    if (line.starts_with(kFatalMessage)) {
+      fatal_message_ = line.substr(kFatalMessage.size());
     } else {
       lines.push_back(std::move(line));
     }
@@ -109,14 +109,14 @@ std::string RunProcess::wait() {
   int status = 0;
   CHECK(::waitpid(id_, &status, 0) == id_);
   if (WIFEXITED(status) && WEXITSTATUS(status) == 0) return {};
-  if (!last_words_.empty()) return last_words_;
+  if (!fatal_message_.empty()) return fatal_message_;
   if (!WIFSIGNALED(status)) return fmt::format("exit code {}", WEXITSTATUS(status));
   const char* const name = ::sigdescr_np(WTERMSIG(status));
   return fmt::format("signal {} ({})", WTERMSIG(status), name == nullptr ? "?" : name);
 }
 
-RunReport run_apart(const RunPlan& plan, std::FILE* story) {
-  RunProcess process([&](int pipe) { send_line(pipe, report_line(run_plan(plan, story))); });
+RunReport run_in_subprocess(const RunPlan& plan, std::FILE* trace_output) {
+  RunProcess process([&](int pipe) { send_line(pipe, report_line(run_plan(plan, trace_output))); });
   std::string line;
   while (const auto lines = process.read()) {
     if (!lines->empty()) line = lines->back();
@@ -137,61 +137,62 @@ struct CloseFile {
 };
 
 // A line of a story (world.h): "   12.345678   2 fault    power cut".
-void take_strike(const std::string& line, RunReport& report) {
+void take_injection(const std::string& line, RunReport& report) {
   std::istringstream in(line);
   double seconds = 0;
   std::string kind;
-  StrikeRecord strike;
-  if (!(in >> seconds >> strike.node >> kind) || kind != "fault") return;
+  InjectionRecord injection;
+  if (!(in >> seconds >> injection.node >> kind) || kind != "fault") return;
   std::string what;
   std::getline(in >> std::ws, what);
-  strike.what = lasting_name(what);
-  strike.at = static_cast<net::Moment>(seconds * net::kSecond);
-  report.struck.push_back(strike);
+  injection.what = intern_name(what);
+  injection.at = static_cast<net::Moment>(seconds * net::kSecond);
+  report.injected.push_back(injection);
 }
 
 // Who crashes leaves no report: what struck before is heard from its story, in a second run.
-void hear_strikes(const RunPlan& plan, RunReport& report) {
-  const std::unique_ptr<std::FILE, CloseFile> story(std::tmpfile());
-  CHECK(story != nullptr);
-  std::setvbuf(story.get(), nullptr, _IOLBF, 0);
-  (void)run_apart(plan, story.get());
-  CHECK(std::fseek(story.get(), 0, SEEK_SET) == 0);
+void parse_injections(const RunPlan& plan, RunReport& report) {
+  const std::unique_ptr<std::FILE, CloseFile> trace_output(std::tmpfile());
+  CHECK(trace_output != nullptr);
+  std::setvbuf(trace_output.get(), nullptr, _IOLBF, 0);
+  (void)run_in_subprocess(plan, trace_output.get());
+  CHECK(std::fseek(trace_output.get(), 0, SEEK_SET) == 0);
   std::string line;
-  for (int byte = std::getc(story.get()); byte != EOF; byte = std::getc(story.get())) {
+  for (int byte = std::getc(trace_output.get()); byte != EOF;
+       byte = std::getc(trace_output.get())) {
     if (byte != '\n') {
       line += static_cast<char>(byte);
       continue;
     }
-    take_strike(line, report);
+    take_injection(line, report);
     line.clear();
   }
 }
 
-RunReport run_and_hear(const RunPlan& plan) {
-  RunReport report = run_apart(plan, nullptr);
-  if (report.verdict == Verdict::kCrash) hear_strikes(plan, report);
+RunReport run_and_collect(const RunPlan& plan) {
+  RunReport report = run_in_subprocess(plan, nullptr);
+  if (report.verdict == Verdict::kCrash) parse_injections(plan, report);
   return report;
 }
 
 }  // namespace
 
-int tell_run(const RunPlan& plan, const SingleRunOptions& options) {
+int run_and_print(const RunPlan& plan, const SingleRunOptions& options) {
   fmt::print("{}\n", plan.describe());
   // Should the run die, what was told so far is there.
   if (options.trace) std::setvbuf(stdout, nullptr, _IOLBF, 0);
-  RunReport report = run_apart(plan, options.trace && !options.shrink ? stdout : nullptr);
+  RunReport report = run_in_subprocess(plan, options.trace && !options.shrink ? stdout : nullptr);
   print_report(report);
   if (!options.shrink) return static_cast<int>(report.verdict);
   if (report.verdict == Verdict::kClean) {
     fmt::print("the run is clean: nothing to shrink\n");
     return 0;
   }
-  if (report.verdict == Verdict::kCrash) hear_strikes(plan, report);
-  const Shrunk shrunk =
-      shrink(plan, report, [](const RunPlan& smaller) { return run_and_hear(smaller); });
+  if (report.verdict == Verdict::kCrash) parse_injections(plan, report);
+  const ShrinkResult shrunk =
+      shrink(plan, report, [](const RunPlan& smaller) { return run_and_collect(smaller); });
   fmt::print("shrunk to:\n{}\n", shrunk.describe());
-  if (options.trace) (void)run_apart(shrunk.plan, stdout);
+  if (options.trace) (void)run_in_subprocess(shrunk.plan, stdout);
   print_report(shrunk.report);
   return static_cast<int>(report.verdict);
 }

@@ -35,13 +35,13 @@ class RunProcess {
   // or exit code. Empty if it ended normally.
   [[nodiscard]] std::string wait();
   // True after the message of a failed CHECK has arrived.
-  [[nodiscard]] bool left_last_words() const { return !last_words_.empty(); }
+  [[nodiscard]] bool has_fatal_message() const { return !fatal_message_.empty(); }
 
  private:
   pid_t id_ = 0;
   int pipe_ = -1;
   std::string unread_;
-  std::string last_words_;
+  std::string fatal_message_;
 };
 
 // Called in the child: sends a line to the parent. Ends the child if nobody reads any more.
@@ -49,7 +49,7 @@ void send_line(int pipe, std::string_view line);
 
 // Runs run_plan() in a separate process. If that process dies, the report has only seed, verdict
 // and reason.
-[[nodiscard]] RunReport run_apart(const RunPlan& plan, std::FILE* story);
+[[nodiscard]] RunReport run_in_subprocess(const RunPlan& plan, std::FILE* trace_output);
 
 // Runs one simulated run and prints it.
 
@@ -63,6 +63,6 @@ struct SingleRunOptions {
 
 // Prints plan and report, and returns the exit code of the verdict. The run has its own process, so
 // a crash is also a verdict.
-[[nodiscard]] int tell_run(const RunPlan& plan, const SingleRunOptions& options);
+[[nodiscard]] int run_and_print(const RunPlan& plan, const SingleRunOptions& options);
 
 }  // namespace lignum::jepsen

@@ -21,7 +21,7 @@ Result<LogId> Core::State::propose(Entry entry) {
   const Leader* const leader = leading();
   if (leader == nullptr) return fail(Errc::kNotLeader, "this replica does not lead its group");
   if (leader->transferring()) return fail(Errc::kNotLeader, "the leader is handing its group over");
-  if (!leader->has_room(options, entry.payload.size())) {
+  if (!leader->has_capacity(options, entry.payload.size())) {
     return fail(Errc::kOverloaded, "too many bytes of this group wait to be committed; retry");
   }
   return accept(std::move(entry));
@@ -40,37 +40,37 @@ LogId Core::State::accept(Entry entry) {
   return id;
 }
 
-void Core::State::on_append_reply(const ReplicaId& from, const AppendReply& reply) {
+void Core::State::on_append_reply(const ReplicaId& from, const AppendEntriesReply& reply) {
   if (leading() == nullptr) return;
   const Leader::Reply outcome = leading()->on_append_reply(context(), from, reply);
-  if (outcome == Leader::Reply::kOfNoUse) return;
-  const bool news = outcome == Leader::Reply::kHoldsMore;
-  if (news) advance_commit();
+  if (outcome == Leader::Reply::kIgnored) return;
+  const bool match_advanced = outcome == Leader::Reply::kMatchAdvanced;
+  if (match_advanced) maybe_commit();
   // It may have committed its own removal.
   Leader* const leader = leading();
   if (leader == nullptr) return;
   leader->advance_transfer(context());
-  if (news) leader->let_members_go(context());
+  if (match_advanced) leader->drop_removed_members(context());
 }
 
 void Core::State::on_heartbeat_reply(const ReplicaId& from, const HeartbeatReply& reply) {
   Leader* const leader = leading();
   if (leader == nullptr || !leader->on_heartbeat_reply(context(), from, reply)) return;
-  reads.answered(from, reply.read_sequence);
-  release_reads();
+  reads.record_ack(from, reply.read_sequence);
+  release_confirmed_reads();
 }
 
 // Only an entry of the current term is committed by counting replicas. All earlier entries are
 // committed with it (thesis 3.6.2).
-void Core::State::advance_commit() {
+void Core::State::maybe_commit() {
   Leader* const leader = leading();
   if (leader == nullptr) return;
-  const Index held = leader->held_by_majority(context());
+  const Index held = leader->quorum_match_index(context());
   if (held <= commit || log.term_at(held) != hard_state.term) return;
   commit = held;
-  commit_moved = true;
+  commit_advanced = true;
   leader->on_committed(commit);
-  begin_read_round();
+  begin_read_index_round();
   on_membership_committed();
 }
 
@@ -81,53 +81,54 @@ Result<std::uint64_t> Core::State::read_index() {
     return fail(Errc::kOverloaded, "too many reads wait for their confirmation; retry");
   }
   const auto leader = known_leader();
-  if (damaged || !leader) return fail(Errc::kNotLeader, "the group has no leader yet");
-  const std::uint64_t id = reads.mint_id();
+  if (corrupt || !leader) return fail(Errc::kNotLeader, "the group has no leader yet");
+  const std::uint64_t id = reads.allocate_id();
   if (*leader == self) {
     // Reads that arrive before the output is taken share one round.
-    reads.gather({.id = id, .from = std::nullopt});
-    leading()->look_for_sends();
+    reads.add_request({.id = id, .from = std::nullopt});
+    leading()->schedule_sends();
   } else {
-    reads.ask(id);
-    send(*leader, ReadRequest{.term = hard_state.term, .id = id});
+    reads.add_forwarded(id);
+    send(*leader, ReadIndexRequest{.term = hard_state.term, .id = id});
   }
   return id;
 }
 
-void Core::State::on_read_request(const ReplicaId& from, const ReadRequest& request) {
+void Core::State::on_read_index_request(const ReplicaId& from, const ReadIndexRequest& request) {
   Leader* const leader = leading();
   if (leader == nullptr || reads.size() >= options.reads_max) return;
-  reads.gather({.id = request.id, .from = from});
-  leader->look_for_sends();
+  reads.add_request({.id = request.id, .from = from});
+  leader->schedule_sends();
 }
 
-void Core::State::on_read_reply(const ReplicaId& from, const ReadReply& reply) {
+void Core::State::on_read_index_reply(const ReplicaId& from, const ReadIndexReply& reply) {
   if (known_leader() != from || !reads.close(reply.id)) return;
-  reads_ready.push_back({.id = reply.id, .index = reply.index});
+  read_states.push_back({.id = reply.id, .index = reply.index});
 }
 
 // Begins one round for all collected reads. A leader that has not committed an entry of its own
 // term does not know the newest commit index, so the reads wait until it has.
-void Core::State::begin_read_round() {
+void Core::State::begin_read_index_round() {
   const Leader* const leader = leading();
-  if (leader == nullptr || !reads.gathering()) return;
+  if (leader == nullptr || !reads.has_pending()) return;
   if (commit < leader->start()) return;
   reads.begin_round(commit);
   leader->send_heartbeats(context());
-  release_reads();
+  release_confirmed_reads();
 }
 
-void Core::State::release_reads() {
-  for (const ReadTracker::Confirmed& confirmed : reads.take_confirmed(membership(), self)) {
+void Core::State::release_confirmed_reads() {
+  for (const ReadIndexTracker::Confirmed& confirmed : reads.take_confirmed(membership(), self)) {
     if (confirmed.read.from) {
       send(*confirmed.read.from,
-           ReadReply{.term = hard_state.term, .id = confirmed.read.id, .index = confirmed.index});
+           ReadIndexReply{
+               .term = hard_state.term, .id = confirmed.read.id, .index = confirmed.index});
     } else {
-      reads_ready.push_back({.id = confirmed.read.id, .index = confirmed.index});
+      read_states.push_back({.id = confirmed.read.id, .index = confirmed.index});
     }
   }
 }
 
-void Core::State::fail_reads() { reads.fail_all(reads_ready); }
+void Core::State::fail_reads() { reads.fail_all(read_states); }
 
 }  // namespace lignum::raft

@@ -48,12 +48,12 @@ void ConfigHistory::append(Index index, Membership membership) {
 bool ConfigHistory::truncate_after(Index last_kept) {
   CHECK(last_kept >= oldest_index());
   const auto cut = after(configs_, last_kept);
-  const bool taken_back = cut != configs_.end();
+  const bool reverted = cut != configs_.end();
   configs_.erase(cut, configs_.end());
-  return taken_back;
+  return reverted;
 }
 
-void ConfigHistory::forget_before(Index index) {
+void ConfigHistory::compact_before(Index index) {
   if (index <= oldest_index()) return;
   configs_.erase(configs_.begin(), std::prev(after(configs_, index)));
 }

@@ -45,7 +45,7 @@ class ConfigHistory {
   bool truncate_after(Index last_kept);
   // Removes configurations that ended before `index`. The one in force at `index` becomes the
   // oldest.
-  void forget_before(Index index);
+  void compact_before(Index index);
   // Replaces all configurations by that of a snapshot, which replaced the log.
   void reset(Index index, Membership membership);
 

@@ -41,7 +41,7 @@ HardState with_recovery_of(const std::vector<ConfigAt>& configs, HardState state
 
 }  // namespace
 
-Core::State::State(const Options& tuning, Boot boot)
+Core::State::State(const Options& tuning, InitialState boot)
     : options(tuning),
       self(boot.self),
       group(boot.group),
@@ -57,7 +57,7 @@ Core::State::State(const Options& tuning, Boot boot)
   CHECK(commit >= log.base().index);
   CHECK(commit <= log.last().index);
   CHECK(configs.latest().index <= log.last().index);
-  recovery_known = !left_behind();
+  recovery_known = !missed_recovery();
   reset_election_timer();
 }
 
@@ -86,7 +86,7 @@ Role Core::State::role_name() const {
   return candidate->kind == Campaign::kPreVote ? Role::kPreCandidate : Role::kCandidate;
 }
 
-void Core::State::note_role_change() {
+void Core::State::record_role_change() {
   role_change = RoleChange{.role = role_name(), .term = hard_state.term, .leader = known_leader()};
 }
 
@@ -129,7 +129,7 @@ void Core::State::push(Message message) {
   if (send_now.size() < kMessagesMax) send_now.push_back(std::move(message));
 }
 
-Core::Core(const Options& options, Boot boot)
+Core::Core(const Options& options, InitialState boot)
     : state_(std::make_unique<State>(options, std::move(boot))) {}
 Core::Core(std::unique_ptr<State> state) : state_(std::move(state)) {}
 Core::~Core() = default;
@@ -164,7 +164,7 @@ bool from_leader(const Message& message) {
 
 // Moves the content of `from` to `to`. `from` gets the memory of `to` for reuse.
 template <class T>
-void hand_over(std::vector<T>& from, std::vector<T>& to) {
+void swap_out(std::vector<T>& from, std::vector<T>& to) {
   to.clear();
   from.swap(to);
 }
@@ -178,7 +178,7 @@ void Core::tick() {
 void Core::step(Message message) {
   State& state = *state_;
   if (message.to != state.self || message.from == state.self) return;
-  if (state.damaged) return;
+  if (state.corrupt) return;
   checked(*this, [&] {
     if (state.counts(message)) state.dispatch(message);
   });
@@ -213,12 +213,12 @@ void Core::State::dispatch(Message& message) {
     return;
   }
   const Term term = term_of(message);
-  if (is_grant(message)) {
+  if (is_granted_pre_vote(message)) {
     dispatch_current(message);
     return;
   }
   if (term < hard_state.term) {
-    answer_stale(message);
+    reply_to_stale_leader(message);
     return;
   }
   if (from_leader(message)) {
@@ -232,7 +232,7 @@ void Core::State::dispatch(Message& message) {
   dispatch_current(message);
 }
 
-bool Core::State::is_grant(const Message& message) {
+bool Core::State::is_granted_pre_vote(const Message& message) {
   const auto* const reply = std::get_if<RequestVoteReply>(&message.body);
   return reply != nullptr && reply->kind == Campaign::kPreVote && reply->granted;
 }
@@ -243,20 +243,20 @@ void Core::State::dispatch_current(Message& message) {
     on_vote_reply(from, *vote);
   } else if (auto* append = std::get_if<AppendEntries>(&message.body)) {
     on_append(from, *append);
-  } else if (const auto* reply = std::get_if<AppendReply>(&message.body)) {
+  } else if (const auto* reply = std::get_if<AppendEntriesReply>(&message.body)) {
     on_append_reply(from, *reply);
   } else if (const auto* heartbeat = std::get_if<Heartbeat>(&message.body)) {
     on_heartbeat(from, *heartbeat);
-  } else if (const auto* answer = std::get_if<HeartbeatReply>(&message.body)) {
-    on_heartbeat_reply(from, *answer);
+  } else if (const auto* heartbeat_reply = std::get_if<HeartbeatReply>(&message.body)) {
+    on_heartbeat_reply(from, *heartbeat_reply);
   } else if (const auto* install = std::get_if<InstallSnapshot>(&message.body)) {
     on_snapshot(from, *install);
   } else if (std::holds_alternative<TimeoutNow>(message.body)) {
     on_timeout_now();
-  } else if (const auto* request = std::get_if<ReadRequest>(&message.body)) {
-    on_read_request(from, *request);
-  } else if (const auto* read = std::get_if<ReadReply>(&message.body)) {
-    on_read_reply(from, *read);
+  } else if (const auto* request = std::get_if<ReadIndexRequest>(&message.body)) {
+    on_read_index_request(from, *request);
+  } else if (const auto* read = std::get_if<ReadIndexReply>(&message.body)) {
+    on_read_index_reply(from, *read);
   }
 }
 
@@ -281,7 +281,7 @@ void Core::on_persisted(const WriteToken& token) {
     state_->writes.complete(token);
     state_->log.on_durable(token.truncation, token.last);
     state_->on_own_vote_durable();
-    state_->advance_commit();
+    state_->maybe_commit();
   });
 }
 
@@ -291,9 +291,9 @@ void Core::supply(const Fetch& fetch, std::vector<Entry> entries) {
   checked(*this, [&] { leader->supply(state_->context(), fetch, std::move(entries)); });
 }
 
-void Core::supply_failed(const Fetch& fetch) {
+void Core::on_fetch_failed(const Fetch& fetch) {
   Leader* const leader = state_->leading();
-  if (leader != nullptr) checked(*this, [&] { leader->supply_failed(state_->context(), fetch); });
+  if (leader != nullptr) checked(*this, [&] { leader->on_fetch_failed(state_->context(), fetch); });
 }
 
 void Core::on_snapshot_sent(const SendSnapshot& request, std::optional<LogId> sent) {
@@ -305,7 +305,7 @@ void Core::on_compacted(LogId base) {
   CHECK(base.index <= state_->commit);
   checked(*this, [&] {
     state_->log.compact(base);
-    state_->configs.forget_before(base.index);
+    state_->configs.compact_before(base.index);
   });
 }
 
@@ -313,11 +313,11 @@ void Core::campaign(Campaign kind) {
   checked(*this, [&] { state_->campaign(kind); });
 }
 
-void Core::stand_back() {
-  checked(*this, [&] { state_->stand_back(); });
+void Core::suspend_campaigning() {
+  checked(*this, [&] { state_->suspend_campaigning(); });
 }
 
-void Core::stand_again() { state_->stands_back = false; }
+void Core::resume_campaigning() { state_->campaigning_suspended = false; }
 
 Result<void> Core::transfer_leadership(ReplicaId to) {
   return checked(*this, [&] { return state_->transfer_leadership(to); });
@@ -329,7 +329,7 @@ void Core::forget_leader() {
     if (follower == nullptr || !follower->leader) return;
     follower->leader.reset();
     state_->fail_reads();
-    state_->note_role_change();
+    state_->record_role_change();
   });
 }
 
@@ -342,11 +342,11 @@ Result<std::uint64_t> Core::read_index() {
   return checked(*this, [&] { return state_->read_index(); });
 }
 
-void Core::on_damaged(Index from) {
+void Core::on_corrupt(Index from) {
   CHECK(from <= state_->log.last().index.next());
   checked(*this, [&] {
-    if (state_->damaged) return;
-    state_->damaged = true;
+    if (state_->corrupt) return;
+    state_->corrupt = true;
     state_->become_follower(state_->hard_state.term, std::nullopt);
   });
 }
@@ -355,7 +355,7 @@ bool Core::has_output() const {
   const State& state = *state_;
   const bool sends_due = state.leading() != nullptr && state.leading()->sends_due();
   return state.writes.has_op() || !state.send_now.empty() || !state.send_snapshot.empty() ||
-         !state.reads_ready.empty() || state.role_change || state.commit_moved ||
+         !state.read_states.empty() || state.role_change || state.commit_advanced ||
          state.divergence || sends_due;
 }
 
@@ -369,18 +369,18 @@ void Core::take_output(Output& output) {
   State& state = *state_;
   output.fetch.clear();
   state.campaigned = false;
-  state.begin_read_round();
+  state.begin_read_index_round();
   Leader* const leader = state.leading();
   if (leader != nullptr && leader->sends_due()) leader->plan_sends(state.context(), output.fetch);
   output.persist = state.writes.take(state.log.last(), state.log.truncation());
   state.log.submit();
-  hand_over(state.send_snapshot, output.send_snapshot);
-  hand_over(state.send_now, output.send_now);
-  hand_over(state.reads_ready, output.reads);
+  swap_out(state.send_snapshot, output.send_snapshot);
+  swap_out(state.send_now, output.send_now);
+  swap_out(state.read_states, output.reads);
   output.role_change = std::exchange(state.role_change, std::nullopt);
   output.divergence = std::exchange(state.divergence, std::nullopt);
   output.commit = state.commit;
-  state.commit_moved = false;
+  state.commit_advanced = false;
 }
 
 void Core::reuse(PersistOp spent) { state_->writes.reuse(std::move(spent)); }
@@ -402,7 +402,7 @@ Index Core::commit() const { return state_->commit; }
 Index Core::durable() const { return state_->log.durable(); }
 std::optional<Term> Core::term_at(Index index) const { return state_->log.term_at(index); }
 std::uint64_t Core::recovery() const { return state_->hard_state.recovery; }
-bool Core::left_behind() const { return state_->left_behind(); }
+bool Core::missed_recovery() const { return state_->missed_recovery(); }
 bool Core::knows_recovery() const { return state_->recovery_known; }
 const Membership& Core::membership() const { return state_->membership(); }
 const Membership& Core::membership_at(Index index) const {
@@ -414,10 +414,10 @@ bool Core::alone() const {
          members.voters.front() == self();
 }
 
-bool Core::damaged() const { return state_->damaged; }
-bool Core::has_room(std::size_t payload_bytes) const {
+bool Core::corrupt() const { return state_->corrupt; }
+bool Core::has_capacity(std::size_t payload_bytes) const {
   const Leader* const leader = std::as_const(*state_).leading();
-  return leader == nullptr || leader->has_room(state_->options, payload_bytes);
+  return leader == nullptr || leader->has_capacity(state_->options, payload_bytes);
 }
 
 bool Core::transferring() const {
@@ -434,7 +434,7 @@ std::vector<PeerStatus> Core::peers() const {
                      .match = progress.match(),
                      .next = progress.next(),
                      .state = progress.state(),
-                     .recently_active = progress.answers()});
+                     .recently_active = progress.is_responsive()});
   }
   return peers;
 }

@@ -30,7 +30,7 @@
 namespace lignum::raft {
 
 // What a replica reads from its disk at boot.
-struct Boot {
+struct InitialState {
   ReplicaId self;
   GroupIncarnation group;
   // Its term is at least that of the last entry (rule B9).
@@ -71,7 +71,7 @@ struct CoreLoad {
 class Core {
  public:
   // Preconditions: validate(options) succeeds, and `boot` is consistent (CHECKed).
-  Core(const Options& options, Boot boot);
+  Core(const Options& options, InitialState boot);
   ~Core();
   Core(Core&&) noexcept;
   Core& operator=(Core&&) noexcept;
@@ -95,7 +95,7 @@ class Core {
   Result<LogId> propose(Entry entry);
   // False if propose() would fail with kOverloaded for an entry with a payload of this size. The
   // next commit makes room.
-  [[nodiscard]] bool has_room(std::size_t payload_bytes) const;
+  [[nodiscard]] bool has_capacity(std::size_t payload_bytes) const;
 
   // Leader only. Appends a configuration, which is in force at once (thesis 4.1). A change of
   // learners takes one entry. A change of voters takes a joint configuration, and a second entry
@@ -116,7 +116,7 @@ class Core {
   // session has ended.
   void supply(const Fetch& fetch, std::vector<Entry> entries);
   // The log no longer holds fetch.first, so the follower needs a snapshot.
-  void supply_failed(const Fetch& fetch);
+  void on_fetch_failed(const Fetch& fetch);
   // A snapshot transfer ended. `sent` is the snapshot that was sent completely, or none if sending
   // failed; the core then requests another one if the follower still needs it. Ignored if a newer
   // request for this follower exists.
@@ -132,10 +132,10 @@ class Core {
   // kInvalidArgument (`to` is not a voter).
   Result<void> transfer_leadership(ReplicaId to);
   // The host's disk is stuck. This replica gives up leadership but keeps its term and vote, and
-  // does not campaign before stand_again(), even if the leader asks it to. It still follows and
-  // votes; its promises wait for the disk, as always.
-  void stand_back();
-  void stand_again();
+  // does not campaign before resume_campaigning(), even if the leader asks it to. It still follows
+  // and votes; its promises wait for the disk, as always.
+  void suspend_campaigning();
+  void resume_campaigning();
   // Follower only. Forgets the leader, whose process is gone, and so grants votes at once.
   void forget_leader();
   // The connection to `peer` broke, so messages in flight to it are lost.
@@ -148,7 +148,7 @@ class Core {
 
   // Entries from `from` on cannot be read. This replica gives up leadership, and no longer votes,
   // acknowledges or campaigns. After the repair the host creates a new Core.
-  void on_damaged(Index from);
+  void on_corrupt(Index from);
 
   // ---- Output.
 
@@ -179,11 +179,11 @@ class Core {
   // Term of an entry in [base, last]; none for other indexes.
   [[nodiscard]] std::optional<Term> term_at(Index index) const;
   // recovery() is the newest recovery from a lost quorum that this replica has heard of.
-  // left_behind() is true if its log does not contain that recovery: then it does not campaign, and
-  // listens only to members that have it. A replica that is not one of the survivors stays left
+  // missed_recovery() is true if its log does not contain that recovery: then it does not campaign,
+  // and listens only to members that have it. A replica that is not one of the survivors stays left
   // behind for ever.
   [[nodiscard]] std::uint64_t recovery() const;
-  [[nodiscard]] bool left_behind() const;
+  [[nodiscard]] bool missed_recovery() const;
   // True if some log is known to contain that recovery. Otherwise it may have been abandoned; then
   // this replica tells nobody of it, and the others continue.
   [[nodiscard]] bool knows_recovery() const;
@@ -193,7 +193,7 @@ class Core {
   [[nodiscard]] const Membership& membership_at(Index index) const;
   // This replica is the only member of its group.
   [[nodiscard]] bool alone() const;
-  [[nodiscard]] bool damaged() const;
+  [[nodiscard]] bool corrupt() const;
   // Leader only: every other member, in rising order.
   [[nodiscard]] std::vector<PeerStatus> peers() const;
   [[nodiscard]] CoreLoad load() const;

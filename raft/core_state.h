@@ -42,7 +42,7 @@ struct Candidate {
 };
 
 struct Core::State {
-  State(const Options& tuning, Boot boot);
+  State(const Options& tuning, InitialState boot);
 
   // ---- core.cc
   // True if `message` is not from before the newest recovery that this replica has heard of. The
@@ -53,7 +53,7 @@ struct Core::State {
   // Called after the terms were compared.
   void dispatch_current(Message& message);
   // True for a granted pre-vote, which is accepted whatever term its sender is in.
-  [[nodiscard]] static bool is_grant(const Message& message);
+  [[nodiscard]] static bool is_granted_pre_vote(const Message& message);
 
   // ---- election.cc: timers, votes, leadership.
   void tick();
@@ -65,24 +65,24 @@ struct Core::State {
   void on_vote_reply(const ReplicaId& from, const RequestVoteReply& reply);
   void on_own_vote_durable();
   void on_timeout_now();
-  void stand_back();
+  void suspend_campaigning();
   Result<void> transfer_leadership(ReplicaId to);
   [[nodiscard]] bool may_campaign() const;
   // True if this replica leads, or heard from its leader within an election timeout (thesis 4.2.3).
-  [[nodiscard]] bool hears_leader() const;
+  [[nodiscard]] bool in_leader_lease() const;
 
   // ---- commitment.cc: how entries are committed, and reads confirmed (thesis 3.6, 6.4).
   Result<LogId> propose(Entry entry);
   // Leader only.
   LogId accept(Entry entry);
-  void on_append_reply(const ReplicaId& from, const AppendReply& reply);
+  void on_append_reply(const ReplicaId& from, const AppendEntriesReply& reply);
   void on_heartbeat_reply(const ReplicaId& from, const HeartbeatReply& reply);
-  void advance_commit();
+  void maybe_commit();
   Result<std::uint64_t> read_index();
-  void on_read_request(const ReplicaId& from, const ReadRequest& request);
-  void on_read_reply(const ReplicaId& from, const ReadReply& reply);
-  void begin_read_round();
-  void release_reads();
+  void on_read_index_request(const ReplicaId& from, const ReadIndexRequest& request);
+  void on_read_index_reply(const ReplicaId& from, const ReadIndexReply& reply);
+  void begin_read_index_round();
+  void release_confirmed_reads();
   void fail_reads();
 
   // ---- follower.cc: how a follower handles a leader's messages.
@@ -93,7 +93,7 @@ struct Core::State {
   bool accept_entries(std::vector<Entry>& entries);
   void commit_to(Index index);
   // Tells the leader of an earlier term that a newer term exists (thesis 3.3).
-  void answer_stale(const Message& message);
+  void reply_to_stale_leader(const Message& message);
 
   // ---- reconfiguration.cc: changes of membership.
   Result<LogId> change_membership(std::span<const MemberChange> changes, LeaveJoint leave);
@@ -121,12 +121,12 @@ struct Core::State {
   // Sends a message that promises that everything accepted so far is durable, once that is true.
   void send_when_durable(const ReplicaId& to, MessageBody body);
   void push(Message message);
-  void note_role_change();
+  void record_role_change();
   void reset_election_timer();
   void save_vote(Term term, std::optional<ReplicaId> vote);
   void save_hard_state(const HardState& next);
   // True if the group was recovered and this replica's log does not contain the recovery.
-  [[nodiscard]] bool left_behind() const { return membership().recovery < hard_state.recovery; }
+  [[nodiscard]] bool missed_recovery() const { return membership().recovery < hard_state.recovery; }
 
   Options options;
   ReplicaId self;
@@ -139,9 +139,9 @@ struct Core::State {
   std::variant<Follower, Candidate, Leader> role;
   Random random;
   Session last_session = 0;
-  bool damaged = false;
-  // The host's disk is stuck (Core::stand_back).
-  bool stands_back = false;
+  bool corrupt = false;
+  // The host's disk is stuck (Core::suspend_campaigning).
+  bool campaigning_suspended = false;
   // This learner refused a vote because its log is newer. The candidate counts it as a voter, by a
   // promotion that a later leader overwrote, and may be unable to win without it. So the learner
   // campaigns until it loses or hears from a leader. If it wins, it commits its log and hands over.
@@ -157,15 +157,15 @@ struct Core::State {
   // True after a campaign until the next Output is taken: a burst of late ticks campaigns once.
   bool campaigned = false;
 
-  ReadTracker reads;
+  ReadIndexTracker reads;
 
   // Collected for the next Output.
   std::vector<Message> send_now;
   std::vector<SendSnapshot> send_snapshot;
-  std::vector<ReadReady> reads_ready;
+  std::vector<ReadState> read_states;
   std::optional<RoleChange> role_change;
   std::optional<Index> divergence;
-  bool commit_moved = false;
+  bool commit_advanced = false;
 };
 
 }  // namespace lignum::raft

@@ -89,7 +89,7 @@ std::string text(const AppendEntries& body) {
   return "append term " + text(body.term) + " session " + text(body.session) + " after " +
          text(body.previous) + " commit " + text(body.commit) + ' ' + text(body.entries);
 }
-std::string text(const AppendReply& body) {
+std::string text(const AppendEntriesReply& body) {
   return "appended term " + text(body.term) + " session " + text(body.session) + " after " +
          text(body.previous) + " match " + text(body.match) + " conflict " + text(body.conflict);
 }
@@ -106,10 +106,10 @@ std::string text(const InstallSnapshot& body) {
          text(body.snapshot.id) + ' ' + text(body.snapshot.membership);
 }
 std::string text(const TimeoutNow& body) { return "campaign now, term " + text(body.term); }
-std::string text(const ReadRequest& body) {
+std::string text(const ReadIndexRequest& body) {
   return "read? term " + text(body.term) + " id " + text(body.id);
 }
-std::string text(const ReadReply& body) {
+std::string text(const ReadIndexReply& body) {
   return "read! term " + text(body.term) + " id " + text(body.id) + " index " + text(body.index);
 }
 
@@ -134,7 +134,8 @@ std::string text(const Leader& leader) {
             " window " + text(progress.inflights().count()) + '/' +
             text(progress.inflights().bytes()) + '}';
   }
-  if (const auto heir = leader.heir()) line += " transfer to " + text(*heir);
+  if (const auto lead_transferee = leader.lead_transferee())
+    line += " transfer to " + text(*lead_transferee);
   return line;
 }
 
@@ -167,11 +168,11 @@ std::string describe(const Core& core) {
   // The last entry of each term, newest first.
   for (LogId id = state.log.last(); id.term > Term(0) && id.index > state.log.base().index;) {
     line += ' ' + text(id);
-    id = state.log.last_not_above(id.index, Term(id.term.value() - 1));
+    id = state.log.find_conflict_by_term(id.index, Term(id.term.value() - 1));
   }
   line += " of " + text(state.configs.latest().index) + ' ' + text(state.membership()) +
           " durable " + text(state.writes.durable_hard_state()) + " out " +
-          text(state.writes.outstanding()) + (state.damaged ? " damaged" : "");
+          text(state.writes.outstanding()) + (state.corrupt ? " damaged" : "");
   return line;
 }
 

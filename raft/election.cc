@@ -35,24 +35,25 @@ void Core::State::reset_election_timer() {
 // the change (thesis 4.2.2); it then does not count its own vote. The same holds for a learner that
 // blocks an election. A replica that a recovery left behind may not campaign.
 bool Core::State::may_campaign() const {
-  return !damaged && !stands_back && !left_behind() &&
+  return !corrupt && !campaigning_suspended && !missed_recovery() &&
          (blocks_election || configs.is_voter_since(commit, self));
 }
 
-bool Core::State::hears_leader() const {
+bool Core::State::in_leader_lease() const {
   if (leading() != nullptr) return true;
   return known_leader().has_value() && election_elapsed < options.election_ticks;
 }
 
 void Core::State::tick() {
-  if (damaged) return;
-  reads.tick(options.election_ticks, reads_ready);
+  if (corrupt) return;
+  reads.tick(options.election_ticks, read_states);
   ++election_elapsed;
   if (Leader* const leader = leading()) {
     if (election_elapsed >= options.election_ticks) {
       election_elapsed = 0;
-      const bool heard = leader->heard_a_majority(context());
-      if (!heard && options.check_quorum) return become_follower(hard_state.term, std::nullopt);
+      const bool quorum_active = leader->check_quorum_active(context());
+      if (!quorum_active && options.check_quorum)
+        return become_follower(hard_state.term, std::nullopt);
     }
     return leader->tick(context());
   }
@@ -66,18 +67,18 @@ void Core::State::tick() {
 
 void Core::State::become_follower(Term term, std::optional<ReplicaId> leader) {
   CHECK(term >= hard_state.term);
-  const bool led = leading() != nullptr;
+  const bool was_leader = leading() != nullptr;
   const bool changed =
       role_name() != Role::kFollower || term > hard_state.term || known_leader() != leader;
   // The vote is kept as long as the term.
   if (term > hard_state.term) save_vote(term, std::nullopt);
   role = Follower{.leader = leader};
   blocks_election = false;
-  if (led) send_snapshot.clear();
+  if (was_leader) send_snapshot.clear();
   if (!changed) return;
-  if (led || leader.has_value()) reset_election_timer();
+  if (was_leader || leader.has_value()) reset_election_timer();
   fail_reads();
-  note_role_change();
+  record_role_change();
 }
 
 void Core::State::campaign(Campaign kind) {
@@ -86,25 +87,25 @@ void Core::State::campaign(Campaign kind) {
   campaigned = true;
   fail_reads();
   reset_election_timer();
-  const bool asks = kind == Campaign::kPreVote;
+  const bool is_pre_vote = kind == Campaign::kPreVote;
   role = Candidate{.kind = kind, .votes = {}};
   // A new term begins when it is saved, with this replica's vote for itself.
-  if (!asks) save_vote(hard_state.term.next(), self);
-  note_role_change();
-  const Term candidacy = asks ? hard_state.term.next() : hard_state.term;
+  if (!is_pre_vote) save_vote(hard_state.term.next(), self);
+  record_role_change();
+  const Term candidacy = is_pre_vote ? hard_state.term.next() : hard_state.term;
   std::vector<ReplicaId> voters = membership().members();
   for (const ReplicaId& voter : voters) {
     if (voter == self || !membership().is_voter(voter)) continue;
     const RequestVote request{.term = candidacy, .last = log.last(), .kind = kind};
     // The request names this replica's last entry, so that entry must be durable, too. If a crash
     // lost it, the votes would have been given to a longer log than the leader has.
-    if (asks) {
+    if (is_pre_vote) {
       send(voter, request);
     } else {
       send_when_durable(voter, request);
     }
   }
-  if (asks) {
+  if (is_pre_vote) {
     on_vote_reply(self,
                   {.term = hard_state.term, .candidacy = candidacy, .kind = kind, .granted = true});
   }
@@ -123,8 +124,8 @@ void Core::State::on_own_vote_durable() {
 void Core::State::on_vote_reply(const ReplicaId& from, const RequestVoteReply& reply) {
   auto* const candidate = std::get_if<Candidate>(&role);
   if (candidate == nullptr || reply.kind != candidate->kind) return;
-  const bool asks = candidate->kind == Campaign::kPreVote;
-  if (reply.candidacy != (asks ? hard_state.term.next() : hard_state.term)) return;
+  const bool is_pre_vote = candidate->kind == Campaign::kPreVote;
+  if (reply.candidacy != (is_pre_vote ? hard_state.term.next() : hard_state.term)) return;
   candidate->votes.emplace(from, reply.granted);
   const VoteResult result = vote_result(membership(), [&](const ReplicaId& voter) {
     const auto found = candidate->votes.find(voter);
@@ -133,7 +134,7 @@ void Core::State::on_vote_reply(const ReplicaId& from, const RequestVoteReply& r
   if (result == VoteResult::kPending) return;
   if (result == VoteResult::kLost) {
     become_follower(hard_state.term, std::nullopt);
-  } else if (asks) {
+  } else if (is_pre_vote) {
     campaign(Campaign::kElection);
   } else {
     become_leader();
@@ -143,8 +144,8 @@ void Core::State::on_vote_reply(const ReplicaId& from, const RequestVoteReply& r
 void Core::State::become_leader() {
   Leader& leader = role.emplace<Leader>(log.last().index.next());
   election_elapsed = 0;
-  note_role_change();
-  leader.track_members(context(), last_session);
+  record_role_change();
+  leader.update_progress_map(context(), last_session);
   // The no-op lets entries of earlier terms commit (thesis 3.6.2). It is appended before the first
   // follower is probed, so it also announces the leader. A heartbeat in addition would do harm:
   // each reply to it would repeat a probe that is still in flight.
@@ -154,10 +155,10 @@ void Core::State::become_leader() {
 }
 
 void Core::State::on_vote_request(const ReplicaId& from, const RequestVote& request) {
-  const bool asks = request.kind == Campaign::kPreVote;
+  const bool is_pre_vote = request.kind == Campaign::kPreVote;
   if (request.term < hard_state.term) {
     // Reply only to a pre-vote: its sender learns the current term without raising any term.
-    if (asks) {
+    if (is_pre_vote) {
       send(from, RequestVoteReply{.term = hard_state.term,
                                   .candidacy = request.term,
                                   .kind = request.kind,
@@ -167,20 +168,20 @@ void Core::State::on_vote_request(const ReplicaId& from, const RequestVote& requ
   }
   // A replica that hears from a leader ignores candidates, unless that leader asked for the
   // election.
-  if (request.term > hard_state.term && options.check_quorum && hears_leader() &&
+  if (request.term > hard_state.term && options.check_quorum && in_leader_lease() &&
       request.kind != Campaign::kTransfer) {
     return;
   }
-  if (!asks && request.term > hard_state.term) become_follower(request.term, std::nullopt);
+  if (!is_pre_vote && request.term > hard_state.term) become_follower(request.term, std::nullopt);
   const bool free = hard_state.vote == from || (!hard_state.vote && !known_leader().has_value()) ||
-                    (asks && request.term > hard_state.term);
+                    (is_pre_vote && request.term > hard_state.term);
   const bool up_to_date = request.last >= log.last();
-  if (!up_to_date && membership().is_learner(self) && !hears_leader()) blocks_election = true;
+  if (!up_to_date && membership().is_learner(self) && !in_leader_lease()) blocks_election = true;
   const RequestVoteReply reply{.term = hard_state.term,
                                .candidacy = request.term,
                                .kind = request.kind,
                                .granted = free && up_to_date};
-  if (asks || !reply.granted) {
+  if (is_pre_vote || !reply.granted) {
     send(from, reply);
     return;
   }
@@ -194,8 +195,8 @@ void Core::State::on_timeout_now() {
   campaign(Campaign::kTransfer);
 }
 
-void Core::State::stand_back() {
-  stands_back = true;
+void Core::State::suspend_campaigning() {
+  campaigning_suspended = true;
   if (!std::holds_alternative<Follower>(role)) become_follower(hard_state.term, std::nullopt);
 }
 

@@ -42,43 +42,42 @@ void Core::State::commit_to(Index index) {
   if (index <= commit) return;
   CHECK(index <= log.last().index);
   commit = index;
-  commit_moved = true;
+  commit_advanced = true;
 }
 
-void Core::State::answer_stale(const Message& message) {
+void Core::State::reply_to_stale_leader(const Message& message) {
   // A leader that was cut off has not seen the new term and must be told. These messages have
   // session 0, which no request has: the sender may have restarted, and now use a session with the
   // same number as the old one.
   if (const auto* append = std::get_if<AppendEntries>(&message.body)) {
-    send(message.from, AppendReply{.term = hard_state.term,
-                                   .session = 0,
-                                   .previous = append->previous.index,
-                                   .match = {},
-                                   .conflict = std::nullopt});
+    send(message.from, AppendEntriesReply{.term = hard_state.term,
+                                          .session = 0,
+                                          .previous = append->previous.index,
+                                          .match = {},
+                                          .conflict = std::nullopt});
   } else if (std::holds_alternative<Heartbeat>(message.body)) {
     send(message.from, HeartbeatReply{.term = hard_state.term, .session = 0});
   } else if (const auto* install = std::get_if<InstallSnapshot>(&message.body)) {
-    send(message.from, AppendReply{.term = hard_state.term,
-                                   .session = 0,
-                                   .previous = install->snapshot.id.index,
-                                   .match = {},
-                                   .conflict = std::nullopt});
+    send(message.from, AppendEntriesReply{.term = hard_state.term,
+                                          .session = 0,
+                                          .previous = install->snapshot.id.index,
+                                          .match = {},
+                                          .conflict = std::nullopt});
   }
 }
 
 void Core::State::on_append(const ReplicaId& from, AppendEntries& request) {
   if (!well_formed(request, hard_state.recovery)) return;
-  AppendReply reply{.term = hard_state.term,
-                    .session = request.session,
-                    .previous = request.previous.index,
-                    .match = {},
-                    .conflict = std::nullopt};
+  AppendEntriesReply reply{.term = hard_state.term,
+                           .session = request.session,
+                           .previous = request.previous.index,
+                           .match = {},
+                           .conflict = std::nullopt};
   const Index last = request.previous.index + request.entries.size();
   // Entries below the log's first one are committed, so they match.
-  const bool matches =
-      request.previous.index < log.base().index || log.has(request.previous);
+  const bool matches = request.previous.index < log.base().index || log.has(request.previous);
   if (!matches) {
-    reply.conflict = log.last_not_above(request.previous.index, request.previous.term);
+    reply.conflict = log.find_conflict_by_term(request.previous.index, request.previous.term);
     send(from, reply);
     return;
   }
@@ -100,17 +99,17 @@ bool Core::State::accept_entries(std::vector<Entry>& entries) {
   if (index <= commit) {
     // Committed entries are never cut. One of the two logs is wrong, so this replica halts.
     divergence = index;
-    damaged = true;
+    corrupt = true;
     become_follower(hard_state.term, std::nullopt);
     return false;
   }
   // Cut the log only at a conflict: an append that arrives late may have fewer entries than the
   // log.
   if (index <= log.last().index) {
-    const Index kept(index.value() - 1);
-    log.truncate_after(kept);
-    writes.truncate_after(kept);
-    configs.truncate_after(kept);
+    const Index retained(index.value() - 1);
+    log.truncate_after(retained);
+    writes.truncate_after(retained);
+    configs.truncate_after(retained);
   }
   for (auto entry = first; entry != entries.end(); ++entry) {
     log.append(entry->header.id());
@@ -135,11 +134,11 @@ void Core::State::on_heartbeat(const ReplicaId& from, const Heartbeat& heartbeat
 void Core::State::on_snapshot(const ReplicaId& from, const InstallSnapshot& install) {
   const Snapshot& snapshot = install.snapshot;
   if (snapshot.membership.recovery > hard_state.recovery) return;
-  AppendReply reply{.term = hard_state.term,
-                    .session = install.session,
-                    .previous = snapshot.id.index,
-                    .match = snapshot.id.index,
-                    .conflict = std::nullopt};
+  AppendEntriesReply reply{.term = hard_state.term,
+                           .session = install.session,
+                           .previous = snapshot.id.index,
+                           .match = snapshot.id.index,
+                           .conflict = std::nullopt};
   if (snapshot.id.index <= commit) {
     reply.match = commit;
     send_when_durable(from, reply);

@@ -20,9 +20,9 @@ void check_leader(const Core::State& state, const Leader& leader) {
   CHECK(leader.start() <= last.index);
   CHECK(last.term == state.hard_state.term);
   CHECK(state.hard_state.vote == state.self);
-  CHECK(!state.damaged);
-  CHECK(!state.left_behind());
-  CHECK(leader.within_bound(state.options, state.configs.latest().index));
+  CHECK(!state.corrupt);
+  CHECK(!state.missed_recovery());
+  CHECK(leader.within_uncommitted_limit(state.options, state.configs.latest().index));
 }
 
 void check_state(const Core::State& state) {

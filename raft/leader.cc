@@ -24,10 +24,12 @@ namespace {
 
 using Context = Leader::Context;
 
-std::size_t weight_of(const Entry& entry) { return kEntryOverheadBytes + entry.payload.size(); }
+std::size_t accounted_bytes(const Entry& entry) {
+  return kEntryOverheadBytes + entry.payload.size();
+}
 
 // Replaces an earlier request for this follower that the host has not taken yet.
-void ask_for_snapshot(const Context& core, const ReplicaId& to, Progress& progress) {
+void request_snapshot(const Context& core, const ReplicaId& to, Progress& progress) {
   progress.become_snapshot();
   std::erase_if(core.snapshots, [&](const SendSnapshot& earlier) { return earlier.to == to; });
   core.snapshots.push_back(
@@ -41,10 +43,9 @@ void send_append(const Context& core, const ReplicaId& to, Progress& progress,
   CHECK(term.has_value());
   const Index last = previous + entries.size();
   // Not above the last index of this message: the rest of the follower's log may differ.
-  const Index known =
-      std::min(core.commit, last);
+  const Index known = std::min(core.commit, last);
   std::size_t bytes = 0;
-  for (const Entry& entry : entries) bytes += weight_of(entry);
+  for (const Entry& entry : entries) bytes += accounted_bytes(entry);
   progress.on_sent(entries.size(), bytes, known);
   core.send(to, AppendEntries{.term = core.term,
                               .session = progress.session(),
@@ -68,11 +69,11 @@ void plan_send(const Context& core, const ReplicaId& to, Progress& progress,
   const bool probes = progress.state() == ProgressState::kProbe;
   // A leader does not know how far behind a probed follower is, so a snapshot is legal whenever
   // there is a state to send.
-  const bool anyway = probes && core.commit > Index() && buggify(Buggify::kRaftSnapshotAnyway);
-  if (anyway || !core.log.term_at(previous)) return ask_for_snapshot(core, to, progress);
+  const bool forced = probes && core.commit > Index() && buggify(Buggify::kRaftForceSnapshot);
+  if (forced || !core.log.term_at(previous)) return request_snapshot(core, to, progress);
   if (progress.next() > core.log.last().index) {
-    const bool news = progress.sent_commit() < std::min(core.commit, previous);
-    if (news || probes) send_append(core, to, progress, {});
+    const bool has_updates = progress.sent_commit() < std::min(core.commit, previous);
+    if (has_updates || probes) send_append(core, to, progress, {});
     return;
   }
   // After a reply to a heartbeat, a full window lets one message through. It asks whether the
@@ -82,20 +83,20 @@ void plan_send(const Context& core, const ReplicaId& to, Progress& progress,
   }
   progress.set_fetching(true);
   const Options& options = core.options;
-  const std::size_t most = probes ? std::min(options.probe_bytes_max, options.append_bytes_max)
-                                  : options.append_bytes_max;
+  const std::size_t max_bytes = probes ? std::min(options.probe_bytes_max, options.append_bytes_max)
+                                       : options.append_bytes_max;
   fetch.push_back({.to = to,
                    .session = progress.session(),
                    .first = progress.next(),
                    .last = core.log.last().index,
-                   .bytes_max = buggify(Buggify::kRaftShortFetch) ? 1 : most});
+                   .bytes_max = buggify(Buggify::kRaftShortFetch) ? 1 : max_bytes});
 }
 
 }  // namespace
 
 // ---------------------------------------------------------------- entries that are not committed
 
-bool Leader::has_room(const Options& options, std::size_t payload_bytes) const {
+bool Leader::has_capacity(const Options& options, std::size_t payload_bytes) const {
   const bool full =
       uncommitted_bytes_ + kEntryOverheadBytes + payload_bytes > options.uncommitted_bytes_max ||
       buggify(Buggify::kRaftProposalRefused);
@@ -105,8 +106,8 @@ bool Leader::has_room(const Options& options, std::size_t payload_bytes) const {
 }
 
 void Leader::on_appended(const Entry& entry) {
-  uncommitted_bytes_ += weight_of(entry);
-  uncommitted_.push_back({.index = entry.header.index, .bytes = weight_of(entry)});
+  uncommitted_bytes_ += accounted_bytes(entry);
+  uncommitted_.push_back({.index = entry.header.index, .bytes = accounted_bytes(entry)});
   sends_due_ = true;
 }
 
@@ -119,7 +120,7 @@ void Leader::on_committed(Index commit) {
   sends_due_ = true;
 }
 
-bool Leader::within_bound(const Options& options, Index configuration) const {
+bool Leader::within_uncommitted_limit(const Options& options, Index configuration) const {
   const std::size_t max = options.uncommitted_bytes_max;
   if (uncommitted_bytes_ <= max || uncommitted_.size() <= 1) return true;
   const Index first = uncommitted_.front().index;
@@ -128,7 +129,7 @@ bool Leader::within_bound(const Options& options, Index configuration) const {
          uncommitted_bytes_ - uncommitted_.at(configuration - first).bytes <= max;
 }
 
-Index Leader::held_by_majority(const Context& core) const {
+Index Leader::quorum_match_index(const Context& core) const {
   const LogView& log = core.log;
   const auto match = [&](const ReplicaId& replica) {
     // A leader counts itself like any other voter: by what is on its disk.
@@ -141,7 +142,7 @@ Index Leader::held_by_majority(const Context& core) const {
 
 // ---------------------------------------------------------------- replication
 
-Progress* Leader::open_progress(const ReplicaId& follower, Session session) {
+Progress* Leader::find_progress(const ReplicaId& follower, Session session) {
   const auto found = followers_.find(follower);
   if (found == followers_.end() || found->second.session() != session) return nullptr;
   return &found->second;
@@ -153,7 +154,7 @@ void Leader::plan_sends(const Context& core, std::vector<Fetch>& fetch) {
 }
 
 void Leader::supply(const Context& core, const Fetch& fetch, std::vector<Entry> entries) {
-  Progress* const progress = open_progress(fetch.to, fetch.session);
+  Progress* const progress = find_progress(fetch.to, fetch.session);
   if (progress == nullptr || !progress->fetching()) return;
   progress->set_fetching(false);
   sends_due_ = true;
@@ -172,15 +173,15 @@ void Leader::supply(const Context& core, const Fetch& fetch, std::vector<Entry> 
   send_append(core, fetch.to, *progress, std::move(entries));
 }
 
-void Leader::supply_failed(const Context& core, const Fetch& fetch) {
-  Progress* const progress = open_progress(fetch.to, fetch.session);
+void Leader::on_fetch_failed(const Context& core, const Fetch& fetch) {
+  Progress* const progress = find_progress(fetch.to, fetch.session);
   if (progress == nullptr || !progress->fetching()) return;
   progress->set_fetching(false);
-  if (progress->state() != ProgressState::kSnapshot) ask_for_snapshot(core, fetch.to, *progress);
+  if (progress->state() != ProgressState::kSnapshot) request_snapshot(core, fetch.to, *progress);
 }
 
 void Leader::on_snapshot_sent(const SendSnapshot& request, std::optional<LogId> sent) {
-  Progress* const progress = open_progress(request.to, request.session);
+  Progress* const progress = find_progress(request.to, request.session);
   if (progress == nullptr) return;
   const auto index = sent ? std::optional<Index>(sent->index) : std::nullopt;
   if (progress->on_snapshot_sent(request.transfer, index)) sends_due_ = true;
@@ -198,31 +199,31 @@ void Leader::send_heartbeats(const Context& core) const {
 }
 
 Leader::Reply Leader::on_append_reply(const Context& core, const ReplicaId& from,
-                                      const AppendReply& reply) {
-  Progress* const progress = open_progress(from, reply.session);
-  if (progress == nullptr) return Reply::kOfNoUse;
+                                      const AppendEntriesReply& reply) {
+  Progress* const progress = find_progress(from, reply.session);
+  if (progress == nullptr) return Reply::kIgnored;
   progress->set_recently_active();
   if (reply.conflict) {
     // Both sides skip entries that cannot match, so each term takes at most one probe. Below this
     // log's base only the follower's own hint is known.
-    const LogId hint = core.log.last_not_above(reply.conflict->index, reply.conflict->term);
+    const LogId hint = core.log.find_conflict_by_term(reply.conflict->index, reply.conflict->term);
     const Index retry_after = std::min(hint.index, reply.conflict->index);
     if (progress->on_rejected(reply.previous, retry_after)) sends_due_ = true;
-    return Reply::kOfNoUse;
+    return Reply::kIgnored;
   }
-  if (reply.match > core.log.last().index) return Reply::kOfNoUse;
+  if (reply.match > core.log.last().index) return Reply::kIgnored;
   const bool was_paused = progress->paused();
-  const bool news = progress->on_accepted(reply.match, core.log.base().index);
-  if (news || was_paused) sends_due_ = true;
-  return news ? Reply::kHoldsMore : Reply::kNothingNew;
+  const bool has_updates = progress->on_accepted(reply.match, core.log.base().index);
+  if (has_updates || was_paused) sends_due_ = true;
+  return has_updates ? Reply::kMatchAdvanced : Reply::kNoProgress;
 }
 
 bool Leader::on_heartbeat_reply(const Context& core, const ReplicaId& from,
                                 const HeartbeatReply& reply) {
-  Progress* const progress = open_progress(from, reply.session);
+  Progress* const progress = find_progress(from, reply.session);
   if (progress == nullptr) return false;
   progress->set_recently_active();
-  progress->on_heartbeat_answered();
+  progress->on_heartbeat_ack();
   sends_due_ = true;
   const Index last = core.log.last().index;
   const bool all_sent = progress->state() == ProgressState::kReplicate && progress->next() > last;
@@ -244,20 +245,20 @@ void Leader::tick(const Context& core) {
   }
 }
 
-bool Leader::heard_a_majority(const Context& core) {
-  forget_stalled_leavers(core);
-  const VoteResult heard = vote_result(core.membership(), [&](const ReplicaId& replica) {
+bool Leader::check_quorum_active(const Context& core) {
+  drop_stalled_removed_members(core);
+  const VoteResult active = vote_result(core.membership(), [&](const ReplicaId& replica) {
     if (replica == core.self) return std::optional<bool>(true);
     const auto found = followers_.find(replica);
     return std::optional<bool>(found != followers_.end() && found->second.recently_active());
   });
   for (auto& [follower, progress] : followers_) progress.take_recently_active();
-  return heard == VoteResult::kWon;
+  return active == VoteResult::kWon;
 }
 
 // ---------------------------------------------------------------- members
 
-void Leader::track_members(const Context& core, Session& last_session) {
+void Leader::update_progress_map(const Context& core, Session& last_session) {
   const Membership& members = core.membership();
   // Keep a removed member until it has the entry that removes it and knows that this entry is
   // committed. Otherwise it would continue to campaign.
@@ -266,7 +267,7 @@ void Leader::track_members(const Context& core, Session& last_session) {
   std::erase_if(followers_, [&](const auto& peer) {
     return !members.contains(peer.first) && !committed.contains(peer.first);
   });
-  members_leave_ = std::ranges::any_of(
+  has_removed_members_ = std::ranges::any_of(
       followers_, [&](const auto& peer) { return !members.contains(peer.first); });
   const Inflights::Limits limits{.messages_max = core.options.inflight_messages_max,
                                  .bytes_max = core.options.inflight_bytes_max};
@@ -288,10 +289,10 @@ void Leader::track_members(const Context& core, Session& last_session) {
   sends_due_ = true;
 }
 
-void Leader::let_members_go(const Context& core) {
+void Leader::drop_removed_members(const Context& core) {
   const Index changed = core.configs.latest().index;
-  if (!members_leave_ || changed > core.commit || core.membership().joint()) return;
-  members_leave_ = false;
+  if (!has_removed_members_ || changed > core.commit || core.membership().joint()) return;
+  has_removed_members_ = false;
   std::erase_if(followers_, [&](const auto& peer) {
     const auto& [replica, progress] = peer;
     if (core.membership().contains(replica)) return false;
@@ -301,22 +302,22 @@ void Leader::let_members_go(const Context& core) {
       return true;
     }
     // Do not wait for a member that is far behind.
-    const bool far = changed > progress.next() + core.options.promotion_lag_max;
-    const bool waits = !far && progress.state() != ProgressState::kSnapshot;
-    members_leave_ = members_leave_ || waits;
+    const bool far_behind = changed > progress.next() + core.options.promotion_lag_max;
+    const bool waits = !far_behind && progress.state() != ProgressState::kSnapshot;
+    has_removed_members_ = has_removed_members_ || waits;
     return !waits;
   });
 }
 
-void Leader::forget_stalled_leavers(const Context& core) {
-  if (!members_leave_ || core.configs.latest().index > core.commit) return;
+void Leader::drop_stalled_removed_members(const Context& core) {
+  if (!has_removed_members_ || core.configs.latest().index > core.commit) return;
   std::erase_if(followers_, [&](const auto& peer) {
     const bool takes = peer.second.state() == ProgressState::kReplicate;
     return !core.membership().contains(peer.first) && !(takes && peer.second.recently_active());
   });
 }
 
-std::optional<ReplicaId> Leader::successor(const Context& core) const {
+std::optional<ReplicaId> Leader::best_transferee(const Context& core) const {
   std::optional<ReplicaId> found;
   Index best;
   for (const auto& [replica, progress] : followers_) {
@@ -338,14 +339,14 @@ void Leader::transfer_to(const Context& core, const ReplicaId& to) {
 }
 
 void Leader::advance_transfer(const Context& core) {
-  if (!transfer_ || transfer_->told) return;
+  if (!transfer_ || transfer_->timeout_now_sent) return;
   const auto found = followers_.find(transfer_->to);
   if (found == followers_.end()) {
     transfer_.reset();
   } else if (found->second.match() != core.log.last().index) {
     sends_due_ = true;
   } else {
-    transfer_->told = true;
+    transfer_->timeout_now_sent = true;
     core.send(found->first, TimeoutNow{.term = core.term});
   }
 }

@@ -53,34 +53,34 @@ class Leader {
 
   // ---- Entries that are not committed. They are bounded by Options::uncommitted_bytes_max.
 
-  [[nodiscard]] bool has_room(const Options& options, std::size_t payload_bytes) const;
+  [[nodiscard]] bool has_capacity(const Options& options, std::size_t payload_bytes) const;
   void on_appended(const Entry& entry);
   void on_committed(Index commit);
   [[nodiscard]] std::size_t uncommitted_bytes() const { return uncommitted_bytes_; }
   // A single entry may exceed the bound, and so may a configuration, of which at most one is
   // uncommitted. `configuration` is the index of the newest one.
-  [[nodiscard]] bool within_bound(const Options& options, Index configuration) const;
+  [[nodiscard]] bool within_uncommitted_limit(const Options& options, Index configuration) const;
   // The highest index that a majority has on disk.
-  [[nodiscard]] Index held_by_majority(const Context& core) const;
+  [[nodiscard]] Index quorum_match_index(const Context& core) const;
 
   // ---- Replication. Replies and entries of a session that has ended are ignored.
 
   // True if there may be something new to send to a follower.
   [[nodiscard]] bool sends_due() const { return sends_due_; }
   // Makes it true.
-  void look_for_sends() { sends_due_ = true; }
+  void schedule_sends() { sends_due_ = true; }
   // Sends messages without entries at once, and adds to `fetch` the entries that the host must
   // read.
   void plan_sends(const Context& core, std::vector<Fetch>& fetch);
   void supply(const Context& core, const Fetch& fetch, std::vector<Entry> entries);
-  void supply_failed(const Context& core, const Fetch& fetch);
+  void on_fetch_failed(const Context& core, const Fetch& fetch);
   void on_snapshot_sent(const SendSnapshot& request, std::optional<LogId> sent);
   void on_unreachable(const ReplicaId& follower);
   void send_heartbeats(const Context& core) const;
 
-  enum class Reply : std::uint8_t { kOfNoUse, kNothingNew, kHoldsMore };
+  enum class Reply : std::uint8_t { kIgnored, kNoProgress, kMatchAdvanced };
   [[nodiscard]] Reply on_append_reply(const Context& core, const ReplicaId& from,
-                                      const AppendReply& reply);
+                                      const AppendEntriesReply& reply);
   // Returns false if the reply was ignored.
   [[nodiscard]] bool on_heartbeat_reply(const Context& core, const ReplicaId& from,
                                         const HeartbeatReply& reply);
@@ -91,23 +91,23 @@ class Leader {
   void tick(const Context& core);
   // Called once in every election timeout. True if a majority of voters has replied since the last
   // call (thesis 6.2).
-  [[nodiscard]] bool heard_a_majority(const Context& core);
+  [[nodiscard]] bool check_quorum_active(const Context& core);
 
   // ---- Members.
 
   // Makes the followers match the configuration in force. New ones get sessions after
   // `last_session`, which is counted on.
-  void track_members(const Context& core, Session& last_session);
+  void update_progress_map(const Context& core, Session& last_session);
   // A removed member is sent the log until it knows that it was removed. This ends that for members
   // that know it or are far behind.
-  void let_members_go(const Context& core);
+  void drop_removed_members(const Context& core);
   // Of the voters that have everything committed, the one with the longest log.
-  [[nodiscard]] std::optional<ReplicaId> successor(const Context& core) const;
+  [[nodiscard]] std::optional<ReplicaId> best_transferee(const Context& core) const;
 
   // ---- Transfer of leadership (thesis 3.10).
 
   [[nodiscard]] bool transferring() const { return transfer_.has_value(); }
-  [[nodiscard]] std::optional<ReplicaId> heir() const {
+  [[nodiscard]] std::optional<ReplicaId> lead_transferee() const {
     return transfer_ ? std::optional(transfer_->to) : std::nullopt;
   }
   void transfer_to(const Context& core, const ReplicaId& to);
@@ -118,7 +118,7 @@ class Leader {
   struct Transfer {
     ReplicaId to;
     Ticks elapsed = 0;
-    bool told = false;
+    bool timeout_now_sent = false;
   };
   struct Uncommitted {
     Index index;
@@ -126,16 +126,16 @@ class Leader {
   };
 
   // Null if `session` has ended.
-  Progress* open_progress(const ReplicaId& follower, Session session);
-  void forget_stalled_leavers(const Context& core);
+  Progress* find_progress(const ReplicaId& follower, Session session);
+  void drop_stalled_removed_members(const Context& core);
 
   Index start_;
   std::map<ReplicaId, Progress> followers_;
-  bool members_leave_ = false;
+  bool has_removed_members_ = false;
   bool sends_due_ = false;
   Ticks heartbeat_elapsed_ = 0;
   std::optional<Transfer> transfer_;
-  Ring<Uncommitted> uncommitted_;
+  RingBuffer<Uncommitted> uncommitted_;
   std::size_t uncommitted_bytes_ = 0;
 };
 

@@ -42,7 +42,7 @@ std::optional<Term> LogView::term_at(Index index) const {
   return std::prev(std::ranges::upper_bound(runs_, index, std::less<>(), &TermRun::first))->term;
 }
 
-LogId LogView::last_not_above(Index index, Term term) const {
+LogId LogView::find_conflict_by_term(Index index, Term term) const {
   const Index top = std::min(index, last_.index);
   // Both fields of the runs rise.
   const auto above = std::ranges::partition_point(

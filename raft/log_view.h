@@ -48,7 +48,7 @@ class LogView {
   [[nodiscard]] bool has(LogId id) const { return term_at(id.index) == id.term; }
   // The highest entry in [base, min(index, last)] whose term is not above `term`; base if there is
   // none. After a rejected append, leader and follower use it to skip entries that cannot match.
-  [[nodiscard]] LogId last_not_above(Index index, Term term) const;
+  [[nodiscard]] LogId find_conflict_by_term(Index index, Term term) const;
 
   // Adds one entry after last(). Its term is not below last().term (CHECKed).
   void append(LogId id);

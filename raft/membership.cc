@@ -31,16 +31,16 @@ bool holds(const Replicas& list, const ReplicaId& replica) {
 }
 
 void insert(Replicas& list, const ReplicaId& replica) {
-  const auto place = std::ranges::lower_bound(list, replica);
-  if (place == list.end() || *place != replica) list.insert(place, replica);
+  const auto it = std::ranges::lower_bound(list, replica);
+  if (it == list.end() || *it != replica) list.insert(it, replica);
 }
 
 void erase(Replicas& list, const ReplicaId& replica) {
-  const auto place = std::ranges::lower_bound(list, replica);
-  if (place != list.end() && *place == replica) list.erase(place);
+  const auto it = std::ranges::lower_bound(list, replica);
+  if (it != list.end() && *it == replica) list.erase(it);
 }
 
-Replicas united(const Replicas& left, const Replicas& right) {
+Replicas union_of(const Replicas& left, const Replicas& right) {
   Replicas both;
   both.reserve(left.size() + right.size());
   std::ranges::set_union(left, right, std::back_inserter(both));
@@ -112,7 +112,7 @@ bool Membership::contains(const ReplicaId& replica) const {
 }
 
 std::vector<ReplicaId> Membership::members() const {
-  return united(united(voters, outgoing), learners);
+  return union_of(union_of(voters, outgoing), learners);
 }
 
 Result<void> validate(const Membership& membership) {
@@ -141,7 +141,8 @@ Result<void> validate(const Membership& membership) {
   return {};
 }
 
-Result<Membership> change_simply(const Membership& current, std::span<const MemberChange> changes) {
+Result<Membership> apply_simple_change(const Membership& current,
+                                       std::span<const MemberChange> changes) {
   if (current.joint()) return refuse("the configuration is joint: leave it first");
   TRY_ASSIGN(next, apply_all(current, changes));
   Replicas altered;
@@ -165,7 +166,7 @@ Result<Membership> enter_joint(const Membership& current, std::span<const Member
 Result<Membership> leave_joint(const Membership& current) {
   if (!current.joint()) return refuse("the configuration is not joint: there is nothing to leave");
   Membership next = current;
-  next.learners = united(next.learners, next.learners_next);
+  next.learners = union_of(next.learners, next.learners_next);
   next.learners_next.clear();
   next.outgoing.clear();
   next.auto_leave = false;

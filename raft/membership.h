@@ -68,7 +68,8 @@ Result<void> validate(const Membership& membership);
 // Applies `changes` without a joint configuration. At most one voter may change; the product uses
 // it for learners only, where majorities stay the same. kInvalidArgument: `current` is joint, more
 // than one voter changes, no voter would remain, or there are more than kMembersMax members.
-Result<Membership> change_simply(const Membership& current, std::span<const MemberChange> changes);
+Result<Membership> apply_simple_change(const Membership& current,
+                                       std::span<const MemberChange> changes);
 
 // The joint configuration that leads to `changes`. kInvalidArgument: `current` is joint or has no
 // voters, no voter would remain, or there are more than kMembersMax members.

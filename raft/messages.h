@@ -54,7 +54,7 @@ struct AppendEntries {
 };
 
 // An acceptance is sent when everything up to `match` is durable, a rejection at once.
-struct AppendReply {
+struct AppendEntriesReply {
   Term term;
   Session session = 0;
   // Of the request: the index of its previous entry, or of its snapshot.
@@ -93,7 +93,7 @@ struct Snapshot {
 
 // The host transfers the bytes of a snapshot (server/replica/snapshot/snapshot_sender.h,
 // snapshot_receiver.h). When they are complete, verified and staged, but not yet installed, it
-// passes this message to the follower's Core::step. The reply is an AppendReply.
+// passes this message to the follower's Core::step. The reply is an AppendEntriesReply.
 struct InstallSnapshot {
   Term term;
   Session session = 0;
@@ -106,20 +106,20 @@ struct TimeoutNow {
 };
 
 // A follower asks the leader for an index at which a read is linearizable (thesis 6.4).
-struct ReadRequest {
+struct ReadIndexRequest {
   Term term;
   std::uint64_t id = 0;
 };
 
-struct ReadReply {
+struct ReadIndexReply {
   Term term;
   std::uint64_t id = 0;
   Index index;
 };
 
 using MessageBody =
-    std::variant<RequestVote, RequestVoteReply, AppendEntries, AppendReply, Heartbeat,
-                 HeartbeatReply, InstallSnapshot, TimeoutNow, ReadRequest, ReadReply>;
+    std::variant<RequestVote, RequestVoteReply, AppendEntries, AppendEntriesReply, Heartbeat,
+                 HeartbeatReply, InstallSnapshot, TimeoutNow, ReadIndexRequest, ReadIndexReply>;
 
 struct Message {
   ReplicaId from;

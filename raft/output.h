@@ -57,7 +57,7 @@ struct PersistOp {
 
 // Entries that a follower needs. The host calls Core::supply with entries from `first` on: at least
 // one, as many as fit in `bytes_max`, none above `last`. If the log no longer holds `first`, it
-// calls Core::supply_failed. The core sends no other Fetch for this session before that.
+// calls Core::on_fetch_failed. The core sends no other Fetch for this session before that.
 struct Fetch {
   ReplicaId to;
   Session session = 0;
@@ -87,7 +87,7 @@ struct RoleChange {
 
 // The result of the Core::read_index() that returned `id`: the read is linearizable at `index`.
 // None: it failed (leadership changed, or the leader did not reply); ask again.
-struct ReadReady {
+struct ReadState {
   std::uint64_t id = 0;
   std::optional<Index> index;
 };
@@ -97,12 +97,12 @@ struct Output {
   std::vector<Fetch> fetch;
   std::vector<SendSnapshot> send_snapshot;
   std::vector<Message> send_now;
-  std::vector<ReadReady> reads;
+  std::vector<ReadState> reads;
   // Set if role, term or known leader changed. The host then forgets what it had admitted in flight
   // (rule A2).
   std::optional<RoleChange> role_change;
   // Set if a leader's log contradicts what is committed here, from this index on. The host halts
-  // this replica and raises the alarm. The core has already stopped, as after Core::on_damaged.
+  // this replica and raises the alarm. The core has already stopped, as after Core::on_corrupt.
   std::optional<Index> divergence;
   // Every entry up to here is committed. Never decreases.
   Index commit;

@@ -68,14 +68,14 @@ void Progress::on_sent(std::uint64_t entries, std::size_t bytes, Index commit) {
   on_commit_sent(commit);
   if (state_ == ProgressState::kProbe) {
     waiting_ = true;
-    probe_out_ = true;
+    probe_sent_ = true;
     return;
   }
   if (entries > 0) {
     next_ = next_ + entries;
     inflights_.add(Index(next_.value() - 1), bytes);
   }
-  waiting_ = inflights_.full() || (entries > 0 && buggify(Buggify::kRaftWindowShut));
+  waiting_ = inflights_.full() || (entries > 0 && buggify(Buggify::kRaftWindowFull));
 }
 
 void Progress::on_commit_sent(Index commit) { sent_commit_ = std::max(sent_commit_, commit); }
@@ -110,14 +110,14 @@ bool Progress::on_rejected(Index previous, Index retry_after) {
   // Messages in flight have a previous index in [match, next), so this reply is old.
   if (previous <= match_ || previous >= next_ || state_ == ProgressState::kSnapshot) return false;
   // After a snapshot no probe is in flight yet, even if next() is where an earlier one began.
-  if (state_ == ProgressState::kProbe && (previous.next() != next_ || !probe_out_)) return false;
+  if (state_ == ProgressState::kProbe && (previous.next() != next_ || !probe_sent_)) return false;
   become_probe();
   const Index below(previous.value() - 1);
   probe_from(std::max(std::min(retry_after, below), match_).next());
   return true;
 }
 
-void Progress::on_heartbeat_answered() { waiting_ = false; }
+void Progress::on_heartbeat_ack() { waiting_ = false; }
 
 void Progress::on_unreachable() {
   // In kProbe the open probe stays open until the follower replies to a heartbeat. Otherwise an
@@ -157,7 +157,7 @@ bool Progress::take_recently_active() {
 void Progress::reset(ProgressState state) {
   state_ = state;
   waiting_ = false;
-  probe_out_ = false;
+  probe_sent_ = false;
   inflights_.clear();
 }
 

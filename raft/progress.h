@@ -65,7 +65,7 @@ class Inflights {
   };
   Limits limits_;
   // Oldest first.
-  Ring<Message> messages_;
+  RingBuffer<Message> messages_;
   std::size_t bytes_ = 0;
 };
 
@@ -113,7 +113,7 @@ class Progress {
   // The follower replied to a heartbeat, so an earlier message without a reply may be lost. A probe
   // may be repeated. A full window lets one message without entries through; the reply to it shows
   // what is lost.
-  void on_heartbeat_answered();
+  void on_heartbeat_ack();
   // The connection broke, so messages in flight are lost. kReplicate becomes kProbe. In kProbe the
   // next reply to a heartbeat repeats the probe; in kSnapshot the host reports how the transfer
   // ended.
@@ -136,7 +136,7 @@ class Progress {
   [[nodiscard]] bool recently_active() const { return recently_active_; }
   bool take_recently_active();
   // The same since the last call but one. A follower that replies regularly is never silent.
-  [[nodiscard]] bool answers() const { return recently_active_ || was_active_; }
+  [[nodiscard]] bool is_responsive() const { return recently_active_ || was_active_; }
 
  private:
   void reset(ProgressState state);
@@ -151,7 +151,7 @@ class Progress {
   // A probe has no reply yet, or the window was full after the last message.
   bool waiting_ = false;
   // In kProbe: a message was sent that the follower may reject.
-  bool probe_out_ = false;
+  bool probe_sent_ = false;
   bool fetching_ = false;
   bool recently_active_ = false;
   bool was_active_ = false;

@@ -14,14 +14,14 @@
 namespace lignum::raft {
 
 Index committed_index(std::span<const ReplicaId> voters, const MatchOf& match) {
-  if (voters.empty()) return kEverything;
+  if (voters.empty()) return kMaxIndex;
   std::array<Index, kMembersMax> held{};
   CHECK(voters.size() <= held.size());
   std::ranges::transform(voters, held.begin(),
                          [&](const ReplicaId& voter) { return match(voter).value_or(Index()); });
   // With a majority of m voters, the m-th highest index is the highest that a majority holds.
   const auto first = held.begin();
-  const auto rank = static_cast<std::ptrdiff_t>(majority_of(voters.size())) - 1;
+  const auto rank = static_cast<std::ptrdiff_t>(quorum_size(voters.size())) - 1;
   const auto end = first + static_cast<std::ptrdiff_t>(voters.size());
   std::nth_element(first, first + rank, end, std::greater<>());
   return *(first + rank);
@@ -31,15 +31,14 @@ VoteResult vote_result(std::span<const ReplicaId> voters, const VoteOf& vote) {
   std::size_t yes = 0;
   std::size_t open = 0;
   for (const ReplicaId& voter : voters) {
-    const std::optional<bool> answer = vote(voter);
-    if (!answer) {
+    const std::optional<bool> reply = vote(voter);
+    if (!reply) {
       ++open;
-    } else if (*answer) {
+    } else if (*reply) {
       ++yes;
     }
   }
-  const std::size_t majority =
-      majority_of(voters.size());
+  const std::size_t majority = quorum_size(voters.size());
   if (yes >= majority) return VoteResult::kWon;
   return yes + open >= majority ? VoteResult::kPending : VoteResult::kLost;
 }

@@ -25,7 +25,7 @@ enum class VoteResult : std::uint8_t {
 };
 
 // Size of a majority of `voters`; 0 for no voters.
-[[nodiscard]] constexpr std::size_t majority_of(std::size_t voters) {
+[[nodiscard]] constexpr std::size_t quorum_size(std::size_t voters) {
   return voters == 0 ? 0 : voters / 2 + 1;
 }
 
@@ -34,9 +34,9 @@ using MatchOf = FunctionRef<std::optional<Index>(const ReplicaId&)>;
 // A voter's reply; none if it has not replied yet. Called once for each voter.
 using VoteOf = FunctionRef<std::optional<bool>(const ReplicaId&)>;
 
-// The highest index that a majority holds; kEverything for the empty set. At most kMembersMax
+// The highest index that a majority holds; kMaxIndex for the empty set. At most kMembersMax
 // voters (CHECKed).
-inline constexpr Index kEverything{std::numeric_limits<Index::rep>::max()};
+inline constexpr Index kMaxIndex{std::numeric_limits<Index::rep>::max()};
 [[nodiscard]] Index committed_index(std::span<const ReplicaId> voters, const MatchOf& match);
 [[nodiscard]] VoteResult vote_result(std::span<const ReplicaId> voters, const VoteOf& vote);
 

@@ -23,7 +23,7 @@
 
 namespace lignum::raft {
 
-class ReadTracker {
+class ReadIndexTracker {
  public:
   struct Read {
     std::uint64_t id = 0;
@@ -36,34 +36,36 @@ class ReadTracker {
   };
 
   // `first_id` is the id of this replica's first read.
-  explicit ReadTracker(std::uint64_t first_id) : next_id_(first_id) {}
+  explicit ReadIndexTracker(std::uint64_t first_id) : next_id_(first_id) {}
 
   // All reads: collected, in rounds, and requested from the leader.
-  [[nodiscard]] std::size_t size() const { return gathered_.size() + in_rounds_ + asked_.size(); }
-  [[nodiscard]] std::uint64_t mint_id() { return next_id_++; }
+  [[nodiscard]] std::size_t size() const {
+    return pending_.size() + reads_in_rounds_ + forwarded_.size();
+  }
+  [[nodiscard]] std::uint64_t allocate_id() { return next_id_++; }
 
   // ---- Leader.
-  void gather(Read read) { gathered_.push_back(read); }
-  [[nodiscard]] bool gathering() const { return !gathered_.empty(); }
+  void add_request(Read read) { pending_.push_back(read); }
+  [[nodiscard]] bool has_pending() const { return !pending_.empty(); }
   // Begins a round for the collected reads, at this commit index.
   void begin_round(Index commit);
   // Sequence number of the newest round; 0 before the first.
   [[nodiscard]] std::uint64_t sequence() const { return sequence_; }
-  void answered(const ReplicaId& replica, std::uint64_t sequence);
+  void record_ack(const ReplicaId& replica, std::uint64_t sequence);
   // Removes and returns the reads of every round that `membership` has confirmed. `self` always
   // counts as a reply.
   [[nodiscard]] std::vector<Confirmed> take_confirmed(const Membership& membership,
                                                       const ReplicaId& self);
 
   // ---- Follower.
-  void ask(std::uint64_t id) { asked_.push_back({.id = id, .age = 0}); }
+  void add_forwarded(std::uint64_t id) { forwarded_.push_back({.id = id, .age = 0}); }
   // Ends a request; false if `id` is not open.
   bool close(std::uint64_t id);
   // Fails requests without a reply after `patience` ticks.
-  void tick(Ticks patience, std::vector<ReadReady>& ready);
+  void tick(Ticks timeout, std::vector<ReadState>& ready);
 
   // Removes all reads, and adds this replica's own to `ready` as failed.
-  void fail_all(std::vector<ReadReady>& ready);
+  void fail_all(std::vector<ReadState>& ready);
 
  private:
   struct Round {
@@ -71,19 +73,19 @@ class ReadTracker {
     Index index;
     std::vector<Read> reads;
   };
-  struct Asked {
+  struct ForwardedRead {
     std::uint64_t id = 0;
     Ticks age = 0;
   };
   std::uint64_t next_id_;
   std::uint64_t sequence_ = 0;
-  std::vector<Read> gathered_;
+  std::vector<Read> pending_;
   std::deque<Round> rounds_;
   // Number of reads in all rounds.
-  std::size_t in_rounds_ = 0;
+  std::size_t reads_in_rounds_ = 0;
   // The newest sequence number that each replica has returned.
-  std::map<ReplicaId, std::uint64_t> answers_;
-  std::deque<Asked> asked_;
+  std::map<ReplicaId, std::uint64_t> acks_;
+  std::deque<ForwardedRead> forwarded_;
 };
 
 }  // namespace lignum::raft

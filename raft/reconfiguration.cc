@@ -65,7 +65,7 @@ Result<LogId> Core::State::change_membership(std::span<const MemberChange> chang
   TRY(check_promotions(joint));
   // If no voter changes, majorities stay the same and one entry is enough.
   if (joint.voters == joint.outgoing) {
-    TRY_ASSIGN(simple, change_simply(membership(), changes));
+    TRY_ASSIGN(simple, apply_simple_change(membership(), changes));
     return append_membership(simple);
   }
   return append_membership(joint);
@@ -83,7 +83,7 @@ LogId Core::State::append_membership(const Membership& next) {
   entry.payload = encode(next);
   const LogId id = accept(std::move(entry));
   configs.append(id.index, next);
-  leading()->track_members(context(), last_session);
+  leading()->update_progress_map(context(), last_session);
   return id;
 }
 
@@ -98,16 +98,16 @@ void Core::State::on_membership_committed() {
     CHECK(left.has_value());
     append_membership(*left);
     // The new voters may already hold the entry. (A group of one does not: its own flush is open.)
-    advance_commit();
+    maybe_commit();
     return;
   }
-  leader->let_members_go(context());
+  leader->drop_removed_members(context());
   if (membership().is_voter(self)) return;
   // A removed leader leads until the configuration without it is committed. It tells the others
   // that it is, and asks the voter with the longest log to campaign (thesis 4.2.2).
   leader->send_heartbeats(context());
-  if (const auto successor = leader->successor(context())) {
-    send(*successor, TimeoutNow{.term = hard_state.term});
+  if (const auto best_transferee = leader->best_transferee(context())) {
+    send(*best_transferee, TimeoutNow{.term = hard_state.term});
   }
   become_follower(hard_state.term, std::nullopt);
 }

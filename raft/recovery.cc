@@ -131,9 +131,10 @@ HardState recovered_hard_state(const RecoveryPlan& plan, const Survivor& survivo
   return state;
 }
 
-RecoveryStep recovery_step(const RecoveryPlan& plan, const Survivor& told, const Survivor& now) {
-  if (now == told) return RecoveryStep::kTodo;
-  if (now.self != told.self || now.group != told.group) return RecoveryStep::kChanged;
+RecoveryStep recovery_step(const RecoveryPlan& plan, const Survivor& reported,
+                           const Survivor& now) {
+  if (now == reported) return RecoveryStep::kTodo;
+  if (now.self != reported.self || now.group != reported.group) return RecoveryStep::kChanged;
   // Also done if the log has continued since, or if a later recovery changed it.
   if (now.membership.recovery >= plan.membership.recovery) return RecoveryStep::kDone;
   const bool fenced = now.hard_state.recovery >= plan.membership.recovery;

@@ -85,7 +85,7 @@ enum class RecoveryStep : std::uint8_t {
   kDone,     // this replica's part is done
   kChanged,  // the replica has changed otherwise, and the plan no longer fits it
 };
-[[nodiscard]] RecoveryStep recovery_step(const RecoveryPlan& plan, const Survivor& told,
+[[nodiscard]] RecoveryStep recovery_step(const RecoveryPlan& plan, const Survivor& reported,
                                          const Survivor& now);
 
 }  // namespace lignum::raft

@@ -14,7 +14,7 @@ namespace lignum::raft {
 
 // T is cheap to create and copy. Removed elements stay in memory until they are overwritten.
 template <class T>
-class Ring {
+class RingBuffer {
  public:
   [[nodiscard]] std::size_t size() const { return size_; }
   [[nodiscard]] bool empty() const { return size_ == 0; }

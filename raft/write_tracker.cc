@@ -14,15 +14,15 @@
 
 namespace lignum::raft {
 
-PersistOp& WriteTracker::gathering() {
-  return gathering_ ? *gathering_ : gathering_.emplace(std::exchange(spare_, {}));
+PersistOp& WriteTracker::pending_op() {
+  return pending_op_ ? *pending_op_ : pending_op_.emplace(std::exchange(spare_, {}));
 }
 
-std::optional<Index> WriteTracker::gathered_last() const {
-  if (!gathering_) return std::nullopt;
-  if (!gathering_->append.empty()) return gathering_->append.back().header.index;
-  if (gathering_->restore) return gathering_->restore->id.index;
-  return gathering_->truncate_after;
+std::optional<Index> WriteTracker::pending_last_index() const {
+  if (!pending_op_) return std::nullopt;
+  if (!pending_op_->append.empty()) return pending_op_->append.back().header.index;
+  if (pending_op_->restore) return pending_op_->restore->id.index;
+  return pending_op_->truncate_after;
 }
 
 void WriteTracker::save(const HardState& hard_state) {
@@ -32,20 +32,20 @@ void WriteTracker::save(const HardState& hard_state) {
   CHECK(hard_state.recovery >= hard_state_.recovery);
   // Entries of an earlier term that were collected before may be flushed with this newer hard
   // state. That is safe, because the host writes the hard state first.
-  gathering().hard_state = hard_state;
+  pending_op().hard_state = hard_state;
   hard_state_ = hard_state;
 }
 
 void WriteTracker::append(Entry entry) {
   CHECK(entry.header.term <= hard_state_.term);
-  if (const std::optional<Index> last = gathered_last()) {
+  if (const std::optional<Index> last = pending_last_index()) {
     CHECK(entry.header.index == last->next());
   }
-  gathering().append.push_back(std::move(entry));
+  pending_op().append.push_back(std::move(entry));
 }
 
 void WriteTracker::truncate_after(Index last_kept) {
-  PersistOp& op = gathering();
+  PersistOp& op = pending_op();
   if (!op.append.empty()) {
     // The entry before the first collected one. It was handed over earlier.
     const Index before(op.append.front().header.index.value() - 1);
@@ -63,21 +63,21 @@ void WriteTracker::truncate_after(Index last_kept) {
 }
 
 void WriteTracker::restore(const Snapshot& snapshot) {
-  PersistOp& op = gathering();
+  PersistOp& op = pending_op();
   op.restore = snapshot;
   op.truncate_after.reset();
   op.append.clear();
 }
 
 void WriteTracker::send_after(Message message) {
-  gathering().send_after_persist.push_back(std::move(message));
+  pending_op().send_after_persist.push_back(std::move(message));
 }
 
 std::optional<PersistOp> WriteTracker::take(LogId last, std::uint64_t truncation) {
-  if (!gathering_) return std::nullopt;
-  CHECK(gathered_last().value_or(last.index) == last.index);
-  PersistOp op = *std::move(gathering_);
-  gathering_.reset();
+  if (!pending_op_) return std::nullopt;
+  CHECK(pending_last_index().value_or(last.index) == last.index);
+  PersistOp op = *std::move(pending_op_);
+  pending_op_.reset();
   op.token = {.sequence = ++last_sequence_,
               .truncation = truncation,
               .last = last,

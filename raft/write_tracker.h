@@ -43,8 +43,8 @@ class WriteTracker {
 
   // True if no operation is being collected or flushed. Then a promise about everything accepted
   // may be sent at once.
-  [[nodiscard]] bool idle() const { return !gathering_ && outstanding_.empty(); }
-  [[nodiscard]] bool has_op() const { return gathering_.has_value(); }
+  [[nodiscard]] bool idle() const { return !pending_op_ && outstanding_.empty(); }
+  [[nodiscard]] bool has_op() const { return pending_op_.has_value(); }
   // Hands the operation over with its token; none if nothing was collected. `last` is the last
   // entry of the log after it (CHECKed if the operation changes the log), `truncation` is
   // LogView::truncation().
@@ -61,16 +61,16 @@ class WriteTracker {
   [[nodiscard]] std::size_t outstanding() const { return outstanding_.size(); }
 
  private:
-  PersistOp& gathering();
+  PersistOp& pending_op();
   // The last index of the log after the collected operation; none if it does not change the log.
-  [[nodiscard]] std::optional<Index> gathered_last() const;
+  [[nodiscard]] std::optional<Index> pending_last_index() const;
 
   HardState durable_hard_state_;
   // As in the newest operation.
   HardState hard_state_;
-  std::optional<PersistOp> gathering_;
+  std::optional<PersistOp> pending_op_;
   std::uint64_t last_sequence_ = 0;
-  Ring<WriteToken> outstanding_;
+  RingBuffer<WriteToken> outstanding_;
   // Memory for the next operation.
   PersistOp spare_;
 };

@@ -37,9 +37,9 @@ using namespace lignum::server;  // NOLINT(google-build-using-namespace): this f
 
 // What a stop may take beyond the time it gives itself: together below the five seconds that are
 // promised.
-constexpr std::chrono::milliseconds kBesideStop{250};
+constexpr std::chrono::milliseconds kStopMargin{250};
 // For whoever reads stderr to take the last words of a process.
-constexpr std::chrono::milliseconds kWordsWaitMax{1000};
+constexpr std::chrono::milliseconds kFatalWriteTimeout{1000};
 CommandInput gather_input(int argc, char** argv) {
   CommandInput input{.arguments = std::vector<std::string>(argv + 1, argv + argc),
                      .environment = {},
@@ -53,7 +53,7 @@ CommandInput gather_input(int argc, char** argv) {
   return input;
 }
 
-void say_last(std::string_view text) { write_last_words(text, kWordsWaitMax); }
+void print_fatal(std::string_view text) { write_fatal_message(text, kFatalWriteTimeout); }
 
 // Nobody caught an exception. Where there is no memory for something that cannot be refused, what
 // was acknowledged is on disk, and the next start recovers.
@@ -61,7 +61,8 @@ void say_last(std::string_view text) { write_last_words(text, kWordsWaitMax); }
   try {
     if (const auto thrown = std::current_exception()) std::rethrow_exception(thrown);
   } catch (const std::bad_alloc&) {
-    say_last("logd: fatal: out of memory: see limits.memory in docs/operating/configuration.md\n");
+    print_fatal(
+        "logd: fatal: out of memory: see limits.memory in docs/operating/configuration.md\n");
     std::_Exit(1);
   } catch (...) {
     __gnu_cxx::__verbose_terminate_handler();
@@ -83,7 +84,7 @@ lignum::Error start_error(const std::error_code& code, std::string_view what) {
 }
 
 int complain(const lignum::Error& error) {
-  say_last(fmt::format("logd: {}\n", error.message()));
+  print_fatal(fmt::format("logd: {}\n", error.message()));
   return exit_code(error);
 }
 
@@ -94,7 +95,7 @@ int recover(const Command& command) {
        .now = read_clocks(),
        .read_file = [](const std::string& file) { return read_small_file(file, "file of facts"); },
        .print = [](const std::string& text) { fmt::print("{}", text); },
-       .remark = [](const std::string& text) { fmt::print(stderr, "logd: {}\n", text); }});
+       .warn = [](const std::string& text) { fmt::print(stderr, "logd: {}\n", text); }});
   return done ? 0 : complain(done.error());
 }
 
@@ -106,17 +107,17 @@ int restore(const Command& command) {
   }
   // Each line appears at once, also in a file.
   std::setvbuf(stdout, nullptr, _IOLBF, 0);
-  const auto done = run_restore(
-      command.restore,
-      {.data = options.data,
-       .token_file = options.token_file,
-       .key_file = options.backup_key_file,
-       .now = read_clocks(),
-       .make_number = mint_number,
-       .make_token = mint_token,
-       .print = [](const std::string& text) { fmt::print("{}", text); },
-       .remark = [](const std::string& text) { fmt::print(stderr, "logd: {}\n", text); },
-       .progress = progress});
+  const auto done =
+      run_restore(command.restore,
+                  {.data = options.data,
+                   .token_file = options.token_file,
+                   .key_file = options.backup_key_file,
+                   .now = read_clocks(),
+                   .make_number = generate_number,
+                   .make_token = generate_token,
+                   .print = [](const std::string& text) { fmt::print("{}", text); },
+                   .warn = [](const std::string& text) { fmt::print(stderr, "logd: {}\n", text); },
+                   .progress = progress});
   if (done) return 0;
   // The place of the backups may be what is refused.
   const std::string& why = done.error().message();
@@ -131,12 +132,12 @@ Result<Settings> read_settings(const CommandInput& input) {
 
 // Until SIGTERM or SIGINT.
 void serve(App& app, Signals& signals, const CommandInput& input) {
-  constexpr std::chrono::seconds kLook{1};
+  constexpr std::chrono::seconds kTickInterval{1};
   while (true) {
-    switch (signals.wait(kLook)) {
+    switch (signals.wait(kTickInterval)) {
       case Signals::Event::kNone:
         app.watch_directory();
-        app.give_back_memory();
+        app.release_memory();
         break;
       case Signals::Event::kReload:
         app.reload(read_settings(input));
@@ -159,7 +160,7 @@ int run(int argc, char** argv) {
   if (command->action == Action::kRecover) return recover(*command);
   if (command->action == Action::kRestore) return restore(*command);
   // Before any other thread, and longer than the App, so that its end is watched too.
-  Signals signals(App::kStopMax + kBesideStop);
+  Signals signals(App::kStopMax + kStopMargin);
   App app(std::move(command->settings));
   if (const auto started = app.start(); !started) return complain(started.error());
   serve(app, signals, input);
@@ -171,7 +172,7 @@ int run(int argc, char** argv) {
 }  // namespace
 
 int main(int argc, char** argv) {
-  lignum::set_last_words_writer(say_last);
+  lignum::set_fatal_message_writer(print_fatal);
   std::set_terminate(end_for_exception);
   try {
     return run(argc, argv);

@@ -32,10 +32,10 @@
 #include "cli/config/session.h"
 #include "cli/output/exit_code.h"
 #include "net/client/client.h"
-#include "storage/io/sleep.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
+#include "storage/io/sleep.h"
 
 namespace lignum::cli {
 
@@ -294,7 +294,7 @@ Agent::Agent(Session& session, const FollowOptions& options, const StateFile& fi
       state_file_(file),
       client_(&session.client),
       unsure_(state.unsure),
-      positions_lost_(!state.damage.empty()),
+      positions_lost_(!state.corruption.empty()),
       files_({.patterns = options.patterns,
               .excluded = options.excluded,
               .from_end = options.from_end,
@@ -308,7 +308,7 @@ Agent::Agent(Session& session, const FollowOptions& options, const StateFile& fi
       quiet_since_(Clock::now()) {
   if (state.anchor) anchors_.push_back(*state.anchor);
   if (positions_lost_) {
-    session.terminal.status(state.damage + "; the positions are looked for in the log");
+    session.terminal.status(state.corruption + "; the positions are looked for in the log");
   }
   if (!options.journal) return;
   journal_.emplace(
@@ -350,7 +350,7 @@ Outcome Agent::run() {
     if (failed_ || (options_.once && at_ends)) break;
     monitor_outage(now);
     store_if_due(now);
-    if (!busy) pause_for(records_.empty() ? kScanEvery : kRetryEvery);
+    if (!busy) interruptible_sleep(records_.empty() ? kScanEvery : kRetryEvery);
   }
   return finish();
 }
@@ -678,7 +678,7 @@ void Agent::monitor_outage(Clock::time_point now) {
     return;
   }
   if (waiting_ || now - quiet_since_ < kOutageNoticeDelay) return;
-  if (const auto append_error = client_->append_trouble()) tell_waiting(append_error->message());
+  if (const auto append_error = client_->append_error()) tell_waiting(append_error->message());
 }
 
 void Agent::tell_waiting(std::string_view reason) {

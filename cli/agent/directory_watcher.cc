@@ -216,7 +216,7 @@ std::vector<DirectoryWatcher::Found> DirectoryWatcher::rotated(const std::string
   std::vector<Found> found;
   for (int attempt = 0; attempt < kAttemptsMax; ++attempt) {
     if (open_rotated(real, is_wanted, found)) break;
-    pause_for(std::chrono::milliseconds(1));
+    interruptible_sleep(std::chrono::milliseconds(1));
   }
   return found;
 }
@@ -244,7 +244,7 @@ std::optional<DirectoryWatcher::Found> DirectoryWatcher::numbered(const std::str
       }
     }
     if (is_current(parent, directory)) return std::nullopt;
-    pause_for(std::chrono::milliseconds(1));
+    interruptible_sleep(std::chrono::milliseconds(1));
   }
   return std::nullopt;
 }

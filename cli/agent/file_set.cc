@@ -165,7 +165,7 @@ void FileSet::visit(const std::string& path) {
     closed->second.seen_ns = now_ns_;
     return;
   }
-  if (!has_room()) {
+  if (!has_capacity()) {
     if (!crowded_) first_visited_ = path;
     crowded_ = true;
     return;
@@ -185,21 +185,21 @@ void FileSet::visit(const std::string& path) {
 FileSet::Progress FileSet::read(std::span<char> buffer, Clock::time_point now,
                                 std::deque<FollowedRecord>& records, const Send& send) {
   Progress progress;
-  bool has_room = send();
+  bool has_capacity = send();
   auto next = paths_.lower_bound(first_read_);
   for (std::size_t left = paths_.size(); left > 0; --left) {
     if (next == paths_.end()) next = paths_.begin();
     const Progress one =
-        read_path(next->second, has_room ? buffer : std::span<char>(), now, records);
+        read_path(next->second, has_capacity ? buffer : std::span<char>(), now, records);
     progress.busy = progress.busy || one.busy;
     progress.added = progress.added || one.added;
     ++next;
-    if (has_room && !records.empty() && !send()) {
-      has_room = false;
+    if (has_capacity && !records.empty() && !send()) {
+      has_capacity = false;
       first_read_ = next == paths_.end() ? std::string() : next->first;
     }
   }
-  progress.busy = progress.busy && has_room;
+  progress.busy = progress.busy && has_capacity;
   return progress;
 }
 
@@ -287,7 +287,7 @@ void FileSet::check_closed(const FileId& id) {
   const auto found = directories_.numbered(tracked.path, id);
   const bool is_last = paths_[tracked.path].last == id;
   if (found && found->file_stat.bytes > tracked.position) {
-    if (has_room()) {
+    if (has_capacity()) {
       closed_.erase(closed);
       reopen(std::move(tracked));
     } else {
@@ -397,7 +397,7 @@ void FileSet::reopen(TrackedFile tracked) {
   if (tracked.id != file_stat.id) truncated_.insert(tracked.id);
   tracked.id = file_stat.id;
   const bool is_recent = now_ns_ - file_stat.written_ns < kRecentNs;
-  if (has_room() && (is_at_path || is_recent || file_stat.bytes > tracked.position)) {
+  if (has_capacity() && (is_at_path || is_recent || file_stat.bytes > tracked.position)) {
     add(at.files.size(), std::move(tracked), *std::move(file));
   } else {
     closed_.insert_or_assign(tracked.id, std::move(tracked));
@@ -624,7 +624,7 @@ void FileSet::add_new(const std::string& path, std::size_t index, std::uint64_t 
                       .seen_ns = seen_ns,
                       .written_ns = file_stat.written_ns,
                       .start = position};
-  if (has_room()) {
+  if (has_capacity()) {
     add(index, std::move(tracked), std::move(file));
   } else {
     // check_all_closed() opens it again.

@@ -171,7 +171,7 @@ class FileSet {
   [[nodiscard]] bool knows(const LogFile& file) const;
   // The last time at which a file was seen at this path.
   [[nodiscard]] std::optional<std::int64_t> last_seen(const PathFiles& at) const;
-  [[nodiscard]] bool has_room() const { return open_.size() < options_.open_max; }
+  [[nodiscard]] bool has_capacity() const { return open_.size() < options_.open_max; }
   // Reports the error.
   [[nodiscard]] std::optional<LogFile> open(const std::string& path);
   void tell_lost(const TrackedFile& tracked, std::uint64_t position) const;

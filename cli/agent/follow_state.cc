@@ -253,7 +253,8 @@ Result<FollowState> StateFile::load() const {
   if (!text) return FollowState();
   auto state = parse_state(*text);
   if (state) return state;
-  return FollowState{.damage = fmt::format("'{}' is damaged: {}", path_, state.error().message())};
+  return FollowState{.corruption =
+                         fmt::format("'{}' is damaged: {}", path_, state.error().message())};
 }
 
 Result<void> StateFile::store(const FollowState& state) const {

@@ -72,7 +72,7 @@ struct FollowState {
   // When the files were looked at last. 0: never.
   std::int64_t looked_ns = 0;
   // Why the file with the state could not be understood. Then only the log has the positions.
-  std::string damage;
+  std::string corruption;
   // The newest one. Empty before the first record.
   std::optional<Anchor> anchor{};
 };

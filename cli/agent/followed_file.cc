@@ -23,9 +23,9 @@
 #include "net/client/client.h"
 #include "net/client/ingest/item_reader.h"
 #include "net/client/ingest/record_parser.h"
+#include "raft/base/check.h"
 #include "storage/format/record_fields.h"
 #include "storage/parse/container_line.h"
-#include "raft/base/check.h"
 #include "storage/text/utf8.h"
 
 namespace lignum::cli {
@@ -315,7 +315,7 @@ void FollowedFile::add_record(const ingest::Item& item, const FilePosition& next
   auto taken = intake_.take(item);
   // Only strict input is refused.
   CHECK(taken.has_value());
-  has_other_text_ = has_other_text_ || taken->other_text;
+  has_other_text_ = has_other_text_ || taken->invalid_utf8;
   std::size_t left = taken->records.size();
   for (Record& record : taken->records) {
     // A record in parts is in the log once its last part is.

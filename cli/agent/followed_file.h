@@ -18,10 +18,10 @@
 #include "cli/input/multiline.h"
 #include "cli/input/record_lines.h"
 #include "net/client/client.h"
-#include "storage/format/record_fields.h"
 #include "net/client/ingest/item_reader.h"
-#include "net/client/ingest/record_parser.h"
 #include "net/client/ingest/record_builder.h"
+#include "net/client/ingest/record_parser.h"
+#include "storage/format/record_fields.h"
 
 namespace lignum::cli {
 
@@ -200,7 +200,7 @@ class FollowedFile {
   // The value of kPositionField in `input_`. The longest one: records have room for the real one.
   const std::string reserved_position_;
   ingest::InputOptions input_;
-  ingest::RecordIntake intake_;
+  ingest::RecordBuilder intake_;
   PrefixHash prefix_;
   // The last time at which the content was compared or read.
   std::optional<Clock::time_point> compared_at_;

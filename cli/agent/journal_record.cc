@@ -21,8 +21,8 @@
 #include "cli/input/multiline.h"
 #include "net/client/client.h"
 #include "net/client/ingest/item_reader.h"
-#include "net/client/ingest/record_parser.h"
 #include "net/client/ingest/record_builder.h"
+#include "net/client/ingest/record_parser.h"
 #include "raft/base/check.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
@@ -235,7 +235,7 @@ std::string_view unit_of(const JournalEntry& entry) {
 }
 
 std::vector<Record> journal_records(const JournalEntry& entry, const JournalOptions& options,
-                                    const Field& position, ingest::RecordParts& parts) {
+                                    const Field& position, ingest::RecordSplitter& parts) {
   Record record = read_message(entry.value("MESSAGE"), options.input);
   const auto priority = priority_of(entry);
   // journald gives this one to every line of a standard output. A level in the line says more.
@@ -251,7 +251,7 @@ std::vector<Record> journal_records(const JournalEntry& entry, const JournalOpti
     add_reason("the entry has no MESSAGE", record);
   }
   record.fields.push_back(position);
-  if (const auto fits = ingest::RecordParts::check(record); !fits) {
+  if (const auto fits = ingest::RecordSplitter::check(record); !fits) {
     constexpr std::size_t kValueBytesMax = 4096;
     std::vector<Field> source = source_of(entry);
     std::erase_if(source, [](const Field& field) { return field.value.size() > kValueBytesMax; });

@@ -68,6 +68,6 @@ class JournalJoiner {
 [[nodiscard]] std::vector<Record> journal_records(const JournalEntry& entry,
                                                   const JournalOptions& options,
                                                   const Field& position,
-                                                  ingest::RecordParts& parts);
+                                                  ingest::RecordSplitter& parts);
 
 }  // namespace lignum::cli

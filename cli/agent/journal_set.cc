@@ -159,7 +159,7 @@ JournalSet::JournalSet(JournalOptions options, Start start, Notify tell)
     : options_(std::move(options)),
       notify_(std::move(tell)),
       missing_(std::move(start.tracked_files)),
-      parts_("journal-" + random_digits()),
+      deps_("journal-" + random_digits()),
       next_number_(kFirstNumber),
       skips_present_(start.from_end && missing_.empty()) {}
 
@@ -367,7 +367,7 @@ void JournalSet::add_records(Journal& journal, std::deque<FollowedRecord>& recor
   };
   while (const auto joined = journal.joiner.next()) {
     const Field position{.name = std::string(kPositionField), .value = position_text(joined->end)};
-    std::vector<Record> parts = journal_records(joined->entry, options_, position, parts_);
+    std::vector<Record> parts = journal_records(joined->entry, options_, position, deps_);
     std::size_t left = parts.size();
     for (Record& record : parts) {
       // A record in parts is in the log once its last part is.

@@ -128,7 +128,7 @@ class JournalSet {
   std::vector<std::unique_ptr<Journal>> journals_;
   // Of files that were not found.
   std::vector<TrackedJournal> missing_;
-  ingest::RecordParts parts_;
+  ingest::RecordSplitter deps_;
   std::uint32_t next_number_;
   bool skips_present_;
   Volatile volatile_;

@@ -19,12 +19,12 @@
 #include "cli/input/input_file.h"
 #include "net/client/client.h"
 #include "net/client/ingest/item_reader.h"
-#include "net/client/ingest/record_parser.h"
 #include "net/client/ingest/record_builder.h"
-#include "storage/text/units.h"
+#include "net/client/ingest/record_parser.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 
@@ -305,7 +305,7 @@ void OutageMonitor::look(std::chrono::steady_clock::time_point now) {
     return;
   }
   if (waiting_ || now - quiet_since_ < kTimeout) return;
-  if (const auto append_error = client_.append_trouble()) {
+  if (const auto append_error = client_.append_error()) {
     waiting_ = true;
     notify_(fmt::format("append waits: {}", append_error->message()));
   }
@@ -328,20 +328,20 @@ std::string InputNotes::Kind::text(std::string_view what) const {
                      why.empty() ? "" : ": ", why);
 }
 
-void InputNotes::note(const ingest::RecordIntake::Taken& taken, const InputPosition& position) {
+void InputNotes::note(const ingest::RecordBuilder::Taken& taken, const InputPosition& position) {
   if (taken.unparsed) unparsed_.add(position, taken.unparsed->message());
-  if (taken.oddity) odd_.add(position, taken.oddity->message());
+  if (taken.warning) odd_.add(position, taken.warning->message());
   if (taken.unscaled) unscaled_.add(position, taken.unscaled->message());
-  if (taken.other_text) {
+  if (taken.invalid_utf8) {
     other_text_.add(position, "searches do not find words with such letters; iconv converts them");
   }
   if (taken.cut) {
     cut_.add(position, "");
-    parts_ += taken.records.size();
+    deps_ += taken.records.size();
   }
 }
 
-void InputNotes::note(const ingest::ItemReader::LeftOut& left_out, const InputPosition& file) {
+void InputNotes::note(const ingest::ItemReader::SkippedInput& left_out, const InputPosition& file) {
   if (left_out.nul_bytes == 0) return;
   left_out_.add({.file = file.file, .item = left_out.first_item, .format = file.format}, "");
   nul_bytes_ += left_out.nul_bytes;
@@ -363,7 +363,7 @@ std::vector<std::string> InputNotes::lines() const {
     lines.push_back(other_text_.text("with text that is not UTF-8, stored unchanged"));
   }
   if (cut_.count > 0) {
-    lines.push_back(cut_.text(fmt::format("over the record limit, stored in {} parts", parts_)));
+    lines.push_back(cut_.text(fmt::format("over the record limit, stored in {} parts", deps_)));
   }
   if (nul_bytes_ > 0) {
     const InputPosition& first = left_out_.first;

@@ -180,8 +180,8 @@ class OutageMonitor {
 // Counts odd input that append stored, and remembers the first item of each kind.
 class InputNotes {
  public:
-  void note(const ingest::RecordIntake::Taken& taken, const InputPosition& position);
-  void note(const ingest::ItemReader::LeftOut& left_out, const InputPosition& file);
+  void note(const ingest::RecordBuilder::Taken& taken, const InputPosition& position);
+  void note(const ingest::ItemReader::SkippedInput& left_out, const InputPosition& file);
 
   // One line for each kind that occurred.
   [[nodiscard]] std::vector<std::string> lines() const;
@@ -203,7 +203,7 @@ class InputNotes {
   Kind unscaled_;
   Kind other_text_;
   Kind cut_;
-  std::uint64_t parts_ = 0;
+  std::uint64_t deps_ = 0;
   // Of NUL bytes.
   Kind left_out_;
   std::uint64_t nul_bytes_ = 0;

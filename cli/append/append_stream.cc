@@ -92,7 +92,7 @@ Result<std::size_t> open_stream(Session& session, const AppendOptions& options,
 
 Result<std::size_t> await_stream(Session& session, const AppendOptions& options,
                                  const ShardName& name, ReadAhead& ahead) {
-  constexpr std::chrono::milliseconds kLookEvery{100};
+  constexpr std::chrono::milliseconds kCheckInterval{100};
   const Alarm answered;
   std::atomic<bool> give_up{false};
   auto asking = std::async(std::launch::async, [&] {
@@ -102,7 +102,7 @@ Result<std::size_t> await_stream(Session& session, const AppendOptions& options,
   });
   ahead.read_until(answered);
   const auto until = ahead.ended() ? Clock::now() + deadline_of(options) : Clock::time_point::max();
-  while (asking.wait_for(kLookEvery) != std::future_status::ready) {
+  while (asking.wait_for(kCheckInterval) != std::future_status::ready) {
     if (session.interrupted.load() || Clock::now() >= until) give_up = true;
   }
   auto shards = asking.get();

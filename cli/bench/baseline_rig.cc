@@ -33,9 +33,9 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
-#include "storage/io/file.h"
 #include "storage/format/record.h"
 #include "storage/format/record_batch_builder.h"
+#include "storage/io/file.h"
 #include "storage/io/posix_file.h"
 
 namespace lignum::cli {

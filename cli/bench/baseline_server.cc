@@ -29,8 +29,8 @@
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
-#include "storage/io/file.h"
 #include "storage/format/record_batch.h"
+#include "storage/io/file.h"
 
 namespace lignum::cli {
 

@@ -33,13 +33,13 @@ std::int64_t Histogram::end_of(std::size_t part) {
 
 void Histogram::record(std::int64_t value, std::uint64_t count) {
   const std::int64_t bounded = std::clamp<std::int64_t>(value, 0, kValueMax);
-  parts_[part_of(static_cast<std::uint64_t>(bounded))] += count;
+  deps_[part_of(static_cast<std::uint64_t>(bounded))] += count;
   count_ += count;
   max_ = std::max(max_, bounded);
 }
 
 void Histogram::merge(const Histogram& other) {
-  for (std::size_t part = 0; part < kParts; ++part) parts_[part] += other.parts_[part];
+  for (std::size_t part = 0; part < kParts; ++part) deps_[part] += other.deps_[part];
   count_ += other.count_;
   max_ = std::max(max_, other.max_);
 }
@@ -50,7 +50,7 @@ std::int64_t Histogram::quantile(double fraction) const {
   const auto rank = std::max<std::uint64_t>(1, static_cast<std::uint64_t>(wanted));
   std::uint64_t seen = 0;
   for (std::size_t part = 0; part < kParts; ++part) {
-    seen += parts_[part];
+    seen += deps_[part];
     if (seen >= rank) return std::min(end_of(part), max_);
   }
   return max_;

@@ -46,7 +46,7 @@ class Histogram {
   static std::size_t part_of(std::uint64_t value);
   static std::int64_t end_of(std::size_t part);
 
-  std::array<std::uint64_t, kParts> parts_{};
+  std::array<std::uint64_t, kParts> deps_{};
   std::uint64_t count_ = 0;
   std::int64_t max_ = 0;
 };

@@ -33,19 +33,19 @@
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
 #include "net/client/client.h"
-#include "net/client/producer/producer_batch.h"
 #include "net/client/ingest/item_reader.h"
-#include "net/client/ingest/record_parser.h"
 #include "net/client/ingest/record_builder.h"
+#include "net/client/ingest/record_parser.h"
+#include "net/client/producer/producer_batch.h"
 #include "net/client/tail/stream_selector.h"
-#include "storage/parse/level_parser.h"
-#include "storage/text/units.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
 #include "storage/format/compression.h"
 #include "storage/format/level.h"
 #include "storage/format/record_batch.h"
+#include "storage/parse/level_parser.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 
@@ -411,7 +411,7 @@ class BatchInput {
 
   const AppendOptions& options_;
   const std::atomic<bool>& interrupted_;
-  ingest::RecordIntake intake_;
+  ingest::RecordBuilder intake_;
   InputNotes notes_;
   std::vector<Record> records_;
   // Without the overhead of the batch.
@@ -582,7 +582,7 @@ class Appender final : AppendListener {
     while (!client.flush_for(kInputPollInterval)) {
       const std::chrono::milliseconds timeout =
           session_.interrupted.load() ? kFinalFlushTimeout : deadline_of(options_);
-      std::optional<Error> append_error = client.append_trouble();
+      std::optional<Error> append_error = client.append_error();
       // A halted group needs a repair, and no writer is waiting any more.
       const bool halted = append_error && append_error->code() == Errc::kHalted;
       if (!halted && std::chrono::steady_clock::now() - ended < timeout) continue;
@@ -724,7 +724,7 @@ class Appender final : AppendListener {
   const AppendOptions& options_;
   AppendReport report_;
   Output output_;
-  ingest::RecordIntake intake_;
+  ingest::RecordBuilder intake_;
   InputNotes notes_;
   std::chrono::steady_clock::time_point told_;
   // The input is a terminal.

@@ -29,22 +29,22 @@
 #include "cli/config/session.h"
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
-#include "net/client/backup/verify.h"
-#include "net/client/backup/expiry.h"
-#include "net/client/backup/repository.h"
-#include "net/client/backup/backup_keys.h"
 #include "net/client/backup/backup_job.h"
-#include "storage/object/object_store.h"
+#include "net/client/backup/backup_keys.h"
+#include "net/client/backup/expiry.h"
 #include "net/client/backup/key_file.h"
+#include "net/client/backup/repository.h"
 #include "net/client/backup/runner.h"
-#include "storage/object/store_url.h"
+#include "net/client/backup/verify.h"
 #include "net/client/client.h"
 #include "net/proto/backup.pb.h"
-#include "storage/text/units.h"
 #include "net/tls/cluster_keys.h"
 #include "net/wire/cluster_lineage.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/object/object_store.h"
+#include "storage/object/store_url.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 
@@ -131,9 +131,8 @@ std::unexpected<Error> no_backup(const std::string& url) {
 }
 
 // Opens a store to read the backups in it, also those that were deleted or overwritten.
-Result<std::unique_ptr<storage::BackupStore>> open_for_reading(Terminal& terminal,
-                                                           const std::string& url,
-                                                           const std::atomic<bool>& interrupted) {
+Result<std::unique_ptr<storage::ObjectStore>> open_for_reading(
+    Terminal& terminal, const std::string& url, const std::atomic<bool>& interrupted) {
   TRY_ASSIGN(store, storage::open_store(url, interrupted));
   const auto included = store->include_old_versions();
   if (!included) terminal.status("warning: " + included.error().message());
@@ -176,13 +175,13 @@ json::object to_json(const std::string& name, const schema::BackupRecord& backup
 }
 
 void print_outcome(Terminal& terminal, const GlobalOptions& global, ListFormat format,
-                   const net::BackupOutcome& outcome) {
+                   const net::BackupResult& outcome) {
   const schema::BackupRecord& backup = outcome.backup;
   if (format == ListFormat::kJson) {
     json::object line = to_json(outcome.name, backup);
     line["copied_records"] = outcome.copied.records_done;
     line["copied_bytes"] = outcome.copied.bytes_done;
-    line["remarks"] = json::array(outcome.remarks.begin(), outcome.remarks.end());
+    line["remarks"] = json::array(outcome.warnings.begin(), outcome.warnings.end());
     return terminal.data(json::serialize(line) + "\n");
   }
   if (!outcome.complete()) {
@@ -190,7 +189,7 @@ void print_outcome(Terminal& terminal, const GlobalOptions& global, ListFormat f
     // Before the remarks.
     terminal.flush();
   }
-  for (const std::string& remark : outcome.remarks) terminal.status("warning: " + remark);
+  for (const std::string& remark : outcome.warnings) terminal.status("warning: " + remark);
   terminal.data(fmt::format("backup of {}: {} records, {} (copied now: {})\n",
                             rfc3339(backup.moment_us(), global.zone), grouped(backup.records()),
                             human_bytes(backup.bytes()), human_bytes(outcome.copied.bytes_done)));
@@ -200,7 +199,7 @@ void print_outcome(Terminal& terminal, const GlobalOptions& global, ListFormat f
 // backup, for about half a second. The disk that a restore would write to is not known.
 class RestoreSpeed {
  public:
-  RestoreSpeed(net::BackupFolder& repository, const schema::BackupRecord& backup) {
+  RestoreSpeed(net::BackupRepository& repository, const schema::BackupRecord& backup) {
     for (const schema::GroupBackup& group : backup.groups()) {
       if (!group.has_list() || seconds_ >= kSampleSeconds) continue;
       const auto list = repository.list(group);
@@ -218,7 +217,7 @@ class RestoreSpeed {
   static constexpr double kSampleSeconds = 0.5;
   static constexpr double kDiskBytesPerSecond = 300e6;
 
-  void sample(net::BackupFolder& repository, const schema::BundleList& list) {
+  void sample(net::BackupRepository& repository, const schema::BundleList& list) {
     // The largest first: they have most of the bytes.
     std::vector<schema::BundleRecord> bundles(list.bundles().begin(), list.bundles().end());
     std::ranges::sort(bundles, std::greater(), [](const auto& it) { return it.object().bytes(); });
@@ -244,7 +243,7 @@ struct Listing {
   std::string warnings;
   // The ids of all clusters in the store.
   std::vector<std::string> ids;
-  bool damaged = false;
+  bool corrupt = false;
 };
 
 std::string backup_state(const storage::StoredObject& file, const schema::BackupRecord& backup) {
@@ -255,7 +254,7 @@ std::string backup_state(const storage::StoredObject& file, const schema::Backup
 }
 
 // Lists a backup that the keys refuse. Its objects are not read.
-void list_unverified(const net::BackupFolder& repository, const std::string& name,
+void list_unverified(const net::BackupRepository& repository, const std::string& name,
                      const schema::BackupRecord& backup, Zone zone, Listing& listing) {
   const std::string why = repository.keys().check(backup).error().message();
   listing.table.add({rfc3339(backup.moment_us(), zone), grouped(backup.streams()),
@@ -267,15 +266,16 @@ void list_unverified(const net::BackupFolder& repository, const std::string& nam
   listing.lines += json::serialize(line) + "\n";
 }
 
-Result<void> list_corrupt(net::BackupFolder& repository, const std::string& name,
-                          const storage::StoredObject& file, const std::string& why, Listing& listing) {
+Result<void> list_corrupt(net::BackupRepository& repository, const std::string& name,
+                          const storage::StoredObject& file, const std::string& why,
+                          Listing& listing) {
   if (!file.deleted) {
     // A backup that has expired since the listing began is not damaged.
-    TRY_ASSIGN(remaining, repository.objects(net::BackupFolder::Part::kBackups));
+    TRY_ASSIGN(remaining, repository.objects(net::BackupRepository::Part::kBackups));
     if (!remaining.contains(name)) return {};
   }
   // The versions of an expired backup disappear one by one.
-  listing.damaged = listing.damaged || !file.deleted;
+  listing.corrupt = listing.corrupt || !file.deleted;
   listing.table.add({name.substr(0, name.find('-')), "-", "-", "-", "-", repository.cluster(),
                      (file.deleted ? "deleted: " : "damaged: ") + why});
   const json::object line{{"cluster", repository.cluster()},
@@ -286,8 +286,8 @@ Result<void> list_corrupt(net::BackupFolder& repository, const std::string& name
   return {};
 }
 
-Result<void> list_cluster(net::BackupFolder& repository, Zone zone, Listing& listing) {
-  TRY_ASSIGN(files, repository.objects(net::BackupFolder::Part::kBackups));
+Result<void> list_cluster(net::BackupRepository& repository, Zone zone, Listing& listing) {
+  TRY_ASSIGN(files, repository.objects(net::BackupRepository::Part::kBackups));
   std::optional<RestoreSpeed> speed;
   net::PresenceCheck presence(repository);
   for (const auto& [name, file] : files | std::views::reverse) {
@@ -298,7 +298,7 @@ Result<void> list_cluster(net::BackupFolder& repository, Zone zone, Listing& lis
     }
     const Result<void> present = backup ? presence.check(*backup) : std::unexpected(backup.error());
     if (!present) {
-      if (!net::is_damage(present.error())) return present;
+      if (!net::is_corruption(present.error())) return present;
       TRY(list_corrupt(repository, name, file, present.error().message(), listing));
       continue;
     }
@@ -325,7 +325,7 @@ Result<void> list_cluster(net::BackupFolder& repository, Zone zone, Listing& lis
   return {};
 }
 
-void print_check(Terminal& terminal, ListFormat format, const net::BackupCheck& found,
+void print_check(Terminal& terminal, ListFormat format, const net::BackupVerification& found,
                  const net::BackupKeys& keys) {
   if (format == ListFormat::kJson) {
     const json::object line{
@@ -333,16 +333,17 @@ void print_check(Terminal& terminal, ListFormat format, const net::BackupCheck& 
         {"objects", found.objects},
         {"bytes", found.bytes},
         {"authenticated", !keys.empty() && found.unverified.empty()},
-        {"damage", json::array(found.damage.begin(), found.damage.end())},
+        {"damage", json::array(found.corruption.begin(), found.corruption.end())},
         {"unverified", json::array(found.unverified.begin(), found.unverified.end())},
         {"incomplete", json::array(found.incomplete.begin(), found.incomplete.end())}};
     return terminal.data(json::serialize(line) + "\n");
   }
-  for (const std::string& damage : found.damage) terminal.data("DAMAGED: " + damage + "\n");
+  for (const std::string& corruption : found.corruption)
+    terminal.data("DAMAGED: " + corruption + "\n");
   for (const std::string& why : found.unverified) terminal.data("UNVERIFIED: " + why + "\n");
   for (const std::string& lack : found.incomplete) terminal.data("INCOMPLETE: " + lack + "\n");
   terminal.data(fmt::format("{} of {} backups can be restored ({} read)\n",
-                            found.backups - found.damage.size() - found.unverified.size(),
+                            found.backups - found.corruption.size() - found.unverified.size(),
                             found.backups, human_bytes(found.bytes)));
 }
 
@@ -357,12 +358,12 @@ Result<ExitCode> run_backup_create(Terminal& terminal, const GlobalOptions& glob
   access.connect_timeout = global.timeout;
   access.request_timeout = global.timeout;
   net::ProgressMeter meter = meter_on(terminal, "copied");
-  const auto outcome = net::make_live_backup({.cluster = std::move(access),
-                                              .rate = options.rate.value_or(net::kBackupRate),
-                                              .meter = meter,
-                                              .stop = interrupted,
-                                              .keys = keys},
-                                             *store);
+  const auto outcome = net::run_live_backup({.cluster = std::move(access),
+                                             .rate = options.rate.value_or(net::kBackupRate),
+                                             .meter = meter,
+                                             .stop = interrupted,
+                                             .keys = keys},
+                                            *store);
   if (!outcome && interrupted) {
     terminal.status("interrupted; the next 'logctl backup create' continues");
     return ExitCode::kInterrupted;
@@ -372,12 +373,12 @@ Result<ExitCode> run_backup_create(Terminal& terminal, const GlobalOptions& glob
   if (!outcome->complete()) return ExitCode::kUnhealthy;
   if (!options.keep) return ExitCode::kOk;
   terminal.flush();
-  net::BackupFolder repository(*store, net::cluster_name(outcome->backup.cluster_id()),
-                               {.encryption = keys});
+  net::BackupRepository repository(*store, net::cluster_name(outcome->backup.cluster_id()),
+                                   {.encryption = keys});
   const auto expired = net::expire_backups(repository, outcome->name,
                                            std::chrono::microseconds(*options.keep).count());
   // The exit code is about the new backup.
-  const std::string error = expired ? expired->trouble : expired.error().message();
+  const std::string error = expired ? expired->error : expired.error().message();
   if (!error.empty()) terminal.error("old backups stay for now: " + error);
   if (expired && !net::describe(*expired).empty()) terminal.status(net::describe(*expired));
   return ExitCode::kOk;
@@ -391,17 +392,17 @@ Result<ExitCode> run_backup_list(Terminal& terminal, const GlobalOptions& global
                                  const std::atomic<bool>& interrupted) {
   TRY_ASSIGN(keys, keys_for_reading(global, options.keys));
   TRY_ASSIGN(store, open_for_reading(terminal, options.url, interrupted));
-  TRY_ASSIGN(clusters, net::BackupFolder::clusters(*store));
+  TRY_ASSIGN(clusters, net::BackupRepository::clusters(*store));
   Listing listing;
   std::ranges::transform(clusters, std::back_inserter(listing.ids), net::cluster_id);
   for (const std::string& cluster : clusters) {
-    net::BackupFolder repository(*store, cluster, keys);
+    net::BackupRepository repository(*store, cluster, keys);
     TRY(list_cluster(repository, global.zone, listing));
   }
   if (listing.lines.empty()) return no_backup(options.url);
   terminal.data(options.format == ListFormat::kJson ? listing.lines
                                                     : listing.warnings + listing.table.text());
-  return listing.damaged ? ExitCode::kLocal : ExitCode::kOk;
+  return listing.corrupt ? ExitCode::kLocal : ExitCode::kOk;
 }
 
 Result<ExitCode> run_backup_verify(Terminal& terminal, const GlobalOptions& global,
@@ -410,13 +411,13 @@ Result<ExitCode> run_backup_verify(Terminal& terminal, const GlobalOptions& glob
   TRY_ASSIGN(keys, keys_for_reading(global, options.keys));
   TRY_ASSIGN(store, open_for_reading(terminal, options.url, interrupted));
   net::ProgressMeter meter = meter_on(terminal, "read");
-  const auto progress = [&](const net::BackupCheck& so_far) {
+  const auto progress = [&](const net::BackupVerification& so_far) {
     meter.update(so_far.bytes,
                  static_cast<double>(so_far.bytes) /
                      static_cast<double>(std::max<std::uint64_t>(so_far.bytes_stored, 1)));
     return check_interrupted(interrupted);
   };
-  const auto found = net::check_backups(*store, progress, keys);
+  const auto found = net::verify_backups(*store, progress, keys);
   if (!found && interrupted) return ExitCode::kInterrupted;
   TRY(found);
   if (found->backups == 0) return no_backup(options.url);
@@ -432,12 +433,12 @@ Result<ExitCode> run_backup_verify(Terminal& terminal, const GlobalOptions& glob
         "encrypted backups need --key-file. Those of another cluster or an earlier token need "
         "--cluster-key with the key from your own records; any other backup may be forged");
   }
-  if (!found->damage.empty()) {
+  if (!found->corruption.empty()) {
     terminal.status(
         "delete the damaged files, but not archived ones, and make a new backup: it copies them "
         "again, if the cluster still has the records");
   }
-  if (!found->damage.empty() || !found->unverified.empty()) return ExitCode::kLocal;
+  if (!found->corruption.empty() || !found->unverified.empty()) return ExitCode::kLocal;
   return found->incomplete.empty() ? ExitCode::kOk : ExitCode::kUnhealthy;
 }
 
@@ -453,13 +454,13 @@ ExitCode run_backup_key(Terminal& terminal) {
 Result<ExitCode> run_backup_remove(Terminal& terminal, const BackupRemoveOptions& options,
                                    const std::atomic<bool>& interrupted) {
   TRY_ASSIGN(store, storage::open_store(options.url, interrupted));
-  TRY_ASSIGN(clusters, net::BackupFolder::clusters(*store));
+  TRY_ASSIGN(clusters, net::BackupRepository::clusters(*store));
   if (std::ranges::find(clusters, options.cluster) == clusters.end()) {
     return fail(Errc::kNotFound,
                 fmt::format("{} has no backup of a cluster '{}'; 'logctl backup ls' shows the ids",
                             options.url, options.cluster));
   }
-  net::BackupFolder repository(*store, options.cluster);
+  net::BackupRepository repository(*store, options.cluster);
   if (!options.yes) {
     TRY_ASSIGN(names, repository.backups());
     TRY(confirm(

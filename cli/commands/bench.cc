@@ -36,10 +36,10 @@
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
 #include "net/client/client.h"
-#include "storage/text/units.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "storage/format/compression.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 

@@ -26,13 +26,13 @@
 #include "cli/config/session.h"
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
-#include "net/client/client.h"
 #include "net/client/admin/cluster_view.h"
-#include "storage/io/sleep.h"
-#include "storage/text/units.h"
+#include "net/client/client.h"
 #include "net/tls/cluster_keys.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/io/sleep.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 
@@ -100,12 +100,12 @@ Result<std::unique_ptr<Client>> ChangeWait::next(const std::vector<ClusterMember
   const Result<Epoch> epoch =
       client ? (*client)->wait_for_change(known_) : std::unexpected(client.error());
   if (epoch && std::exchange(known_, *epoch) != *epoch) {
-    pause_for(kChangeBurst);
+    interruptible_sleep(kChangeBurst);
     return client;
   }
   // Nodes that are down, overloaded or of an older version do not wait.
   const auto rest = std::chrono::duration_cast<milliseconds>(end - steady_clock::now());
-  if (rest.count() > 0) pause_for(rest);
+  if (rest.count() > 0) interruptible_sleep(rest);
   return client;
 }
 
@@ -221,7 +221,7 @@ std::string verdict(const std::vector<NodeView>& nodes, const std::vector<GroupV
 std::string state_of(const NodeView& node, const std::vector<NodeView>& all) {
   const NodeStat& stat = *node.stat;
   const bool halted = std::ranges::any_of(
-      stat.groups, [](const NodeGroupStat& group) { return !group.damage.empty(); });
+      stat.groups, [](const NodeGroupStat& group) { return !group.corruption.empty(); });
   if (halted) return "damaged";
   if (stat.disk_full) return "disk full";
   if (const auto percent = percent_rebuilt(node, all))
@@ -249,7 +249,7 @@ std::string table_of(const std::vector<NodeView>& nodes, const std::vector<Group
 }
 
 // Below the verdict.
-std::string remarks(const std::vector<NodeView>& nodes, const std::vector<GroupView>& groups) {
+std::string warnings(const std::vector<NodeView>& nodes, const std::vector<GroupView>& groups) {
   std::string text;
   for (const std::string& line : wait_reasons(nodes, groups)) text += line + "\n";
   for (const NodeView& node : nodes) {
@@ -257,14 +257,14 @@ std::string remarks(const std::vector<NodeView>& nodes, const std::vector<GroupV
     text += fmt::format("node {0} is drained: {1}run 'logctl node remove {0}'\n",
                         node.member.node.value(), node.stat ? "stop it, then " : "");
   }
-  for (const std::string& line : wrong_clocks(nodes)) {
+  for (const std::string& line : clock_skew_warnings(nodes)) {
     text += line + ": check the time service there (timedatectl)\n";
   }
-  if (const std::string open = open_nodes(nodes); !open.empty()) text += open + "\n";
+  if (const std::string open = insecure_nodes_warning(nodes); !open.empty()) text += open + "\n";
   for (const NodeView& node : nodes) {
     const NodeCertificateStat* const certificate = certificate_of(node);
-    if (certificate == nullptr || certificate->trouble.empty()) continue;
-    text += fmt::format("node {}: {}\n", node.member.node.value(), certificate->trouble);
+    if (certificate == nullptr || certificate->error.empty()) continue;
+    text += fmt::format("node {}: {}\n", node.member.node.value(), certificate->error);
   }
   for (const std::string& line : backup_lines(nodes)) text += line + "\n";
   const auto starting = std::ranges::count_if(groups, &GroupView::starting);
@@ -276,20 +276,20 @@ ExitCode show_status(const Session& session, const std::vector<ClusterMember>& m
                      ListFormat format) {
   Terminal& terminal = session.terminal;
   const ClientOptions access = session.global.access.client();
-  std::vector<NodeView> nodes = ask_all(members, access);
+  std::vector<NodeView> nodes = query_all_nodes(members, access);
   const bool all_up = std::ranges::all_of(nodes, [](const auto& node) { return !!node.stat; });
   if (all_up && spare_nodes(groups_of(nodes)) < 0) {
     // The nodes are asked one after the other. A new group may have started in between, and be
     // missing in the first answers.
-    pause_for(kSettle);
-    nodes = ask_all(members, access);
+    interruptible_sleep(kSettle);
+    nodes = query_all_nodes(members, access);
   }
   const std::vector<GroupView> groups = groups_of(nodes);
   const int spare = spare_nodes(groups);
   if (format == ListFormat::kJson) {
     terminal.data(boost::json::serialize(json_cluster(nodes, groups)) + "\n");
   } else {
-    terminal.data(verdict(nodes, groups) + "\n" + remarks(nodes, groups) + "\n" +
+    terminal.data(verdict(nodes, groups) + "\n" + warnings(nodes, groups) + "\n" +
                   table_of(nodes, groups));
   }
   const bool all_led = std::ranges::all_of(
@@ -348,7 +348,7 @@ Outcome run_cluster_watch(Session& session, const ClusterWatchOptions& options) 
   const ClientOptions access = session.global.access.client();
   ChangeWait wait(access);
   while (!session.interrupted) {
-    for (const ClusterChange& change : changes.update(ask_all(members, access), streams)) {
+    for (const ClusterChange& change : changes.update(query_all_nodes(members, access), streams)) {
       print(session, change, options.format);
     }
     session.terminal.flush();

@@ -8,8 +8,8 @@
 #include <string_view>
 #include <vector>
 
-#include "net/client/client.h"
 #include "net/client/admin/cluster_view.h"
+#include "net/client/client.h"
 #include "raft/base/types.h"
 
 namespace lignum::cli {

@@ -22,13 +22,13 @@
 #include "cli/config/session.h"
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
-#include "net/client/client.h"
 #include "net/client/admin/cluster_view.h"
-#include "storage/io/sleep.h"
+#include "net/client/client.h"
 #include "net/routing/sections.h"
-#include "storage/text/units.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/io/sleep.h"
+#include "storage/text/units.h"
 #include "storage/text/utf8.h"
 
 namespace lignum::cli {
@@ -239,7 +239,7 @@ ReplicaCheck check_replicas(const ReplicaCheckOptions& options) {
   const auto end = steady_clock::now() + options.timeout;
   Checker checker(options);
   while (!checker.run_round() && !options.interrupted && steady_clock::now() < end) {
-    pause_for(kPause);
+    interruptible_sleep(kPause);
   }
   return checker.take_result();
 }

@@ -31,9 +31,9 @@
 #include "cli/output/terminal.h"
 #include "net/client/client.h"
 #include "net/client/tail/stream_selector.h"
-#include "storage/text/units.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/text/units.h"
 #include "storage/text/utf8.h"
 
 namespace lignum::cli {

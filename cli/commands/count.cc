@@ -21,15 +21,15 @@
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
 #include "net/client/client.h"
-#include "net/client/tail/tail_query.h"
-#include "storage/query/query.h"
 #include "net/client/tail/count_table.h"
 #include "net/client/tail/search_hint.h"
 #include "net/client/tail/stream_selector.h"
-#include "storage/text/units.h"
-#include "storage/text/time_zone.h"
+#include "net/client/tail/tail_query.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/query/query.h"
+#include "storage/text/time_zone.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 
@@ -60,10 +60,10 @@ constexpr std::uint64_t kProgressEvery = 100'000;
 
 // Says which fields or numbers the records lack.
 void explain_counts(Session& session, const TailOptions& where, const query::Query& wanted,
-                    const CountBy& by, const RecordTally& table) {
-  std::vector<query::AskedField> asked = wanted.asked_fields();
+                    const CountBy& by, const CountTable& table) {
+  std::vector<query::QueriedField> asked = wanted.queried_fields();
   if (table.total() > 0) {
-    std::erase_if(asked, [](const query::AskedField& field) { return !field.excluded; });
+    std::erase_if(asked, [](const query::QueriedField& field) { return !field.excluded; });
   }
   if (const auto name = table.missing_field()) {
     session.terminal.status(count_by_hint(session.client, where, *name, table.other_fields()));
@@ -82,14 +82,14 @@ Outcome run_count(Session& session, const CountOptions& options) {
   const ReadOptions& records = options.records;
   const std::string since = records.event_since ? since_text(*records.event_since) : "";
   TRY_ASSIGN(wanted, query::Query::parse(records.query + " " + since));
-  RecordTally table(options.by,
-                    session.global.zone == Zone::kUtc ? TimeZone::utc() : TimeZone::local());
+  CountTable table(options.by,
+                   session.global.zone == Zone::kUtc ? TimeZone::utc() : TimeZone::local());
   TailOptions what{.start = records.start,
                    .until = records.until,
                    .count = table.request(),
                    .skip_gaps = records.skip_gaps};
   apply_query(wanted, what);
-  const auto named = choose_streams(session.client, records.streams, what);
+  const auto named = select_streams(session.client, records.streams, what);
   if (!named) return std::unexpected(with_advice(named.error()));
   const TailOptions where{.streams = what.streams, .shard = what.shard};
   const auto opened = session.client.tail(std::move(what));
@@ -143,7 +143,7 @@ class CountCommand final : public Command {
     TRY_ASSIGN(wanted, resolve(records_, now));
     options.records = std::move(wanted);
     if (by_) {
-      TRY_ASSIGN(key, flag_value("--by", RecordTally::parse_by(*by_)));
+      TRY_ASSIGN(key, flag_value("--by", CountTable::parse_by(*by_)));
       options.by = std::move(key);
     }
     if (of_ && (of_->empty() || of_->contains(','))) {

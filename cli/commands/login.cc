@@ -74,7 +74,7 @@ class EchoGuard {
   const bool changed_;
 };
 
-Result<LoginLine> ask_login(Terminal& terminal, const AccessFlags& flags) {
+Result<ConnectionString> ask_login(Terminal& terminal, const AccessFlags& flags) {
   if (flags.token_file) {
     return fail(Errc::kInvalidArgument,
                 "nobody logs in with the token: 'logctl --token-file FILE users add NAME --admin' "
@@ -86,11 +86,11 @@ Result<LoginLine> ask_login(Terminal& terminal, const AccessFlags& flags) {
     text.resize(kTextBytesMax);
     std::cin.read(text.data(), kTextBytesMax);
     text.resize(static_cast<std::size_t>(std::cin.gcount()));
-    return parse_login_line(text);
+    return parse_connection_string(text);
   }
   terminal.ask("Paste the login line, which is not shown: ");
   const EchoGuard silence;
-  if (std::getline(std::cin, text)) return parse_login_line(text);
+  if (std::getline(std::cin, text)) return parse_connection_string(text);
   return fail(Errc::kCancelled, "nothing was entered");
 }
 
@@ -101,7 +101,8 @@ bool have_common(const std::vector<std::string>& left, const std::vector<std::st
 
 // Without a name the current context is replaced, and with it a login that nobody can be shown
 // again. So it must be for the same user of the same cluster.
-Result<void> check_replaced(const std::string& name, const Context& known, const LoginLine& login) {
+Result<void> check_replaced(const std::string& name, const Context& known,
+                            const ConnectionString& login) {
   if (known.login && known.login->user != login.user) {
     return fail(Errc::kInvalidArgument,
                 fmt::format("the current context '{}' has the login of {}; choose a name for this "
@@ -219,7 +220,8 @@ Result<ExitCode> run_logout(Terminal& terminal, const GlobalOptions& global,
   const std::string name = context_name(options.context, global.access_flags, contexts);
   if (name.empty()) return fail(Errc::kNotFound, "there is no current context; name one");
   TRY(find_context(contexts, name));
-  const std::optional<LoginLine> login = std::exchange(contexts.by_name[name].login, std::nullopt);
+  const std::optional<ConnectionString> login =
+      std::exchange(contexts.by_name[name].login, std::nullopt);
   if (!login) return fail(Errc::kNotFound, fmt::format("context '{}' has no login", name));
   TRY(store_contexts(config, contexts));
   terminal.status(

@@ -23,11 +23,11 @@
 #include "cli/config/session.h"
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
-#include "net/client/client.h"
 #include "net/client/admin/cluster_view.h"
-#include "storage/io/sleep.h"
+#include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/io/sleep.h"
 
 namespace lignum::cli {
 
@@ -96,7 +96,7 @@ Result<void> remove_when_silent(Session& session, NodeId node) {
     Result<void> removed = session.client.remove_node(node);
     const bool answers = !removed && removed.error().code() == Errc::kInvalidArgument;
     if (!answers || std::chrono::steady_clock::now() > end) return removed;
-    pause_for(kNodePollInterval);
+    interruptible_sleep(kNodePollInterval);
   }
 }
 
@@ -116,7 +116,7 @@ Outcome wait_until_drained(Session& session, NodeId node) {
   auto progress_at = std::chrono::steady_clock::now();
   while (!session.interrupted) {
     TRY_ASSIGN(members, session.client.members());
-    const std::vector<NodeView> nodes = ask_all(members, session.global.access.client());
+    const std::vector<NodeView> nodes = query_all_nodes(members, session.global.access.client());
     const std::vector<GroupView> groups = groups_of(nodes);
     const std::size_t left = groups_left(nodes, groups, node);
     if (left == 0) {
@@ -133,7 +133,7 @@ Outcome wait_until_drained(Session& session, NodeId node) {
         if (told.insert(reason).second) session.terminal.status(reason);
       }
     }
-    pause_for(kNodePollInterval);
+    interruptible_sleep(kNodePollInterval);
   }
   session.terminal.status(
       fmt::format("node {0} is not drained yet, and stays marked for it: 'logctl cluster status' "
@@ -145,7 +145,8 @@ Outcome wait_until_drained(Session& session, NodeId node) {
 // True once every data group has a leader, so that streams can use all of them.
 bool all_started(const Session& session, const std::vector<ClusterMember>& members,
                  std::uint32_t data_groups) {
-  const std::vector<GroupView> groups = groups_of(ask_all(members, session.global.access.client()));
+  const std::vector<GroupView> groups =
+      groups_of(query_all_nodes(members, session.global.access.client()));
   const auto led = std::ranges::count_if(groups, [](const GroupView& group) {
     return group.group != kMetaGroup && group.leader && !group.starting;
   });
@@ -196,7 +197,7 @@ Outcome run_groups_add(Session& session, const GroupsAddOptions& options) {
   while (!session.interrupted && std::chrono::steady_clock::now() < end) {
     TRY_ASSIGN(members, session.client.members());
     if (all_started(session, members, *groups)) break;
-    pause_for(kNodePollInterval);
+    interruptible_sleep(kNodePollInterval);
   }
   session.terminal.status(
       fmt::format("the cluster has {} data groups now; new streams use all of them, and busy "

@@ -30,23 +30,23 @@
 #include "cli/output/exit_code.h"
 #include "cli/output/record_printer.h"
 #include "net/client/client.h"
-#include "net/client/tail/tail_cursor.h"
-#include "net/client/tail/tail_query.h"
-#include "storage/query/condition.h"
-#include "storage/query/matching.h"
-#include "storage/query/query.h"
-#include "storage/query/lexer.h"
-#include "storage/query/unicode.h"
 #include "net/client/tail/event_time_tail.h"
 #include "net/client/tail/pattern_tail.h"
 #include "net/client/tail/reverse_tail.h"
 #include "net/client/tail/search_hint.h"
 #include "net/client/tail/stream_selector.h"
-#include "storage/text/units.h"
-#include "storage/text/time_zone.h"
+#include "net/client/tail/tail_cursor.h"
+#include "net/client/tail/tail_query.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
+#include "storage/query/condition.h"
+#include "storage/query/lexer.h"
+#include "storage/query/matching.h"
+#include "storage/query/query.h"
+#include "storage/query/unicode.h"
+#include "storage/text/time_zone.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 
@@ -520,7 +520,7 @@ class Reader {
       : session_(session),
         options_(options),
         query_(std::move(wanted)),
-        asked_(query_.asked_fields()),
+        asked_(query_.queried_fields()),
         context_(options.context) {
     // The library finds the last N records. But what surrounds a match, and the last N since a time
     // or an offset, are known only when all is read. Their text is kept here until then.
@@ -555,15 +555,15 @@ class Reader {
                        .follow = options_.follow,
                        .until = options_.until,
                        .skip_gaps = options_.skip_gaps};
-    ChosenStreams chosen;
+    SelectedStreams chosen;
     if (has_pattern(options_.streams)) {
-      auto found = chosen_streams(session_.client, options_.streams);
+      auto found = selected_streams(session_.client, options_.streams);
       if (!found) return std::unexpected(with_advice(found.error()));
       chosen = std::move(*found);
     }
     if (follows_pattern()) {
       for (const auto& [name, id] : chosen) wanted.streams.push_back(name);
-    } else if (const auto named = choose_streams(session_.client, options_.streams, wanted);
+    } else if (const auto named = select_streams(session_.client, options_.streams, wanted);
                !named) {
       return std::unexpected(with_advice(named.error()));
     }
@@ -698,7 +698,7 @@ class Reader {
     // Behind the last match that was asked for, others only surround it.
     const bool matches = !enough() && (!options_.context.any() || query_.matches(record));
     if (!matches && !options_.context.any()) return last;
-    std::erase_if(asked_, [&](const query::AskedField& field) {
+    std::erase_if(asked_, [&](const query::QueriedField& field) {
       return query::value_of(field.name, record).has_value();
     });
     std::string text = print_record(record, options_.print);
@@ -717,9 +717,9 @@ class Reader {
 
   // Says once why nothing was found, or that what the query excludes does not exist.
   void give_hint() {
-    std::vector<query::AskedField> asked = std::exchange(asked_, {});
+    std::vector<query::QueriedField> asked = std::exchange(asked_, {});
     if (shown_ > 0) {
-      std::erase_if(asked, [](const query::AskedField& field) { return !field.excluded; });
+      std::erase_if(asked, [](const query::QueriedField& field) { return !field.excluded; });
     }
     const auto hint = search_hint(session_.client, where_, std::move(asked));
     if (hint) session_.terminal.status(*hint);
@@ -790,10 +790,11 @@ class Reader {
     for (auto& [shard, next] : *positions) {
       // A read that begins behind its end does not go back.
       const auto begin = begins_.find(shard);
-      const net::TailPlace first =
-          begin == begins_.end() ? net::TailPlace{.offset = options_.start.offset} : begin->second;
-      const net::TailPlace end{.offset = Offset(*options_.to_offset), .after = end_after_};
-      const net::TailPlace& last = first.offset < end.offset ? end : first;
+      const net::TailPosition first = begin == begins_.end()
+                                          ? net::TailPosition{.offset = options_.start.offset}
+                                          : begin->second;
+      const net::TailPosition end{.offset = Offset(*options_.to_offset), .after = end_after_};
+      const net::TailPosition& last = first.offset < end.offset ? end : first;
       if (last.offset < next.offset) next = last;
     }
     return net::format_cursor(*positions);
@@ -816,7 +817,7 @@ class Reader {
   const ReadOptions& options_;
   query::Query query_;
   // The fields of the query that no record had so far.
-  std::vector<query::AskedField> asked_;
+  std::vector<query::QueriedField> asked_;
   // Only the streams and the shard.
   TailOptions where_;
   bool keep_last_ = false;

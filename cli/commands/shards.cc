@@ -28,9 +28,9 @@
 #include "net/client/admin/admin_types.h"
 #include "net/client/client.h"
 #include "net/client/tail/stream_selector.h"
-#include "storage/text/units.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 
@@ -204,7 +204,7 @@ std::string move_lines(std::span<const Balance::Move> moves, const char* command
 std::string balance_text(const Balance& balance, bool dry_run, Zone zone) {
   std::string text = balance.on ? "the balance is on\n"
                                 : "the balance is off; 'logctl balance on' switches it on\n";
-  for (const std::string& remark : balance.remarks) text += remark + "\n";
+  for (const std::string& remark : balance.warnings) text += remark + "\n";
   if (!balance.groups.empty()) text += "\n" + group_table(balance.groups);
   if (!balance.done.empty() && !dry_run) {
     const std::size_t shown = std::min(kMovesShown, balance.done.size());
@@ -283,7 +283,7 @@ Outcome run_balance(Session& session, const BalanceOptions& options) {
   if (options.format == ListFormat::kJson) {
     const json::object out = {{"on", balance->on},
                               {"acts", balance->acts},
-                              {"remarks", json::value_from(balance->remarks)},
+                              {"remarks", json::value_from(balance->warnings)},
                               {"groups", json_groups(balance->groups)},
                               {"done", json_moves(balance->done)},
                               {"next", json_moves(balance->next)}};

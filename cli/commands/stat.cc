@@ -21,9 +21,9 @@
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
 #include "net/client/client.h"
-#include "storage/text/units.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 
@@ -63,20 +63,20 @@ json::object json_group(const NodeGroupStat& group) {
   out["log_bytes"] = group.log_bytes;
   out["live_bytes"] = group.live_bytes;
   out["disk_bytes"] = group.disk_bytes;
-  out["finder_bytes"] = group.finder_bytes;
+  out["finder_bytes"] = group.search_index_bytes;
   out["segments"] = group.segments;
   out["waiting_segments"] = group.waiting_segments;
   out["shards"] = group.shards;
   out["voters"] = json_nodes(group.voters);
   out["learners"] = json_nodes(group.learners);
-  if (!group.damage.empty()) out["damage"] = group.damage;
-  if (!group.trouble.empty()) out["trouble"] = group.trouble;
+  if (!group.corruption.empty()) out["damage"] = group.corruption;
+  if (!group.error.empty()) out["trouble"] = group.error;
   return out;
 }
 
 std::string state_of(const NodeGroupStat& group) {
-  if (!group.damage.empty()) return group.damage;
-  return group.trouble.empty() ? "ok" : group.trouble;
+  if (!group.corruption.empty()) return group.corruption;
+  return group.error.empty() ? "ok" : group.error;
 }
 
 // "logs: 1.2 GiB on disk, 210.0 MiB of it finders; packing saves 8.3 GiB of 9.3 GiB"
@@ -85,13 +85,13 @@ std::string disk_line(const NodeStat& stat) {
   for (const NodeGroupStat& group : stat.groups) {
     all.log_bytes += group.log_bytes;
     all.disk_bytes += group.disk_bytes;
-    all.finder_bytes += group.finder_bytes;
+    all.search_index_bytes += group.search_index_bytes;
     all.waiting_segments += group.waiting_segments;
   }
   std::string line = fmt::format("logs: {} on disk", human_bytes(all.disk_bytes));
-  if (all.finder_bytes > 0)
-    line += fmt::format(", {} of it finders", human_bytes(all.finder_bytes));
-  const std::uint64_t saved = all.log_bytes + all.finder_bytes - all.disk_bytes;
+  if (all.search_index_bytes > 0)
+    line += fmt::format(", {} of it finders", human_bytes(all.search_index_bytes));
+  const std::uint64_t saved = all.log_bytes + all.search_index_bytes - all.disk_bytes;
   if (saved > 0) {
     line += fmt::format("; packing saves {} of {}", human_bytes(saved), human_bytes(all.log_bytes));
   }

@@ -27,11 +27,11 @@
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
 #include "net/client/client.h"
-#include "net/client/tail/tail_cursor.h"
 #include "net/client/tail/stream_selector.h"
-#include "storage/text/units.h"
+#include "net/client/tail/tail_cursor.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 

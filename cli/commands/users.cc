@@ -33,10 +33,10 @@
 #include "cli/output/terminal.h"
 #include "net/client/client.h"
 #include "net/client/connection_string.h"
-#include "storage/text/spelling.h"
-#include "storage/text/units.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/text/spelling.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 
@@ -130,7 +130,7 @@ Result<User> find_user(const std::vector<User>& users, const std::string& name) 
   std::vector<std::string> names;
   names.reserve(users.size());
   for (const User& user : users) names.push_back(user.name);
-  const auto nearest = nearest_word(name, names);
+  const auto nearest = closest_match(name, names);
   return fail(Errc::kNotFound,
               fmt::format("there is no user '{}'{}; 'logctl users ls' lists them", name,
                           nearest ? fmt::format("; did you mean '{}'?", *nearest) : ""));
@@ -154,11 +154,11 @@ void hint_at_missing_streams(Session& session, const std::vector<AccessRule>& ru
   std::vector<std::string> names;
   for (const StreamDescription& stream : *streams) names.push_back(stream.name);
   for (const AccessRule& rule : rules) {
-    const bool of_streams = rule.right != "admin" && rule.right != "group";
+    const bool of_streams = rule.permission != "admin" && rule.permission != "group";
     const bool known =
         std::ranges::any_of(names, [&](const auto& name) { return covers(rule, name); });
     if (!of_streams || known || rule.names == "*") continue;
-    const auto nearest = nearest_word(rule.names, names);
+    const auto nearest = closest_match(rule.names, names);
     session.terminal.status(
         fmt::format("no stream matches '{}' yet{}", rule.names,
                     nearest ? fmt::format("; did you mean '{}'?", *nearest) : ""));
@@ -167,7 +167,7 @@ void hint_at_missing_streams(Session& session, const std::vector<AccessRule>& ru
 
 // Prints the only copy of the key, and what it is for.
 Outcome tell_key(Session& session, const std::string& user, const NewKey& made) {
-  LoginLine line{.user = user, .key = made.key, .endpoints = {}, .cluster_keys = {}};
+  ConnectionString line{.user = user, .key = made.key, .endpoints = {}, .cluster_keys = {}};
   if (made.cluster_key.empty()) {
     return fail(Errc::kUnavailable,
                 fmt::format("user '{0}' has a new key, but the node that made it does not know the "
@@ -181,7 +181,7 @@ Outcome tell_key(Session& session, const std::string& user, const NewKey& made) 
     }
   }
   if (line.endpoints.empty()) line.endpoints = session.global.access.endpoints;
-  session.terminal.data(print_login_line(line) + "\n");
+  session.terminal.data(format_connection_string(line) + "\n");
   session.terminal.status(fmt::format(
       "The login line of {} is a secret, and is not shown again.\n"
       "People paste it after 'logctl login'. Programs pass it to the client library, or "
@@ -198,7 +198,7 @@ std::string describe(const User& user) {
   if (user.write_rate > 0) text += "; writes at most " + rate_text(user.write_rate);
   if (user.read_rate > 0) text += "; reads at most " + rate_text(user.read_rate);
   if (user.search_cpu > 0) text += fmt::format("; searches with {}% of a core", user.search_cpu);
-  const bool is_admin = std::ranges::count(user.rules, "admin", &AccessRule::right) > 0;
+  const bool is_admin = std::ranges::count(user.rules, "admin", &AccessRule::permission) > 0;
   if (user.max_shards && !is_admin)
     text += fmt::format("; creates at most {} shards", *user.max_shards);
   return text;
@@ -207,7 +207,7 @@ std::string describe(const User& user) {
 json::object json_user(const User& user) {
   json::array rules;
   for (const AccessRule& rule : user.rules) {
-    json::object out = {{"right", json::string(rule.right)}};
+    json::object out = {{"right", json::string(rule.permission)}};
     if (!rule.names.empty()) out["names"] = json::string(rule.names);
     rules.push_back(std::move(out));
   }
@@ -299,7 +299,7 @@ Outcome run_users_set(Session& session, const UsersSetOptions& options) {
   }
   // Rules with the same right are printed together.
   std::ranges::sort(user.rules, {},
-                    [](const AccessRule& rule) { return std::tie(rule.right, rule.names); });
+                    [](const AccessRule& rule) { return std::tie(rule.permission, rule.names); });
   user.write_rate = options.settings.write_rate.value_or(user.write_rate);
   user.read_rate = options.settings.read_rate.value_or(user.read_rate);
   user.search_cpu = options.settings.search_cpu.value_or(user.search_cpu);
@@ -392,11 +392,11 @@ struct UserArguments {
 constexpr std::array<std::string_view, 4> kPermissions = {"read", "write", "manage", "group"};
 
 // Names have no commas, so "app,web" means both. The node checks the names.
-void add_rules(std::string_view right, const std::vector<std::string>& lists,
+void add_rules(std::string_view permission, const std::vector<std::string>& lists,
                std::vector<AccessRule>& rules) {
   for (const std::string& list : lists) {
     for (const auto name : std::views::split(list, ',')) {
-      const AccessRule rule{.right = std::string(right),
+      const AccessRule rule{.permission = std::string(permission),
                             .names = std::string(std::string_view(name))};
       if (std::ranges::find(rules, rule) == rules.end()) rules.push_back(rule);
     }
@@ -406,15 +406,15 @@ void add_rules(std::string_view right, const std::vector<std::string>& lists,
 // "read app-*" or "admin".
 Result<AccessRule> parse_rule(std::string_view text) {
   const std::size_t space = std::min(text.find(' '), text.size());
-  const std::string right(text.substr(0, space));
+  const std::string permission(text.substr(0, space));
   const std::size_t names = std::min(text.find_first_not_of(' ', space), text.size());
   std::vector<std::string> known(kPermissions.begin(), kPermissions.end());
   known.emplace_back("admin");
-  const bool is_known = std::ranges::find(known, right) != known.end();
-  if (is_known && (right == "admin") == (names == text.size())) {
-    return AccessRule{.right = right, .names = std::string(text.substr(names))};
+  const bool is_known = std::ranges::find(known, permission) != known.end();
+  if (is_known && (permission == "admin") == (names == text.size())) {
+    return AccessRule{.permission = permission, .names = std::string(text.substr(names))};
   }
-  const auto nearest = is_known ? std::nullopt : nearest_word(right, known);
+  const auto nearest = is_known ? std::nullopt : closest_match(permission, known);
   return fail(Errc::kInvalidArgument,
               fmt::format("--revoke: '{}' is not a right and its names, like 'read app-*'{}", text,
                           nearest ? fmt::format("; did you mean '{}'?", *nearest) : ""));
@@ -459,7 +459,7 @@ Result<std::uint32_t> parse_search_cpu(std::string_view text) {
 
 Result<UserSettings> settings_of(const UserArguments& arguments) {
   UserSettings settings;
-  if (arguments.admin) settings.rules.push_back({.right = "admin", .names = {}});
+  if (arguments.admin) settings.rules.push_back({.permission = "admin", .names = {}});
   add_rules("read", arguments.read, settings.rules);
   add_rules("write", arguments.write, settings.rules);
   add_rules("manage", arguments.manage, settings.rules);
@@ -570,10 +570,11 @@ std::string print_rules(const std::vector<AccessRule>& rules) {
   std::string text;
   std::string_view last;
   for (const AccessRule& rule : rules) {
-    if (!text.empty()) text += rule.right == last ? ", " : "; ";
-    if (rule.right != last) text += rule.names.empty() ? rule.right : rule.right + " ";
+    if (!text.empty()) text += rule.permission == last ? ", " : "; ";
+    if (rule.permission != last)
+      text += rule.names.empty() ? rule.permission : rule.permission + " ";
     text += rule.names;
-    last = rule.right;
+    last = rule.permission;
   }
   return text.empty() ? "-" : text;
 }

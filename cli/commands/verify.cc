@@ -23,14 +23,14 @@
 #include "cli/commands/command_list.h"
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
-#include "storage/text/units.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "storage/io/data_layout.h"
 #include "storage/io/file.h"
-#include "storage/text/utf8.h"
-#include "storage/node/leveldb_state_store.h"
 #include "storage/io/posix_file.h"
+#include "storage/node/leveldb_state_store.h"
+#include "storage/text/units.h"
+#include "storage/text/utf8.h"
 #include "storage/verify/verify.h"
 #include "storage/verify/verify_report.h"
 
@@ -65,20 +65,20 @@ using storage::ByteRange;
 using storage::ByteUse;
 using storage::Finding;
 using storage::FindingKind;
-using storage::ScrubTotals;
+using storage::VerifyTotals;
 
 std::string counted(std::uint64_t count, std::string_view one, std::string_view many) {
   return fmt::format("{} {}", count, count == 1 ? one : many);
 }
 
-double unread_percent(const ScrubTotals& totals) {
+double unread_percent(const VerifyTotals& totals) {
   const std::uint64_t rest = totals.bytes - totals.bytes_of(ByteUse::kZeroTail);
   return rest == 0 ? 0.0
                    : 100.0 * static_cast<double>(totals.unread_bytes()) / static_cast<double>(rest);
 }
 
 // Prints what is found as it is found.
-class Printer final : public storage::ScrubVisitor {
+class Printer final : public storage::VerifyVisitor {
  public:
   Printer(Terminal& terminal, const VerifyOptions& options)
       : terminal_(terminal), options_(options) {}
@@ -99,7 +99,7 @@ class Printer final : public storage::ScrubVisitor {
     terminal_.flush();
   }
 
-  void tell(const ScrubTotals& totals) {
+  void tell(const VerifyTotals& totals) {
     if (options_.format == ListFormat::kJson) {
       json_totals(totals);
       return;
@@ -115,7 +115,7 @@ class Printer final : public storage::ScrubVisitor {
         counted(totals.files, "file", "files"), counted(totals.groups, "group", "groups"),
         counted(totals.segments, "segment", "segments"),
         counted(totals.entries, "entry", "entries"), counted(totals.records, "record", "records"),
-        counted(totals.images, "image", "images")));
+        counted(totals.snapshot_files, "image", "images")));
   }
 
  private:
@@ -132,7 +132,8 @@ class Printer final : public storage::ScrubVisitor {
       return;
     }
     // Of other kinds the file as a whole is meant.
-    const bool placed = finding.kind == FindingKind::kDamage || finding.kind == FindingKind::kTorn;
+    const bool placed =
+        finding.kind == FindingKind::kCorruption || finding.kind == FindingKind::kTorn;
     std::string location;
     if (placed && finding.byte + finding.bytes != 0) {
       location = fmt::format(" byte {}", finding.byte);
@@ -143,9 +144,9 @@ class Printer final : public storage::ScrubVisitor {
                                visible(finding.meaning)));
   }
 
-  static std::string verdict(const ScrubTotals& totals) {
-    const std::uint64_t damage = totals.count(FindingKind::kDamage);
-    if (damage != 0) return "DAMAGED, in " + counted(damage, "place", "places");
+  static std::string verdict(const VerifyTotals& totals) {
+    const std::uint64_t corruption = totals.count(FindingKind::kCorruption);
+    if (corruption != 0) return "DAMAGED, in " + counted(corruption, "place", "places");
     std::string text = "whole";
     if (totals.count(FindingKind::kTorn) != 0) {
       text += ", but for what a crash cut short; the next start of logd cuts it off";
@@ -176,15 +177,15 @@ class Printer final : public storage::ScrubVisitor {
     terminal_.data(json::serialize(out) + "\n");
   }
 
-  void json_totals(const ScrubTotals& totals) {
+  void json_totals(const VerifyTotals& totals) {
     json::object findings;
-    for (const FindingKind kind : {FindingKind::kDamage, FindingKind::kTorn, FindingKind::kLeftover,
-                                   FindingKind::kUnchecked}) {
+    for (const FindingKind kind : {FindingKind::kCorruption, FindingKind::kTorn,
+                                   FindingKind::kLeftover, FindingKind::kUnchecked}) {
       findings[storage::finding_kind_name(kind)] = totals.count(kind);
     }
     json::object out;
     out["directory"] = options_.directory;
-    out["whole"] = totals.count(FindingKind::kDamage) == 0;
+    out["whole"] = totals.count(FindingKind::kCorruption) == 0;
     out["findings"] = std::move(findings);
     out["files"] = totals.files;
     out["bytes"] = totals.bytes;
@@ -192,7 +193,7 @@ class Printer final : public storage::ScrubVisitor {
     out["segments"] = totals.segments;
     out["entries"] = totals.entries;
     out["records"] = totals.records;
-    out["images"] = totals.images;
+    out["images"] = totals.snapshot_files;
     out["zero_tail_bytes"] = totals.bytes_of(ByteUse::kZeroTail);
     out["unused_bytes"] = totals.unread_bytes();
     // Boost.JSON would write 4.06E-3.
@@ -215,7 +216,7 @@ bool may_be_in_use(const std::filesystem::path& directory) {
 }
 
 // kLocal where something is damaged. kUnavailable while a logd uses the directory, else errors as
-// scrub_directory(); kNotFound also where there is no directory.
+// verify_data_directory(); kNotFound also where there is no directory.
 Result<ExitCode> run_verify(Terminal& terminal, const VerifyOptions& options) {
   // Nothing is under way that an interruption could hurt.
   ::signal(SIGINT, SIG_DFL);
@@ -227,17 +228,17 @@ Result<ExitCode> run_verify(Terminal& terminal, const VerifyOptions& options) {
   }
   TRY_ASSIGN(root, storage::open_posix_directory(options.directory));
   Printer printer(terminal, options);
-  const storage::ScrubOptions scrub{
+  const storage::VerifierOptions scrub{
       .take_lock = may_be_in_use(options.directory),
       .check_database = [](storage::Directory& state) { return storage::check_leveldb(state); }};
-  const auto totals = storage::scrub_directory(*root, scrub, printer);
+  const auto totals = storage::verify_data_directory(*root, scrub, printer);
   if (!totals && totals.error().code() == Errc::kLocked) {
     return fail(Errc::kUnavailable,
                 options.directory + ": a logd is running on it; stop it first, or verify a copy");
   }
   TRY(totals);
   printer.tell(*totals);
-  return totals->count(FindingKind::kDamage) == 0 ? ExitCode::kOk : ExitCode::kLocal;
+  return totals->count(FindingKind::kCorruption) == 0 ? ExitCode::kOk : ExitCode::kLocal;
 }
 
 class VerifyCommand final : public Command {

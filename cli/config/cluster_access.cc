@@ -39,7 +39,7 @@ Result<std::string> read_token(const std::string& path) {
 }
 
 // Adds what is missing: words that count more were added before.
-void add_login(ClusterAccess& access, LoginLine login, std::string source) {
+void add_login(ClusterAccess& access, ConnectionString login, std::string source) {
   std::vector<std::string> endpoints = std::exchange(login.endpoints, {});
   if (access.endpoints.empty()) access.endpoints = std::move(endpoints);
   if (access.identifies()) return;
@@ -76,7 +76,8 @@ Result<void> add_variables(const AccessFlags& flags, ClusterAccess& access) {
     access.endpoints = std::move(endpoints);
   }
   if (!access.identifies() && flags.environment_login) {
-    TRY_ASSIGN(login, flag_value("LOGCTL_LOGIN", parse_login_line(*flags.environment_login)));
+    TRY_ASSIGN(login,
+               flag_value("LOGCTL_LOGIN", parse_connection_string(*flags.environment_login)));
     add_login(access, std::move(login), "the login of LOGCTL_LOGIN");
   }
   return {};
@@ -103,7 +104,7 @@ Result<void> add_context(const AccessFlags& flags, const std::optional<std::stri
 
 ClientOptions ClusterAccess::client() const {
   ClientOptions options{.endpoints = endpoints,
-                        .login = login ? print_login_line(*login) : std::string(),
+                        .login = login ? format_connection_string(*login) : std::string(),
                         .token = token,
                         .insecure = insecure,
                         .name = "logctl " LIGNUM_VERSION};
@@ -122,9 +123,9 @@ Result<ClusterAccess> choose_access(const AccessFlags& flags,
   return access;
 }
 
-Result<LoginLine> read_login_file(const std::string& path) {
+Result<ConnectionString> read_login_file(const std::string& path) {
   TRY_ASSIGN(text, read_secret(path));
-  return parse_login_line(text);
+  return parse_connection_string(text);
 }
 
 }  // namespace lignum::cli

@@ -28,7 +28,7 @@ struct AccessFlags {
 struct ClusterAccess {
   std::vector<std::string> endpoints;
   // At most one of the two. The login has no addresses.
-  std::optional<LoginLine> login;
+  std::optional<ConnectionString> login;
   std::string token;
   bool insecure = false;
   // The source of the login or token, or why there is none: "the login of context 'prod'".
@@ -52,6 +52,6 @@ struct ClusterAccess {
                                                   const std::optional<std::string>& config);
 
 // Reads a login line from a file, such as /dev/stdin. Errors name the file.
-[[nodiscard]] Result<LoginLine> read_login_file(const std::string& path);
+[[nodiscard]] Result<ConnectionString> read_login_file(const std::string& path);
 
 }  // namespace lignum::cli

@@ -60,7 +60,7 @@ Result<Context> parse_context(std::string_view name, const toml::table& table) {
       TRY_ASSIGN(endpoints, parse_list(value));
       context.endpoints = std::move(endpoints);
     } else if (key.str() == "login") {
-      auto login = parse_login_line(value.value_or(std::string()));
+      auto login = parse_connection_string(value.value_or(std::string()));
       if (!login) return refuse(value.source().begin, login.error().message());
       context.login = *std::move(login);
     } else {
@@ -109,9 +109,9 @@ std::string print_contexts(const Contexts& contexts) {
   for (const auto& [name, context] : contexts.by_name) {
     toml::table table;
     if (context.login) {
-      LoginLine whole = *context.login;
+      ConnectionString whole = *context.login;
       whole.endpoints = context.endpoints;
-      table.insert("login", print_login_line(whole));
+      table.insert("login", format_connection_string(whole));
     } else {
       toml::array endpoints;
       for (const std::string& endpoint : context.endpoints) endpoints.push_back(endpoint);

@@ -29,7 +29,7 @@ struct Context {
   // Not empty.
   std::vector<std::string> endpoints;
   // Without addresses: `endpoints` has them.
-  std::optional<LoginLine> login;
+  std::optional<ConnectionString> login;
 };
 
 struct Contexts {

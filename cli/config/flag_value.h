@@ -9,8 +9,8 @@
 #include <string_view>
 #include <utility>
 
-#include "storage/text/units.h"
 #include "raft/base/error.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 

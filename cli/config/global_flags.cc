@@ -12,8 +12,8 @@
 #include "cli/config/flag_value.h"
 #include "cli/output/terminal.h"
 #include "net/client/connection_string.h"
-#include "storage/text/units.h"
 #include "raft/base/error.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 

@@ -8,8 +8,8 @@
 
 #include "cli/config/cluster_access.h"
 #include "cli/output/terminal.h"
-#include "storage/text/units.h"
 #include "raft/base/error.h"
+#include "storage/text/units.h"
 
 namespace CLI {  // NOLINT(readability-identifier-naming): CLI11 is called so
 class App;

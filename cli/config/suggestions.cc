@@ -12,8 +12,8 @@
 #include <utility>
 #include <vector>
 
-#include "storage/text/spelling.h"
 #include "raft/base/error.h"
+#include "storage/text/spelling.h"
 
 namespace lignum::cli {
 
@@ -119,7 +119,7 @@ Error usage_error(const CLI::App& app, const std::vector<std::string>& arguments
   const std::vector<std::string> commands = command_names(*command);
   if (at < arguments.size() && !commands.empty() && !arguments[at].starts_with("-")) {
     auto nearest = synonym(arguments[at], commands);
-    if (!nearest) nearest = nearest_word(arguments[at], commands);
+    if (!nearest) nearest = closest_match(arguments[at], commands);
     return Error(Errc::kInvalidArgument,
                  fmt::format("there is no verb '{}'{}; {}", arguments[at],
                              nearest ? fmt::format("; did you mean '{}'?", *nearest) : "", help));
@@ -129,7 +129,7 @@ Error usage_error(const CLI::App& app, const std::vector<std::string>& arguments
     if (argument == "--") break;
     const std::string flag = argument.substr(0, argument.find('='));
     if (!flag.starts_with("--") || std::ranges::find(flags, flag) != flags.end()) continue;
-    const auto nearest = nearest_word(flag, flags);
+    const auto nearest = closest_match(flag, flags);
     return Error(Errc::kInvalidArgument,
                  fmt::format("there is no flag '{}' here{}; {}", flag,
                              nearest ? fmt::format("; did you mean '{}'?", *nearest) : "", help));

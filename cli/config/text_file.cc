@@ -127,7 +127,7 @@ Result<void> check_replaceable(const std::string& path) {
 
 namespace {
 
-std::unexpected<Error> damaged(const std::string& path, std::string_view what) {
+std::unexpected<Error> corrupt(const std::string& path, std::string_view what) {
   return fail(Errc::kCorrupt,
               fmt::format("cursor file '{}' is damaged: {}; remove it to start without a cursor, "
                           "or write the line from --show-cursor into it",
@@ -140,20 +140,20 @@ Result<std::optional<std::string>> load_cursor(const std::string& path) {
   // Enough for the 1,000,000 shards that a tail may have.
   constexpr std::size_t kCursorBytesMax = std::size_t{64} << 20;
   auto text = read_text_file(path, kCursorBytesMax);
-  if (!text && text.error().code() == Errc::kTooLarge) return damaged(path, text.error().message());
+  if (!text && text.error().code() == Errc::kTooLarge) return corrupt(path, text.error().message());
   TRY(text);
   const std::optional<std::string>& found = *text;
   if (!found) return std::optional<std::string>();
   std::string line = *found;
-  if (line.empty()) return damaged(path, "it is empty");
+  if (line.empty()) return corrupt(path, "it is empty");
   const std::size_t end = line.find('\n');
   if (end == std::string::npos) {
-    return damaged(path, fmt::format("line 1 is incomplete, it ends at byte {}", line.size()));
+    return corrupt(path, fmt::format("line 1 is incomplete, it ends at byte {}", line.size()));
   }
-  if (end + 1 != line.size()) return damaged(path, "it has more than one line");
+  if (end + 1 != line.size()) return corrupt(path, "it has more than one line");
   line.pop_back();
   if (const auto parsed = net::parse_cursor(line); !parsed) {
-    return damaged(path, parsed.error().message());
+    return corrupt(path, parsed.error().message());
   }
   return std::optional(std::move(line));
 }

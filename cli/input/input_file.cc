@@ -29,7 +29,7 @@ std::string_view item_name(ingest::InputFormat format) {
 }
 
 // A signal ends no wait that begins right after it, nor one of another thread than it came to.
-constexpr int kLookEveryMs = 100;
+constexpr int kPollIntervalMs = 100;
 
 std::string_view input_name(std::string_view file) { return file == "-" ? "standard input" : file; }
 
@@ -72,7 +72,7 @@ Result<std::size_t> InputFile::read(char* buffer, std::size_t bytes) const {
         pollfd{.fd = descriptor_, .events = POLLIN, .revents = 0},
         pollfd{
             .fd = alarm_ == nullptr ? -1 : alarm_->descriptor(), .events = POLLIN, .revents = 0}};
-    const int ready = ::poll(waits.data(), waits.size(), kLookEveryMs);
+    const int ready = ::poll(waits.data(), waits.size(), kPollIntervalMs);
     if (ready == 0 && reports_silence_) return fail(Errc::kTimeout, "nothing to read yet");
     if (ready == 0) continue;
     if (ready > 0 && waits[1].revents != 0) return fail(Errc::kCancelled, "it is not read on");

@@ -11,8 +11,8 @@
 #include <string_view>
 
 #include "net/client/ingest/item_reader.h"
-#include "storage/parse/container_line.h"
 #include "raft/base/error.h"
+#include "storage/parse/container_line.h"
 
 namespace re2 {  // NOLINT(readability-identifier-naming): RE2 is called so
 class RE2;
@@ -88,7 +88,7 @@ struct JoinedLines {
   std::uint64_t begin = 0;
   std::uint64_t end = 0;
   // Of the first line.
-  std::optional<storage::ContainerMark> container = std::nullopt;
+  std::optional<storage::ContainerPrefix> container = std::nullopt;
   ingest::LineAge age = {};
 };
 

@@ -12,8 +12,8 @@
 
 #include "cli/input/multiline.h"
 #include "net/client/ingest/item_reader.h"
-#include "storage/parse/container_line.h"
 #include "raft/base/error.h"
+#include "storage/parse/container_line.h"
 
 namespace lignum::cli {
 
@@ -32,13 +32,13 @@ bool RecordLines::passes(std::string_view line) const {
 
 void RecordLines::add(JoinedLines line, Clock::time_point now) {
   auto read = containers_ ? storage::read_container_line(line.text) : std::nullopt;
-  Output& output = outputs_.at(!read ? 0 : read->mark.from_stderr ? 2 : 1);
+  Output& output = outputs_.at(!read ? 0 : read->prefix.from_stderr ? 2 : 1);
   output.last_line = now;
   read_to_ = line.end;
   if (line.end <= output.skipped_to) return;
   if (read) {
     line.text = std::move(read->text);
-    line.container = std::move(read->mark);
+    line.container = std::move(read->prefix);
     add_part(output, std::move(line), read->is_cut);
   } else {
     output.joiner.add(std::move(line));

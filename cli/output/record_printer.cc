@@ -16,17 +16,17 @@
 #include <vector>
 
 #include "net/client/client.h"
-#include "storage/format/record_fields.h"
 #include "net/client/ingest/record_json.h"
 #include "net/client/logger/log_formatter.h"
-#include "storage/query/condition.h"
-#include "storage/query/unicode.h"
-#include "storage/parse/line_parser.h"
-#include "storage/text/units.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
+#include "storage/format/record_fields.h"
+#include "storage/parse/line_parser.h"
+#include "storage/query/condition.h"
+#include "storage/query/unicode.h"
+#include "storage/text/units.h"
 #include "storage/text/utf8.h"
 
 namespace lignum::cli {

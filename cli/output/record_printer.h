@@ -12,9 +12,9 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "raft/base/error.h"
 #include "storage/query/condition.h"
 #include "storage/text/units.h"
-#include "raft/base/error.h"
 
 namespace lignum::cli {
 

@@ -33,13 +33,13 @@ class Merge {
     for (const Append& append : history_.appends()) appended += append.count;
     // Far more than that is nonsense that would only cost memory.
     const std::uint64_t end_max = 4 * appended + 4096;
-    for (const auto& piece : history_.logs()) {
-      if (piece.start.value() + piece.count <= end_max) {
-        take(piece);
+    for (const auto& chunk : history_.logs()) {
+      if (chunk.start.value() + chunk.count <= end_max) {
+        take(chunk);
         continue;
       }
-      found_.add(Rule::kPhantom, piece.start, [&] {
-        return "the final log of " + replica_name(piece.replica) + " reaches beyond " +
+      found_.add(Rule::kPhantom, chunk.start, [&] {
+        return "the final log of " + replica_name(chunk.replica) + " reaches beyond " +
                std::to_string(end_max) + ", but only " + std::to_string(appended) +
                " records were ever appended";
       });
@@ -64,28 +64,28 @@ class Merge {
     bool differs = false;
   };
 
-  void take(const ShardHistory::LogRecords& piece) {
-    const std::uint64_t start = piece.start.value();
-    const auto [entry, first] = replicas_.try_emplace(piece.replica, State{.end = start});
+  void take(const ShardHistory::LogRecords& chunk) {
+    const std::uint64_t start = chunk.start.value();
+    const auto [entry, first] = replicas_.try_emplace(chunk.replica, State{.end = start});
     State& state = entry->second;
     if (state.end != start) {
       found_.add(Rule::kHole, Offset(state.end), [&] {
-        return "the final log of " + replica_name(piece.replica) + " goes on at " +
+        return "the final log of " + replica_name(chunk.replica) + " goes on at " +
                std::to_string(start) + " where it had come to " + std::to_string(state.end);
       });
     }
-    state.end = start + piece.count;
+    state.end = start + chunk.count;
     if (log_.values.size() < state.end || longest_ == kNobody) {
       log_.values.resize(std::max<std::size_t>(log_.values.size(), state.end), kUnknownValue);
-      longest_ = piece.replica;
+      longest_ = chunk.replica;
     }
     std::uint64_t at = start;
-    for (const Value value : history_.values(piece)) {
+    for (const Value value : history_.values(chunk)) {
       Value& known = log_.values[at];
       if (known == kUnknownValue) known = value;
       if (known != value && !std::exchange(state.differs, true)) {
         found_.add(Rule::kAgreement, Offset(at), [&] {
-          return replica_name(piece.replica) + " holds " + describe(value) +
+          return replica_name(chunk.replica) + " holds " + describe(value) +
                  " where another replica holds " + describe(known);
         });
       }
@@ -114,14 +114,14 @@ class Claims {
     fill_from_reads();
     list_unclaimed();
     for (const std::uint32_t append : unsettled_) settle(append);
-    if (claimed_ < unclaimed_.size()) judge_unclaimed();
+    if (claimed_ < unclaimed_.size()) check_unclaimed();
   }
 
  private:
-  struct Place {
+  struct RecordSlot {
     Value value;
     std::uint32_t offset;
-    friend auto operator<=>(const Place&, const Place&) = default;
+    friend auto operator<=>(const RecordSlot&, const RecordSlot&) = default;
   };
 
   [[nodiscard]] const Append& append(std::uint32_t index) const {
@@ -193,32 +193,32 @@ class Claims {
   }
 
   // The places of unclaimed records that belong to the batch, by offset.
-  [[nodiscard]] std::vector<Place> places_of(const Append& batch) const {
-    const auto begin = std::ranges::lower_bound(unclaimed_, batch.value, {}, &Place::value);
+  [[nodiscard]] std::vector<RecordSlot> slots_of(const Append& batch) const {
+    const auto begin = std::ranges::lower_bound(unclaimed_, batch.value, {}, &RecordSlot::value);
     const auto end =
-        std::ranges::lower_bound(unclaimed_, batch.value.plus(batch.count), {}, &Place::value);
-    std::vector<Place> places(begin, end);
-    std::erase_if(places, [this](const Place& place) {
-      return log_.owners[place.offset] != FinalLog::kNoOwner;
+        std::ranges::lower_bound(unclaimed_, batch.value.plus(batch.count), {}, &RecordSlot::value);
+    std::vector<RecordSlot> slots(begin, end);
+    std::erase_if(slots, [this](const RecordSlot& slot) {
+      return log_.owners[slot.offset] != FinalLog::kNoOwner;
     });
-    std::ranges::sort(places, {}, &Place::offset);
-    return places;
+    std::ranges::sort(slots, {}, &RecordSlot::offset);
+    return slots;
   }
 
   void settle(std::uint32_t index) {
     const Append& batch = append(index);
-    const std::vector<Place> places = places_of(batch);
+    const std::vector<RecordSlot> slots = slots_of(batch);
     if (batch.outcome == Outcome::kOk && !batch.offset) {
       found_.add(Rule::kHistory, std::nullopt,
                  [&] { return describe(batch) + " was acknowledged without an offset"; });
     }
-    if (places.empty()) {
+    if (slots.empty()) {
       if (batch.outcome == Outcome::kOk) report_lost(batch);
       return;
     }
-    claimed_ += take(index, places);
-    const Offset first(places.front().offset);
-    if (batch.outcome == Outcome::kOk && places.size() < batch.count) {
+    claimed_ += take(index, slots);
+    const Offset first(slots.front().offset);
+    if (batch.outcome == Outcome::kOk && slots.size() < batch.count) {
       report_lost(batch);
     } else if (batch.outcome == Outcome::kOk && batch.offset) {
       found_.add(Rule::kOffset, first, [&] {
@@ -234,22 +234,22 @@ class Claims {
 
   // Makes the append the owner of its records; returns how many of `places` that settled. A second
   // copy stays unclaimed.
-  std::size_t take(std::uint32_t index, const std::vector<Place>& places) {
+  std::size_t take(std::uint32_t index, const std::vector<RecordSlot>& slots) {
     const Append& batch = append(index);
-    for (const Place& place : places) {
-      const std::uint64_t ahead = place.value.sequence() - batch.value.sequence();
-      if (place.offset >= ahead && lies_at(batch, place.offset - ahead)) {
-        own(index, place.offset - ahead);
+    for (const RecordSlot& slot : slots) {
+      const std::uint64_t ahead = slot.value.sequence() - batch.value.sequence();
+      if (slot.offset >= ahead && lies_at(batch, slot.offset - ahead)) {
+        own(index, slot.offset - ahead);
         return static_cast<std::size_t>(std::ranges::count_if(
-            places, [&](const Place& other) { return log_.owners[other.offset] == index; }));
+            slots, [&](const RecordSlot& other) { return log_.owners[other.offset] == index; }));
       }
     }
-    found_.add(Rule::kAtomic, Offset(places.front().offset), [&] {
-      return describe(batch) + " is in the log in part: " + std::to_string(places.size()) + " of " +
+    found_.add(Rule::kAtomic, Offset(slots.front().offset), [&] {
+      return describe(batch) + " is in the log in part: " + std::to_string(slots.size()) + " of " +
              std::to_string(batch.count) + " records, not one after another";
     });
-    for (const Place& place : places) log_.owners[place.offset] = index;
-    return places.size();
+    for (const RecordSlot& slot : slots) log_.owners[slot.offset] = index;
+    return slots.size();
   }
 
   void report_lost(const Append& batch) {
@@ -262,25 +262,25 @@ class Claims {
   }
 
   // What is left was appended by nobody, or is a second copy.
-  void judge_unclaimed() {
+  void check_unclaimed() {
     std::vector<std::pair<Value, std::uint32_t>> batches;
     batches.reserve(history_.appends().size());
     for (std::uint32_t i = 0; i < history_.appends().size(); ++i) {
       batches.emplace_back(append(i).value, i);
     }
     std::ranges::sort(batches);
-    for (const Place& place : unclaimed_) {
-      if (log_.owners[place.offset] != FinalLog::kNoOwner) continue;
-      const auto after = std::ranges::upper_bound(batches, place.value, {},
+    for (const RecordSlot& slot : unclaimed_) {
+      if (log_.owners[slot.offset] != FinalLog::kNoOwner) continue;
+      const auto after = std::ranges::upper_bound(batches, slot.value, {},
                                                   &std::pair<Value, std::uint32_t>::first);
       const std::uint32_t before =
           after == batches.begin() ? FinalLog::kNoOwner : std::prev(after)->second;
       const bool known = before != FinalLog::kNoOwner &&
-                         place.value < append(before).value.plus(append(before).count);
-      found_.add(known ? Rule::kDuplicate : Rule::kPhantom, Offset(place.offset), [&] {
-        return known ? "the log holds " + describe(place.value) + " once more, of " +
+                         slot.value < append(before).value.plus(append(before).count);
+      found_.add(known ? Rule::kDuplicate : Rule::kPhantom, Offset(slot.offset), [&] {
+        return known ? "the log holds " + describe(slot.value) + " once more, of " +
                            describe(append(before))
-                     : "the log holds " + describe(place.value) + ", which nobody appended";
+                     : "the log holds " + describe(slot.value) + ", which nobody appended";
       });
     }
   }
@@ -291,7 +291,7 @@ class Claims {
   // Appends that no ack placed, by number.
   std::vector<std::uint32_t> unsettled_;
   // Known records that no ack placed, by value.
-  std::vector<Place> unclaimed_;
+  std::vector<RecordSlot> unclaimed_;
   std::size_t claimed_ = 0;
 };
 

@@ -48,13 +48,13 @@ void ShardHistory::add(const Chain& chain) { push(chains_, chain); }
 
 void ShardHistory::add(const Label& label) { push(labels_, label); }
 
-void ShardHistory::add(const Stamp& stamp) { push(stamps_, stamp); }
+void ShardHistory::add(const AppendTimes& reported_times) { push(append_times_, reported_times); }
 
 void ShardHistory::add(const Search& search) { push(searches_, search); }
 
-void ShardHistory::add_log(const LogPiece& piece, std::span<const Value> values) {
-  CHECK(piece.start.value() + values.size() < kHistoryItemsMax);
-  push(logs_, LogRecords{piece, keep(values)});
+void ShardHistory::add_log(const LogChunk& chunk, std::span<const Value> values) {
+  CHECK(chunk.start.value() + values.size() < kHistoryItemsMax);
+  push(logs_, LogRecords{chunk, keep(values)});
 }
 
 ShardHistory::Slice ShardHistory::keep(std::span<const Value> values) {

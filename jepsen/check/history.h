@@ -169,7 +169,7 @@ struct Tail {
 };
 
 // The append times that a reply gave for `count` records from an offset on.
-struct Stamp {
+struct AppendTimes {
   std::uint32_t who = 0;  // client or tail, for the report
   Offset from;
   std::uint32_t count = 1;
@@ -211,7 +211,7 @@ struct Chain {
 };
 
 // A part of one replica's log at the end of the run, after everything was healed.
-struct LogPiece {
+struct LogChunk {
   std::uint32_t replica = 0;
   Offset start;
 };
@@ -227,7 +227,7 @@ class ShardHistory {
   };
   struct ReadRecords : Read, Slice {};
   struct TailRecords : Tail, Slice {};
-  struct LogRecords : LogPiece, Slice {};
+  struct LogRecords : LogChunk, Slice {};
 
   // All of these CHECK the limits above, and that sequence numbers are below Value::kSequenceMax -
   // 1.
@@ -240,11 +240,11 @@ class ShardHistory {
   void add(const Watermark& watermark);
   void add(const Chain& chain);
   void add(const Label& label);
-  void add(const Stamp& stamp);
+  void add(const AppendTimes& reported_times);
   void add(const Search& search);
   // One replica's log may come in several pieces, in order and without holes; the first begins at
   // the first record kept. An empty log is one piece without values.
-  void add_log(const LogPiece& piece, std::span<const Value> values);
+  void add_log(const LogChunk& chunk, std::span<const Value> values);
 
   [[nodiscard]] const std::vector<Append>& appends() const { return appends_; }
   [[nodiscard]] const std::vector<ReadRecords>& reads() const { return reads_; }
@@ -255,7 +255,7 @@ class ShardHistory {
   [[nodiscard]] const std::vector<Chain>& chains() const { return chains_; }
   [[nodiscard]] const std::vector<LogRecords>& logs() const { return logs_; }
   [[nodiscard]] const std::vector<Label>& labels() const { return labels_; }
-  [[nodiscard]] const std::vector<Stamp>& stamps() const { return stamps_; }
+  [[nodiscard]] const std::vector<AppendTimes>& append_times() const { return append_times_; }
   [[nodiscard]] const std::vector<Search>& searches() const { return searches_; }
   [[nodiscard]] std::span<const Value> values(const Slice& slice) const;
   // Operations of clients: appends, reads (also trimmed ones) and tail events.
@@ -273,7 +273,7 @@ class ShardHistory {
   std::vector<Chain> chains_;
   std::vector<LogRecords> logs_;
   std::vector<Label> labels_;
-  std::vector<Stamp> stamps_;
+  std::vector<AppendTimes> append_times_;
   std::vector<Search> searches_;
   std::vector<Value> values_;
 };

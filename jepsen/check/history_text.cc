@@ -24,7 +24,7 @@ namespace lignum::jepsen {
 namespace {
 
 constexpr std::string_view kFirstLine = "lignum-history 1";
-constexpr std::array<std::string_view, 2> kExactWords = {"early", "exact"};
+constexpr std::array<std::string_view, 2> kExactTokens = {"early", "exact"};
 
 // ---------------------------------------------------------------- writing
 
@@ -32,34 +32,34 @@ constexpr std::array<std::string_view, 2> kExactWords = {"early", "exact"};
 class Line {
  public:
   Line(std::ostream& out, std::string_view kind, const ShardKey& shard) : out_(out), text_(kind) {
-    word(std::to_string(shard.stream.value()) + "/" + std::to_string(shard.shard.value()));
+    token(std::to_string(shard.stream.value()) + "/" + std::to_string(shard.shard.value()));
   }
   ~Line() { out_ << text_ << '\n'; }
   Line(const Line&) = delete;
   Line& operator=(const Line&) = delete;
 
-  Line& word(std::string_view word) {
+  Line& token(std::string_view token) {
     text_ += ' ';
-    text_ += word;
+    text_ += token;
     return *this;
   }
-  Line& number(std::uint64_t number) { return word(std::to_string(number)); }
+  Line& number(std::uint64_t number) { return token(std::to_string(number)); }
   Line& offset(std::optional<Offset> offset) {
-    return offset ? number(offset->value()) : word("-");
+    return offset ? number(offset->value()) : token("-");
   }
   Line& moment(Moment moment) {
-    if (moment == kNever) return word("never");
-    return moment == kAlways ? word("always") : word(std::to_string(moment));
+    if (moment == kNever) return token("never");
+    return moment == kAlways ? token("always") : token(std::to_string(moment));
   }
   Line& wanted(const Wanted& wanted) {
     if (wanted == Wanted{}) return *this;
-    return word("only:" + std::to_string(wanted.labels) + "," + std::to_string(wanted.since) + "," +
-                std::to_string(wanted.until) + "," + std::to_string(wanted.called_after));
+    return token("only:" + std::to_string(wanted.labels) + "," + std::to_string(wanted.since) +
+                 "," + std::to_string(wanted.until) + "," + std::to_string(wanted.called_after));
   }
-  Line& hash(const Hash128& hash) { return word(hex(hash.high) + hex(hash.low)); }
+  Line& hash(const Hash128& hash) { return token(hex(hash.high) + hex(hash.low)); }
   Line& value(Value value) {
-    if (value == Value::unreadable()) return word("?");
-    return word(std::to_string(value.client()) + "." + std::to_string(value.sequence()));
+    if (value == Value::unreadable()) return token("?");
+    return token(std::to_string(value.client()) + "." + std::to_string(value.sequence()));
   }
   Line& values(std::span<const Value> values) {
     for (std::size_t at = 0; at < values.size();) {
@@ -95,21 +95,21 @@ void write_times(std::ostream& out, const ShardKey& key, const ShardHistory& his
   for (const Label& label : history.labels()) {
     Line(out, "label", key).value(label.value).number(label.label);
   }
-  for (const Stamp& stamp : history.stamps()) {
+  for (const AppendTimes& reported_times : history.append_times()) {
     Line(out, "stamp", key)
-        .number(stamp.who)
-        .offset(stamp.from)
-        .number(stamp.count)
-        .word(std::to_string(stamp.time));
+        .number(reported_times.who)
+        .offset(reported_times.from)
+        .number(reported_times.count)
+        .token(std::to_string(reported_times.time));
   }
   for (const Search& search : history.searches()) {
     Line(out, "search", key)
         .number(search.client)
-        .word(std::to_string(search.time))
+        .token(std::to_string(search.time))
         .offset(search.start)
         .offset(search.end)
         .offset(search.found)
-        .word(kExactWords.at(search.exact ? 1 : 0));
+        .token(kExactTokens.at(search.exact ? 1 : 0));
   }
 }
 
@@ -120,10 +120,10 @@ void write_shard(std::ostream& out, const ShardKey& key, const ShardHistory& his
         .number(append.count)
         .moment(append.invoked)
         .moment(append.returned)
-        .word(kOutcomeWords.at(std::to_underlying(append.outcome)))
+        .token(kOutcomeTokens.at(std::to_underlying(append.outcome)))
         .offset(append.offset)
         .offset(append.expected)
-        .word(kPromiseWords.at(std::to_underlying(append.promise)));
+        .token(kPromiseTokens.at(std::to_underlying(append.promise)));
   }
   for (const auto& read : history.reads()) {
     Line(out, "read", key)
@@ -144,7 +144,7 @@ void write_shard(std::ostream& out, const ShardKey& key, const ShardHistory& his
   }
   for (const auto& tail : history.tails()) {
     Line line(out, "tail", key);
-    line.number(tail.client).moment(tail.at).word(kTailWords.at(std::to_underlying(tail.event)));
+    line.number(tail.client).moment(tail.at).token(kTailTokens.at(std::to_underlying(tail.event)));
     line.offset(tail.from);
     if (has_end(tail.event)) line.offset(tail.to);
     line.wanted(tail.wanted).values(history.values(tail));
@@ -152,8 +152,11 @@ void write_shard(std::ostream& out, const ShardKey& key, const ShardHistory& his
   for (const Trim& trim : history.trims()) {
     Line(out, "trim", key).moment(trim.at).offset(trim.start);
   }
-  for (const Watermark& mark : history.watermarks()) {
-    Line(out, "watermark", key).number(mark.replica).moment(mark.at).offset(mark.end);
+  for (const Watermark& watermark : history.watermarks()) {
+    Line(out, "watermark", key)
+        .number(watermark.replica)
+        .moment(watermark.at)
+        .offset(watermark.end);
   }
   for (const Chain& chain : history.chains()) {
     Line(out, "chain", key).number(chain.who).offset(chain.end).hash(chain.hash);
@@ -175,135 +178,135 @@ void write_shard(std::ostream& out, const ShardKey& key, const ShardHistory& his
 
 // Each reads the words behind the shard and adds what they say, unless they are spoiled.
 
-void read_append(HistoryWords& words, ShardHistory& history) {
+void read_append(HistoryTokenizer& tokens, ShardHistory& history) {
   Append append;
-  append.value = words.value();
-  append.count = static_cast<std::uint32_t>(words.number(kAppendRecordsMax));
-  append.invoked = words.moment();
-  append.returned = words.moment();
-  append.outcome = static_cast<Outcome>(words.one_of(kOutcomeWords, "an outcome"));
-  append.offset = words.offset_or_none();
-  append.expected = words.offset_or_none();
-  append.promise = static_cast<Promise>(words.one_of(kPromiseWords, "a promise"));
-  words.end();
-  if (words.ok() && append.count > 0 &&
+  append.value = tokens.value();
+  append.count = static_cast<std::uint32_t>(tokens.number(kAppendRecordsMax));
+  append.invoked = tokens.moment();
+  append.returned = tokens.moment();
+  append.outcome = static_cast<Outcome>(tokens.one_of(kOutcomeTokens, "an outcome"));
+  append.offset = tokens.offset_or_none();
+  append.expected = tokens.offset_or_none();
+  append.promise = static_cast<Promise>(tokens.one_of(kPromiseTokens, "a promise"));
+  tokens.end();
+  if (tokens.ok() && append.count > 0 &&
       append.value.sequence() + append.count < Value::kSequenceMax) {
     history.add(append);
   } else {
-    words.refuse("the append has no records, or too many");
+    tokens.refuse("the append has no records, or too many");
   }
 }
 
-void read_read(HistoryWords& words, ShardHistory& history) {
+void read_read(HistoryTokenizer& tokens, ShardHistory& history) {
   Read read;
-  read.client = words.client();
-  read.invoked = words.moment();
-  read.returned = words.moment();
-  read.from = words.offset();
-  read.end = words.offset_or_none();
-  const std::vector<Value> values = words.values();
-  if (words.ok()) history.add(read, values);
+  read.client = tokens.client();
+  read.invoked = tokens.moment();
+  read.returned = tokens.moment();
+  read.from = tokens.offset();
+  read.end = tokens.offset_or_none();
+  const std::vector<Value> values = tokens.values();
+  if (tokens.ok()) history.add(read, values);
 }
 
-void read_trimmed(HistoryWords& words, ShardHistory& history) {
+void read_trimmed(HistoryTokenizer& tokens, ShardHistory& history) {
   Trimmed read;
-  read.client = words.client();
-  read.invoked = words.moment();
-  read.returned = words.moment();
-  read.from = words.offset();
-  read.first_kept = words.offset();
-  words.end();
-  if (words.ok()) history.add(read);
+  read.client = tokens.client();
+  read.invoked = tokens.moment();
+  read.returned = tokens.moment();
+  read.from = tokens.offset();
+  read.first_kept = tokens.offset();
+  tokens.end();
+  if (tokens.ok()) history.add(read);
 }
 
-void read_tail(HistoryWords& words, ShardHistory& history) {
+void read_tail(HistoryTokenizer& tokens, ShardHistory& history) {
   Tail tail;
-  tail.client = words.client();
-  tail.at = words.moment();
-  tail.event = static_cast<TailEvent>(words.one_of(kTailWords, "an event"));
-  tail.from = words.offset();
-  if (has_end(tail.event)) tail.to = words.offset();
-  tail.wanted = words.wanted();
+  tail.client = tokens.client();
+  tail.at = tokens.moment();
+  tail.event = static_cast<TailEvent>(tokens.one_of(kTailTokens, "an event"));
+  tail.from = tokens.offset();
+  if (has_end(tail.event)) tail.to = tokens.offset();
+  tail.wanted = tokens.wanted();
   const std::vector<Value> values =
-      tail.event == TailEvent::kRecords ? words.values() : std::vector<Value>();
-  words.end();
-  if (words.ok()) history.add(tail, values);
+      tail.event == TailEvent::kRecords ? tokens.values() : std::vector<Value>();
+  tokens.end();
+  if (tokens.ok()) history.add(tail, values);
 }
 
-void read_trim(HistoryWords& words, ShardHistory& history) {
+void read_trim(HistoryTokenizer& tokens, ShardHistory& history) {
   Trim trim;
-  trim.at = words.moment();
-  trim.start = words.offset();
-  words.end();
-  if (words.ok()) history.add(trim);
+  trim.at = tokens.moment();
+  trim.start = tokens.offset();
+  tokens.end();
+  if (tokens.ok()) history.add(trim);
 }
 
-void read_watermark(HistoryWords& words, ShardHistory& history) {
-  Watermark mark;
-  mark.replica = words.client();
-  mark.at = words.moment();
-  mark.end = words.offset();
-  words.end();
-  if (words.ok()) history.add(mark);
+void read_watermark(HistoryTokenizer& tokens, ShardHistory& history) {
+  Watermark watermark;
+  watermark.replica = tokens.client();
+  watermark.at = tokens.moment();
+  watermark.end = tokens.offset();
+  tokens.end();
+  if (tokens.ok()) history.add(watermark);
 }
 
-void read_chain(HistoryWords& words, ShardHistory& history) {
+void read_chain(HistoryTokenizer& tokens, ShardHistory& history) {
   Chain chain;
-  chain.who = words.client();
-  chain.end = words.offset();
-  chain.hash = words.hash();
-  words.end();
-  if (words.ok()) history.add(chain);
+  chain.who = tokens.client();
+  chain.end = tokens.offset();
+  chain.hash = tokens.hash();
+  tokens.end();
+  if (tokens.ok()) history.add(chain);
 }
 
-void read_label(HistoryWords& words, ShardHistory& history) {
+void read_label(HistoryTokenizer& tokens, ShardHistory& history) {
   Label label;
-  label.value = words.value();
-  label.label = static_cast<std::uint32_t>(words.number(kAllLabels));
-  words.end();
-  if (words.ok()) history.add(label);
+  label.value = tokens.value();
+  label.label = static_cast<std::uint32_t>(tokens.number(kAllLabels));
+  tokens.end();
+  if (tokens.ok()) history.add(label);
 }
 
-void read_stamp(HistoryWords& words, ShardHistory& history) {
-  Stamp stamp;
-  stamp.who = words.client();
-  stamp.from = words.offset();
-  stamp.count = static_cast<std::uint32_t>(words.number(kAppendRecordsMax));
-  stamp.time = words.time();
-  words.end();
-  if (words.ok()) history.add(stamp);
+void read_append_times(HistoryTokenizer& tokens, ShardHistory& history) {
+  AppendTimes reported_times;
+  reported_times.who = tokens.client();
+  reported_times.from = tokens.offset();
+  reported_times.count = static_cast<std::uint32_t>(tokens.number(kAppendRecordsMax));
+  reported_times.time = tokens.time();
+  tokens.end();
+  if (tokens.ok()) history.add(reported_times);
 }
 
-void read_search(HistoryWords& words, ShardHistory& history) {
+void read_search(HistoryTokenizer& tokens, ShardHistory& history) {
   Search search;
-  search.client = words.client();
-  search.time = words.time();
-  search.start = words.offset();
-  search.end = words.offset();
-  search.found = words.offset_or_none();
-  search.exact = words.one_of(kExactWords, "'exact' or 'early'") == 1;
-  words.end();
-  if (words.ok()) history.add(search);
+  search.client = tokens.client();
+  search.time = tokens.time();
+  search.start = tokens.offset();
+  search.end = tokens.offset();
+  search.found = tokens.offset_or_none();
+  search.exact = tokens.one_of(kExactTokens, "'exact' or 'early'") == 1;
+  tokens.end();
+  if (tokens.ok()) history.add(search);
 }
 
-void read_log(HistoryWords& words, ShardHistory& history) {
-  LogPiece piece;
-  piece.replica = words.client();
-  piece.start = words.offset();
-  const std::vector<Value> values = words.values();
-  if (piece.start.value() + values.size() >= kHistoryItemsMax) {
-    words.refuse("the log is too long");
+void read_log(HistoryTokenizer& tokens, ShardHistory& history) {
+  LogChunk chunk;
+  chunk.replica = tokens.client();
+  chunk.start = tokens.offset();
+  const std::vector<Value> values = tokens.values();
+  if (chunk.start.value() + values.size() >= kHistoryItemsMax) {
+    tokens.refuse("the log is too long");
   }
-  if (words.ok()) history.add_log(piece, values);
+  if (tokens.ok()) history.add_log(chunk, values);
 }
 
-using Reader = void (*)(HistoryWords&, ShardHistory&);
+using Reader = void (*)(HistoryTokenizer&, ShardHistory&);
 constexpr std::array<std::string_view, 11> kKinds = {"append", "read",      "trimmed", "tail",
                                                      "trim",   "watermark", "chain",   "label",
                                                      "stamp",  "search",    "log"};
-constexpr std::array<Reader, 11> kReaders = {read_append, read_read,      read_trimmed, read_tail,
-                                             read_trim,   read_watermark, read_chain,   read_label,
-                                             read_stamp,  read_search,    read_log};
+constexpr std::array<Reader, 11> kReaders = {
+    read_append, read_read,  read_trimmed,      read_tail,   read_trim, read_watermark,
+    read_chain,  read_label, read_append_times, read_search, read_log};
 
 }  // namespace
 
@@ -324,13 +327,13 @@ Result<History> read_history(std::istream& in) {
     if (line.size() > kHistoryLineBytesMax) {
       return fail(Errc::kInvalidArgument, "line " + std::to_string(number) + " is too long");
     }
-    HistoryWords words(line);
-    const std::uint8_t kind = words.one_of(kKinds, "a kind of operation");
-    const ShardKey shard = words.shard();
-    if (words.ok()) kReaders.at(kind)(words, history.shard(shard));
-    if (!words.ok()) {
+    HistoryTokenizer tokens(line);
+    const std::uint8_t kind = tokens.one_of(kKinds, "a kind of operation");
+    const ShardKey shard = tokens.shard();
+    if (tokens.ok()) kReaders.at(kind)(tokens, history.shard(shard));
+    if (!tokens.ok()) {
       return fail(Errc::kInvalidArgument,
-                  "line " + std::to_string(number) + ": " + words.complaint());
+                  "line " + std::to_string(number) + ": " + tokens.complaint());
     }
   }
   return history;

@@ -24,56 +24,61 @@ constexpr std::size_t kHashDigits = 32;
 constexpr std::uint64_t kSequenceLast = Value::kSequenceMax - 2;
 
 template <class Number>
-bool parse_whole(std::string_view word, Number& number, int base = 10) {
-  const char* const begin = std::to_address(word.begin());
-  const char* const end = std::to_address(word.end());
+bool parse_whole(std::string_view token, Number& number, int base = 10) {
+  const char* const begin = std::to_address(token.begin());
+  const char* const end = std::to_address(token.end());
   const auto [stop, error] = std::from_chars(begin, end, number, base);
   return error == std::errc() && stop == end;
 }
 
 }  // namespace
 
-void HistoryWords::complain(std::string_view word, std::string_view expected) {
+void HistoryTokenizer::complain(std::string_view token, std::string_view expected) {
   if (ok()) {
-    complaint_ = word.empty() ? "the line ends where " + std::string(expected) + " is due"
-                              : "'" + std::string(word) + "' is not " + std::string(expected);
+    complaint_ = token.empty() ? "the line ends where " + std::string(expected) + " is due"
+                               : "'" + std::string(token) + "' is not " + std::string(expected);
   }
   rest_ = {};
 }
 
-std::string_view HistoryWords::word() {
-  const std::string_view word = rest_.substr(0, rest_.find(' '));
-  rest_.remove_prefix(std::min(rest_.size(), word.size() + 1));
-  return word;
+std::string_view HistoryTokenizer::token() {
+  const std::string_view token = rest_.substr(0, rest_.find(' '));
+  rest_.remove_prefix(std::min(rest_.size(), token.size() + 1));
+  return token;
 }
 
-std::uint64_t HistoryWords::parse(std::string_view word, std::uint64_t max, std::string_view noun) {
+std::uint64_t HistoryTokenizer::parse(std::string_view token, std::uint64_t max,
+                                      std::string_view noun) {
   std::uint64_t number = 0;
-  if (!parse_whole(word, number) || number > max) {
-    complain(word, std::string(noun) + " of at most " + std::to_string(max));
+  if (!parse_whole(token, number) || number > max) {
+    complain(token, std::string(noun) + " of at most " + std::to_string(max));
     return 0;
   }
   return number;
 }
 
-std::uint64_t HistoryWords::number(std::uint64_t max) { return parse(word(), max, "a number"); }
-
-std::uint32_t HistoryWords::client() {
-  return static_cast<std::uint32_t>(parse(word(), kHistoryClientsMax - 1, "a client"));
+std::uint64_t HistoryTokenizer::number(std::uint64_t max) {
+  return parse(token(), max, "a number");
 }
 
-Offset HistoryWords::offset() { return Offset(parse(word(), kHistoryItemsMax - 1, "an offset")); }
+std::uint32_t HistoryTokenizer::client() {
+  return static_cast<std::uint32_t>(parse(token(), kHistoryClientsMax - 1, "a client"));
+}
 
-std::optional<Offset> HistoryWords::offset_or_none() {
+Offset HistoryTokenizer::offset() {
+  return Offset(parse(token(), kHistoryItemsMax - 1, "an offset"));
+}
+
+std::optional<Offset> HistoryTokenizer::offset_or_none() {
   if (rest_ == "-" || rest_.starts_with("- ")) {
-    word();
+    token();
     return std::nullopt;
   }
   return offset();
 }
 
-Moment HistoryWords::moment() {
-  const std::string_view text = word();
+Moment HistoryTokenizer::moment() {
+  const std::string_view text = token();
   if (text == "never") return kNever;
   if (text == "always") return kAlways;
   Moment moment = 0;
@@ -81,21 +86,21 @@ Moment HistoryWords::moment() {
   return moment;
 }
 
-TimeUs HistoryWords::time() {
-  const std::string_view text = word();
+TimeUs HistoryTokenizer::time() {
+  const std::string_view text = token();
   TimeUs time = 0;
   if (!parse_whole(text, time)) complain(text, "an append time");
   return time;
 }
 
-Wanted HistoryWords::wanted() {
+Wanted HistoryTokenizer::wanted() {
   Wanted wanted;
   if (!rest_.starts_with("only:")) return wanted;
-  std::string_view text = word();
+  std::string_view text = token();
   const std::string_view whole = text;
   const auto next = [&text](auto& number) {
-    const std::size_t mark = text.find_first_of(":,");
-    text = mark == std::string_view::npos ? std::string_view() : text.substr(mark + 1);
+    const std::size_t separator = text.find_first_of(":,");
+    text = separator == std::string_view::npos ? std::string_view() : text.substr(separator + 1);
     return parse_whole(text.substr(0, text.find(',')), number);
   };
   if (!next(wanted.labels) || !next(wanted.since) || !next(wanted.until) ||
@@ -105,8 +110,8 @@ Wanted HistoryWords::wanted() {
   return wanted;
 }
 
-ShardKey HistoryWords::shard() {
-  const std::string_view text = word();
+ShardKey HistoryTokenizer::shard() {
+  const std::string_view text = token();
   const std::size_t slash = text.find('/');
   std::uint64_t stream = 0;
   std::uint32_t shard = 0;
@@ -117,8 +122,8 @@ ShardKey HistoryWords::shard() {
   return {.stream = StreamId(stream), .shard = ShardNumber(shard)};
 }
 
-Hash128 HistoryWords::hash() {
-  const std::string_view text = word();
+Hash128 HistoryTokenizer::hash() {
+  const std::string_view text = token();
   Hash128 hash;
   if (text.size() != kHashDigits || !parse_whole(text.substr(0, kHashDigits / 2), hash.high, 16) ||
       !parse_whole(text.substr(kHashDigits / 2), hash.low, 16)) {
@@ -127,7 +132,7 @@ Hash128 HistoryWords::hash() {
   return hash;
 }
 
-Value HistoryWords::parse_value(std::string_view text) {
+Value HistoryTokenizer::parse_value(std::string_view text) {
   const std::size_t dot = text.find('.');
   if (text == "?" || dot == std::string_view::npos) {
     if (text != "?") complain(text, "a record, such as 3.7");
@@ -138,12 +143,12 @@ Value HistoryWords::parse_value(std::string_view text) {
           parse(text.substr(dot + 1), kSequenceLast, "a sequence number")};
 }
 
-Value HistoryWords::value() { return parse_value(word()); }
+Value HistoryTokenizer::value() { return parse_value(token()); }
 
-std::vector<Value> HistoryWords::values() {
+std::vector<Value> HistoryTokenizer::values() {
   std::vector<Value> values;
   while (ok() && !at_end()) {
-    const std::string_view text = word();
+    const std::string_view text = token();
     const std::size_t plus = text.find('+');
     const Value first = parse_value(text.substr(0, plus));
     values.push_back(first);
@@ -158,22 +163,23 @@ std::vector<Value> HistoryWords::values() {
   return values;
 }
 
-std::uint8_t HistoryWords::one_of(std::span<const std::string_view> words, std::string_view noun) {
-  const std::string_view text = word();
-  const auto found = std::ranges::find(words, text);
-  if (found == words.end()) {
+std::uint8_t HistoryTokenizer::one_of(std::span<const std::string_view> tokens,
+                                      std::string_view noun) {
+  const std::string_view text = token();
+  const auto found = std::ranges::find(tokens, text);
+  if (found == tokens.end()) {
     complain(text, noun);
     return 0;
   }
-  return static_cast<std::uint8_t>(found - words.begin());
+  return static_cast<std::uint8_t>(found - tokens.begin());
 }
 
-void HistoryWords::refuse(std::string_view reason) {
+void HistoryTokenizer::refuse(std::string_view reason) {
   if (ok()) complaint_ = reason;
 }
 
-void HistoryWords::end() {
-  if (ok() && !at_end()) complain(word(), "the end of the line");
+void HistoryTokenizer::end() {
+  if (ok() && !at_end()) complain(token(), "the end of the line");
 }
 
 }  // namespace lignum::jepsen

@@ -15,24 +15,24 @@
 
 namespace lignum::jepsen {
 
-inline constexpr std::array<std::string_view, 4> kOutcomeWords = {"ok", "failed", "mismatch",
-                                                                  "unknown"};
-inline constexpr std::array<std::string_view, 2> kPromiseWords = {"none", "in-order"};
-inline constexpr std::array<std::string_view, 6> kTailWords = {"start", "records", "gap",
-                                                               "begin", "pass",    "end"};
+inline constexpr std::array<std::string_view, 4> kOutcomeTokens = {"ok", "failed", "mismatch",
+                                                                   "unknown"};
+inline constexpr std::array<std::string_view, 2> kPromiseTokens = {"none", "in-order"};
+inline constexpr std::array<std::string_view, 6> kTailTokens = {"start", "records", "gap",
+                                                                "begin", "pass",    "end"};
 
 // Reads one line word by word. After the first missing or invalid word ok() returns false, and all
 // further results are meaningless.
-class HistoryWords {
+class HistoryTokenizer {
  public:
-  explicit HistoryWords(std::string_view line) : rest_(line) {}
+  explicit HistoryTokenizer(std::string_view line) : rest_(line) {}
 
   [[nodiscard]] bool ok() const { return complaint_.empty(); }
   // "'okay' is no outcome".
   [[nodiscard]] const std::string& complaint() const { return complaint_; }
   [[nodiscard]] bool at_end() const { return rest_.empty(); }
 
-  std::string_view word();
+  std::string_view token();
   std::uint64_t number(std::uint64_t max);
   std::uint32_t client();
   Offset offset();
@@ -48,16 +48,16 @@ class HistoryWords {
   // All records to the end of the line.
   std::vector<Value> values();
   // Returns the index of the next word in `words`.
-  std::uint8_t one_of(std::span<const std::string_view> words, std::string_view noun);
+  std::uint8_t one_of(std::span<const std::string_view> tokens, std::string_view noun);
   // Marks the line as invalid for a reason of the caller, unless it is invalid already.
   void refuse(std::string_view reason);
   // Marks the line as invalid if it has more words.
   void end();
 
  private:
-  void complain(std::string_view word, std::string_view expected);
-  std::uint64_t parse(std::string_view word, std::uint64_t max, std::string_view noun);
-  Value parse_value(std::string_view word);
+  void complain(std::string_view token, std::string_view expected);
+  std::uint64_t parse(std::string_view token, std::uint64_t max, std::string_view noun);
+  Value parse_value(std::string_view token);
 
   std::string_view rest_;
   std::string complaint_;

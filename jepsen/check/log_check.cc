@@ -114,15 +114,15 @@ class ShardCheck {
 
   void check_reads() {
     for (const auto& read : history_.reads()) {
-      const Offset behind = read.from + read.count;
+      const Offset after_read = read.from + read.count;
       if (!agrees(read)) continue;
-      if (read.end && *read.end < behind && read.count > 0) {
+      if (read.end && *read.end < after_read && read.count > 0) {
         found_.add(Rule::kRead, read.end,
                    [&] { return describe(read) + " was given records beyond that end"; });
       } else if (read.end) {
         if (can_end(read, *read.end)) bound_exact(*read.end, read.invoked, read.returned);
       } else if (read.count > 0) {
-        bound_below(behind.value(), read.returned);
+        bound_below(after_read.value(), read.returned);
       }
     }
   }
@@ -153,15 +153,15 @@ class ShardCheck {
 
   void check_watermarks() {
     std::map<std::uint32_t, Watermark> lasts;
-    for (const Watermark& mark : history_.watermarks()) {
-      const auto [entry, fresh] = lasts.try_emplace(mark.replica, mark);
-      if (mark.end < entry->second.end) {
-        found_.add(Rule::kShrunk, mark.end, [&] {
-          return describe(mark) + ", after it had said " + describe(entry->second.end);
+    for (const Watermark& watermark : history_.watermarks()) {
+      const auto [entry, fresh] = lasts.try_emplace(watermark.replica, watermark);
+      if (watermark.end < entry->second.end) {
+        found_.add(Rule::kShrunk, watermark.end, [&] {
+          return describe(watermark) + ", after it had said " + describe(entry->second.end);
         });
       }
-      entry->second = mark;
-      if (can_end(mark, mark.end)) bound_below(mark.end.value(), mark.at);
+      entry->second = watermark;
+      if (can_end(watermark, watermark.end)) bound_below(watermark.end.value(), watermark.at);
     }
   }
 
@@ -304,11 +304,11 @@ class AgreementCheck {
         return name(who) + " has " + describe(value) + ", which nobody appended";
       });
     }
-    const auto [place, new_value] = places_.try_emplace(value, at);
-    if (!new_value && place->second != at) {
+    const auto [it, new_value] = positions_.try_emplace(value, at);
+    if (!new_value && it->second != at) {
       found_.add(Rule::kDuplicate, at, [&] {
-        return name(who) + " has " + describe(value) + ", which lies at " +
-               describe(place->second) + ", too";
+        return name(who) + " has " + describe(value) + ", which lies at " + describe(it->second) +
+               ", too";
       });
     }
     const auto [first, fresh] = seen_.try_emplace(at, value);
@@ -324,7 +324,7 @@ class AgreementCheck {
   // Of each client: behind its last sequence number.
   std::map<std::uint32_t, std::uint64_t> appended_;
   std::map<Offset, Value> seen_;
-  std::map<Value, Offset> places_;
+  std::map<Value, Offset> positions_;
 };
 
 }  // namespace
@@ -349,10 +349,9 @@ std::string report_text(const CheckReport& report) {
   return text;
 }
 
-int check_command(std::span<const std::string> arguments, std::ostream& out,
-                  std::ostream& trouble) {
+int check_command(std::span<const std::string> arguments, std::ostream& out, std::ostream& error) {
   if (arguments.size() != 1) {
-    trouble << "usage: jepsen check FILE   (a history that was kept; '-' reads standard input)\n";
+    error << "usage: jepsen check FILE   (a history that was kept; '-' reads standard input)\n";
     return kCheckUnusable;
   }
   const std::string& name = arguments.front();
@@ -360,13 +359,13 @@ int check_command(std::span<const std::string> arguments, std::ostream& out,
   if (name != "-") {
     file.open(name);
     if (!file) {
-      trouble << "jepsen: cannot read '" << name << "'\n";
+      error << "jepsen: cannot read '" << name << "'\n";
       return kCheckUnusable;
     }
   }
   const Result<History> history = read_history(name == "-" ? std::cin : file);
   if (!history) {
-    trouble << "jepsen: '" << name << "' is no history: " << history.error().message() << "\n";
+    error << "jepsen: '" << name << "' is no history: " << history.error().message() << "\n";
     return kCheckUnusable;
   }
   const CheckReport report = check_history(*history);

@@ -54,7 +54,7 @@ inline constexpr int kCheckViolated = 3;
 
 // `arguments` are those after "check": one file, or "-" for standard input. Prints the report to
 // `out`, and errors about the file to `trouble`. Returns the exit code.
-int check_command(std::span<const std::string> arguments, std::ostream& out, std::ostream& trouble);
+int check_command(std::span<const std::string> arguments, std::ostream& out, std::ostream& error);
 
 // Returns what was checked, the number of violations of each rule, and a line for each violation
 // with details. Ends with a line feed.

@@ -39,7 +39,7 @@ struct Step {
   Moment not_after = kNever;
 };
 
-struct Breach {
+struct InvariantViolation {
   Step step;
   // Where the latest of the bounds "not before" was met.
   Step raised;
@@ -56,7 +56,7 @@ class Sweep {
       : history_(history), log_(log), bounds_(bounds), refusals_(refusals) {}
 
   // The first step for which no moment is left, if there is one.
-  std::optional<Breach> run() {
+  std::optional<InvariantViolation> run() {
     Step step;
     Step raised;
     while (step.to < log_.size()) {
@@ -64,13 +64,14 @@ class Sweep {
       const Moment earliest = std::max(now_.first, step.not_before);
       if (step.not_before == earliest) raised = step;
       if (!advance(step)) {
-        return Breach{.step = step, .raised = raised, .earliest = earliest, .refusal = refusal_};
+        return InvariantViolation{
+            .step = step, .raised = raised, .earliest = earliest, .refusal = refusal_};
       }
     }
     // The log stays as it is for ever: the refusals had to come before it was so.
     const std::span<const Refusal> here = refusals_at(log_.size());
     if (!here.empty() && now_.last < here.back().invoked) {
-      return Breach{.step = step, .raised = raised, .refusal = here.back().append};
+      return InvariantViolation{.step = step, .raised = raised, .refusal = here.back().append};
     }
     return std::nullopt;
   }
@@ -194,9 +195,9 @@ std::vector<Refusal> sorted(const ShardHistory& history, const Refusals& refusal
 void sweep_order(const ShardHistory& history, const FinalLog& log, const OrderBounds& bounds,
                  const Refusals& refusals, Violations& found) {
   const std::vector<Refusal> by_end = sorted(history, refusals);
-  const auto breach = Sweep(history, log, bounds, by_end).run();
-  if (!breach) return;
-  if (const auto plain = by_end.empty() ? breach : Sweep(history, log, bounds, {}).run()) {
+  const auto violation = Sweep(history, log, bounds, by_end).run();
+  if (!violation) return;
+  if (const auto plain = by_end.empty() ? violation : Sweep(history, log, bounds, {}).run()) {
     found.add(Rule::kOrder, Offset(plain->step.from), [&] {
       return who_ended(history, log, plain->step) + " ended before " +
              who_began(history, log, plain->raised, plain->earliest) +
@@ -204,8 +205,8 @@ void sweep_order(const ShardHistory& history, const FinalLog& log, const OrderBo
     });
     return;
   }
-  found.add(Rule::kConditional, Offset(breach->step.from), [&] {
-    return describe(history.appends()[breach->refusal.value_or(0)]) +
+  found.add(Rule::kConditional, Offset(violation->step.from), [&] {
+    return describe(history.appends()[violation->refusal.value_or(0)]) +
            " was refused, although the log ended there during the whole call";
   });
 }

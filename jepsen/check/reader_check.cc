@@ -45,7 +45,7 @@ class HighestStart {
 
 void check_starts(const ShardHistory& history, const HighestStart& allowed, Violations& found) {
   std::map<std::uint32_t, Offset> starts;
-  for (const auto& piece : history.logs()) starts.try_emplace(piece.replica, piece.start);
+  for (const auto& chunk : history.logs()) starts.try_emplace(chunk.replica, chunk.start);
   for (const auto& entry : starts) {
     if (entry.second <= allowed.by(kNever)) continue;
     found.add(Rule::kTrim, entry.second, [&] {
@@ -62,7 +62,7 @@ void check_trims(const ShardHistory& history, Violations& found) {
   const HighestStart allowed(history.trims());
   check_starts(history, allowed, found);
   std::vector<Trim> told;
-  const auto tell = [&](const auto& observer, Offset from, Offset kept, Moment at) {
+  const auto report_event = [&](const auto& observer, Offset from, Offset kept, Moment at) {
     told.push_back({.start = kept, .at = at});
     if (kept > allowed.by(at) || kept <= from) {
       found.add(Rule::kTrim, from, [&] {
@@ -73,17 +73,17 @@ void check_trims(const ShardHistory& history, Violations& found) {
     }
   };
   for (const Trimmed& read : history.trimmed()) {
-    tell(read, read.from, read.first_kept, read.returned);
+    report_event(read, read.from, read.first_kept, read.returned);
   }
   for (const auto& tail : history.tails()) {
-    if (tail.event == TailEvent::kGap) tell(tail, tail.from, tail.to, tail.at);
+    if (tail.event == TailEvent::kGap) report_event(tail, tail.from, tail.to, tail.at);
   }
   if (told.empty()) return;
   const HighestStart gone(std::move(told));
-  for (const auto& piece : history.logs()) {
-    if (piece.start >= gone.by(kNever)) continue;
-    found.add(Rule::kTrim, piece.start, [&] {
-      return "the final log of replica " + std::to_string(piece.replica) +
+  for (const auto& chunk : history.logs()) {
+    if (chunk.start >= gone.by(kNever)) continue;
+    found.add(Rule::kTrim, chunk.start, [&] {
+      return "the final log of replica " + std::to_string(chunk.replica) +
              " begins here, but what lies before " + describe(gone.by(kNever)) +
              " was told to be trimmed";
     });
@@ -116,14 +116,16 @@ class ReaderCheck {
  private:
   void read_times() {
     times_.assign(log_.size(), kUnknownTime);
-    for (const Stamp& stamp : history_.stamps()) {
-      const std::size_t end = std::min<std::size_t>(log_.size(), stamp.from.value() + stamp.count);
-      for (std::size_t at = stamp.from.value(); at < end; ++at) {
-        if (times_[at] == kUnknownTime) times_[at] = stamp.time;
-        if (times_[at] == stamp.time) continue;
+    for (const AppendTimes& reported_times : history_.append_times()) {
+      const std::size_t end =
+          std::min<std::size_t>(log_.size(), reported_times.from.value() + reported_times.count);
+      for (std::size_t at = reported_times.from.value(); at < end; ++at) {
+        if (times_[at] == kUnknownTime) times_[at] = reported_times.time;
+        if (times_[at] == reported_times.time) continue;
         found_.add(Rule::kTime, Offset(at), [&] {
-          return std::to_string(stamp.who) + " was given the append time " +
-                 std::to_string(stamp.time) + ", another one " + std::to_string(times_[at]);
+          return std::to_string(reported_times.who) + " was given the append time " +
+                 std::to_string(reported_times.time) + ", another one " +
+                 std::to_string(times_[at]);
         });
         break;
       }
@@ -216,15 +218,16 @@ class ReaderCheck {
     const std::size_t end = std::min<std::size_t>(log_.size(), first.value());
     for (std::size_t at = search.start.value(); at < end; ++at) {
       if (times_[at] == kUnknownTime || times_[at] < search.time) continue;
-      return tell(search, Offset(at), "passed by a record of " + std::to_string(times_[at]));
+      return report_event(search, Offset(at),
+                          "passed by a record of " + std::to_string(times_[at]));
     }
     if (!search.found || !search.exact || first.value() >= log_.size()) return;
     const TimeUs time = times_[first.value()];
     if (time == kUnknownTime || time >= search.time) return;
-    tell(search, first, "found a record of " + std::to_string(time));
+    report_event(search, first, "found a record of " + std::to_string(time));
   }
 
-  void tell(const Search& search, Offset at, const std::string& what) {
+  void report_event(const Search& search, Offset at, const std::string& what) {
     found_.add(Rule::kTime, at, [&] {
       return "client " + std::to_string(search.client) + " searched for " +
              std::to_string(search.time) + " and " + what;

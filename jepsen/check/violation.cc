@@ -31,13 +31,13 @@ std::string Violation::describe() const {
 }
 
 void Violations::merge(const Violations& other) {
-  std::array<std::size_t, kRules> room{};
+  std::array<std::size_t, kRules> space{};
   for (std::size_t rule = 0; rule < kRules; ++rule) {
-    room.at(rule) = kKeptMax - std::min<std::size_t>(kKeptMax, counts_.at(rule));
+    space.at(rule) = kKeptMax - std::min<std::size_t>(kKeptMax, counts_.at(rule));
     counts_.at(rule) += other.counts_.at(rule);
   }
   for (const Violation& violation : other.kept_) {
-    std::size_t& left = room.at(std::to_underlying(violation.rule));
+    std::size_t& left = space.at(std::to_underlying(violation.rule));
     if (left > 0) {
       --left;
       kept_.push_back(violation);
@@ -86,9 +86,9 @@ std::string describe(const Trimmed& read) {
   return "the read of client " + std::to_string(read.client) + span_of(read.invoked, read.returned);
 }
 
-std::string describe(const Watermark& mark) {
-  return "replica " + std::to_string(mark.replica) + " (at " + std::to_string(mark.at) +
-         ") said the end " + describe(mark.end);
+std::string describe(const Watermark& watermark) {
+  return "replica " + std::to_string(watermark.replica) + " (at " + std::to_string(watermark.at) +
+         ") said the end " + describe(watermark.end);
 }
 
 std::string describe(Offset offset) { return std::to_string(offset.value()); }

@@ -100,7 +100,7 @@ class Violations {
 // "the read of client 9 [190, 220]".
 [[nodiscard]] std::string describe(const Trimmed& read);
 // "replica 2 (at 230) said the end 41".
-[[nodiscard]] std::string describe(const Watermark& mark);
+[[nodiscard]] std::string describe(const Watermark& watermark);
 // "41".
 [[nodiscard]] std::string describe(Offset offset);
 

@@ -191,7 +191,7 @@ void ClusterState::settle(std::size_t which) {
 }
 
 void ClusterState::take(ReplicaState& replica, raft::Output output) {
-  check_reign(replica);
+  check_leader_term(replica);
   if (output.persist) {
     const raft::PersistOp& op = *output.persist;
     if (op.truncate_after) replica.accepted.resize(op.truncate_after->value());
@@ -260,7 +260,7 @@ void ClusterState::check_promise(const ReplicaState& from, const raft::Message& 
         from.hard_state.term > vote->candidacy ||
         (from.hard_state.term == vote->candidacy && from.hard_state.vote == message.to);
     if (vote->granted && !kept) broken("a vote left before it was durable");
-  } else if (const auto* reply = std::get_if<raft::AppendReply>(&message.body)) {
+  } else if (const auto* reply = std::get_if<raft::AppendEntriesReply>(&message.body)) {
     if (!reply->conflict && reply->match.value() > from.disk.size()) {
       broken("an acknowledgement left before the flush");
     }
@@ -268,17 +268,17 @@ void ClusterState::check_promise(const ReplicaState& from, const raft::Message& 
   if (from.hard_state.term < raft::term_of(message)) broken("a term left before it was durable");
 }
 
-void ClusterState::check_reign(const ReplicaState& replica) {
+void ClusterState::check_leader_term(const ReplicaState& replica) {
   if (replica.core.role() != raft::Role::kLeader) return;
   const Term term = replica.core.term();
   const ReplicaId self = replica.core.self();
-  for (const Reign& reign : reigns_) {
+  for (const LeaderTerm& reign : leader_terms_) {
     if (reign.term != term) continue;
     if (reign.leader != self) broken("two leaders of one term");
     return;
   }
-  reigns_.push_back({.term = term, .leader = self});
-  std::ranges::sort(reigns_, {}, &Reign::term);
+  leader_terms_.push_back({.term = term, .leader = self});
+  std::ranges::sort(leader_terms_, {}, &LeaderTerm::term);
   for (const LogId& id : committed_) {
     if (replica.core.term_at(id.index) != id.term) broken("a leader lacks a committed entry");
   }
@@ -298,7 +298,7 @@ void ClusterState::check_commit(ReplicaState& replica) {
     committed_.push_back(id);
     const auto held =
         std::ranges::count_if(replicas_, [&](const auto& other) { return holds(*other, id); });
-    if (static_cast<std::size_t>(held) < raft::majority_of(replicas_.size())) {
+    if (static_cast<std::size_t>(held) < raft::quorum_size(replicas_.size())) {
       broken("an entry was committed that is not on the disks of a majority");
     }
   }
@@ -334,7 +334,8 @@ StateHash ClusterState::hash() const {
   }
   for (const LogId& id : committed_) add(id.term.value());
   add(0);
-  for (const Reign& reign : reigns_) add(reign.term.value() * 64 + reign.leader.node.value());
+  for (const LeaderTerm& reign : leader_terms_)
+    add(reign.term.value() * 64 + reign.leader.node.value());
   return hash_of(bytes);
 }
 

@@ -78,7 +78,7 @@ class ClusterState {
     std::uint32_t link = 0;
     std::shared_ptr<const raft::Message> message;
   };
-  struct Reign {
+  struct LeaderTerm {
     Term term;
     ReplicaId leader;
   };
@@ -93,7 +93,7 @@ class ClusterState {
   void flush(std::size_t which);
   void crash(std::size_t which, std::size_t survive);
   void check_promise(const ReplicaState& from, const raft::Message& message);
-  void check_reign(const ReplicaState& replica);
+  void check_leader_term(const ReplicaState& replica);
   void check_commit(ReplicaState& replica);
   [[nodiscard]] bool holds(const ReplicaState& replica, const LogId& id) const;
   void broken(std::string rule);
@@ -105,7 +105,7 @@ class ClusterState {
   // Numbers of elections, appends and faults that are still allowed.
   Scope left_;
   std::vector<LogId> committed_;
-  std::vector<Reign> reigns_;
+  std::vector<LeaderTerm> leader_terms_;
   std::string violation_;
 };
 

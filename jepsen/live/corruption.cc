@@ -27,19 +27,20 @@ namespace {
 namespace fs = std::filesystem;
 using std::chrono::milliseconds;
 
-constexpr milliseconds kWholePatience{5000};
-constexpr milliseconds kWholePause{50};
+constexpr milliseconds kIntactTimeout{5000};
+constexpr milliseconds kIntactPause{50};
 constexpr milliseconds kStatTimeout{1000};
 constexpr std::uint64_t kFilesMax = 4;
 // Most of a new segment is empty.
 constexpr int kDraws = 1000;
 
 // In an order that depends on their names only. A node that was just wiped may have none.
-std::vector<fs::path> files_of(const fs::path& data, const std::vector<std::string_view>& folders) {
+std::vector<fs::path> files_of(const fs::path& data,
+                               const std::vector<std::string_view>& directories) {
   std::vector<fs::path> files;
-  for (const std::string_view folder : folders) {
+  for (const std::string_view directory : directories) {
     std::error_code missing;
-    for (const auto& entry : fs::recursive_directory_iterator(data / folder, missing)) {
+    for (const auto& entry : fs::recursive_directory_iterator(data / directory, missing)) {
       if (entry.is_regular_file() && entry.file_size() > 0) files.push_back(entry.path());
     }
   }
@@ -76,7 +77,7 @@ bool raise(const std::string& endpoint, LogEnds& last, LogEnds& committed) {
   if (!stat) return false;
   for (const NodeGroupStat& group : stat->groups) {
     const bool votes = std::ranges::find(group.voters, stat->node) != group.voters.end();
-    if (!group.damage.empty() || !votes) return false;
+    if (!group.corruption.empty() || !votes) return false;
     last[group.group] = std::max(last[group.group], group.last);
     committed[group.group] = std::max(committed[group.group], group.commit);
   }
@@ -85,8 +86,8 @@ bool raise(const std::string& endpoint, LogEnds& last, LogEnds& committed) {
 
 }  // namespace
 
-bool Damage::others_whole(std::uint32_t node) const {
-  const auto deadline = std::chrono::steady_clock::now() + kWholePatience;
+bool CorruptionInjector::others_intact(std::uint32_t node) const {
+  const auto deadline = std::chrono::steady_clock::now() + kIntactTimeout;
   StopSignal never;
   // Without the node, a group of three commits only what both others have synced.
   std::optional<LogEnds> wanted;
@@ -94,8 +95,8 @@ bool Damage::others_whole(std::uint32_t node) const {
     LogEnds last;
     LogEnds committed;
     bool complete = true;
-    const auto endpoints = site_.endpoints();
-    for (std::uint32_t other = 1; other <= site_.size(); ++other) {
+    const auto endpoints = cluster_.endpoints();
+    for (std::uint32_t other = 1; other <= cluster_.size(); ++other) {
       if (other != node) complete = complete && raise(endpoints[other - 1], last, committed);
     }
     if (complete && !wanted) wanted = last;
@@ -104,46 +105,46 @@ bool Damage::others_whole(std::uint32_t node) const {
         })) {
       return true;
     }
-    static_cast<void>(never.wait_for(kWholePause));
+    static_cast<void>(never.wait_for(kIntactPause));
   }
   return false;
 }
 
-std::optional<std::uint32_t> Damage::take(std::uint32_t wanted) {
-  const bool redundant = site_.wait_until_redundant(kWholePatience);
-  if (replaced_ && redundant) damaged_.reset();
-  const std::uint32_t node = damaged_.value_or(wanted);
-  site_.kill({node});
-  if (!(redundant || damaged_) || !others_whole(node)) return std::nullopt;
-  damaged_ = node;
+std::optional<std::uint32_t> CorruptionInjector::take(std::uint32_t wanted) {
+  const bool redundant = cluster_.wait_until_redundant(kIntactTimeout);
+  if (replaced_ && redundant) corrupt_.reset();
+  const std::uint32_t node = corrupt_.value_or(wanted);
+  cluster_.kill({node});
+  if (!(redundant || corrupt_) || !others_intact(node)) return std::nullopt;
+  corrupt_ = node;
   replaced_ = false;
   return node;
 }
 
-std::optional<std::uint32_t> Damage::flip_bytes(std::uint32_t wanted, Random& random) {
+std::optional<std::uint32_t> CorruptionInjector::flip_bytes(std::uint32_t wanted, Random& random) {
   const auto node = take(wanted);
   if (!node) return node;
-  const auto files = files_of(site_.node(*node).data(), {"."});
+  const auto files = files_of(cluster_.node(*node).data(), {"."});
   for (std::uint64_t i = files.empty() ? 0 : 1 + random.below(kFilesMax); i > 0; --i) {
     flip_byte(files[random.below(files.size())], random);
   }
   return node;
 }
 
-std::optional<std::uint32_t> Damage::lose_file(std::uint32_t wanted, Random& random) {
+std::optional<std::uint32_t> CorruptionInjector::lose_file(std::uint32_t wanted, Random& random) {
   const auto node = take(wanted);
   if (!node) return node;
-  auto files = files_of(site_.node(*node).data(), {"groups", "images"});
+  auto files = files_of(cluster_.node(*node).data(), {"groups", "images"});
   // A group that has lost its manifest waits for an operator (docs/log_format.md).
   std::erase_if(files, [](const fs::path& file) { return file.filename() == "manifest"; });
   if (!files.empty()) fs::remove(files[random.below(files.size())]);
   return node;
 }
 
-std::optional<std::uint32_t> Damage::wipe(std::uint32_t wanted) {
+std::optional<std::uint32_t> CorruptionInjector::wipe(std::uint32_t wanted) {
   const auto node = take(wanted);
   if (!node) return node;
-  fs::remove_all(site_.node(*node).data());
+  fs::remove_all(cluster_.node(*node).data());
   replaced_ = true;
   return node;
 }

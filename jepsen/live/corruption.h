@@ -12,9 +12,9 @@ namespace lignum::jepsen::live {
 // that it may have acknowledged. So any lost record is a fault of the product.
 //
 // Belongs to the thread that has the site's processes.
-class Damage {
+class CorruptionInjector {
  public:
-  explicit Damage(Site& site) : site_(site) {}
+  explicit CorruptionInjector(LiveCluster& live_cluster) : cluster_(live_cluster) {}
 
   // Kills a node and changes one byte in some of its files. Returns the node: another one than
   // `wanted` if that one still has damage. None if not every other node has all records; then the
@@ -28,10 +28,10 @@ class Damage {
  private:
   // Kills the node that may be damaged. None if the others do not have everything.
   [[nodiscard]] std::optional<std::uint32_t> take(std::uint32_t wanted);
-  [[nodiscard]] bool others_whole(std::uint32_t node) const;
+  [[nodiscard]] bool others_intact(std::uint32_t node) const;
 
-  Site& site_;
-  std::optional<std::uint32_t> damaged_;
+  LiveCluster& cluster_;
+  std::optional<std::uint32_t> corrupt_;
   // The damaged node has got a new copy of everything since, or is about to.
   bool replaced_ = false;
 };

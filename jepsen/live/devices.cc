@@ -51,20 +51,20 @@ constexpr const char* kFiller = "filler";
   give_up(fmt::format("{}: {}", what, std::strerror(errno)));
 }
 
-cluster::Handle make_file(const std::filesystem::path& folder) {
-  std::string name = folder / "lignum-disk-XXXXXX";
+cluster::Handle make_file(const std::filesystem::path& directory) {
+  std::string name = directory / "lignum-disk-XXXXXX";
   cluster::Handle file(::mkostemp(name.data(), O_CLOEXEC));
   if (file.get() < 0 || ::unlink(name.c_str()) != 0 || ::ftruncate(file.get(), kBytes) != 0) {
-    fail_at("cannot create a file for a disk in " + folder.string());
+    fail_at("cannot create a file for a disk in " + directory.string());
   }
   return file;
 }
 
 }  // namespace
 
-Disk::Disk(const std::filesystem::path& folder, std::filesystem::path place)
-    : place_(std::move(place)) {
-  const cluster::Handle file = make_file(folder);
+Disk::Disk(const std::filesystem::path& directory, std::filesystem::path mount_point)
+    : mount_point_(std::move(mount_point)) {
+  const cluster::Handle file = make_file(directory);
   const cluster::Handle control(::open("/dev/loop-control", O_RDWR | O_CLOEXEC));
   loop_config config{};
   config.fd = static_cast<std::uint32_t>(file.get());
@@ -78,14 +78,14 @@ Disk::Disk(const std::filesystem::path& folder, std::filesystem::path place)
     // Another program may have taken it meanwhile.
   } while (::ioctl(device_.get(), LOOP_CONFIGURE, &config) != 0 && errno == EBUSY);
   run_tool(fmt::format("mkfs.ext4 -q -m 0 -E nodiscard {}", device_name_.string()));
-  std::filesystem::create_directory(place_);
+  std::filesystem::create_directory(mount_point_);
   const MutexLock lock(mutex_);
   mount();
 }
 
 void Disk::mount() {
   // With discard, deleted files give their space back to the machine.
-  if (::mount(device_name_.c_str(), place_.c_str(), "ext4", 0, "discard") != 0) {
+  if (::mount(device_name_.c_str(), mount_point_.c_str(), "ext4", 0, "discard") != 0) {
     fail_at("cannot mount " + device_name_.string());
   }
 }
@@ -96,7 +96,7 @@ void Disk::lose_power() {
   std::uint32_t without_flush = 2;
   const MutexLock lock(mutex_);
   {
-    const cluster::Handle root(::open(place_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+    const cluster::Handle root(::open(mount_point_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
     if (::ioctl(root.get(), kShutdown, &without_flush) != 0) fail_at("cannot cut the power");
   }
   // Where something else in the machine still has the dead file system, the kernel mounts it again
@@ -104,37 +104,37 @@ void Disk::lose_power() {
   constexpr int kTries = 600;
   StopSignal never;
   for (int tries = 0; tries < kTries; ++tries) {
-    if (::umount2(place_.c_str(), 0) != 0) fail_at("cannot unmount " + place_.string());
+    if (::umount2(mount_point_.c_str(), 0) != 0) fail_at("cannot unmount " + mount_point_.string());
     mount();
-    const cluster::Handle root(::open(place_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+    const cluster::Handle root(::open(mount_point_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
     if (::fsync(root.get()) == 0) return;
     static_cast<void>(never.wait_for(std::chrono::milliseconds(100)));
   }
-  fail_at("the disk stays without power: " + place_.string());
+  fail_at("the disk stays without power: " + mount_point_.string());
 }
 
 void Disk::fill() {
   const MutexLock lock(mutex_);
   const cluster::Handle file(
-      ::open((place_ / kFiller).c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600));
+      ::open((mount_point_ / kFiller).c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600));
   // The last blocks in small pieces.
-  for (off_t piece = off_t{1} << 30; piece >= 4096; piece /= 2) {
-    while (::fallocate(file.get(), 0, ::lseek(file.get(), 0, SEEK_END), piece) == 0) {
+  for (off_t chunk = off_t{1} << 30; chunk >= 4096; chunk /= 2) {
+    while (::fallocate(file.get(), 0, ::lseek(file.get(), 0, SEEK_END), chunk) == 0) {
     }
   }
 }
 
-void Disk::make_room() {
+void Disk::make_space() {
   const MutexLock lock(mutex_);
-  std::filesystem::remove(place_ / kFiller);
+  std::filesystem::remove(mount_point_ / kFiller);
   // The space is free only when the journal was written, and the blocks were discarded. On a busy
   // machine this takes seconds.
-  constexpr int kLooks = 600;
+  constexpr int kPolls = 600;
   StopSignal never;
-  const cluster::Handle root(::open(place_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  for (int look = 0; look < kLooks; ++look) {
+  const cluster::Handle root(::open(mount_point_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  for (int attempt = 0; attempt < kPolls; ++attempt) {
     static_cast<void>(::syncfs(root.get()));
-    if (std::filesystem::space(place_).available > kBytes / 2) return;
+    if (std::filesystem::space(mount_point_).available > kBytes / 2) return;
     static_cast<void>(never.wait_for(std::chrono::milliseconds(100)));
   }
 }

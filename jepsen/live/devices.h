@@ -27,18 +27,18 @@ void run_tool(const std::string& command);
 class Disk {
  public:
   // Mounts it at `place`, which is created. The file is made in `folder`.
-  Disk(const std::filesystem::path& folder, std::filesystem::path place);
+  Disk(const std::filesystem::path& directory, std::filesystem::path mount_point);
 
   // What was written and not synced is lost. No process may use the disk.
   void lose_power() EXCLUDES(mutex_);
   // Leaves no free block.
   void fill() EXCLUDES(mutex_);
-  void make_room() EXCLUDES(mutex_);
+  void make_space() EXCLUDES(mutex_);
 
  private:
   void mount() REQUIRES(mutex_);
 
-  const std::filesystem::path place_;
+  const std::filesystem::path mount_point_;
   cluster::Handle device_;
   std::filesystem::path device_name_;
   Mutex mutex_;

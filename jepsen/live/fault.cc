@@ -27,28 +27,32 @@ namespace {
 
 // ---- Processes.
 
-Nodes kill(Scene& scene, const Nodes& nodes) {
-  scene.site.kill(nodes);
+Nodes kill(FaultContext& fault_context, const Nodes& nodes) {
+  fault_context.live_cluster.kill(nodes);
   return nodes;
 }
 
-void start(Scene& scene, const Nodes& /*nodes*/) { scene.site.start(); }
+void start(FaultContext& fault_context, const Nodes& /*nodes*/) {
+  fault_context.live_cluster.start();
+}
 
-Nodes stop(Scene& scene, const Nodes& nodes) {
-  for (const std::uint32_t node : nodes) scene.site.node(node).process().send_signal(SIGSTOP);
+Nodes stop(FaultContext& fault_context, const Nodes& nodes) {
+  for (const std::uint32_t node : nodes)
+    fault_context.live_cluster.node(node).process().send_signal(SIGSTOP);
   return nodes;
 }
 
-void go_on(Scene& scene, const Nodes& nodes) {
-  for (const std::uint32_t node : nodes) scene.site.node(node).process().send_signal(SIGCONT);
+void go_on(FaultContext& fault_context, const Nodes& nodes) {
+  for (const std::uint32_t node : nodes)
+    fault_context.live_cluster.node(node).process().send_signal(SIGCONT);
 }
 
-Nodes restart_all(Scene& scene, const Nodes& nodes) {
+Nodes restart_all(FaultContext& fault_context, const Nodes& nodes) {
   constexpr std::chrono::seconds kRedundant{20};
   for (const std::uint32_t node : nodes) {
-    scene.site.terminate(node);
-    scene.site.start();
-    static_cast<void>(scene.site.wait_until_redundant(kRedundant));
+    fault_context.live_cluster.terminate(node);
+    fault_context.live_cluster.start();
+    static_cast<void>(fault_context.live_cluster.wait_until_redundant(kRedundant));
   }
   return nodes;
 }
@@ -61,55 +65,58 @@ void limit_files(cluster::Node& node, rlim_t files) {
   ::prlimit(process, RLIMIT_NOFILE, &limit, nullptr);
 }
 
-Nodes take_files(Scene& scene, const Nodes& nodes) {
+Nodes take_files(FaultContext& fault_context, const Nodes& nodes) {
   // Fewer than it has open.
-  for (const std::uint32_t node : nodes) limit_files(scene.site.node(node), 32);
+  for (const std::uint32_t node : nodes) limit_files(fault_context.live_cluster.node(node), 32);
   return nodes;
 }
 
-void give_files(Scene& scene, const Nodes& nodes) {
-  for (const std::uint32_t node : nodes) limit_files(scene.site.node(node), RLIM_INFINITY);
+void give_files(FaultContext& fault_context, const Nodes& nodes) {
+  for (const std::uint32_t node : nodes)
+    limit_files(fault_context.live_cluster.node(node), RLIM_INFINITY);
 }
 
 // ---- Power and damage.
 
-Nodes cut_power(Scene& scene, const Nodes& nodes) {
-  scene.site.kill(nodes);
-  for (const std::uint32_t node : nodes) scene.site.disk(node).lose_power();
+Nodes cut_power(FaultContext& fault_context, const Nodes& nodes) {
+  fault_context.live_cluster.kill(nodes);
+  for (const std::uint32_t node : nodes) fault_context.live_cluster.disk(node).lose_power();
   return nodes;
 }
 
-Nodes fail_writes(Scene& scene, const Nodes& nodes) {
+Nodes fail_writes(FaultContext& fault_context, const Nodes& nodes) {
   for (const std::uint32_t node : nodes) {
     // It has to end by itself then.
-    scene.site.allow_end(node);
-    scene.site.page(node).write_error = EIO;
+    fault_context.live_cluster.allow_end(node);
+    fault_context.live_cluster.page(node).write_error = EIO;
   }
   return nodes;
 }
 
 // The page cache may have bytes that the disk has not: as docs/operating/disk-failure.md says, the
 // file system is mounted again before the next start.
-void write_again(Scene& scene, const Nodes& nodes) {
-  scene.site.kill(nodes);
+void write_again(FaultContext& fault_context, const Nodes& nodes) {
+  fault_context.live_cluster.kill(nodes);
   for (const std::uint32_t node : nodes) {
-    scene.site.page(node).write_error = 0;
-    scene.site.disk(node).lose_power();
+    fault_context.live_cluster.page(node).write_error = 0;
+    fault_context.live_cluster.disk(node).lose_power();
   }
-  scene.site.start();
+  fault_context.live_cluster.start();
 }
 
 Nodes one(std::optional<std::uint32_t> node) { return node ? Nodes{*node} : Nodes{}; }
 
-Nodes flip_bytes(Scene& scene, const Nodes& nodes) {
-  return one(scene.damage.flip_bytes(*nodes.begin(), scene.random));
+Nodes flip_bytes(FaultContext& fault_context, const Nodes& nodes) {
+  return one(fault_context.corruption.flip_bytes(*nodes.begin(), fault_context.random));
 }
 
-Nodes lose_file(Scene& scene, const Nodes& nodes) {
-  return one(scene.damage.lose_file(*nodes.begin(), scene.random));
+Nodes lose_file(FaultContext& fault_context, const Nodes& nodes) {
+  return one(fault_context.corruption.lose_file(*nodes.begin(), fault_context.random));
 }
 
-Nodes wipe(Scene& scene, const Nodes& nodes) { return one(scene.damage.wipe(*nodes.begin())); }
+Nodes wipe(FaultContext& fault_context, const Nodes& nodes) {
+  return one(fault_context.corruption.wipe(*nodes.begin()));
+}
 
 // ---- The network.
 
@@ -117,9 +124,9 @@ enum class Way : std::uint8_t { kOut, kIn, kBoth };
 
 // Calls `change` for each way between `nodes` and the others.
 template <class Change>
-void for_ways(Scene& scene, const Nodes& nodes, Way way, const Change& change) {
+void for_ways(FaultContext& fault_context, const Nodes& nodes, Way way, const Change& change) {
   for (const std::uint32_t inner : nodes) {
-    for (std::uint32_t outer = 1; outer <= scene.site.size(); ++outer) {
+    for (std::uint32_t outer = 1; outer <= fault_context.live_cluster.size(); ++outer) {
       if (nodes.contains(outer)) continue;
       if (way != Way::kIn) change(inner, outer);
       if (way != Way::kOut) change(outer, inner);
@@ -128,80 +135,90 @@ void for_ways(Scene& scene, const Nodes& nodes, Way way, const Change& change) {
 }
 
 template <Way kWay>
-Nodes part(Scene& scene, const Nodes& nodes) {
-  for_ways(scene, nodes, kWay, [&](auto from, auto to) { scene.site.network().cut(from, to); });
+Nodes part(FaultContext& fault_context, const Nodes& nodes) {
+  for_ways(fault_context, nodes, kWay,
+           [&](auto from, auto to) { fault_context.live_cluster.network().cut(from, to); });
   return nodes;
 }
 
 template <Way kWay>
-void unite(Scene& scene, const Nodes& nodes) {
-  for_ways(scene, nodes, kWay, [&](auto from, auto to) { scene.site.network().join(from, to); });
+void unite(FaultContext& fault_context, const Nodes& nodes) {
+  for_ways(fault_context, nodes, kWay,
+           [&](auto from, auto to) { fault_context.live_cluster.network().join(from, to); });
 }
 
-Nodes unlink(Scene& scene, const Nodes& nodes) {
-  scene.site.network().cut(*nodes.begin(), *nodes.rbegin());
-  scene.site.network().cut(*nodes.rbegin(), *nodes.begin());
+Nodes unlink(FaultContext& fault_context, const Nodes& nodes) {
+  fault_context.live_cluster.network().cut(*nodes.begin(), *nodes.rbegin());
+  fault_context.live_cluster.network().cut(*nodes.rbegin(), *nodes.begin());
   return nodes;
 }
 
-void relink(Scene& scene, const Nodes& nodes) {
-  scene.site.network().join(*nodes.begin(), *nodes.rbegin());
-  scene.site.network().join(*nodes.rbegin(), *nodes.begin());
+void relink(FaultContext& fault_context, const Nodes& nodes) {
+  fault_context.live_cluster.network().join(*nodes.begin(), *nodes.rbegin());
+  fault_context.live_cluster.network().join(*nodes.rbegin(), *nodes.begin());
 }
 
-Nodes slow_network(Scene& scene, const Nodes& nodes) {
+Nodes slow_network(FaultContext& fault_context, const Nodes& nodes) {
   constexpr std::uint32_t kBytesPerSecond = 20000;
-  for (const std::uint32_t node : nodes) scene.site.network().slow_down(node, kBytesPerSecond);
+  for (const std::uint32_t node : nodes)
+    fault_context.live_cluster.network().slow_down(node, kBytesPerSecond);
   return nodes;
 }
 
-void fast_network(Scene& scene, const Nodes& nodes) {
-  for (const std::uint32_t node : nodes) scene.site.network().speed_up(node);
+void fast_network(FaultContext& fault_context, const Nodes& nodes) {
+  for (const std::uint32_t node : nodes) fault_context.live_cluster.network().speed_up(node);
 }
 
 // ---- Disks that work badly.
 
-Nodes fill(Scene& scene, const Nodes& nodes) {
-  for (const std::uint32_t node : nodes) scene.site.disk(node).fill();
+Nodes fill(FaultContext& fault_context, const Nodes& nodes) {
+  for (const std::uint32_t node : nodes) fault_context.live_cluster.disk(node).fill();
   return nodes;
 }
 
-void make_room(Scene& scene, const Nodes& nodes) {
-  for (const std::uint32_t node : nodes) scene.site.disk(node).make_room();
+void make_space(FaultContext& fault_context, const Nodes& nodes) {
+  for (const std::uint32_t node : nodes) fault_context.live_cluster.disk(node).make_space();
 }
 
 template <std::int32_t kMilliseconds>
-Nodes slow_disk(Scene& scene, const Nodes& nodes) {
-  for (const std::uint32_t node : nodes) scene.site.page(node).sync_delay_ms = kMilliseconds;
+Nodes slow_disk(FaultContext& fault_context, const Nodes& nodes) {
+  for (const std::uint32_t node : nodes)
+    fault_context.live_cluster.page(node).sync_delay_ms = kMilliseconds;
   return nodes;
 }
 
 template <std::int32_t kLies>
-Nodes let_disk_lie(Scene& scene, const Nodes& nodes) {
-  for (const std::uint32_t node : nodes) scene.site.page(node).sync_lies = kLies;
+Nodes let_disk_lie(FaultContext& fault_context, const Nodes& nodes) {
+  for (const std::uint32_t node : nodes) fault_context.live_cluster.page(node).sync_lies = kLies;
   return nodes;
 }
 
-void correct_disk(Scene& scene, const Nodes& nodes) { let_disk_lie<0>(scene, nodes); }
+void correct_disk(FaultContext& fault_context, const Nodes& nodes) {
+  let_disk_lie<0>(fault_context, nodes);
+}
 
-void fast_disk(Scene& scene, const Nodes& nodes) { slow_disk<0>(scene, nodes); }
+void fast_disk(FaultContext& fault_context, const Nodes& nodes) {
+  slow_disk<0>(fault_context, nodes);
+}
 
 // ---- Clocks.
 
 template <std::int64_t kSeconds>
-Nodes move_clock(Scene& scene, const Nodes& nodes) {
+Nodes move_clock(FaultContext& fault_context, const Nodes& nodes) {
   for (const std::uint32_t node : nodes) {
-    scene.site.page(node).clock_offset_ns = kSeconds * 1'000'000'000;
+    fault_context.live_cluster.page(node).clock_offset_ns = kSeconds * 1'000'000'000;
   }
   return nodes;
 }
 
-void right_clock(Scene& scene, const Nodes& nodes) { move_clock<0>(scene, nodes); }
+void reset_clock(FaultContext& fault_context, const Nodes& nodes) {
+  move_clock<0>(fault_context, nodes);
+}
 
 constexpr std::int64_t kHour = 3600;
 constexpr std::int64_t kYear = std::int64_t{365} * 24 * kHour;
 
-using enum FaultKind::Lane;
+using enum FaultKind::Track;
 using enum FaultKind::Choice;
 using Needs = FaultKind::Needs;
 
@@ -265,7 +282,7 @@ constexpr std::array kKinds = {
     FaultKind{.name = "partition",
               .begins = "cut off from the other nodes",
               .ends = "connected again",
-              .lane = kNetwork,
+              .track = kNetwork,
               .choice = kSome,
               .needs = Needs::kNetwork,
               .begin = part<Way::kBoth>,
@@ -273,7 +290,7 @@ constexpr std::array kKinds = {
     FaultKind{.name = "no-send",
               .begins = "unable to send to the other nodes",
               .ends = "connected again",
-              .lane = kNetwork,
+              .track = kNetwork,
               .choice = kSome,
               .needs = Needs::kNetwork,
               .begin = part<Way::kOut>,
@@ -281,7 +298,7 @@ constexpr std::array kKinds = {
     FaultKind{.name = "no-receive",
               .begins = "unable to hear the other nodes",
               .ends = "connected again",
-              .lane = kNetwork,
+              .track = kNetwork,
               .choice = kSome,
               .needs = Needs::kNetwork,
               .begin = part<Way::kIn>,
@@ -289,7 +306,7 @@ constexpr std::array kKinds = {
     FaultKind{.name = "link",
               .begins = "without a connection to each other",
               .ends = "connected again",
-              .lane = kNetwork,
+              .track = kNetwork,
               .choice = kPair,
               .needs = Needs::kNetwork,
               .begin = unlink,
@@ -297,7 +314,7 @@ constexpr std::array kKinds = {
     FaultKind{.name = "slow-network",
               .begins = "limited to 20 kB a second",
               .ends = "as fast as before",
-              .lane = kNetwork,
+              .track = kNetwork,
               .choice = kAny,
               .needs = Needs::kNetwork,
               .begin = slow_network,
@@ -305,29 +322,29 @@ constexpr std::array kKinds = {
     FaultKind{.name = "full-disk",
               .begins = "out of disk space",
               .ends = "able to use the disk again",
-              .lane = kDisk,
+              .track = kDisk,
               .choice = kAny,
               .needs = Needs::kDisk,
               .begin = fill,
-              .end = make_room},
+              .end = make_space},
     FaultKind{.name = "slow-disk",
               .begins = "slow to write: 100 ms for each sync",
               .ends = "as fast as before",
-              .lane = kDisk,
+              .track = kDisk,
               .choice = kAny,
               .begin = slow_disk<100>,
               .end = fast_disk},
     FaultKind{.name = "hung-disk",
               .begins = "waiting for the disk",
               .ends = "as fast as before",
-              .lane = kDisk,
+              .track = kDisk,
               .choice = kAny,
               .begin = slow_disk<3'600'000>,
               .end = fast_disk},
     FaultKind{.name = "lying-disk",
               .begins = "told that data is on disk when it is not",
               .ends = "told the truth again",
-              .lane = kDisk,
+              .track = kDisk,
               .choice = kAny,
               .needs = Needs::kRequest,
               .begin = let_disk_lie<1>,
@@ -335,44 +352,45 @@ constexpr std::array kKinds = {
     FaultKind{.name = "clock-seconds",
               .begins = "5 seconds ahead",
               .ends = "on time again",
-              .lane = kClock,
+              .track = kClock,
               .choice = kAny,
               .begin = move_clock<5>,
-              .end = right_clock},
+              .end = reset_clock},
     FaultKind{.name = "clock-hours",
               .begins = "3 hours behind",
               .ends = "on time again",
-              .lane = kClock,
+              .track = kClock,
               .choice = kAny,
               .begin = move_clock<-3 * kHour>,
-              .end = right_clock},
+              .end = reset_clock},
     FaultKind{.name = "clock-year",
               .begins = "a year ahead",
               .ends = "on time again",
-              .lane = kClock,
+              .track = kClock,
               .choice = kAny,
               .begin = move_clock<kYear>,
-              .end = right_clock},
+              .end = reset_clock},
     FaultKind{.name = "streams",
               .begins = "asked to create, change and trim streams",
               .ends = "asked to delete them",
-              .lane = kCatalogue,
+              .track = kClusterMetadata,
               .begin = change_streams,
               .end = delete_streams},
     FaultKind{.name = "drain",
               .begins = "drained",
               .ends = "given replicas again",
-              .lane = kCatalogue,
+              .track = kClusterMetadata,
               .needs = Needs::kSpare,
               .begin = drain,
               .end = undrain},
     FaultKind{.name = "move",
               .begins = "asked to move shards",
               .ends = "asked to move shards again",
-              .lane = kMoves,
+              .track = kMoves,
               .choice = kAll,
               .begin = move_shards,
-              .end = [](Scene& scene, const Nodes& nodes) { move_shards(scene, nodes); }},
+              .end = [](FaultContext& fault_context,
+                        const Nodes& nodes) { move_shards(fault_context, nodes); }},
 };
 
 }  // namespace
@@ -384,16 +402,16 @@ const FaultKind* find_fault(std::string_view name) {
   return found == kKinds.end() ? nullptr : found;
 }
 
-bool possible(const FaultKind& kind, const Room& room, std::uint32_t nodes) {
+bool possible(const FaultKind& kind, const Sandbox& sandbox, std::uint32_t nodes) {
   constexpr std::uint32_t kCopies = 3;
   switch (kind.needs) {
     case Needs::kNothing:
     case Needs::kRequest:
       return true;
     case Needs::kNetwork:
-      return room.kind != Room::Kind::kPlain && nodes > 1;
+      return sandbox.kind != Sandbox::Kind::kPlain && nodes > 1;
     case Needs::kDisk:
-      return room.disks();
+      return sandbox.disks();
     case Needs::kCopies:
       return nodes >= kCopies;
     case Needs::kSpare:

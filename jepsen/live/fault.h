@@ -13,9 +13,9 @@
 namespace lignum::jepsen::live {
 
 // What faults work on. Each lane has a random generator of its own.
-struct Scene {
-  Site& site;
-  Damage& damage;
+struct FaultContext {
+  LiveCluster& live_cluster;
+  CorruptionInjector& corruption;
   Random& random;
   Recorder& recorder;
   // A deletion of streams without a known outcome: it may happen later.
@@ -25,7 +25,7 @@ struct Scene {
 // A kind of fault that a run can inject. The table of all kinds is in fault.cc.
 struct FaultKind {
   // Faults of one lane never overlap; those of different lanes mix. Each lane has a thread.
-  enum class Lane : std::uint8_t { kProcess, kNetwork, kDisk, kClock, kCatalogue, kMoves };
+  enum class Track : std::uint8_t { kProcess, kNetwork, kDisk, kClock, kClusterMetadata, kMoves };
   // Which nodes a random plan chooses.
   enum class Choice : std::uint8_t {
     kOne,   // any one, or the one that leads the most groups
@@ -47,18 +47,18 @@ struct FaultKind {
   // What happens to the nodes: "killed" for "node 2 is killed".
   std::string_view begins;
   std::string_view ends;
-  Lane lane = Lane::kProcess;
+  Track track = Track::kProcess;
   Choice choice = Choice::kOne;
   Needs needs = Needs::kNothing;
   // Returns the nodes that have the fault now. None if it was not allowed at this moment.
-  Nodes (*begin)(Scene& scene, const Nodes& nodes) = nullptr;
+  Nodes (*begin)(FaultContext& fault_context, const Nodes& nodes) = nullptr;
   // Also called if begin() returned no nodes.
-  void (*end)(Scene& scene, const Nodes& nodes) = nullptr;
+  void (*end)(FaultContext& fault_context, const Nodes& nodes) = nullptr;
 };
 
 [[nodiscard]] std::span<const FaultKind> fault_kinds();
 // Null for an unknown name.
 [[nodiscard]] const FaultKind* find_fault(std::string_view name);
-[[nodiscard]] bool possible(const FaultKind& kind, const Room& room, std::uint32_t nodes);
+[[nodiscard]] bool possible(const FaultKind& kind, const Sandbox& sandbox, std::uint32_t nodes);
 
 }  // namespace lignum::jepsen::live

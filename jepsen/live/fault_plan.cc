@@ -24,9 +24,9 @@ namespace {
 
 // Tenths of a second, so that a script has the same plan.
 constexpr std::uint64_t kTenths = 10;
-constexpr std::uint64_t kLengthLeast = 5;
-constexpr std::uint64_t kLengthMost = 150;
-constexpr std::uint64_t kGapMost = 200;
+constexpr std::uint64_t kFaultLengthMin = 5;
+constexpr std::uint64_t kFaultLengthMax = 150;
+constexpr std::uint64_t kGapMax = 200;
 
 double seconds(std::uint64_t tenths) { return static_cast<double>(tenths) / kTenths; }
 
@@ -79,14 +79,15 @@ bool is_target(const std::string& text, std::uint32_t nodes) {
 }  // namespace
 
 std::vector<PlannedFault> draw_plan(const PlanOptions& options) {
-  std::map<FaultKind::Lane, std::vector<const FaultKind*>> lanes;
-  for (const FaultKind* const kind : options.kinds) lanes[kind->lane].push_back(kind);
+  std::map<FaultKind::Track, std::vector<const FaultKind*>> tracks;
+  for (const FaultKind* const kind : options.kinds) tracks[kind->track].push_back(kind);
   std::vector<PlannedFault> plan;
-  for (const auto& [lane, kinds] : lanes) {
-    Random random(options.seed, fmt::format("lane {}", std::to_underlying(lane)));
-    std::uint64_t at = random.below(kGapMost / 2);
+  for (const auto& [track, kinds] : tracks) {
+    Random random(options.seed, fmt::format("lane {}", std::to_underlying(track)));
+    std::uint64_t at = random.below(kGapMax / 2);
     while (true) {
-      const std::uint64_t length = kLengthLeast + random.below(kLengthMost - kLengthLeast);
+      const std::uint64_t length =
+          kFaultLengthMin + random.below(kFaultLengthMax - kFaultLengthMin);
       const FaultKind* const kind = kinds[random.below(kinds.size())];
       std::string target = draw_target(random, kind->choice, options.nodes);
       if (seconds(at + length) > options.seconds) break;
@@ -94,7 +95,7 @@ std::vector<PlannedFault> draw_plan(const PlanOptions& options) {
                       .length = seconds(length),
                       .kind = kind,
                       .target = std::move(target)});
-      at += length + random.below(kGapMost);
+      at += length + random.below(kGapMax);
     }
   }
   sort(plan);

@@ -18,21 +18,21 @@
 
 namespace {
 
-using lignum::jepsen::live::FaultPage;
-using lignum::jepsen::live::kFaultPageVariable;
+using lignum::jepsen::live::FaultShimControl;
+using lignum::jepsen::live::kFaultShimVariable;
 
 constexpr std::int64_t kNanosecondsPerSecond = 1'000'000'000;
 
-FaultPage& page() {
-  static FaultPage none{};
-  static FaultPage* const kFound = [] {
-    const char* const path = std::getenv(kFaultPageVariable);
+FaultShimControl& page() {
+  static FaultShimControl none{};
+  static FaultShimControl* const kFound = [] {
+    const char* const path = std::getenv(kFaultShimVariable);
     const int file = path == nullptr ? -1 : ::open(path, O_RDWR | O_CLOEXEC);
     if (file < 0) return &none;
     void* const memory =
-        ::mmap(nullptr, sizeof(FaultPage), PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
+        ::mmap(nullptr, sizeof(FaultShimControl), PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
     ::close(file);
-    return memory == MAP_FAILED ? &none : static_cast<FaultPage*>(memory);
+    return memory == MAP_FAILED ? &none : static_cast<FaultShimControl*>(memory);
   }();
   return *kFound;
 }

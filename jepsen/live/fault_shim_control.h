@@ -7,7 +7,7 @@ namespace lignum::jepsen::live {
 
 // What liblignum_faults.so does to one logd. The harness and the library map the same file, which
 // the variable LIGNUM_FAULTS names. All zeros: nothing.
-struct FaultPage {
+struct FaultShimControl {
   // Added to the time of day.
   std::atomic<std::int64_t> clock_offset_ns;
   // How much longer each fsync and fdatasync takes.
@@ -19,6 +19,6 @@ struct FaultPage {
 };
 static_assert(std::atomic<std::int64_t>::is_always_lock_free);
 
-inline constexpr const char* kFaultPageVariable = "LIGNUM_FAULTS";
+inline constexpr const char* kFaultShimVariable = "LIGNUM_FAULTS";
 
 }  // namespace lignum::jepsen::live

@@ -33,40 +33,40 @@ namespace {
 using std::chrono::milliseconds;
 
 constexpr std::uint16_t kPort = 7400;
-constexpr milliseconds kStartPatience{60000};
+constexpr milliseconds kStartTimeout{60000};
 constexpr milliseconds kStartPause{500};
-constexpr milliseconds kStopPatience{20000};
+constexpr milliseconds kStopTimeout{20000};
 // Of a log, at the end.
 constexpr std::size_t kLogBytes = 2000;
 // logd could not start for a reason that may pass, such as a cluster that does not answer.
 constexpr int kTryAgain = 5;
 
-FaultPage* map_page(const std::filesystem::path& path) {
-  cluster::write_file(path, std::string(sizeof(FaultPage), '\0'));
+FaultShimControl* map_page(const std::filesystem::path& path) {
+  cluster::write_file(path, std::string(sizeof(FaultShimControl), '\0'));
   const cluster::Handle file(::open(path.c_str(), O_RDWR | O_CLOEXEC));
   void* const memory =
-      ::mmap(nullptr, sizeof(FaultPage), PROT_READ | PROT_WRITE, MAP_SHARED, file.get(), 0);
+      ::mmap(nullptr, sizeof(FaultShimControl), PROT_READ | PROT_WRITE, MAP_SHARED, file.get(), 0);
   CHECK(memory != MAP_FAILED);
-  return static_cast<FaultPage*>(memory);
+  return static_cast<FaultShimControl*>(memory);
 }
 
 }  // namespace
 
-Site::Site(const Room& room, std::uint32_t nodes) : room_(room) {
-  if (room.kind != Room::Kind::kPlain) network_ = std::make_unique<Network>(nodes);
+LiveCluster::LiveCluster(const Sandbox& sandbox, std::uint32_t nodes) : sandbox_(sandbox) {
+  if (sandbox.kind != Sandbox::Kind::kPlain) network_ = std::make_unique<Network>(nodes);
   // Nodes on different addresses know each other by it.
-  cluster::write_file(room.folder / "token", std::string(64, 'a') + "\n");
-  places_.reserve(nodes);
-  for (std::uint32_t number = 1; number <= nodes; ++number) places_.push_back(make_place(number));
+  cluster::write_file(sandbox.directory / "token", std::string(64, 'a') + "\n");
+  slots_.reserve(nodes);
+  for (std::uint32_t number = 1; number <= nodes; ++number) slots_.push_back(make_slot(number));
 }
 
-Site::Place Site::make_place(std::uint32_t number) {
-  Place place;
-  const std::filesystem::path folder = room_.folder / fmt::format("node-{}", number);
-  const std::filesystem::path page = room_.folder / fmt::format("faults-{}", number);
-  place.page = map_page(page);
-  if (room_.disks()) place.disk = std::make_unique<Disk>(room_.disk_folder, folder);
-  cluster::Node::Options options{.data = folder / "data"};
+LiveCluster::NodeSlot LiveCluster::make_slot(std::uint32_t number) {
+  NodeSlot slot;
+  const std::filesystem::path directory = sandbox_.directory / fmt::format("node-{}", number);
+  const std::filesystem::path page = sandbox_.directory / fmt::format("faults-{}", number);
+  slot.page = map_page(page);
+  if (sandbox_.disks()) slot.disk = std::make_unique<Disk>(sandbox_.disk_directory, directory);
+  cluster::Node::Options options{.data = directory / "data"};
   if (network_) {
     options.under = Network::inside(number);
     options.host = Network::address(number);
@@ -74,69 +74,69 @@ Site::Place Site::make_place(std::uint32_t number) {
   }
   options.under.insert(
       options.under.end(),
-      {"/usr/bin/env", fmt::format("{}={}", kFaultPageVariable, page.string()),
-       "LD_PRELOAD=" + (cluster::program_folder() / "liblignum_faults.so").string()});
-  place.node = std::make_unique<cluster::Node>(std::move(options));
-  return place;
+      {"/usr/bin/env", fmt::format("{}={}", kFaultShimVariable, page.string()),
+       "LD_PRELOAD=" + (cluster::program_directory() / "liblignum_faults.so").string()});
+  slot.node = std::make_unique<cluster::Node>(std::move(options));
+  return slot;
 }
 
-std::vector<std::string> Site::flags(std::optional<std::uint32_t> join) const {
-  std::vector<std::string> flags = {"--token-file", room_.folder / "token"};
+std::vector<std::string> LiveCluster::flags(std::optional<std::uint32_t> join) const {
+  std::vector<std::string> flags = {"--token-file", sandbox_.directory / "token"};
   if (network_) flags.emplace_back("--insecure");
   // Ignored by a node that has its data.
-  if (join) flags.insert(flags.end(), {"--join", places_.at(*join - 1).node->endpoint()});
+  if (join) flags.insert(flags.end(), {"--join", slots_.at(*join - 1).node->endpoint()});
   return flags;
 }
 
-void Site::begin() {
+void LiveCluster::begin() {
   for (std::uint32_t number = 1; number <= size(); ++number) {
-    places_.at(number - 1).must_run = true;
+    slots_.at(number - 1).must_run = true;
     node(number).set_flags(flags(number == 1 ? std::nullopt : std::optional(1U)));
     if (!node(number).start()) {
       give_up(fmt::format("node {} did not start:\n{}", number, node(number).errors()));
     }
   }
-  if (size() >= 3 && !wait_until_redundant(kStartPatience)) {
+  if (size() >= 3 && !wait_until_redundant(kStartTimeout)) {
     give_up("the nodes did not become a cluster");
   }
 }
 
-std::vector<std::string> Site::endpoints() const {
+std::vector<std::string> LiveCluster::endpoints() const {
   std::vector<std::string> endpoints;
-  endpoints.reserve(places_.size());
-  for (const Place& place : places_) endpoints.push_back(place.node->endpoint());
+  endpoints.reserve(slots_.size());
+  for (const NodeSlot& slot : slots_) endpoints.push_back(slot.node->endpoint());
   return endpoints;
 }
 
-void Site::note_trouble(std::uint32_t number, std::string_view what) {
+void LiveCluster::record_node_error(std::uint32_t number, std::string_view what) {
   const std::string log = node(number).errors();
-  troubles_.push_back(fmt::format("node {} {}:\n{}", number, what,
-                                  log.substr(log.size() - std::min(log.size(), kLogBytes))));
+  node_errors_.push_back(fmt::format("node {} {}:\n{}", number, what,
+                                     log.substr(log.size() - std::min(log.size(), kLogBytes))));
 }
 
-void Site::check_runs(std::uint32_t number) {
-  bool& must_run = places_.at(number - 1).must_run;
+void LiveCluster::check_runs(std::uint32_t number) {
+  bool& must_run = slots_.at(number - 1).must_run;
   if (must_run && node(number).process().wait(milliseconds(0))) {
-    note_trouble(number, "ended by itself");
+    record_node_error(number, "ended by itself");
   }
   must_run = false;
 }
 
-void Site::kill(const Nodes& nodes) {
+void LiveCluster::kill(const Nodes& nodes) {
   for (const std::uint32_t each : nodes) check_runs(each);
   for (const std::uint32_t each : nodes) node(each).process().send_signal(SIGKILL);
   for (const std::uint32_t each : nodes) CHECK(node(each).process().wait());
 }
 
-void Site::terminate(std::uint32_t number) {
+void LiveCluster::terminate(std::uint32_t number) {
   check_runs(number);
-  if (node(number).terminate(kStopPatience)) return;
-  note_trouble(number, "did not stop after SIGTERM");
+  if (node(number).terminate(kStopTimeout)) return;
+  record_node_error(number, "did not stop after SIGTERM");
   kill({number});
 }
 
-bool Site::start_one(std::uint32_t number) {
-  const auto deadline = std::chrono::steady_clock::now() + kStartPatience;
+bool LiveCluster::start_one(std::uint32_t number) {
+  const auto deadline = std::chrono::steady_clock::now() + kStartTimeout;
   std::uint32_t other = number;
   while (true) {
     other = other % size() + 1;
@@ -149,23 +149,23 @@ bool Site::start_one(std::uint32_t number) {
   }
 }
 
-void Site::start() {
+void LiveCluster::start() {
   std::map<std::uint32_t, std::future<bool>> started;
   for (std::uint32_t number = 1; number <= size(); ++number) {
     if (failed(number) || !node(number).process().wait(milliseconds(0))) continue;
     check_runs(number);
-    started[number] = std::async(std::launch::async, &Site::start_one, this, number);
+    started[number] = std::async(std::launch::async, &LiveCluster::start_one, this, number);
   }
   for (auto& [number, outcome] : started) {
-    Place& place = places_.at(number - 1);
-    place.must_run = outcome.get();
-    place.failed = !place.must_run;
-    if (place.failed) note_trouble(number, "did not start");
+    NodeSlot& slot = slots_.at(number - 1);
+    slot.must_run = outcome.get();
+    slot.failed = !slot.must_run;
+    if (slot.failed) record_node_error(number, "did not start");
   }
 }
 
-bool Site::wait_until_redundant(milliseconds patience) {
-  const auto deadline = std::chrono::steady_clock::now() + patience;
+bool LiveCluster::wait_until_redundant(milliseconds timeout) {
+  const auto deadline = std::chrono::steady_clock::now() + timeout;
   while (std::chrono::steady_clock::now() < deadline) {
     const cluster::RunResult status = node(1).logctl({"cluster", "status", "-o", "json"});
     if (status.exit_code == 0 && !status.out.contains("\"can_lose\":0,")) return true;

@@ -23,23 +23,23 @@ using Nodes = std::set<std::uint32_t>;
 // clocks.
 //
 // Processes belong to one thread. The network, the disks and the pages may be used by others.
-class Site {
+class LiveCluster {
  public:
-  Site(const Room& room, std::uint32_t nodes);
+  LiveCluster(const Sandbox& sandbox, std::uint32_t nodes);
 
   // Starts all nodes as one cluster and waits until it can lose one of them.
   void begin();
 
-  [[nodiscard]] std::uint32_t size() const { return static_cast<std::uint32_t>(places_.size()); }
-  [[nodiscard]] cluster::Node& node(std::uint32_t number) { return *places_.at(number - 1).node; }
+  [[nodiscard]] std::uint32_t size() const { return static_cast<std::uint32_t>(slots_.size()); }
+  [[nodiscard]] cluster::Node& node(std::uint32_t number) { return *slots_.at(number - 1).node; }
   [[nodiscard]] const cluster::Node& node(std::uint32_t number) const {
-    return *places_.at(number - 1).node;
+    return *slots_.at(number - 1).node;
   }
   // Only in a room with namespaces.
   [[nodiscard]] Network& network() { return *network_; }
   // Only in a room with disks.
-  [[nodiscard]] Disk& disk(std::uint32_t number) { return *places_.at(number - 1).disk; }
-  [[nodiscard]] FaultPage& page(std::uint32_t number) { return *places_.at(number - 1).page; }
+  [[nodiscard]] Disk& disk(std::uint32_t number) { return *slots_.at(number - 1).disk; }
+  [[nodiscard]] FaultShimControl& page(std::uint32_t number) { return *slots_.at(number - 1).page; }
   [[nodiscard]] std::vector<std::string> endpoints() const;
 
   // kill -9, at the same moment.
@@ -47,38 +47,38 @@ class Site {
   // SIGTERM.
   void terminate(std::uint32_t number);
   // The node may end by itself from now on.
-  void allow_end(std::uint32_t number) { places_.at(number - 1).must_run = false; }
+  void allow_end(std::uint32_t number) { slots_.at(number - 1).must_run = false; }
   // Starts all nodes that do not run, at once. Those that do not serve after a minute are in
   // troubles().
   void start();
-  [[nodiscard]] bool failed(std::uint32_t number) const { return places_.at(number - 1).failed; }
+  [[nodiscard]] bool failed(std::uint32_t number) const { return slots_.at(number - 1).failed; }
   // Nodes that ended by themselves, or did not start or stop: one text for each.
-  [[nodiscard]] const std::vector<std::string>& troubles() const { return troubles_; }
+  [[nodiscard]] const std::vector<std::string>& node_errors() const { return node_errors_; }
   // Waits until the cluster says that it can lose a node without losing a record.
-  [[nodiscard]] bool wait_until_redundant(std::chrono::milliseconds patience);
+  [[nodiscard]] bool wait_until_redundant(std::chrono::milliseconds timeout);
 
  private:
-  struct Place {
+  struct NodeSlot {
     std::unique_ptr<cluster::Node> node;
     std::unique_ptr<Disk> disk;
-    FaultPage* page = nullptr;
+    FaultShimControl* page = nullptr;
     // Nobody has stopped it.
     bool must_run = false;
     // It did not start, and is not started again.
     bool failed = false;
   };
-  [[nodiscard]] Place make_place(std::uint32_t number);
+  [[nodiscard]] NodeSlot make_slot(std::uint32_t number);
   // `join`: a member of the cluster, or none for the first node of a new one.
   [[nodiscard]] std::vector<std::string> flags(std::optional<std::uint32_t> join) const;
   [[nodiscard]] bool start_one(std::uint32_t number);
   // Notes a node that has ended by itself.
   void check_runs(std::uint32_t number);
-  void note_trouble(std::uint32_t number, std::string_view what);
+  void record_node_error(std::uint32_t number, std::string_view what);
 
-  const Room room_;
+  const Sandbox sandbox_;
   std::unique_ptr<Network> network_;
-  std::vector<Place> places_;
-  std::vector<std::string> troubles_;
+  std::vector<NodeSlot> slots_;
+  std::vector<std::string> node_errors_;
 };
 
 }  // namespace lignum::jepsen::live

@@ -61,10 +61,11 @@ std::vector<PlannedFault> draw_plan(const Words& words, double seconds, std::uin
 }
 
 // Removes what this machine does not allow, and prints it.
-void leave_out_impossible(std::vector<PlannedFault>& plan, const Room& room, std::uint32_t nodes) {
+void remove_unsupported(std::vector<PlannedFault>& plan, const Sandbox& sandbox,
+                        std::uint32_t nodes) {
   std::set<std::string_view> left_out;
   std::erase_if(plan, [&](const PlannedFault& fault) {
-    const bool out = !possible(*fault.kind, room, nodes);
+    const bool out = !possible(*fault.kind, sandbox, nodes);
     if (out) left_out.insert(fault.kind->name);
     return out;
   });
@@ -102,10 +103,10 @@ int run(const Words& words, std::string command) {
       options.seconds = std::max(options.seconds, fault.at + fault.length);
     }
   }
-  return run_in_room([&](const Room& room) {
+  return run_in_sandbox([&](const Sandbox& sandbox) {
     fmt::print("seed {}\n", seed);
-    leave_out_impossible(options.plan, room, words.nodes);
-    return live_run(options, room);
+    remove_unsupported(options.plan, sandbox, words.nodes);
+    return live_run(options, sandbox);
   });
 }
 

@@ -36,7 +36,7 @@ using std::chrono::milliseconds;
 constexpr milliseconds kObserverPause{250};
 constexpr milliseconds kObserverTimeout{250};
 // In seconds.
-constexpr double kStandstill = 1.25;
+constexpr double kStall = 1.25;
 
 }  // namespace
 
@@ -65,15 +65,15 @@ bool Observer::pause() {
   const double from = recorder_.seconds();
   if (!stop_.wait_for(kObserverPause)) return false;
   const double to = recorder_.seconds();
-  if (to - from < kStandstill) return true;
+  if (to - from < kStall) return true;
   const MutexLock lock(mutex_);
-  standstills_.push_back({.name = "standstill", .target = "this machine", .from = from, .to = to});
+  stalls_.push_back({.name = "standstill", .target = "this machine", .from = from, .to = to});
   return true;
 }
 
-std::vector<FaultSpan> Observer::standstills() const {
+std::vector<FaultSpan> Observer::stalls() const {
   const MutexLock lock(mutex_);
-  return standstills_;
+  return stalls_;
 }
 
 void Observer::observe() {
@@ -129,7 +129,7 @@ void wait_until(const Recorder& recorder, double time) {
       never.wait_for(std::chrono::milliseconds(static_cast<std::int64_t>(left * 1000))));
 }
 
-void tell(const Recorder& recorder, const Nodes& nodes, std::string_view what) {
+void report_event(const Recorder& recorder, const Nodes& nodes, std::string_view what) {
   print_progress(recorder.seconds(),
                  fmt::format("{} {} {}", name_of(nodes), nodes.size() == 1 ? "is" : "are", what));
 }
@@ -141,17 +141,17 @@ void print_progress(double seconds, std::string_view what) {
   std::fflush(stdout);
 }
 
-Nodes Injector::resolve(const std::string& target) const {
+Nodes LiveNemesis::resolve(const std::string& target) const {
   if (target == "leader") return {observer_.busiest()};
   Nodes nodes;
-  for (std::uint32_t node = 1; node <= site_.size(); ++node) {
+  for (std::uint32_t node = 1; node <= cluster_.size(); ++node) {
     const std::string listed = "+" + target + "+";
     if (target == "all" || listed.contains(fmt::format("+{}+", node))) nodes.insert(node);
   }
   return nodes;
 }
 
-void Injector::note(const PlannedFault& fault, const Nodes& nodes, double from) {
+void LiveNemesis::note(const PlannedFault& fault, const Nodes& nodes, double from) {
   const MutexLock lock(mutex_);
   faults_.push_back({.name = std::string(fault.kind->name),
                      .target = name_of(nodes),
@@ -159,39 +159,40 @@ void Injector::note(const PlannedFault& fault, const Nodes& nodes, double from) 
                      .to = recorder_.seconds()});
 }
 
-void Injector::run_lane(const std::vector<PlannedFault>& lane, double begun) {
-  Random random(seed_, lane.front().kind->name);
-  Scene scene{.site = site_, .damage = damage_, .random = random, .recorder = recorder_};
-  for (const PlannedFault& fault : lane) {
+void LiveNemesis::run_track(const std::vector<PlannedFault>& track, double begun) {
+  Random random(seed_, track.front().kind->name);
+  FaultContext fault_context{
+      .live_cluster = cluster_, .corruption = corruption_, .random = random, .recorder = recorder_};
+  for (const PlannedFault& fault : track) {
     wait_until(recorder_, begun + fault.at);
     const double from = recorder_.seconds();
-    const Nodes nodes = fault.kind->begin(scene, resolve(fault.target));
+    const Nodes nodes = fault.kind->begin(fault_context, resolve(fault.target));
     if (nodes.empty()) {
       print_progress(recorder_.seconds(),
                      fmt::format("{} is left out: it is not allowed now", fault.kind->name));
     } else {
-      tell(recorder_, nodes, fault.kind->begins);
+      report_event(recorder_, nodes, fault.kind->begins);
     }
     wait_until(recorder_, begun + fault.at + fault.length);
-    fault.kind->end(scene, nodes);
+    fault.kind->end(fault_context, nodes);
     if (nodes.empty()) continue;
-    tell(recorder_, nodes, fault.kind->ends);
+    report_event(recorder_, nodes, fault.kind->ends);
     note(fault, nodes, from);
   }
 }
 
-void Injector::inject(const std::vector<PlannedFault>& plan, double seconds) {
-  std::map<FaultKind::Lane, std::vector<PlannedFault>> lanes;
-  for (const PlannedFault& fault : plan) lanes[fault.kind->lane].push_back(fault);
+void LiveNemesis::inject(const std::vector<PlannedFault>& plan, double seconds) {
+  std::map<FaultKind::Track, std::vector<PlannedFault>> tracks;
+  for (const PlannedFault& fault : plan) tracks[fault.kind->track].push_back(fault);
   const double begun = recorder_.seconds();
   std::vector<std::thread> threads;
-  threads.reserve(lanes.size());
-  for (const auto& [kind, lane] : lanes) {
-    threads.emplace_back([this, &lane, begun] { run_lane(lane, begun); });
+  threads.reserve(tracks.size());
+  for (const auto& [kind, track] : tracks) {
+    threads.emplace_back([this, &track, begun] { run_track(track, begun); });
   }
   for (std::thread& thread : threads) thread.join();
   wait_until(recorder_, begun + seconds);
-  site_.start();
+  cluster_.start();
 }
 
 }  // namespace lignum::jepsen::live

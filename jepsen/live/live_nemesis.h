@@ -40,7 +40,7 @@ class Observer {
   [[nodiscard]] std::vector<LeaderSpan> leaders() const EXCLUDES(mutex_);
   // When no process of this machine ran for a second or longer, as in a virtual machine that is
   // paused. What a run then reports as slow may be nobody's fault.
-  [[nodiscard]] std::vector<FaultSpan> standstills() const EXCLUDES(mutex_);
+  [[nodiscard]] std::vector<FaultSpan> stalls() const EXCLUDES(mutex_);
 
  private:
   void observe();
@@ -58,7 +58,7 @@ class Observer {
   // By group: who leads now.
   std::map<GroupId, Leader> now_ GUARDED_BY(mutex_);
   std::vector<LeaderSpan> past_ GUARDED_BY(mutex_);
-  std::vector<FaultSpan> standstills_ GUARDED_BY(mutex_);
+  std::vector<FaultSpan> stalls_ GUARDED_BY(mutex_);
   StopSignal stop_;
   std::thread thread_;
 };
@@ -66,24 +66,29 @@ class Observer {
 void print_progress(double seconds, std::string_view what);
 
 // Carries out a plan of faults, with a thread for each lane, and prints what happens.
-class Injector {
+class LiveNemesis {
  public:
-  Injector(Site& site, Recorder& recorder, const Observer& observer, std::uint64_t seed)
-      : site_(site), recorder_(recorder), observer_(observer), damage_(site), seed_(seed) {}
+  LiveNemesis(LiveCluster& live_cluster, Recorder& recorder, const Observer& observer,
+              std::uint64_t seed)
+      : cluster_(live_cluster),
+        recorder_(recorder),
+        observer_(observer),
+        corruption_(live_cluster),
+        seed_(seed) {}
 
   // Returns after `seconds`, when all faults have ended and all nodes run.
   void inject(const std::vector<PlannedFault>& plan, double seconds);
   [[nodiscard]] const std::vector<FaultSpan>& faults() const { return faults_; }
 
  private:
-  void run_lane(const std::vector<PlannedFault>& lane, double begun);
+  void run_track(const std::vector<PlannedFault>& track, double begun);
   [[nodiscard]] Nodes resolve(const std::string& target) const;
   void note(const PlannedFault& fault, const Nodes& nodes, double from) EXCLUDES(mutex_);
 
-  Site& site_;
+  LiveCluster& cluster_;
   Recorder& recorder_;
   const Observer& observer_;
-  Damage damage_;
+  CorruptionInjector corruption_;
   const std::uint64_t seed_;
   Mutex mutex_;
   std::vector<FaultSpan> faults_;

@@ -46,40 +46,40 @@ namespace {
 namespace fs = std::filesystem;
 
 // Writes what each node says of itself now.
-void save_state(const Site& site, const fs::path& folder) {
-  fs::create_directories(folder);
-  for (std::uint32_t number = 1; number <= site.size(); ++number) {
-    const cluster::RunResult stat = site.node(number).logctl({"--timeout", "2s", "stat"});
-    cluster::write_file(folder / fmt::format("node-{}.stat", number), stat.out + stat.err);
+void save_state(const LiveCluster& live_cluster, const fs::path& directory) {
+  fs::create_directories(directory);
+  for (std::uint32_t number = 1; number <= live_cluster.size(); ++number) {
+    const cluster::RunResult stat = live_cluster.node(number).logctl({"--timeout", "2s", "stat"});
+    cluster::write_file(directory / fmt::format("node-{}.stat", number), stat.out + stat.err);
   }
 }
 
 // Writes the faults as a script and the history as text, kills the nodes, and copies their logs and
 // data directories.
-void save_run(Site& site, const std::vector<PlannedFault>& plan, const History& history,
-              const fs::path& folder) {
-  fs::create_directories(folder);
+void save_run(LiveCluster& live_cluster, const std::vector<PlannedFault>& plan,
+              const History& history, const fs::path& directory) {
+  fs::create_directories(directory);
   std::string script;
   for (const PlannedFault& fault : plan) script += script_line(fault) + "\n";
-  cluster::write_file(folder / "script", script);
-  std::ofstream text(folder / "history");
+  cluster::write_file(directory / "script", script);
+  std::ofstream text(directory / "history");
   write_history(text, history);
-  for (std::uint32_t number = 1; number <= site.size(); ++number) {
+  for (std::uint32_t number = 1; number <= live_cluster.size(); ++number) {
     const std::string name = fmt::format("node-{}", number);
-    cluster::Node& node = site.node(number);
+    cluster::Node& node = live_cluster.node(number);
     node.kill();
-    cluster::write_file(folder / (name + ".log"), node.errors());
+    cluster::write_file(directory / (name + ".log"), node.errors());
     std::error_code ignored;
-    fs::copy(node.data(), folder / name,
+    fs::copy(node.data(), directory / name,
              fs::copy_options::recursive | fs::copy_options::overwrite_existing, ignored);
   }
 }
 
 using std::chrono::milliseconds;
 
-constexpr milliseconds kAgreementPatience{60000};
+constexpr milliseconds kAgreementTimeout{60000};
 constexpr milliseconds kAgreementPause{100};
-constexpr milliseconds kReadPatience{10000};
+constexpr milliseconds kFinalReadTimeout{10000};
 
 using Ends = std::map<ShardNumber, Offset>;
 
@@ -117,19 +117,19 @@ std::optional<std::vector<Ends>> agreed_ends(const std::vector<AuditedNode>& nod
   return common.size() == stream.shards ? std::optional(std::move(all)) : std::nullopt;
 }
 
-struct KeptLog {
+struct RetainedLog {
   Offset start;
   std::vector<Value> values;
 };
 
 // Trims leave records in each shard, so the first record tells where the log starts.
-Result<KeptLog> read_log(Client& node, const AuditedStream& stream, ShardNumber shard) {
+Result<RetainedLog> read_log(Client& node, const AuditedStream& stream, ShardNumber shard) {
   TRY_ASSIGN(tail, node.tail({.streams = {stream.name},
                               .shard = shard,
                               .start = {.kind = TailStart::Kind::kEarliest}}));
-  KeptLog log;
+  RetainedLog log;
   while (true) {
-    TRY_ASSIGN(item, tail->next(kReadPatience));
+    TRY_ASSIGN(item, tail->next(kFinalReadTimeout));
     if (std::holds_alternative<::lignum::Tail::End>(item)) return log;
     if (const auto* const record = std::get_if<ReadRecord>(&item)) {
       if (log.values.empty()) log.start = record->offset;
@@ -143,18 +143,19 @@ Result<KeptLog> read_log(Client& node, const AuditedStream& stream, ShardNumber 
 // history, as the node alone gives it. Nodes that did not start are left out. kTimeout if the nodes
 // do not agree on the ends, or a log cannot be read: the cluster has not recovered. No append may
 // be under way.
-Result<void> read_final_logs(const Site& site, const AuditedStream& stream, Recorder& recorder) {
+Result<void> read_final_logs(const LiveCluster& live_cluster, const AuditedStream& stream,
+                             Recorder& recorder) {
   std::vector<AuditedNode> nodes;
-  for (std::uint32_t number = 1; number <= site.size(); ++number) {
-    if (site.failed(number)) continue;
-    TRY_ASSIGN(client, Client::connect({.endpoints = {site.node(number).endpoint()},
+  for (std::uint32_t number = 1; number <= live_cluster.size(); ++number) {
+    if (live_cluster.failed(number)) continue;
+    TRY_ASSIGN(client, Client::connect({.endpoints = {live_cluster.node(number).endpoint()},
                                         .insecure = true,
                                         .name = "judge",
                                         .only_endpoints = true,
                                         .connect_later = true}));
     nodes.push_back({.number = number, .client = std::move(client)});
   }
-  const auto deadline = std::chrono::steady_clock::now() + kAgreementPatience;
+  const auto deadline = std::chrono::steady_clock::now() + kAgreementTimeout;
   StopSignal never;
   auto ends = agreed_ends(nodes, stream);
   while (!ends) {
@@ -196,60 +197,60 @@ constexpr milliseconds kRecovery{10000};
 // One run, from the start of the nodes to the verdict.
 class Run {
  public:
-  Run(const LiveOptions& options, const Room& room)
-      : options_(options), site_(room, options.nodes) {}
+  Run(const LiveOptions& options, const Sandbox& sandbox)
+      : options_(options), cluster_(sandbox, options.nodes) {}
 
   int run() {
-    site_.begin();
-    const Workload::Options work{.endpoints = site_.endpoints(),
+    cluster_.begin();
+    const Workload::Options work{.endpoints = cluster_.endpoints(),
                                  .stream = create_stream("audited", kShards),
                                  .piped = create_stream("piped", 1),
                                  .seed = options_.seed};
     Workload workload(work, recorder_);
     workload.start();
     int code = break_cluster(work);
-    if (code != 0) save_state(site_, options_.evidence);
-    if (code == 0) tell("every shard takes appends again; the clients finish");
+    if (code != 0) save_state(cluster_, options_.evidence);
+    if (code == 0) print_result("every shard takes appends again; the clients finish");
     workload.stop();
-    if (code == 0) code = judge(work);
+    if (code == 0) code = verify(work);
     if (code != 0 || options_.keep) {
-      save_run(site_, options_.plan, recorder_.history(), options_.evidence);
+      save_run(cluster_, options_.plan, recorder_.history(), options_.evidence);
       fmt::print("logs, data and history are in {}\n", options_.evidence.string());
     }
     return report(code);
   }
 
  private:
-  void tell(const std::string& what) const { print_progress(recorder_.seconds(), what); }
+  void print_result(const std::string& what) const { print_progress(recorder_.seconds(), what); }
 
   // Returns 0 if every shard takes appends again after the last fault.
   int break_cluster(const Workload::Options& work) {
-    const Observer observer(site_.endpoints(), recorder_);
-    tell(fmt::format("{} nodes serve; the faults begin", site_.size()));
-    Injector injector(site_, recorder_, observer, options_.seed);
-    injector.inject(options_.plan, options_.seconds);
+    const Observer observer(cluster_.endpoints(), recorder_);
+    print_result(fmt::format("{} nodes serve; the faults begin", cluster_.size()));
+    LiveNemesis nemesis(cluster_, recorder_, observer, options_.seed);
+    nemesis.inject(options_.plan, options_.seconds);
     timeline_.healed_at = recorder_.seconds();
     bool recovered = probe_shards(work, recorder_, kRecovery);
-    const auto standstills = observer.standstills();
-    for (const FaultSpan& each : standstills) {
-      tell(fmt::format("note: this machine stood still from {:.1f} s to {:.1f} s", each.from,
-                       each.to));
+    const auto stalls = observer.stalls();
+    for (const FaultSpan& each : stalls) {
+      print_result(fmt::format("note: this machine stood still from {:.1f} s to {:.1f} s",
+                               each.from, each.to));
     }
     // Time in which no process ran is not the cluster's.
-    if (!recovered && !standstills.empty() && standstills.back().to > timeline_.healed_at) {
+    if (!recovered && !stalls.empty() && stalls.back().to > timeline_.healed_at) {
       recovered = probe_shards(work, recorder_, kRecovery);
     }
     if (recovered) timeline_.recovered_at = recorder_.seconds();
     timeline_.leaders = observer.leaders();
-    timeline_.faults = injector.faults();
-    timeline_.faults.insert(timeline_.faults.end(), standstills.begin(), standstills.end());
+    timeline_.faults = nemesis.faults();
+    timeline_.faults.insert(timeline_.faults.end(), stalls.begin(), stalls.end());
     if (recovered) return 0;
     return conclude(kNotRecovered, "a shard takes no appends 10 s after the last fault");
   }
 
   AuditedStream create_stream(const std::string& name, std::uint32_t shards) {
     auto client =
-        Client::connect({.endpoints = site_.endpoints(), .insecure = true, .name = "jepsen"});
+        Client::connect({.endpoints = cluster_.endpoints(), .insecure = true, .name = "jepsen"});
     if (!client) give_up(client.error().describe());
     const auto stream =
         (*client)->create_stream(name, {.shards = shards, .retention = milliseconds(-1)});
@@ -259,14 +260,14 @@ class Run {
 
   // Whether the nodes themselves find their copies equal.
   void verify_copies() {
-    const cluster::RunResult verified = site_.node(1).logctl({"verify", "--cluster"});
+    const cluster::RunResult verified = cluster_.node(1).logctl({"verify", "--cluster"});
     if (verified.exit_code == 0) return;
     timeline_.violations.push_back("logctl verify --cluster: " + verified.out + verified.err);
   }
 
-  int judge(const Workload::Options& work) {
+  int verify(const Workload::Options& work) {
     for (const AuditedStream& stream : {work.stream, work.piped}) {
-      const auto read = read_final_logs(site_, stream, recorder_);
+      const auto read = read_final_logs(cluster_, stream, recorder_);
       if (!read) return conclude(kNotRecovered, read.error().describe());
     }
     const CheckReport checked = check_history(recorder_.history());
@@ -274,9 +275,10 @@ class Run {
     for (const Violation& violation : checked.violations.kept()) {
       timeline_.violations.push_back(violation.describe());
     }
-    if (options_.nodes > 1 && site_.troubles().empty()) verify_copies();
+    if (options_.nodes > 1 && cluster_.node_errors().empty()) verify_copies();
     if (!timeline_.violations.empty()) return conclude(kBroken, "a guarantee was broken");
-    if (!site_.troubles().empty()) return conclude(kCrashed, "a node failed; no record is lost");
+    if (!cluster_.node_errors().empty())
+      return conclude(kCrashed, "a node failed; no record is lost");
     return conclude(0,
                     fmt::format("no record is lost, doubled, changed or out of order; {} checked",
                                 checked.records));
@@ -285,7 +287,7 @@ class Run {
   int conclude(int code, const std::string& verdict) {
     timeline_.verdict = verdict;
     timeline_.clean = code == 0;
-    for (const std::string& trouble : site_.troubles()) timeline_.violations.push_back(trouble);
+    for (const std::string& error : cluster_.node_errors()) timeline_.violations.push_back(error);
     for (const std::string& violation : timeline_.violations) fmt::print("{}\n", violation);
     return code;
   }
@@ -306,12 +308,14 @@ class Run {
 
   const LiveOptions& options_;
   Recorder recorder_;
-  Site site_;
+  LiveCluster cluster_;
   Timeline timeline_;
 };
 
 }  // namespace
 
-int live_run(const LiveOptions& options, const Room& room) { return Run(options, room).run(); }
+int live_run(const LiveOptions& options, const Sandbox& sandbox) {
+  return Run(options, sandbox).run();
+}
 
 }  // namespace lignum::jepsen::live

@@ -24,6 +24,6 @@ struct LiveOptions {
 
 // Starts the nodes and the workload, injects the planned faults, ends them, and judges. Prints its
 // progress. Returns the exit code (jepsen/README.md).
-[[nodiscard]] int live_run(const LiveOptions& options, const Room& room);
+[[nodiscard]] int live_run(const LiveOptions& options, const Sandbox& sandbox);
 
 }  // namespace lignum::jepsen::live

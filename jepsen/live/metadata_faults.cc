@@ -26,8 +26,8 @@ constexpr const char* kStream = "changed";
 constexpr milliseconds kOperatorTimeout{5000};
 constexpr int kRecords = 100;
 
-std::unique_ptr<Client> connect(const Site& site) {
-  auto client = Client::connect({.endpoints = site.endpoints(),
+std::unique_ptr<Client> connect(const LiveCluster& live_cluster) {
+  auto client = Client::connect({.endpoints = live_cluster.endpoints(),
                                  .insecure = true,
                                  .name = "operator",
                                  .request_timeout = kOperatorTimeout,
@@ -38,10 +38,11 @@ std::unique_ptr<Client> connect(const Site& site) {
 }
 
 // The id of the member at the node's address.
-std::optional<NodeId> member_of(Client& client, const Site& site, std::uint32_t node) {
+std::optional<NodeId> member_of(Client& client, const LiveCluster& live_cluster,
+                                std::uint32_t node) {
   const auto members = client.members();
   if (!members) return std::nullopt;
-  const std::string address = site.endpoints().at(node - 1);
+  const std::string address = live_cluster.endpoints().at(node - 1);
   const auto found = std::ranges::find(*members, address, &ClusterMember::address);
   return found == members->end() ? std::nullopt : std::optional(found->node);
 }
@@ -59,8 +60,8 @@ void trim_older_half(Client& client, Recorder& recorder, const StreamDescription
 
 }  // namespace
 
-Nodes change_streams(Scene& scene, const Nodes& nodes) {
-  const auto client = connect(scene.site);
+Nodes change_streams(FaultContext& fault_context, const Nodes& nodes) {
+  const auto client = connect(fault_context.live_cluster);
   if (!client->create_stream(kStream, {.shards = 2})) return {};
   for (int i = 0; i < kRecords; ++i) {
     static_cast<void>(client->append(kStream, {.value = to_bytes("record")}, [](const auto&) {}));
@@ -68,53 +69,55 @@ Nodes change_streams(Scene& scene, const Nodes& nodes) {
   client->flush();
   // Any of them may fail while nodes are down.
   for (const ShardNumber shard : {ShardNumber(0), ShardNumber(1)}) {
-    static_cast<void>(client->trim(kStream, shard, Offset(scene.random.below(kRecords))));
+    static_cast<void>(client->trim(kStream, shard, Offset(fault_context.random.below(kRecords))));
   }
   static_cast<void>(client->change_stream(kStream, {.retention_bytes = 1 << 20}));
   return nodes;
 }
 
-void delete_streams(Scene& scene, const Nodes& nodes) {
-  const auto client = connect(scene.site);
+void delete_streams(FaultContext& fault_context, const Nodes& nodes) {
+  const auto client = connect(fault_context.live_cluster);
   const auto described = client->describe_stream(kStream);
   // Without nodes nobody knows whether it was created.
-  const bool created = !nodes.empty() && !scene.deletion_open;
+  const bool created = !nodes.empty() && !fault_context.deletion_open;
   if (created && !described && described.error().code() == Errc::kNotFound) {
-    scene.recorder.violate("a stream that was created does not exist any more");
+    fault_context.recorder.violate("a stream that was created does not exist any more");
   }
   const auto deleted = client->delete_stream(kStream);
   // What has an outcome comes after all earlier ones in the log.
   const bool settled = deleted || deleted.error().code() == Errc::kNotFound;
-  scene.deletion_open = !settled && (scene.deletion_open || deleted.error().outcome_unknown());
+  fault_context.deletion_open =
+      !settled && (fault_context.deletion_open || deleted.error().outcome_unknown());
 }
 
-Nodes drain(Scene& scene, const Nodes& nodes) {
-  const auto client = connect(scene.site);
-  const auto member = member_of(*client, scene.site, *nodes.begin());
+Nodes drain(FaultContext& fault_context, const Nodes& nodes) {
+  const auto client = connect(fault_context.live_cluster);
+  const auto member = member_of(*client, fault_context.live_cluster, *nodes.begin());
   return member && client->drain_node(*member, false) ? nodes : Nodes{};
 }
 
-void undrain(Scene& scene, const Nodes& nodes) {
+void undrain(FaultContext& fault_context, const Nodes& nodes) {
   if (nodes.empty()) return;
-  const auto client = connect(scene.site);
-  if (const auto member = member_of(*client, scene.site, *nodes.begin())) {
+  const auto client = connect(fault_context.live_cluster);
+  if (const auto member = member_of(*client, fault_context.live_cluster, *nodes.begin())) {
     static_cast<void>(client->undrain_node(*member));
   }
 }
 
-Nodes move_shards(Scene& scene, const Nodes& nodes) {
+Nodes move_shards(FaultContext& fault_context, const Nodes& nodes) {
   constexpr std::uint64_t kGroups = 4;
-  const auto client = connect(scene.site);
+  const auto client = connect(fault_context.live_cluster);
   const auto streams = client->list_streams();
   if (!streams) return {};
   bool moved = false;
   for (const StreamDescription& stream : *streams) {
-    const auto& shard = stream.shards[scene.random.below(stream.shards.size())];
-    const std::uint64_t other = (shard.group.value() + scene.random.below(kGroups - 1)) % kGroups;
+    const auto& shard = stream.shards[fault_context.random.below(stream.shards.size())];
+    const std::uint64_t other =
+        (shard.group.value() + fault_context.random.below(kGroups - 1)) % kGroups;
     const auto done = client->move_shard(stream.name, shard.number,
                                          GroupId(static_cast<std::uint32_t>(other + 1)));
     if (!done && done.error().code() == Errc::kInvalidArgument) {
-      trim_older_half(*client, scene.recorder, stream, shard.number);
+      trim_older_half(*client, fault_context.recorder, stream, shard.number);
     }
     moved = moved || (done && done->moved);
   }

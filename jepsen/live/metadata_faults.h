@@ -9,15 +9,15 @@ namespace lignum::jepsen::live {
 
 // Creates a stream beside the audited one, appends to it, trims it and changes its retention. Later
 // it must still exist, and is deleted.
-Nodes change_streams(Scene& scene, const Nodes& nodes);
-void delete_streams(Scene& scene, const Nodes& nodes);
+Nodes change_streams(FaultContext& fault_context, const Nodes& nodes);
+void delete_streams(FaultContext& fault_context, const Nodes& nodes);
 
 // Moves the replicas of a node to others, and lets it have replicas again.
-Nodes drain(Scene& scene, const Nodes& nodes);
-void undrain(Scene& scene, const Nodes& nodes);
+Nodes drain(FaultContext& fault_context, const Nodes& nodes);
+void undrain(FaultContext& fault_context, const Nodes& nodes);
 
 // Moves a shard of each stream to another group. A shard that has too many sections to move again
 // loses the older half of its records by a trim.
-Nodes move_shards(Scene& scene, const Nodes& nodes);
+Nodes move_shards(FaultContext& fault_context, const Nodes& nodes);
 
 }  // namespace lignum::jepsen::live

@@ -37,10 +37,10 @@ std::optional<std::uint16_t> read_port(const std::filesystem::path& file) {
 }
 
 // Waits until something happens in the directory or the process ends; false at the end.
-bool wait_for_change(int directory_events, int ended_fd, std::chrono::milliseconds patience) {
+bool wait_for_change(int directory_events, int ended_fd, std::chrono::milliseconds timeout) {
   std::array<pollfd, 2> events = {pollfd{.fd = directory_events, .events = POLLIN, .revents = 0},
                                   pollfd{.fd = ended_fd, .events = POLLIN, .revents = 0}};
-  if (::poll(events.data(), events.size(), static_cast<int>(patience.count())) <= 0) {
+  if (::poll(events.data(), events.size(), static_cast<int>(timeout.count())) <= 0) {
     return false;
   }
   return events[1].revents == 0;
@@ -55,7 +55,7 @@ Node::Node(Options options)
 
 void Node::launch(const std::filesystem::path& directory) {
   std::vector<std::string> command = options_.under;
-  command.insert(command.end(), {program_folder() / "logd", "--listen", endpoint(), "--data",
+  command.insert(command.end(), {program_directory() / "logd", "--listen", endpoint(), "--data",
                                  data_.string(), "--port-file", (directory / "number").string()});
   command.insert(command.end(), options_.flags.begin(), options_.flags.end());
   process_ = std::make_unique<Process>(ProcessOptions{.command = command, .errors = log()});
@@ -97,9 +97,9 @@ void Node::kill() {
   CHECK(process_->wait().has_value());
 }
 
-std::optional<Ending> Node::terminate(std::chrono::milliseconds patience) {
+std::optional<Ending> Node::terminate(std::chrono::milliseconds timeout) {
   process_->send_signal(SIGTERM);
-  return process_->wait(patience);
+  return process_->wait(timeout);
 }
 
 std::string Node::errors() const {

@@ -44,7 +44,7 @@ class Node {
   // kill -9.
   void kill();
   // SIGTERM, and waits for the end; none where it does not come within `patience`.
-  std::optional<Ending> terminate(std::chrono::milliseconds patience = kPatience);
+  std::optional<Ending> terminate(std::chrono::milliseconds timeout = kPatience);
 
   [[nodiscard]] std::string endpoint() const { return options_.host + ":" + std::to_string(port_); }
   [[nodiscard]] std::uint16_t port() const { return port_; }

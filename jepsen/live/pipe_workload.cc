@@ -28,7 +28,7 @@ namespace {
 using std::chrono::milliseconds;
 
 constexpr milliseconds kLinePause{50};
-constexpr milliseconds kEndPatience{60000};
+constexpr milliseconds kEndTimeout{60000};
 // No record_bytes() begin like this: their first number would be too large.
 constexpr std::string_view kLineStart = "line ";
 // Not in the output of logctl.
@@ -94,7 +94,7 @@ void Pipe::write_until(StopSignal& stop) {
     take_acks();
   }
   logctl_.close_input();
-  static_cast<void>(logctl_.read_until(kNoSuchText, kEndPatience));
+  static_cast<void>(logctl_.read_until(kNoSuchText, kEndTimeout));
   take_acks();
   const auto ending = logctl_.wait(milliseconds(1000));
   if (acked_ != lines_.size() || !ending || ending->exit_code != 0) {

@@ -73,7 +73,7 @@ void Handle::close() {
 Process::Process(const ProcessOptions& options) {
   std::vector<std::string> arguments = options.command;
   if (arguments.at(0).find('/') == std::string::npos) {
-    arguments[0] = program_folder() / arguments[0];
+    arguments[0] = program_directory() / arguments[0];
   }
   std::vector<std::string> environment = options.environment;
   for (char** variable = environ; *variable != nullptr; ++variable) {
@@ -118,12 +118,12 @@ void Process::send_signal(int signal) const {
   }
 }
 
-std::optional<Ending> Process::wait(milliseconds patience) {
+std::optional<Ending> Process::wait(milliseconds timeout) {
   if (ending_) {
     return ending_;
   }
   pollfd ended{.fd = ended_.get(), .events = POLLIN, .revents = 0};
-  if (::poll(&ended, 1, static_cast<int>(patience.count())) != 1) {
+  if (::poll(&ended, 1, static_cast<int>(timeout.count())) != 1) {
     return std::nullopt;
   }
   int status = 0;
@@ -153,8 +153,8 @@ bool Process::read_some() {
   return count > 0 || (count < 0 && errno == EINTR);
 }
 
-bool Process::read_until(std::string_view text, milliseconds patience) {
-  const auto deadline = Clock::now() + patience;
+bool Process::read_until(std::string_view text, milliseconds timeout) {
+  const auto deadline = Clock::now() + timeout;
   while (output_.find(text) == std::string::npos) {
     pollfd readable{.fd = stdout_.get(), .events = POLLIN, .revents = 0};
     if (::poll(&readable, 1, remaining_ms(deadline)) != 1 || !read_some()) {
@@ -164,8 +164,8 @@ bool Process::read_until(std::string_view text, milliseconds patience) {
   return true;
 }
 
-void Process::exchange(std::string_view input, milliseconds patience) {
-  const auto deadline = Clock::now() + patience;
+void Process::exchange(std::string_view input, milliseconds timeout) {
+  const auto deadline = Clock::now() + timeout;
   CHECK(::fcntl(input_.get(), F_SETFL, O_NONBLOCK) == 0);
   while (true) {
     if (input.empty()) {
@@ -216,7 +216,7 @@ TemporaryDirectory::~TemporaryDirectory() {
   std::filesystem::remove_all(path_, ignored);
 }
 
-std::filesystem::path program_folder() {
+std::filesystem::path program_directory() {
   return std::filesystem::read_symlink("/proc/self/exe").parent_path();
 }
 
@@ -229,7 +229,7 @@ void write_file(const std::filesystem::path& path, std::string_view text) {
   std::ofstream(path, std::ios::binary) << text;
 }
 
-bool full_proof() {
+bool full_stress() {
   const char* proof = std::getenv("LIGNUM_STRESS");
   return proof != nullptr && std::string_view(proof) == "full";
 }

@@ -49,7 +49,7 @@ class Handle {
 };
 
 struct ProcessOptions {
-  // Program and arguments. A program without a slash is in program_folder().
+  // Program and arguments. A program without a slash is in program_directory().
   std::vector<std::string> command;
   // Besides those of the test itself: "NAME=value".
   std::vector<std::string> environment;
@@ -81,16 +81,16 @@ class Process {
   [[nodiscard]] int ended_fd() const { return ended_.get(); }
   void send_signal(int signal) const;
   // How it ended, or none within `patience`.
-  std::optional<Ending> wait(std::chrono::milliseconds patience = kPatience);
+  std::optional<Ending> wait(std::chrono::milliseconds timeout = kPatience);
 
   // Writes to its stdin; false once it reads no more.
   bool write(std::string_view text);
   void close_input() { input_.close(); }
   // Reads stdout until what was read so far contains `text` (true), or it ends, or the patience is
   // over.
-  bool read_until(std::string_view text, std::chrono::milliseconds patience = kPatience);
+  bool read_until(std::string_view text, std::chrono::milliseconds timeout = kPatience);
   // Writes all of `input`, reading stdout meanwhile, closes stdin, and reads to the end.
-  void exchange(std::string_view input, std::chrono::milliseconds patience = kPatience);
+  void exchange(std::string_view input, std::chrono::milliseconds timeout = kPatience);
   // Everything that was read from stdout so far.
   [[nodiscard]] const std::string& output() const { return output_; }
   // The same, and forgets it.
@@ -136,12 +136,12 @@ class TemporaryDirectory {
 };
 
 // Where the running program is, and logd and logctl with it.
-[[nodiscard]] std::filesystem::path program_folder();
+[[nodiscard]] std::filesystem::path program_directory();
 [[nodiscard]] std::string read_file(const std::filesystem::path& path);
 void write_file(const std::filesystem::path& path, std::string_view text);
 
 // True when the long versions of the proofs are asked for (LIGNUM_STRESS=full).
-[[nodiscard]] bool full_proof();
+[[nodiscard]] bool full_stress();
 
 }  // namespace lignum::cluster
 

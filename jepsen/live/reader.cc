@@ -112,7 +112,7 @@ Follower::Follower(const Workload::Options& options, Recorder& recorder, std::ui
       number_(recorder.new_client()),
       wanted_{.labels = levels} {
   for (std::uint32_t shard = 0; shard < options.stream.shards; ++shard) {
-    places_[options.stream.shard(shard)];
+    positions_[options.stream.shard(shard)];
   }
 }
 
@@ -126,42 +126,42 @@ std::unique_ptr<::lignum::Tail> Follower::open() {
                              .follow = true,
                              .level_mask = wanted_.labels});
   if (!tail) return nullptr;
-  for (const auto& [shard, place] : places_) {
+  for (const auto& [shard, position] : positions_) {
     recorder_.add(shard, Tail{.client = number_,
                               .event = TailEvent::kStart,
-                              .from = place.next,
+                              .from = position.next,
                               .at = recorder_.now(),
                               .wanted = wanted_});
   }
   return std::move(*tail);
 }
 
-void Follower::note_run(ShardKey shard, Place& place) {
-  if (place.run.empty()) return;
-  const Offset from(place.next.value() - place.run.size());
+void Follower::note_run(ShardKey shard, ShardPosition& position) {
+  if (position.run.empty()) return;
+  const Offset from(position.next.value() - position.run.size());
   recorder_.add(shard,
                 Tail{.client = number_,
                      .event = TailEvent::kRecords,
                      .from = from,
                      .at = recorder_.now(),
                      .wanted = wanted_},
-                place.run);
-  recorder_.add(shard, Stamp{.who = number_,
-                             .from = from,
-                             .count = static_cast<std::uint32_t>(place.run.size()),
-                             .time = place.time});
-  place.run.clear();
+                position.run);
+  recorder_.add(shard, AppendTimes{.who = number_,
+                                   .from = from,
+                                   .count = static_cast<std::uint32_t>(position.run.size()),
+                                   .time = position.time});
+  position.run.clear();
 }
 
 void Follower::note_runs() {
-  for (auto& [shard, place] : places_) note_run(shard, place);
+  for (auto& [shard, position] : positions_) note_run(shard, position);
 }
 
-void Follower::pass(ShardKey shard, const Place& place, Offset offset) {
-  if (offset <= place.next) return;
+void Follower::pass(ShardKey shard, const ShardPosition& position, Offset offset) {
+  if (offset <= position.next) return;
   recorder_.add(shard, Tail{.client = number_,
                             .event = TailEvent::kPass,
-                            .from = place.next,
+                            .from = position.next,
                             .to = offset,
                             .at = recorder_.now(),
                             .wanted = wanted_});
@@ -169,15 +169,15 @@ void Follower::pass(ShardKey shard, const Place& place, Offset offset) {
 
 void Follower::take(const Gap& gap) {
   const ShardKey shard{.stream = gap.stream_id, .shard = gap.shard};
-  Place& place = places_[shard];
-  note_run(shard, place);
-  pass(shard, place, gap.from);
+  ShardPosition& position = positions_[shard];
+  note_run(shard, position);
+  pass(shard, position, gap.from);
   recorder_.add(shard, Tail{.client = number_,
                             .event = TailEvent::kGap,
                             .from = gap.from,
                             .to = gap.to,
                             .at = recorder_.now()});
-  place.next = gap.to;
+  position.next = gap.to;
 }
 
 void Follower::take(const ReadRecord& record) {
@@ -188,15 +188,15 @@ void Follower::take(const ReadRecord& record) {
   }
   last_time_ = record.append_time;
   last_shard_ = shard;
-  Place& place = places_[shard];
-  if (record.offset != place.next || record.append_time != place.time ||
-      place.run.size() == kRunMax) {
-    note_run(shard, place);
+  ShardPosition& position = positions_[shard];
+  if (record.offset != position.next || record.append_time != position.time ||
+      position.run.size() == kRunMax) {
+    note_run(shard, position);
   }
-  pass(shard, place, record.offset);
-  place.time = record.append_time;
-  place.run.push_back(value_of(record.value));
-  place.next = record.offset.next();
+  pass(shard, position, record.offset);
+  position.time = record.append_time;
+  position.run.push_back(value_of(record.value));
+  position.next = record.offset.next();
 }
 
 void Follower::follow(::lignum::Tail& tail, StopSignal& stop) {

@@ -44,7 +44,7 @@ class Follower {
 
  private:
   // Neighbouring records of a shard, which are noted together.
-  struct Place {
+  struct ShardPosition {
     Offset next;
     TimeUs time = 0;
     std::vector<Value> run;
@@ -56,8 +56,8 @@ class Follower {
   void take(const ReadRecord& record);
   void take(const Gap& gap);
   // Notes that the tail has passed the records before `offset`.
-  void pass(ShardKey shard, const Place& place, Offset offset);
-  void note_run(ShardKey shard, Place& place);
+  void pass(ShardKey shard, const ShardPosition& position, Offset offset);
+  void note_run(ShardKey shard, ShardPosition& position);
   void note_runs();
 
   const Workload::Options& options_;
@@ -67,7 +67,7 @@ class Follower {
   const Wanted wanted_;
   std::unique_ptr<Client> client_;
   std::string cursor_;
-  std::map<ShardKey, Place> places_;
+  std::map<ShardKey, ShardPosition> positions_;
   // The last record in the order of merged tails.
   TimeUs last_time_ = 0;
   ShardKey last_shard_;

@@ -86,10 +86,10 @@ void Recorder::end(ShardKey shard, Append append, const Result<AppendAck>& outco
     }
     note_ack(shard, append, outcome->offset);
     if (outcome->append_time != 0) {
-      history_.shard(shard).add(Stamp{.who = append.value.client(),
-                                      .from = outcome->offset,
-                                      .count = append.count,
-                                      .time = outcome->append_time});
+      history_.shard(shard).add(AppendTimes{.who = append.value.client(),
+                                            .from = outcome->offset,
+                                            .count = append.count,
+                                            .time = outcome->append_time});
     }
   } else if (append.outcome == Outcome::kUnknown) {
     this_second().unknown += append.count;
@@ -121,9 +121,9 @@ void Recorder::add(ShardKey shard, const Label& label) {
   history_.shard(shard).add(label);
 }
 
-void Recorder::add(ShardKey shard, const Stamp& stamp) {
+void Recorder::add(ShardKey shard, const AppendTimes& reported_times) {
   const MutexLock lock(mutex_);
-  history_.shard(shard).add(stamp);
+  history_.shard(shard).add(reported_times);
 }
 
 void Recorder::allow_trim(ShardKey shard, Offset start) {
@@ -132,9 +132,9 @@ void Recorder::allow_trim(ShardKey shard, Offset start) {
   history_.shard(shard).add(Trim{.start = start, .at = now()});
 }
 
-void Recorder::add_log(ShardKey shard, const LogPiece& piece, std::span<const Value> values) {
+void Recorder::add_log(ShardKey shard, const LogChunk& chunk, std::span<const Value> values) {
   const MutexLock lock(mutex_);
-  history_.shard(shard).add_log(piece, values);
+  history_.shard(shard).add_log(chunk, values);
 }
 
 void Recorder::violate(std::string what) {

@@ -37,10 +37,10 @@ class Recorder {
   void add(ShardKey shard, const Tail& tail, std::span<const Value> values = {}) EXCLUDES(mutex_);
   void add(ShardKey shard, const Trimmed& read) EXCLUDES(mutex_);
   void add(ShardKey shard, const Label& label) EXCLUDES(mutex_);
-  void add(ShardKey shard, const Stamp& stamp) EXCLUDES(mutex_);
+  void add(ShardKey shard, const AppendTimes& reported_times) EXCLUDES(mutex_);
   // Before the trim is requested: it may take effect even if its request fails.
   void allow_trim(ShardKey shard, Offset start) EXCLUDES(mutex_);
-  void add_log(ShardKey shard, const LogPiece& piece, std::span<const Value> values)
+  void add_log(ShardKey shard, const LogChunk& chunk, std::span<const Value> values)
       EXCLUDES(mutex_);
   // A broken guarantee that is not the history checker's to find.
   void violate(std::string what) EXCLUDES(mutex_);

@@ -158,7 +158,7 @@ std::string recovery(const Timeline& timeline) {
               "after the end of all faults");
 }
 
-std::string facts(const Timeline& timeline) {
+std::string summary(const Timeline& timeline) {
   Second sum;
   for (const Second& second : timeline.seconds) {
     sum.acked += second.acked;
@@ -189,7 +189,7 @@ std::string header(const Timeline& timeline) {
       R"(<h1><svg viewBox="0 0 44 44"><circle cx="22" cy="22" r="22"/><path d="{}"/></svg>{}</h1>)"
       "\n{}<p class=\"command\">Run it again: <code>{}</code></p>\n",
       timeline.clean ? "M12 23l7 7 13-15" : "M14 14l16 16M30 14l-16 16", escaped(timeline.verdict),
-      facts(timeline), escaped(timeline.command));
+      summary(timeline), escaped(timeline.command));
 }
 
 // Cuts no character of UTF-8 in two.

@@ -99,7 +99,7 @@ void Canvas::heading(std::string_view name, std::string_view legend) {
   add(R"(<text class="heading" x="0" y="{:.0f}">{}{}</text>)", y_ - 10, escaped(name), legend);
 }
 
-void Canvas::lane_name(std::string_view name, double middle) {
+void Canvas::track_name(std::string_view name, double middle) {
   add(R"(<text class="lane" x="{}" y="{:.1f}">{}</text>)", kLeft - 8, middle + 4, escaped(name));
 }
 

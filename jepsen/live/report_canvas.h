@@ -53,7 +53,7 @@ class Canvas {
   // Begins a part: its name, and behind it a legend, which is markup (legend_entry).
   void heading(std::string_view name, std::string_view legend = "");
   // The name of a lane, left of it; `middle` is that of the lane.
-  void lane_name(std::string_view name, double middle);
+  void track_name(std::string_view name, double middle);
 
   template <class... Args>
   void add(fmt::format_string<Args...> format, Args&&... args) {

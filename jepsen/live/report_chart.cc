@@ -39,7 +39,7 @@ double text_width(std::string_view text) { return 7.5 * static_cast<double>(text
 // Faults that do not overlap, in the order of time.
 using FaultRow = std::vector<const FaultSpan*>;
 
-struct FaultLane {
+struct FaultTrack {
   std::string_view name;
   std::vector<FaultRow> rows;
 
@@ -52,18 +52,18 @@ struct FaultLane {
 };
 
 // In the order in which the kinds first happened.
-std::vector<FaultLane> fault_lanes(const Timeline& timeline) {
+std::vector<FaultTrack> fault_tracks(const Timeline& timeline) {
   std::vector<const FaultSpan*> faults;
   faults.reserve(timeline.faults.size());
   for (const FaultSpan& fault : timeline.faults) faults.push_back(&fault);
   std::ranges::sort(faults, {}, [](const FaultSpan* fault) { return fault->from; });
-  std::vector<FaultLane> lanes;
+  std::vector<FaultTrack> tracks;
   for (const FaultSpan* fault : faults) {
-    auto lane = std::ranges::find(lanes, fault->name, &FaultLane::name);
-    if (lane == lanes.end()) lane = lanes.insert(lane, {.name = fault->name, .rows = {}});
-    lane->add(*fault);
+    auto track = std::ranges::find(tracks, fault->name, &FaultTrack::name);
+    if (track == tracks.end()) track = tracks.insert(track, {.name = fault->name, .rows = {}});
+    track->add(*fault);
   }
-  return lanes;
+  return tracks;
 }
 
 // A text of the drawing, and its place relative to the left end of a bar.
@@ -74,10 +74,10 @@ struct Label {
 
 // The target stands in the bar, or behind it if there is `room` before the next one. Otherwise the
 // number of a node must do, or nothing.
-Label fault_label(std::string_view target, double width, double room) {
+Label fault_label(std::string_view target, double width, double space) {
   constexpr double kNumberWidth = 14;
   if (text_width(target) < width) return {.text = target, .left = 5};
-  if (text_width(target) < room) return {.text = target, .left = width + 3};
+  if (text_width(target) < space) return {.text = target, .left = width + 3};
   if (width < kNumberWidth || target_class(target) == "other") return {};
   return {.text = target.substr(target.rfind(' ') + 1), .left = 5};
 }
@@ -151,9 +151,9 @@ void draw_pauses(const Timeline& timeline, Canvas& canvas) {
 void draw_faults(const Timeline& timeline, Canvas& canvas) {
   canvas.heading("Faults", node_legend(timeline) + legend_entry("other", "several or none"));
   const bool crowded = timeline.faults.size() > kNamedFaultsMax;
-  for (const FaultLane& lane : fault_lanes(timeline)) {
-    canvas.lane_name(lane.name, canvas.y() + kFaultHeight / 2 - 1);
-    for (const FaultRow& row : lane.rows) draw_fault_row(row, crowded, canvas);
+  for (const FaultTrack& track : fault_tracks(timeline)) {
+    canvas.track_name(track.name, canvas.y() + kFaultHeight / 2 - 1);
+    for (const FaultRow& row : track.rows) draw_fault_row(row, crowded, canvas);
   }
 }
 
@@ -170,7 +170,7 @@ void draw_leaders(const Timeline& timeline, Canvas& canvas) {
       std::max(canvas.grain(), canvas.duration() * static_cast<double>(drawn) / kLeaderSpansMax);
   for (auto& [group, spans] : groups | std::views::take(kGroupsMax)) {
     std::ranges::sort(spans, {}, &LeaderSpan::from);
-    canvas.lane_name("group " + std::to_string(group), canvas.y() + kLeaderHeight / 2);
+    canvas.track_name("group " + std::to_string(group), canvas.y() + kLeaderHeight / 2);
     Covered covered(grain);
     for (const LeaderSpan& span : spans) {
       if (!covered.hides(span.from, span.to)) draw_leader(span, canvas);
@@ -258,7 +258,7 @@ class Bars {
 
 void draw_level(std::string_view label, double middle, Canvas& canvas) {
   canvas.add(R"(<path class="level" d="M{},{:.1f}H{}"/>)", Canvas::kLeft, middle, Canvas::kRight);
-  canvas.lane_name(label, middle);
+  canvas.track_name(label, middle);
 }
 
 // The smallest of 1, 2, 5, 10, 20... that is not below the value.

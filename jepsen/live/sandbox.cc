@@ -43,16 +43,16 @@ bool in_chroot() {
 }
 
 // Of this process, whose children are in the new PID namespace. It does nothing but wait.
-Room::Kind leave_namespaces() {
-  if (in_chroot()) return Room::Kind::kPlain;
+Sandbox::Kind leave_namespaces() {
+  if (in_chroot()) return Sandbox::Kind::kPlain;
   const uid_t user = ::geteuid();
   const gid_t group = ::getegid();
-  if (::unshare(kOwnNamespaces) == 0) return Room::Kind::kRoot;
-  if (::unshare(kOwnNamespaces | CLONE_NEWUSER) != 0) return Room::Kind::kPlain;
+  if (::unshare(kOwnNamespaces) == 0) return Sandbox::Kind::kRoot;
+  if (::unshare(kOwnNamespaces | CLONE_NEWUSER) != 0) return Sandbox::Kind::kPlain;
   cluster::write_file("/proc/self/setgroups", "deny");
   cluster::write_file("/proc/self/uid_map", fmt::format("0 {} 1", user));
   cluster::write_file("/proc/self/gid_map", fmt::format("0 {} 1", group));
-  return Room::Kind::kUser;
+  return Sandbox::Kind::kUser;
 }
 
 // Ends the process group of the run. In a PID namespace everything else ends with its init.
@@ -61,23 +61,23 @@ void end_all(int /*signal*/) {
   ::_exit(kRunCrashed);
 }
 
-void mount_folder() {
+void mount_directory() {
   CHECK(::mount("none", "/", nullptr, MS_REC | MS_PRIVATE, nullptr) == 0);
   CHECK(::mount("lignum", kMountPoint, "tmpfs", 0, nullptr) == 0);
 }
 
 // In the child. Never returns.
-[[noreturn]] void live(const Room& room, const std::function<int(const Room&)>& run) {
+[[noreturn]] void live(const Sandbox& sandbox, const std::function<int(const Sandbox&)>& run) {
   // Ctrl-C in a terminal reaches a whole process group; logd must not take it for its own.
   ::setsid();
   ::signal(SIGTERM, end_all);
   ::prctl(PR_SET_PDEATHSIG, SIGTERM);
   sigset_t none{};
   ::sigprocmask(SIG_SETMASK, &none, nullptr);
-  if (room.kind != Room::Kind::kPlain) mount_folder();
+  if (sandbox.kind != Sandbox::Kind::kPlain) mount_directory();
   // Temporary files of the run, also of programs that it starts.
-  ::setenv("TMPDIR", room.folder.c_str(), 1);
-  const int code = run(room);
+  ::setenv("TMPDIR", sandbox.directory.c_str(), 1);
+  const int code = run(sandbox);
   std::fflush(stdout);
   ::_exit(code);
 }
@@ -100,23 +100,25 @@ int wait_for(pid_t child, const sigset_t& signals) {
 
 }  // namespace
 
-bool Room::disks() const { return kind == Kind::kRoot && ::access("/dev/loop-control", W_OK) == 0; }
+bool Sandbox::disks() const {
+  return kind == Kind::kRoot && ::access("/dev/loop-control", W_OK) == 0;
+}
 
-int run_in_room(const std::function<int(const Room&)>& run) {
+int run_in_sandbox(const std::function<int(const Sandbox&)>& run) {
   sigset_t signals{};
   ::sigemptyset(&signals);
   for (const int signal : {SIGCHLD, SIGINT, SIGTERM, SIGHUP}) ::sigaddset(&signals, signal);
   ::sigprocmask(SIG_BLOCK, &signals, nullptr);
-  const Room::Kind kind = leave_namespaces();
-  std::optional<cluster::TemporaryDirectory> folder;
-  if (kind == Room::Kind::kPlain) folder.emplace();
+  const Sandbox::Kind kind = leave_namespaces();
+  std::optional<cluster::TemporaryDirectory> directory;
+  if (kind == Sandbox::Kind::kPlain) directory.emplace();
   std::fflush(stdout);
   const pid_t child = ::fork();
   CHECK(child >= 0);
   if (child == 0)
     live({.kind = kind,
-          .folder = folder ? folder->path() : kMountPoint,
-          .disk_folder = std::filesystem::temp_directory_path()},
+          .directory = directory ? directory->path() : kMountPoint,
+          .disk_directory = std::filesystem::temp_directory_path()},
          run);
   const int code = wait_for(child, signals);
   ::kill(-child, SIGKILL);

@@ -17,7 +17,7 @@
 
 namespace lignum::jepsen::live {
 
-struct Room {
+struct Sandbox {
   enum class Kind : std::uint8_t {
     kRoot,   // own namespaces, and loop devices can be mounted
     kUser,   // own namespaces without root: no loop devices
@@ -25,15 +25,15 @@ struct Room {
   };
   Kind kind = Kind::kPlain;
   // Empty at the start, and gone with the room. In memory if the room has namespaces.
-  std::filesystem::path folder;
+  std::filesystem::path directory;
   // A folder of the machine that has space for disks.
-  std::filesystem::path disk_folder;
+  std::filesystem::path disk_directory;
   // Whether nodes can have disks of their own.
   [[nodiscard]] bool disks() const;
 };
 
 // Calls `run` in a room and returns its exit code; 5 if a signal ended it, 130 after Ctrl-C. Must
 // be called while the process has only one thread.
-[[nodiscard]] int run_in_room(const std::function<int(const Room&)>& run);
+[[nodiscard]] int run_in_sandbox(const std::function<int(const Sandbox&)>& run);
 
 }  // namespace lignum::jepsen::live

@@ -71,7 +71,7 @@ constexpr std::uint64_t kBurstMax = 5;
 constexpr std::uint64_t kClientLife = 2000;
 // Shorter and longer than most outages: there must be appends of every outcome.
 constexpr std::array kDeadlines = {milliseconds(2000), milliseconds(10000), milliseconds(60000)};
-constexpr milliseconds kFlushPatience{10000};
+constexpr milliseconds kFlushTimeout{10000};
 constexpr std::size_t kBufferBytes = 64 << 10;
 
 Writer::Writer(const Workload::Options& options, Recorder& recorder, std::uint64_t seed)
@@ -131,7 +131,7 @@ void Writer::append_until(StopSignal& stop) {
     }
   }
   // Appends that have no outcome by then end as unknown.
-  if (client_) static_cast<void>(client_->flush_for(kFlushPatience));
+  if (client_) static_cast<void>(client_->flush_for(kFlushTimeout));
   client_.reset();
 }
 
@@ -198,8 +198,8 @@ void Workload::stop() {
 Workload::~Workload() { stop(); }
 
 bool probe_shards(const Workload::Options& options, Recorder& recorder,
-                  std::chrono::milliseconds patience) {
-  const auto deadline = std::chrono::steady_clock::now() + patience;
+                  std::chrono::milliseconds timeout) {
+  const auto deadline = std::chrono::steady_clock::now() + timeout;
   for (std::uint32_t shard = 0; shard < options.stream.shards; ++shard) {
     const auto left = std::chrono::duration_cast<std::chrono::milliseconds>(
         deadline - std::chrono::steady_clock::now());

@@ -58,6 +58,6 @@ class Workload {
 
 // Appends one record to each shard. False if some shard does not acknowledge it within `patience`.
 [[nodiscard]] bool probe_shards(const Workload::Options& options, Recorder& recorder,
-                                std::chrono::milliseconds patience);
+                                std::chrono::milliseconds timeout);
 
 }  // namespace lignum::jepsen::live

@@ -47,7 +47,7 @@ inline constexpr std::string_view kAppliedNotOnDisk =
     "applied (#, #), which its disk does not hold";
 inline constexpr std::string_view kAppliedUnflushed = "applied what it has not flushed";
 inline constexpr std::string_view kFalselyDurable = "durable, which its log does not hold";
-inline constexpr std::string_view kDamagedWithoutCause = "group #: is damaged";
+inline constexpr std::string_view kCorruptWithoutCause = "group #: is damaged";
 inline constexpr std::string_view kStatesDiverge =
     "have applied entry # and came to different states";
 inline constexpr std::string_view kClosedDiffers = "and closed different times";
@@ -59,7 +59,7 @@ inline constexpr std::string_view kDeletedMember = "has deleted its replica of g
 // Of starts, and of the end of a run (jepsen/sim/run.cc, nemesis/log_corruption.cc).
 inline constexpr std::string_view kLeftOver = "though nobody asks for anything";
 inline constexpr std::string_view kHarmlessStart = "for damaged, and nothing has damaged them";
-inline constexpr std::string_view kDamageStays = "its log is still damaged";
+inline constexpr std::string_view kCorruptionStays = "its log is still damaged";
 inline constexpr std::string_view kStatesDiffer = "and came to different states";
 inline constexpr std::string_view kOffsetsJump = "offset # follows where # should";
 // Of the history (jepsen/check/violation.h).

@@ -47,34 +47,34 @@ namespace {
 constexpr Moment kDrainMax = 60 * net::kSecond;
 constexpr Moment kSetupMax = 60 * net::kSecond;
 
-void add_breach(const World& world, RunReport& report) {
-  const auto& breach = world.breach();
-  if (!breach) return;
-  report.verdict = breach->verdict;
-  report.ended = breach->at;
-  report.what = fmt::format("at {}.{:06} s: {}", breach->at / net::kSecond,
-                            breach->at % net::kSecond, breach->what);
+void add_violation(const World& world, RunReport& report) {
+  const auto& violation = world.violation();
+  if (!violation) return;
+  report.verdict = violation->verdict;
+  report.ended = violation->at;
+  report.what = fmt::format("at {}.{:06} s: {}", violation->at / net::kSecond,
+                            violation->at % net::kSecond, violation->what);
 }
 
 // In a world of its own.
-void roll_back(const RunPlan& plan, std::FILE* story, RunReport& report) {
-  World world(plan.seed, story);
-  Rollback scene(world, plan.node);
-  scene.play();
+void roll_back(const RunPlan& plan, std::FILE* trace_output, RunReport& report) {
+  World world(plan.seed, trace_output);
+  Rollback fault_context(world, plan.node);
+  fault_context.play();
   report.trace_hash = report.trace_hash * 31 + world.trace.hash();
   report.simulated += world.now();
   report.steps += world.queue.steps();
   for (const auto& [fault, count] : world.faults) report.faults[fault] += count;
-  add_breach(world, report);
+  add_violation(world, report);
 }
 
-class Run final : public NodeWatcher {
+class Run final : public NodeObserver {
  public:
-  Run(const RunPlan& plan, std::FILE* story)
+  Run(const RunPlan& plan, std::FILE* trace_output)
       : plan_(plan),
-        world_(plan.seed, story),
-        rare_(world_, plan.rare),
-        network_(world_, plan.nodes + plan.workload.users + plan.workload.wanderers),
+        world_(plan.seed, trace_output),
+        buggify_plan_(world_, plan.buggify_points),
+        network_(world_, plan.nodes + plan.workload.users + plan.workload.resuming_readers),
         checks_(world_),
         workload_(std::make_unique<Workload>(world_, network_, plan.nodes, plan.workload)) {
     for (HostNumber number = 0; number < plan.nodes; ++number) {
@@ -82,15 +82,16 @@ class Run final : public NodeWatcher {
     }
     checks_.watch(all_nodes());
     // Without a descriptor a replica may have to open its log again, as after damage.
-    if (plan.faults.damage > 0 || plan.faults.files_out > 0) {
-      checks_.expect_damage(plan.faults.beyond);
+    if (plan.faults.corruption > 0 || plan.faults.fd_exhaustion > 0) {
+      checks_.expect_corruption(plan.faults.beyond);
     }
-    if (plan.faults.growth > 0) checks_.expect_moves();
-    faults_ = std::make_unique<Faults>(world_, network_, all_nodes(), plan.faults);
-    clocks_ = std::make_unique<AstrayClocks>(world_, all_nodes(), plan.astray);
-    promotions_ = std::make_unique<Promotions>(world_, all_nodes());
-    tenant_ = std::make_unique<Tenant>(world_, all_nodes(), *workload_);
-    if (plan.moves > 0) moves_ = std::make_unique<Moves>(world_, network_, all_nodes(), plan.moves);
+    if (plan.faults.placement > 0) checks_.expect_moves();
+    faults_ = std::make_unique<SimNemesis>(world_, network_, all_nodes(), plan.faults);
+    clocks_ = std::make_unique<ClockSkewNemesis>(world_, all_nodes(), plan.clock_skew);
+    promotions_ = std::make_unique<LeaderPromoter>(world_, all_nodes());
+    auth_workload_ = std::make_unique<AuthWorkload>(world_, all_nodes(), *workload_);
+    if (plan.moves > 0)
+      moves_ = std::make_unique<MoveWorkload>(world_, network_, all_nodes(), plan.moves);
   }
 
   RunReport execute() {
@@ -105,16 +106,16 @@ class Run final : public NodeWatcher {
                      .counts = workload_->counts(),
                      .snapshots = checks_.counts().snapshots,
                      .faults = world_.faults,
-                     .rare = rare_.fired(),
-                     .struck = faults_->struck(),
+                     .buggify_points = buggify_plan_.fired(),
+                     .injected = faults_->injected(),
                      .ended = world_.now()};
-    add_breach(world_, report);
+    add_violation(world_, report);
     return report;
   }
 
   void on_settled(SimNode& node) override {
-    checks_.look_at(node);
-    if (moves_) moves_->look_at(node);
+    checks_.observe(node);
+    if (moves_) moves_->observe(node);
   }
   void on_send(SimNode& node, const net::PeerMessage& message) override {
     checks_.on_send(node, message);
@@ -125,19 +126,19 @@ class Run final : public NodeWatcher {
     world_.violate(Verdict::kSafety, fmt::format("node {} does not start: {}", node.number(), why));
   }
   // A crash alone damages nothing that was synced.
-  void on_mending(SimNode& node, std::size_t groups) override {
-    if (plan_.faults.damage > 0 || node.disk().faults_struck() > 0) return;
+  void on_repairing(SimNode& node, std::size_t groups) override {
+    if (plan_.faults.corruption > 0 || node.disk().faults_injected() > 0) return;
     world_.violate(Verdict::kSafety,
                    fmt::format("node {} takes {} logs for damaged, and nothing has damaged them",
                                node.number(), groups));
   }
-  void on_joining(SimNode& node) override { faults_->growth().join(node); }
+  void on_joining(SimNode& node) override { faults_->placement().join(node); }
 
  private:
   // Until `done`, or `until`; false for the latter, and for a breach.
   bool steps(Moment until, const std::function<bool()>& done) {
     while (!done()) {
-      if (world_.breach()) return false;
+      if (world_.violation()) return false;
       const auto next = world_.queue.next();
       if (!next || *next > until) return false;
       world_.queue.step();
@@ -150,10 +151,10 @@ class Run final : public NodeWatcher {
     return steps(world_.now() + span + 1, [&passed] { return passed; });
   }
   void phase(std::uint64_t number, const char* name) {
-    world_.tell(TraceKind::kPhase, 0, number, 0, [name] { return std::string(name); });
+    world_.trace_event(TraceKind::kPhase, 0, number, 0, [name] { return std::string(name); });
   }
   void late(const std::string& what) {
-    if (!world_.breach()) world_.violate(Verdict::kLiveness, what);
+    if (!world_.violation()) world_.violate(Verdict::kLiveness, what);
   }
 
   // The others join later.
@@ -165,53 +166,53 @@ class Run final : public NodeWatcher {
     }
   }
 
-  void set_weather(const LinkWeather& weather) {
+  void set_link_conditions(const LinkConditions& link_conditions) {
     for (HostNumber from = 0; from < network_.hosts(); ++from) {
       for (HostNumber to = 0; to < network_.hosts(); ++to)
-        network_.link(from, to).weather = weather;
+        network_.link(from, to).link_conditions = link_conditions;
     }
   }
 
   void play() {
     phase(1, "setup");
-    clocks_->set_always_wrong();
+    clocks_->apply_permanent_skew();
     start_first_nodes();
     workload_->begin();
     if (!steps(kSetupMax, [this] { return workload_->running(); })) {
       return late("the streams could not be made");
     }
     phase(2, "fire");
-    set_weather(plan_.weather);
+    set_link_conditions(plan_.link_conditions);
     for (const auto& node : nodes_) node->set_pace(plan_.faults.pace);
     faults_->begin();
     clocks_->begin();
     promotions_->begin();
     // What the users may do is promised only as long as group 0 survives.
-    if (!plan_.faults.beyond) tenant_->begin();
+    if (!plan_.faults.beyond) auth_workload_->begin();
     if (moves_) moves_->begin();
     if (plan_.backups) {
-      Backups(world_, all_nodes(), *workload_, plan_.moves > 0)
-          .make_until(world_.now() + plan_.fire);
-      if (world_.breach()) return;
-    } else if (!wait(plan_.fire)) {
+      BackupWorkload(world_, all_nodes(), *workload_, plan_.moves > 0)
+          .make_until(world_.now() + plan_.fault_duration);
+      if (world_.violation()) return;
+    } else if (!wait(plan_.fault_duration)) {
       return;
     }
     phase(3, "calm");
     workload_->quiet();
-    rare_.end();
+    buggify_plan_.end();
     clocks_->end();
     promotions_->end();
-    tenant_->end();
+    auth_workload_->end();
     if (moves_) moves_->end();
     faults_->end(plan_.held_down);
-    set_weather({});
+    set_link_conditions({});
     if (plan_.faults.beyond) {
       faults_->release();
       return play_rest();
     }
     bool probed = false;
     workload_->probe([&probed] { probed = true; });
-    if (!steps(world_.now() + plan_.calm_max, [&probed] { return probed; })) {
+    if (!steps(world_.now() + plan_.recovery_time_max, [&probed] { return probed; })) {
       return late("not every shard takes appends after everything was healed");
     }
     faults_->release();
@@ -220,7 +221,7 @@ class Run final : public NodeWatcher {
     }
     if (!rest()) return;
     if (!together() || !change_rights() || !replace()) return;
-    if (plan_.faults.damage > 0 && !heal()) return;
+    if (plan_.faults.corruption > 0 && !heal()) return;
     audit();
   }
 
@@ -229,13 +230,13 @@ class Run final : public NodeWatcher {
   bool rest() {
     workload_->finish();
     std::string left;
-    Moment next_look = 0;
+    Moment next_check = 0;
     const auto nothing_left = [&] {
-      if (world_.now() < next_look) return false;
-      next_look = world_.now() + 100 * net::kMillisecond;
+      if (world_.now() < next_check) return false;
+      next_check = world_.now() + 100 * net::kMillisecond;
       left.clear();
       for (const auto& node : nodes_) {
-        const std::string work = node->open_work();
+        const std::string work = node->pending_counts();
         if (!work.empty()) left = fmt::format("node {}, {}", node->number(), work);
       }
       return left.empty();
@@ -247,15 +248,16 @@ class Run final : public NodeWatcher {
 
   // Waits until every replica has applied what every other has.
   bool together() {
-    if (steps(world_.now() + plan_.calm_max, [this] { return !apart(); })) return true;
+    if (steps(world_.now() + plan_.recovery_time_max, [this] { return !apart(); })) return true;
     if (const auto found = apart()) late(found->describe());
     return false;
   }
 
   // Everything is healed, so a change of the users is soon in force on all nodes.
   bool change_rights() {
-    tenant_->settle();
-    if (!steps(world_.now() + plan_.calm_max, [this] { return tenant_->settled(); })) {
+    auth_workload_->settle();
+    if (!steps(world_.now() + plan_.recovery_time_max,
+               [this] { return auth_workload_->settled(); })) {
       late("the rights of a user cannot be changed");
       return false;
     }
@@ -266,7 +268,7 @@ class Run final : public NodeWatcher {
     };
     const std::uint64_t before = lives();
     const bool known =
-        steps(world_.now() + net::kSecond, [this] { return tenant_->known_everywhere(); });
+        steps(world_.now() + net::kSecond, [this] { return auth_workload_->known_everywhere(); });
     // The last disk fault may strike only now.
     if (!known && lives() == before) {
       late("a second after the rights of a user were changed, a node does not know it");
@@ -278,10 +280,11 @@ class Run final : public NodeWatcher {
   // Of a cluster that grows: a node that stays away is replaced, and gets other replicas when it is
   // back.
   bool replace() {
-    if (plan_.faults.growth == 0) return true;
+    if (plan_.faults.placement == 0) return true;
     SimNode& node = *nodes_[world_.stream("away").below(nodes_.size())];
     faults_->hold_down(node);
-    if (!steps(world_.now() + plan_.calm_max, [&] { return faults_->growth().replaced(node); })) {
+    if (!steps(world_.now() + plan_.recovery_time_max,
+               [&] { return faults_->placement().replaced(node); })) {
       late(fmt::format("no other node takes the place of node {}, which is down", node.number()));
       return false;
     }
@@ -301,10 +304,10 @@ class Run final : public NodeWatcher {
       node->start();
     }
     std::string where;
-    Moment next_look = 0;
+    Moment next_check = 0;
     const auto whole = [&] {
-      if (world_.now() < next_look) return false;
-      next_look = world_.now() + net::kSecond;
+      if (world_.now() < next_check) return false;
+      next_check = world_.now() + net::kSecond;
       if (const auto found = apart()) {
         where = found->describe();
         return false;
@@ -318,8 +321,8 @@ class Run final : public NodeWatcher {
       }
       return faults_->healed(where);
     };
-    if (!steps(world_.now() + 2 * plan_.calm_max, whole)) late(where);
-    return !world_.breach();
+    if (!steps(world_.now() + 2 * plan_.recovery_time_max, whole)) late(where);
+    return !world_.violation();
   }
 
   // A replica that has not applied what others have, or whose members are not the nodes; without a
@@ -364,19 +367,20 @@ class Run final : public NodeWatcher {
   }
 
   std::string unfinished() const {
-    std::string left = plan_.faults.growth > 0 ? faults_->growth().unfinished() : std::string();
+    std::string left =
+        plan_.faults.placement > 0 ? faults_->placement().unfinished() : std::string();
     return left.empty() && moves_ ? moves_->unfinished() : left;
   }
   bool lacks_groups(std::size_t replicas) const {
-    return plan_.faults.growth == 0 && replicas != plan_.node.data_groups + 1;
+    return plan_.faults.placement == 0 && replicas != plan_.node.data_groups + 1;
   }
 
   std::optional<GroupId> leaking(SimNode& node) const {
     const std::set<StreamId> deleted = workload_->deleted_streams();
     if (deleted.empty()) return std::nullopt;
-    const auto seats = node.host()->router().seats();
-    for (const auto& [group, seat] : *seats) {
-      const server::DataGroup* const data = seat->data();
+    const auto hosted_groups = node.host()->router().hosted_groups();
+    for (const auto& [group, hosted_group] : *hosted_groups) {
+      const server::DataGroup* const data = hosted_group->data();
       if (data == nullptr) continue;
       for (const auto& [key, shard] : data->state().shards()) {
         if (deleted.contains(key.stream)) return group;
@@ -416,15 +420,15 @@ class Run final : public NodeWatcher {
 
   // Whatever still serves goes on; what was lost beyond what is promised may stay halted.
   void play_rest() {
-    const Moment until = world_.now() + plan_.calm_max;
+    const Moment until = world_.now() + plan_.recovery_time_max;
     (void)steps(until, [this, until] { return world_.now() >= until; });
-    if (world_.breach()) return;
+    if (world_.violation()) return;
     if (!steps(world_.now() + kDrainMax, [this] { return workload_->idle(); })) {
       return late("an append has neither an answer nor a deadline");
     }
     phase(4, "audit");
     workload_->finish();
-    Audit(world_, *workload_, all_nodes(), plan_.faults.damage > 0).judge_rest();
+    Audit(world_, *workload_, all_nodes(), plan_.faults.corruption > 0).check_remaining();
   }
 
   void audit() {
@@ -433,7 +437,7 @@ class Run final : public NodeWatcher {
     for (const auto& node : nodes_) {
       if (node->state() != SimNode::State::kServing) return late("a node does not serve");
     }
-    Audit(world_, *workload_, all_nodes(), plan_.faults.damage > 0).judge_all();
+    Audit(world_, *workload_, all_nodes(), plan_.faults.corruption > 0).check_all();
   }
 
   [[nodiscard]] std::vector<SimNode*> all_nodes() const {
@@ -446,23 +450,23 @@ class Run final : public NodeWatcher {
   const RunPlan& plan_;
   // The world goes last: actors refer to it.
   World world_;
-  RarePaths rare_;
+  BuggifyPlan buggify_plan_;
   SimNetwork network_;
   SafetyChecks checks_;
   std::vector<std::unique_ptr<SimNode>> nodes_;
   std::unique_ptr<Workload> workload_;
-  std::unique_ptr<Faults> faults_;
-  std::unique_ptr<AstrayClocks> clocks_;
-  std::unique_ptr<Promotions> promotions_;
-  std::unique_ptr<Tenant> tenant_;
-  std::unique_ptr<Moves> moves_;
+  std::unique_ptr<SimNemesis> faults_;
+  std::unique_ptr<ClockSkewNemesis> clocks_;
+  std::unique_ptr<LeaderPromoter> promotions_;
+  std::unique_ptr<AuthWorkload> auth_workload_;
+  std::unique_ptr<MoveWorkload> moves_;
 };
 
 }  // namespace
 
-RunReport run_plan(const RunPlan& plan, std::FILE* story) {
-  RunReport report = Run(plan, story).execute();
-  if (plan.rolls_back && report.verdict == Verdict::kClean) roll_back(plan, story, report);
+RunReport run_plan(const RunPlan& plan, std::FILE* trace_output) {
+  RunReport report = Run(plan, trace_output).execute();
+  if (plan.rolls_back && report.verdict == Verdict::kClean) roll_back(plan, trace_output, report);
   return report;
 }
 

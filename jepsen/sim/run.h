@@ -36,14 +36,14 @@ struct RunReport {
   // Number of faults of each kind.
   std::map<std::string_view, std::uint64_t> faults;
   // Points of raft/base/buggify.h that fired, by name.
-  std::map<std::string_view, std::uint64_t> rare;
+  std::map<std::string_view, std::uint64_t> buggify_points;
   // The strikes that occurred, in order.
-  std::vector<StrikeRecord> struck;
+  std::vector<InjectionRecord> injected;
   // When the run ended or was aborted.
   Moment ended = 0;
 };
 
 // `story` gets the trace as text. Null: no text.
-[[nodiscard]] RunReport run_plan(const RunPlan& plan, std::FILE* story);
+[[nodiscard]] RunReport run_plan(const RunPlan& plan, std::FILE* trace_output);
 
 }  // namespace lignum::jepsen

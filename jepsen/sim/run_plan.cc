@@ -40,7 +40,7 @@ using net::kMillisecond;
 using net::kSecond;
 
 constexpr std::uint32_t kSmallBurstMax = 8;
-constexpr std::size_t kSegmentBytesLeast = std::size_t{68} << 10;
+constexpr std::size_t kSmallestSegmentBytes = std::size_t{68} << 10;
 
 // One of the values.
 template <std::size_t n, class T>
@@ -64,7 +64,7 @@ NodePlan draw_node(Random& random) {
   // Mostly one: a group that does nothing costs as much as one that does.
   plan.data_groups = pick(random, std::array<std::uint32_t, 4>{1, 1, 2, 3});
   plan.segments.segment_bytes_min =
-      random.chance(1, 2) ? kSegmentBytesLeast : storage::kSegmentBytesMin;
+      random.chance(1, 2) ? kSmallestSegmentBytes : storage::kSegmentBytesMin;
   plan.segments.segment_bytes_max =
       plan.segments.segment_bytes_min * pick(random, std::array<std::size_t, 3>{1, 1, 4});
   plan.segments.early_flush_bytes =
@@ -74,8 +74,8 @@ NodePlan draw_node(Random& random) {
   plan.pace.stall_rate = draw_rate(random, 20'000);
   plan.pace.flush_workers = static_cast<std::uint32_t>(1 + random.below(8));
   plan.pace.refuse_rate = draw_rate(random, 50'000);
-  plan.snapshot_piece_bytes =
-      pick(random, std::array<std::size_t, 3>{1, 10'000, net::kSnapshotPieceBytes});
+  plan.snapshot_chunk_bytes =
+      pick(random, std::array<std::size_t, 3>{1, 10'000, net::kSnapshotChunkBytes});
   // Above the polls that a tail leaves open, or appends would wait for those.
   plan.outstanding_max = pick(random, std::array<std::size_t, 3>{24, 64, 4096});
   // Not drawn separately, so that seeds keep their other choices.
@@ -115,7 +115,7 @@ WorkloadPlan draw_workload(Random& random) {
   plan.streams = static_cast<std::uint32_t>(1 + random.below(2));
   plan.shards = static_cast<std::uint32_t>(1 + random.below(3));
   // Busy or almost idle: what goes wrong between two operations needs few of them.
-  plan.pause_most = (draw_between(random, 10, 30) * kMillisecond) << random.below(6);
+  plan.pause_max = (draw_between(random, 10, 30) * kMillisecond) << random.below(6);
   plan.in_flight_max = pick(random, std::array<std::uint32_t, 3>{1, 8, 64});
   plan.burst_max = static_cast<std::uint32_t>(1 + random.below(kSmallBurstMax));
   plan.value_bytes_max = pick(random, std::array<std::size_t, 4>{12, 100, 500, 3000});
@@ -131,7 +131,7 @@ WorkloadPlan draw_workload(Random& random) {
   if (random.chance(2, 3)) {
     plan.in_flight_max = 512;
     plan.burst_max = std::uint32_t{32} << random.below(4);
-    plan.pause_most = std::max(plan.pause_most, 200 * kMillisecond);
+    plan.pause_max = std::max(plan.pause_max, 200 * kMillisecond);
   }
   plan.producer.append_deadline = draw_between(random, 2, 30) * kSecond;
   plan.producer.attempt_timeout = draw_between(random, 500, 5'000) * kMillisecond;
@@ -172,7 +172,7 @@ FaultPlan draw_faults(Random& random) {
   plan.clock_drift = draw_mean(random, 5 * kSecond, 30 * kSecond);
   plan.partition = draw_mean(random, 3 * kSecond, 20 * kSecond);
   plan.clog = draw_mean(random, 1 * kSecond, 10 * kSecond);
-  plan.lasts_most = draw_between(random, 100 * kMillisecond, 10 * kSecond);
+  plan.duration_max = draw_between(random, 100 * kMillisecond, 10 * kSecond);
   plan.lose_state_rate = draw_rate(random, 300'000);
   plan.crash_in_recovery_rate = draw_rate(random, 300'000);
   return plan;
@@ -180,7 +180,7 @@ FaultPlan draw_faults(Random& random) {
 
 // Flushes that take as long as elections, and leaders that change all the time: votes, truncations
 // and the entries of the next leader meet what is still on its way to the disk.
-void draw_unrest(Random& random, RunPlan& plan) {
+void draw_disruptions(Random& random, RunPlan& plan) {
   NodePlan& node = plan.node;
   node.tick_us = draw_between(random, 20, 60) * kMillisecond;
   node.raft.election_ticks = static_cast<raft::Ticks>(4 + random.below(4));
@@ -191,33 +191,33 @@ void draw_unrest(Random& random, RunPlan& plan) {
   plan.faults.pace.stall = 3 * election;
   plan.faults.transfer = draw_between(random, 500, 3'000) * kMillisecond;
   plan.faults.depose = draw_between(random, 1, 6) * kSecond;
-  plan.faults.lasts_most = draw_between(random, 500, 3'000) * kMillisecond;
+  plan.faults.duration_max = draw_between(random, 500, 3'000) * kMillisecond;
 }
 
 // Damage at rest: within what is promised, or beyond it.
-void draw_damage(std::uint64_t seed, RunPlan& plan) {
-  Random damage(seed, "damage");
-  if (plan.nodes >= 3 && damage.chance(1, 3)) {
-    plan.faults.damage = draw_between(damage, 500 * kMillisecond, 8 * kSecond);
-    plan.node.scrub = {.piece_bytes = std::size_t{1} << 20,
-                       .piece_every_us = 200 * kMillisecond,
-                       .pass_every_us = 2 * kSecond};
+void draw_corruption(std::uint64_t seed, RunPlan& plan) {
+  Random corruption(seed, "damage");
+  if (plan.nodes >= 3 && corruption.chance(1, 3)) {
+    plan.faults.corruption = draw_between(corruption, 500 * kMillisecond, 8 * kSecond);
+    plan.node.scrub = {.chunk_bytes = std::size_t{1} << 20,
+                       .chunk_interval_us = 200 * kMillisecond,
+                       .pass_interval_us = 2 * kSecond};
   }
   Random beyond(seed, "beyond");
   // One node has no others to make it good: there all damage is beyond what is promised.
   Random alone(seed, "one copy");
-  const bool goes_beyond = beyond.chance(1, 8) || (plan.nodes == 1 && alone.chance(3, 7));
-  if (plan.faults.damage == 0 && goes_beyond) {
+  const bool exceeds_tolerance = beyond.chance(1, 8) || (plan.nodes == 1 && alone.chance(3, 7));
+  if (plan.faults.corruption == 0 && exceeds_tolerance) {
     plan.faults.beyond = true;
-    plan.faults.damage = draw_between(beyond, 200 * kMillisecond, 5 * kSecond);
-    plan.node.scrub = {.piece_bytes = std::size_t{1} << 20,
-                       .piece_every_us = 200 * kMillisecond,
-                       .pass_every_us = 2 * kSecond};
+    plan.faults.corruption = draw_between(beyond, 200 * kMillisecond, 5 * kSecond);
+    plan.node.scrub = {.chunk_bytes = std::size_t{1} << 20,
+                       .chunk_interval_us = 200 * kMillisecond,
+                       .pass_interval_us = 2 * kSecond};
   }
 }
 
 // Files that are damaged one copy at a time, and calls of the disk that fail.
-void draw_sick_disks(std::uint64_t seed, FaultPlan& faults) {
+void draw_faulty_disks(std::uint64_t seed, FaultPlan& faults) {
   Random files(seed, "files");
   if (files.chance(1, 3)) {
     faults.files = draw_between(files, 300 * kMillisecond, 5 * kSecond);
@@ -228,9 +228,9 @@ void draw_sick_disks(std::uint64_t seed, FaultPlan& faults) {
   if (recoveries.chance(1, 4)) {
     constexpr std::array<std::string_view, 8> kParts = {"",
                                                         "",
-                                                        storage::kImagesDirectoryName,
-                                                        storage::kImagesDirectoryName,
-                                                        storage::kImagePartName,
+                                                        storage::kSnapshotFilesDirectoryName,
+                                                        storage::kSnapshotFilesDirectoryName,
+                                                        storage::kSnapshotFilePartName,
                                                         storage::kHardStateFileName,
                                                         storage::kManifestName,
                                                         ".seg"};
@@ -246,36 +246,36 @@ void draw_blackout(std::uint64_t seed, FaultPlan& faults) {
   if (blackout.chance(1, 15)) faults.blackout = draw_between(blackout, 2, 8) * kSecond;
 }
 
-void draw_shortages(std::uint64_t seed, FaultPlan& faults) {
+void draw_resource_faults(std::uint64_t seed, FaultPlan& faults) {
   Random files(seed, "descriptors");
-  if (files.chance(1, 4)) faults.files_out = draw_between(files, 2, 20) * kSecond;
+  if (files.chance(1, 4)) faults.fd_exhaustion = draw_between(files, 2, 20) * kSecond;
 }
 
 // Wall clocks that are wrong for a while, and records that are kept for a few seconds. Their age is
 // known only where clocks do nothing else wrong.
-void draw_astray(std::uint64_t seed, RunPlan& plan) {
-  Random astray(seed, "astray");
-  if (plan.faults.clock_jump > 0 || plan.faults.clock_drift > 0 || astray.chance(1, 2)) return;
-  const Moment proof = draw_between(astray, 2, 6) * kSecond;
+void draw_clock_skew(std::uint64_t seed, RunPlan& plan) {
+  Random clock_skew(seed, "astray");
+  if (plan.faults.clock_jump > 0 || plan.faults.clock_drift > 0 || clock_skew.chance(1, 2)) return;
+  const Moment proof = draw_between(clock_skew, 2, 6) * kSecond;
   plan.node.clock_proof_us = proof;
-  plan.workload.dated = draw_between(astray, 4, 12) * kSecond;
-  plan.astray.every = draw_between(astray, 500, 5'000) * kMillisecond;
-  plan.astray.lasts_most = proof * 9 / 10;
+  plan.workload.retention_time = draw_between(clock_skew, 4, 12) * kSecond;
+  plan.clock_skew.every = draw_between(clock_skew, 500, 5'000) * kMillisecond;
+  plan.clock_skew.duration_max = proof * 9 / 10;
   // Where the voters change, those with wrong clocks may become the majority.
   if (plan.faults.changes_members()) return;
-  if (astray.chance(2, 3)) plan.astray.always = (plan.nodes - 1) / 2;
-  if (astray.chance(1, 3) || plan.faults.damage > 0) return;
-  plan.astray.down_at = proof + draw_between(astray, 2, 5) * kSecond;
-  plan.astray.down_for = draw_between(astray, 2, 12) * kSecond;
+  if (clock_skew.chance(2, 3)) plan.clock_skew.always = (plan.nodes - 1) / 2;
+  if (clock_skew.chance(1, 3) || plan.faults.corruption > 0) return;
+  plan.clock_skew.down_at = proof + draw_between(clock_skew, 2, 5) * kSecond;
+  plan.clock_skew.down_for = draw_between(clock_skew, 2, 12) * kSecond;
 }
 
 // Nodes join, and the cluster decides where its replicas lie.
-void draw_growth(std::uint64_t seed, RunPlan& plan) {
-  Random growth(seed, "growth");
-  if (!growth.chance(1, 4)) return;
-  plan.nodes = static_cast<std::uint32_t>(4 + growth.below(3));
-  plan.node.members = pick(growth, std::array<std::uint32_t, 3>{1, 3, 3});
-  plan.node.replace_after_us = draw_between(growth, 2, 6) * kSecond;
+void draw_placement(std::uint64_t seed, RunPlan& plan) {
+  Random placement(seed, "growth");
+  if (!placement.chance(1, 4)) return;
+  plan.nodes = static_cast<std::uint32_t>(4 + placement.below(3));
+  plan.node.members = pick(placement, std::array<std::uint32_t, 3>{1, 3, 3});
+  plan.node.replace_after_us = draw_between(placement, 2, 6) * kSecond;
   // Who is silent is known only where leaders look for it, as in the product.
   plan.node.raft.pre_vote = true;
   plan.node.raft.check_quorum = true;
@@ -284,35 +284,35 @@ void draw_growth(std::uint64_t seed, RunPlan& plan) {
   constexpr std::size_t kReadsMin = 64;
   plan.node.raft.reads_max = std::max(plan.node.raft.reads_max, kReadsMin);
   FaultPlan& faults = plan.faults;
-  faults.growth = draw_between(growth, 500, 5'000) * kMillisecond;
-  faults.members = faults.wipe = faults.quorum = faults.damage = 0;
+  faults.placement = draw_between(placement, 500, 5'000) * kMillisecond;
+  faults.members = faults.wipe = faults.quorum = faults.corruption = 0;
   faults.beyond = false;
   plan.held_down = 0;
   // Those with wrong clocks may become the majority.
-  plan.astray.always = 0;
-  plan.astray.down_at = 0;
+  plan.clock_skew.always = 0;
+  plan.clock_skew.down_at = 0;
   // It goes to groups that were added.
-  plan.workload.remakes = true;
-  plan.fire = std::max(plan.fire, 20 * kSecond);
+  plan.workload.recreates = true;
+  plan.fault_duration = std::max(plan.fault_duration, 20 * kSecond);
 }
 
-LinkWeather draw_weather(Random& random) {
-  LinkWeather weather;
-  weather.delay_least = draw_between(random, 10, 2'000);
-  weather.delay_most = weather.delay_least + draw_between(random, 1, 20'000);
-  weather.tail_rate = draw_rate(random, 20'000);
-  weather.tail = draw_between(random, 10, 500) * kMillisecond;
-  weather.loss_rate = draw_rate(random, 50'000);
-  weather.duplicate_rate = draw_rate(random, 50'000);
-  weather.reorder_rate = draw_rate(random, random.chance(1, 4) ? 300'000 : 50'000);
-  weather.replay_rate = draw_rate(random, 10'000);
-  weather.corrupt_rate = draw_rate(random, 2'000);
-  weather.reset_rate = draw_rate(random, 3'000);
-  return weather;
+LinkConditions draw_link_conditions(Random& random) {
+  LinkConditions link_conditions;
+  link_conditions.delay_min = draw_between(random, 10, 2'000);
+  link_conditions.delay_max = link_conditions.delay_min + draw_between(random, 1, 20'000);
+  link_conditions.tail_rate = draw_rate(random, 20'000);
+  link_conditions.tail = draw_between(random, 10, 500) * kMillisecond;
+  link_conditions.loss_rate = draw_rate(random, 50'000);
+  link_conditions.duplicate_rate = draw_rate(random, 50'000);
+  link_conditions.reorder_rate = draw_rate(random, random.chance(1, 4) ? 300'000 : 50'000);
+  link_conditions.replay_rate = draw_rate(random, 10'000);
+  link_conditions.corrupt_rate = draw_rate(random, 2'000);
+  link_conditions.reset_rate = draw_rate(random, 3'000);
+  return link_conditions;
 }
 
 // A group that the disk refused is opened again after a pause in ticks, which may be long ones.
-Moment longest_calm(const NodePlan& node) {
+Moment longest_recovery(const NodePlan& node) {
   return 60 * kSecond + server::LogRepairer::kReopenTicksMax * node.tick_us;
 }
 
@@ -326,13 +326,13 @@ void draw_transfer_pace(std::uint64_t seed, NodePlan& node) {
 void draw_idle_work(std::uint64_t seed, server::SegmentStoreOptions& segments) {
   Random idle(seed, "idle work");
   if (idle.chance(3, 4)) segments.describe = server::describe_batch;
-  segments.fresh_finder_bytes = pick(idle, std::array<std::size_t, 3>{1, 4096, 32'768});
-  if (idle.chance(2, 3)) segments.before_packing = [] { return Result<void>(); };
+  segments.in_memory_index_bytes = pick(idle, std::array<std::size_t, 3>{1, 4096, 32'768});
+  if (idle.chance(2, 3)) segments.before_compression = [] { return Result<void>(); };
 }
 
 // Backups and moves, and how long the cluster may take to calm down.
 void draw_operator(std::uint64_t seed, RunPlan& plan) {
-  plan.calm_max = longest_calm(plan.node);
+  plan.recovery_time_max = longest_recovery(plan.node);
   plan.backups = !plan.faults.beyond && Random(seed, "makes backups").chance(1, 4);
   Random moves(seed, "makes moves");
   if (!plan.faults.beyond && moves.chance(1, 3)) {
@@ -340,7 +340,7 @@ void draw_operator(std::uint64_t seed, RunPlan& plan) {
     plan.node.data_groups = std::max(plan.node.data_groups, 2U);
   }
   // A recovered group compares its sections with the catalogue before it takes appends.
-  if (plan.faults.quorum > 0) plan.calm_max += 15 * kSecond;
+  if (plan.faults.quorum > 0) plan.recovery_time_max += 15 * kSecond;
 }
 
 }  // namespace
@@ -360,59 +360,60 @@ RunPlan draw_plan(std::uint64_t seed) {
   plan.workload = draw_workload(random);
   plan.faults = draw_faults(random);
   plan.faults.pace = plan.node.pace;
-  plan.weather = draw_weather(random);
+  plan.link_conditions = draw_link_conditions(random);
   // Small segments and many trims: a follower that was cut off needs what was given back.
   if (plan.nodes > 1 && random.chance(2, 3)) {
     plan.workload.mix.trim = static_cast<std::uint32_t>(1 + random.below(8));
-    plan.node.segments.segment_bytes_min = kSegmentBytesLeast;
-    plan.node.segments.segment_bytes_max = kSegmentBytesLeast;
+    plan.node.segments.segment_bytes_min = kSmallestSegmentBytes;
+    plan.node.segments.segment_bytes_max = kSmallestSegmentBytes;
     plan.workload.value_bytes_max = 3000;
-    plan.faults.lasts_most = draw_between(random, 5, 25) * kSecond;
+    plan.faults.duration_max = draw_between(random, 5, 25) * kSecond;
   }
-  Random unrest(seed, "unrest");
-  if (plan.nodes >= 3 && unrest.chance(1, 6)) draw_unrest(unrest, plan);
+  Random disruptions(seed, "unrest");
+  if (plan.nodes >= 3 && disruptions.chance(1, 6)) draw_disruptions(disruptions, plan);
   draw_producers(seed, plan.workload);
-  Random wanderers(seed, "wanderers");
-  plan.workload.wanderers = wanderers.chance(1, 2) ? 1 : 0;
+  Random resuming_readers(seed, "wanderers");
+  plan.workload.resuming_readers = resuming_readers.chance(1, 2) ? 1 : 0;
   // Fewer than there are users: each is forgotten again and again. A stream of chance of its own.
   Random sessions(seed, "sessions");
   if (sessions.chance(1, 4)) plan.node.producer_sessions_max = 1 + sessions.below(3);
-  plan.rare = draw_rare_rates(random, seed);
+  plan.buggify_points = draw_buggify_rates(random, seed);
   draw_transfer_pace(seed, plan.node);
   draw_idle_work(seed, plan.node.segments);
-  draw_damage(seed, plan);
-  draw_sick_disks(seed, plan.faults);
+  draw_corruption(seed, plan);
+  draw_faulty_disks(seed, plan.faults);
   draw_blackout(seed, plan.faults);
-  draw_shortages(seed, plan.faults);
-  plan.workload.unreadable = plan.faults.damage > 0 || plan.faults.disk_error > 0 ||
-                             plan.faults.files_out > 0 || plan.faults.error_in_recovery_rate > 0;
+  draw_resource_faults(seed, plan.faults);
+  plan.workload.unreadable = plan.faults.corruption > 0 || plan.faults.disk_error > 0 ||
+                             plan.faults.fd_exhaustion > 0 ||
+                             plan.faults.error_in_recovery_rate > 0;
   if (plan.nodes < 3) plan.faults.members = 0;
   // A group that is left with few members may need every one of them.
   if (random.chance(1, 3) && plan.faults.members == 0) plan.held_down = (plan.nodes - 1) / 2;
   Random wipes(seed, "wipes");
-  if (plan.nodes >= 3 && plan.faults.damage == 0 && wipes.chance(1, 3)) {
+  if (plan.nodes >= 3 && plan.faults.corruption == 0 && wipes.chance(1, 3)) {
     plan.faults.wipe = draw_between(wipes, 1 * kSecond, 10 * kSecond);
     // Who is lost and who is held down would be more than a group can bear.
     plan.held_down = 0;
   }
   Random quorum(seed, "quorum");
-  if (plan.nodes % 2 == 0 && plan.faults.damage == 0 && !plan.faults.changes_members() &&
+  if (plan.nodes % 2 == 0 && plan.faults.corruption == 0 && !plan.faults.changes_members() &&
       quorum.chance(1, 2)) {
     plan.faults.quorum = draw_between(quorum, 4 * kSecond, 20 * kSecond);
     plan.held_down = 0;
   }
   // Whose state is gone needs one that holds as much of the log: where nodes are held down there
   // may be none left.
-  plan.faults.images = plan.held_down == 0;
-  plan.fire = draw_between(random, 10, 40) * kSecond;
-  draw_astray(seed, plan);
+  plan.faults.snapshot_files = plan.held_down == 0;
+  plan.fault_duration = draw_between(random, 10, 40) * kSecond;
+  draw_clock_skew(seed, plan);
   // Several heartbeats fit into an election timeout.
   if (plan.node.raft.election_ticks >= 9) {
     plan.node.raft.heartbeat_ticks = static_cast<raft::Ticks>(1 + random.below(3));
   } else if (plan.node.raft.election_ticks >= 5) {
     plan.node.raft.heartbeat_ticks = static_cast<raft::Ticks>(1 + random.below(2));
   }
-  draw_growth(seed, plan);
+  draw_placement(seed, plan);
   draw_operator(seed, plan);
   return plan;
 }
@@ -427,8 +428,8 @@ std::string RunPlan::describe() const {
       node.raft.inflight_messages_max, node.raft.append_bytes_max, node.data_groups,
       node.segments.segment_bytes_min >> 10, node.segments.segment_bytes_max >> 10, workload.users,
       workload.streams, workload.shards, node.producer_sessions_max,
-      workload.pause_most / kMillisecond, workload.burst_max, workload.in_flight_max,
-      workload.producer.batch_bytes, workload.value_bytes_max, fire / kSecond);
+      workload.pause_max / kMillisecond, workload.burst_max, workload.in_flight_max,
+      workload.producer.batch_bytes, workload.value_bytes_max, fault_duration / kSecond);
 }
 
 }  // namespace lignum::jepsen

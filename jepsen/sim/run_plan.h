@@ -22,15 +22,15 @@ struct RunPlan {
   WorkloadPlan workload;
   FaultPlan faults;
   // The weather of every link during the faults.
-  LinkWeather weather;
-  RareRates rare{};
-  AstrayPlan astray{};
+  LinkConditions link_conditions;
+  BuggifyRates buggify_points{};
+  ClockSkewPlan clock_skew{};
   // Duration of the faults.
-  Moment fire = 60 * net::kSecond;
+  Moment fault_duration = 60 * net::kSecond;
   // After the faults everything is healed, except for this minority of nodes, which stay down.
-  // Within `calm_max` every shard must accept appends again.
+  // Within `recovery_time_max` every shard must accept appends again.
   std::uint32_t held_down = 0;
-  Moment calm_max = 0;
+  Moment recovery_time_max = 0;
 
   // Backups are made during the faults.
   bool backups = false;

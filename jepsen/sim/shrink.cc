@@ -45,11 +45,11 @@ namespace {
 constexpr std::size_t kKindsMax = 32;
 
 // All that may have fallen in a run of which only the names of the strikes are known.
-std::set<StrikeId> every_strike(const std::vector<StrikeRecord>& struck) {
+std::set<InjectionId> every_injection(const std::vector<InjectionRecord>& injected) {
   std::map<std::string_view, std::uint64_t> counts;
   std::uint64_t most = 0;
-  for (const StrikeRecord& strike : struck) most = std::max(most, ++counts[strike.what]);
-  std::set<StrikeId> every;
+  for (const InjectionRecord& injection : injected) most = std::max(most, ++counts[injection.what]);
+  std::set<InjectionId> every;
   for (std::size_t kind = 0; kind < kKindsMax; ++kind) {
     for (std::uint64_t number = 0; number < most; ++number) {
       every.insert({.kind = kind, .number = number});
@@ -68,11 +68,11 @@ class Shrinker {
     CHECK(verdict_ != Verdict::kClean);
   }
 
-  Shrunk run() {
+  ShrinkResult run() {
     shorten();
-    leave_out_strikes();
-    leave_out_weather();
-    leave_out_work();
+    remove_injections();
+    remove_link_faults();
+    remove_workloads();
     return std::move(best_);
   }
 
@@ -90,23 +90,23 @@ class Shrinker {
   // What struck after the end did no harm.
   void shorten() {
     RunPlan plan = best_.plan;
-    std::set<StrikeId> only;
-    for (const StrikeRecord& strike : best_.report.struck) {
-      if (strike.at <= best_.report.ended) only.insert(strike.id);
+    std::set<InjectionId> only;
+    for (const InjectionRecord& injection : best_.report.injected) {
+      if (injection.at <= best_.report.ended) only.insert(injection.id);
     }
-    if (verdict_ == Verdict::kCrash) only = every_strike(best_.report.struck);
+    if (verdict_ == Verdict::kCrash) only = every_injection(best_.report.injected);
     plan.faults.only = std::move(only);
     attempt(plan);
   }
 
-  void leave_out_strikes() {
+  void remove_injections() {
     if (!best_.plan.faults.only) return;
     std::size_t parts = 2;
     while (!best_.plan.faults.only->empty()) {
-      const std::vector<StrikeId> all(best_.plan.faults.only->begin(),
-                                      best_.plan.faults.only->end());
+      const std::vector<InjectionId> all(best_.plan.faults.only->begin(),
+                                         best_.plan.faults.only->end());
       parts = std::min(parts, all.size());
-      if (leave_out_one_of(all, parts)) {
+      if (remove_one_of(all, parts)) {
         parts = std::max<std::size_t>(2, parts - 1);
       } else if (parts == all.size()) {
         return;
@@ -116,7 +116,7 @@ class Shrinker {
     }
   }
 
-  bool leave_out_one_of(const std::vector<StrikeId>& all, std::size_t parts) {
+  bool remove_one_of(const std::vector<InjectionId>& all, std::size_t parts) {
     for (std::size_t part = 0; part < parts; ++part) {
       RunPlan plan = best_.plan;
       for (std::size_t i = part * all.size() / parts; i < (part + 1) * all.size() / parts; ++i) {
@@ -127,26 +127,26 @@ class Shrinker {
     return false;
   }
 
-  void leave_out_weather() {
-    constexpr std::array kRates = {&LinkWeather::tail_rate,      &LinkWeather::loss_rate,
-                                   &LinkWeather::duplicate_rate, &LinkWeather::replay_rate,
-                                   &LinkWeather::corrupt_rate,   &LinkWeather::reset_rate,
-                                   &LinkWeather::reorder_rate};
+  void remove_link_faults() {
+    constexpr std::array kRates = {&LinkConditions::tail_rate,      &LinkConditions::loss_rate,
+                                   &LinkConditions::duplicate_rate, &LinkConditions::replay_rate,
+                                   &LinkConditions::corrupt_rate,   &LinkConditions::reset_rate,
+                                   &LinkConditions::reorder_rate};
     RunPlan usual = best_.plan;
-    usual.rare = {};
+    usual.buggify_points = {};
     attempt(usual);
-    for (std::uint32_t& rare : usual.rare = best_.plan.rare) {
-      if (rare == 0) continue;
-      const std::uint32_t before = std::exchange(rare, 0);
-      if (!attempt(usual)) rare = before;
+    for (std::uint32_t& buggify_points : usual.buggify_points = best_.plan.buggify_points) {
+      if (buggify_points == 0) continue;
+      const std::uint32_t before = std::exchange(buggify_points, 0);
+      if (!attempt(usual)) buggify_points = before;
     }
     for (const auto rate : kRates) {
       RunPlan plan = best_.plan;
-      if (std::exchange(plan.weather.*rate, 0) != 0) attempt(plan);
+      if (std::exchange(plan.link_conditions.*rate, 0) != 0) attempt(plan);
     }
   }
 
-  void leave_out_work() {
+  void remove_workloads() {
     RunPlan plan = best_.plan;
     plan.workload.tails = 0;
     attempt(plan);
@@ -160,7 +160,7 @@ class Shrinker {
     plan.workload.users = 1;
     attempt(plan);
     plan = best_.plan;
-    plan.workload.remakes = false;
+    plan.workload.recreates = false;
     attempt(plan);
     plan = best_.plan;
     plan.workload.retains = false;
@@ -175,7 +175,7 @@ class Shrinker {
     attempt(plan);
   }
 
-  Shrunk best_;
+  ShrinkResult best_;
   const FunctionRef<RunReport(const RunPlan&)> run_;
   const Verdict verdict_;
   const std::string reason_;
@@ -183,18 +183,20 @@ class Shrinker {
 
 }  // namespace
 
-std::string Shrunk::describe() const {
+std::string ShrinkResult::describe() const {
   std::string text =
       plan.describe() +
       fmt::format(
           "\n  links: delay {}..{} us, of a million: tail {}, loss {}, double {}, replay {}, "
           "corrupt {}, reset {}",
-          plan.weather.delay_least, plan.weather.delay_most, plan.weather.tail_rate,
-          plan.weather.loss_rate, plan.weather.duplicate_rate, plan.weather.replay_rate,
-          plan.weather.corrupt_rate, plan.weather.reset_rate);
-  for (const StrikeRecord& strike : report.struck) {
-    text += fmt::format("\n  {:.6f} s: {}, node {}", static_cast<double>(strike.at) / net::kSecond,
-                        strike.what, strike.node);
+          plan.link_conditions.delay_min, plan.link_conditions.delay_max,
+          plan.link_conditions.tail_rate, plan.link_conditions.loss_rate,
+          plan.link_conditions.duplicate_rate, plan.link_conditions.replay_rate,
+          plan.link_conditions.corrupt_rate, plan.link_conditions.reset_rate);
+  for (const InjectionRecord& injection : report.injected) {
+    text +=
+        fmt::format("\n  {:.6f} s: {}, node {}", static_cast<double>(injection.at) / net::kSecond,
+                    injection.what, injection.node);
   }
   text += fmt::format("\n  after {} runs", runs);
   // Who crashed could not say it.
@@ -202,8 +204,8 @@ std::string Shrunk::describe() const {
   return text + fmt::format("; trace {:016x}", report.trace_hash);
 }
 
-Shrunk shrink(const RunPlan& plan, const RunReport& report,
-              FunctionRef<RunReport(const RunPlan&)> run) {
+ShrinkResult shrink(const RunPlan& plan, const RunReport& report,
+                    FunctionRef<RunReport(const RunPlan&)> run) {
   return Shrinker(plan, report, run).run();
 }
 

@@ -22,7 +22,7 @@ namespace lignum::jepsen {
 [[nodiscard]] std::string reason_of(std::string_view what);
 
 // The reduced plan, and the report of its run.
-struct Shrunk {
+struct ShrinkResult {
   RunPlan plan;
   RunReport report;
   std::uint64_t runs = 0;
@@ -34,7 +34,7 @@ struct Shrunk {
 // `run` is run_plan(), or a function that runs it in another process and reports a crash like other
 // failures. `report` is the result of `plan` and must not be clean. After a crash the report has no
 // ids of strikes, and none are needed.
-[[nodiscard]] Shrunk shrink(const RunPlan& plan, const RunReport& report,
-                            FunctionRef<RunReport(const RunPlan&)> run);
+[[nodiscard]] ShrinkResult shrink(const RunPlan& plan, const RunReport& report,
+                                  FunctionRef<RunReport(const RunPlan&)> run);
 
 }  // namespace lignum::jepsen

@@ -85,13 +85,13 @@ Producer::Options producer_options(const ClientOptions& options) {
 
 }  // namespace
 
-Moment ClientShell::moment_now() {
+Moment AsioClient::moment_now() {
   return std::chrono::duration_cast<std::chrono::microseconds>(
              std::chrono::steady_clock::now().time_since_epoch())
       .count();
 }
 
-ClientShell::ClientShell(ClientOptions options, std::string own_name)
+AsioClient::AsioClient(ClientOptions options, std::string own_name)
     : options_(std::move(options)),
       own_name_(std::move(own_name)),
       access_(read_access(options_)),
@@ -103,9 +103,9 @@ ClientShell::ClientShell(ClientOptions options, std::string own_name)
       producer_(producer_options(options_)) {}
 
 // NOLINTNEXTLINE(bugprone-exception-escape): only a failing system call could throw here
-ClientShell::~ClientShell() { close(); }
+AsioClient::~AsioClient() { close(); }
 
-void ClientShell::close() {
+void AsioClient::close() {
   CHECK(std::this_thread::get_id() != thread_.get_id());
   if (!thread_.joinable()) {
     return;
@@ -114,7 +114,7 @@ void ClientShell::close() {
   thread_.join();
 }
 
-Result<void> ClientShell::start() {
+Result<void> AsioClient::start() {
   if (!access_) return std::unexpected(access_.error());
   thread_ = std::thread([this] {
     ::pthread_setname_np(::pthread_self(), "lignum-client");
@@ -140,11 +140,11 @@ Result<void> ClientShell::start() {
   return {};
 }
 
-void ClientShell::cancel() {
-  boost::asio::post(*io_, [this] { end_everything(); });
+void AsioClient::cancel() {
+  boost::asio::post(*io_, [this] { fail_all_pending(); });
 }
 
-void ClientShell::end_everything() {
+void AsioClient::fail_all_pending() {
   const Error error(Errc::kCancelled, "the client was closed");
   core_.stop(error);
   // Tells the producer which of its attempts were never sent.
@@ -163,8 +163,8 @@ void ClientShell::end_everything() {
   turn();
 }
 
-void ClientShell::shut_down() {
-  end_everything();
+void AsioClient::shut_down() {
+  fail_all_pending();
   tails_.clear();
   for (const auto& [connection, socket] : sockets_) {
     socket->close();
@@ -174,7 +174,7 @@ void ClientShell::shut_down() {
   io_->stop();
 }
 
-void ClientShell::turn() {
+void AsioClient::turn() {
   bool busy = true;
   while (busy) {
     const Moment now = moment_now();
@@ -190,7 +190,7 @@ void ClientShell::turn() {
   arm_timer();
 }
 
-bool ClientShell::turn_core(Moment now) {
+bool AsioClient::turn_core(Moment now) {
   if (core_.next_wakeup() <= now) {
     core_.on_tick(now);
   }
@@ -201,7 +201,7 @@ bool ClientShell::turn_core(Moment now) {
   }
   auto effects = core_.take_effects();
   for (auto& effect : effects) {
-    carry_out(std::move(effect));
+    apply_effect(std::move(effect));
   }
   auto ended = core_.take_ended();
   for (auto& end : ended) {
@@ -210,12 +210,12 @@ bool ClientShell::turn_core(Moment now) {
   return !effects.empty() || !ended.empty();
 }
 
-void ClientShell::carry_out(ClientCore::Effect effect) {
+void AsioClient::apply_effect(ClientCore::Effect effect) {
   const ClientCore::ConnectionId connection = effect.connection;
   if (const auto* open = std::get_if<ConnectionCore::OpenSocket>(&effect.what)) {
     ClientSocket::Events& events = *this;
     auto socket = std::make_shared<ClientSocket>(
-        *io_, events, SocketName{.connection = connection, .generation = open->generation},
+        *io_, events, SocketId{.connection = connection, .generation = open->generation},
         access_->protection);
     sockets_.insert_or_assign(connection, socket);
     socket->open(open->address);
@@ -229,7 +229,7 @@ void ClientShell::carry_out(ClientCore::Effect effect) {
   }
 }
 
-bool ClientShell::turn_producer(Moment now) {
+bool AsioClient::turn_producer(Moment now) {
   Producer::Output output;
   {
     const MutexLock lock(producer_mutex_);
@@ -252,7 +252,7 @@ bool ClientShell::turn_producer(Moment now) {
   return calls;
 }
 
-bool ClientShell::deliver_outcomes() {
+bool AsioClient::deliver_outcomes() {
   if (deliveries_.empty()) {
     return false;
   }
@@ -277,7 +277,7 @@ bool ClientShell::deliver_outcomes() {
   return true;
 }
 
-void ClientShell::send_batches(std::vector<SendBatch> sends, Moment now) {
+void AsioClient::send_batches(std::vector<SendBatch> sends, Moment now) {
   for (SendBatch& send : sends) {
     Call call;
     call.request.set_acts_for(own_name_);
@@ -301,7 +301,7 @@ void ClientShell::send_batches(std::vector<SendBatch> sends, Moment now) {
   }
 }
 
-void ClientShell::resolve_for_producer(const std::string& name, Moment now) {
+void AsioClient::resolve_for_producer(const std::string& name, Moment now) {
   Call call;
   call.request.set_acts_for(own_name_);
   call.request.mutable_resolve()->add_names(name);
@@ -326,7 +326,7 @@ void ClientShell::resolve_for_producer(const std::string& name, Moment now) {
   core_.call(std::move(call), now);
 }
 
-void ClientShell::init_producer(Moment now) {
+void AsioClient::init_producer(Moment now) {
   Call call;
   call.request.set_acts_for(own_name_);
   call.request.mutable_init_producer();
@@ -348,7 +348,7 @@ void ClientShell::init_producer(Moment now) {
   core_.call(std::move(call), now);
 }
 
-void ClientShell::learn_streams(const wire::Response& response) {
+void AsioClient::learn_streams(const wire::Response& response) {
   if (!response.has_create_stream() && !response.has_resolve()) return;
   const MutexLock lock(producer_mutex_);
   if (response.has_create_stream()) {
@@ -359,7 +359,7 @@ void ClientShell::learn_streams(const wire::Response& response) {
   }
 }
 
-void ClientShell::on_tail_asks(const std::shared_ptr<TailState>& state) {
+void AsioClient::on_tail_turn_requested(const std::shared_ptr<TailState>& state) {
   const auto tail = std::ranges::find(tails_, state, &OpenTail::state);
   if (tail == tails_.end()) return;
   const bool abandoned = [&] {
@@ -376,11 +376,11 @@ void ClientShell::on_tail_asks(const std::shared_ptr<TailState>& state) {
   turn();
 }
 
-void ClientShell::turn_tail(OpenTail& tail, Moment now) {
+void AsioClient::turn_tail(OpenTail& tail, Moment now) {
   std::vector<TailRequest> requests;
   {
     const MutexLock lock(tail.state->mutex);
-    tail.state->turn_asked = false;
+    tail.state->turn_requested = false;
     tail.state->core.turn(now);
     requests = tail.state->core.take_requests();
     tail.wakeup = tail.state->core.next_wakeup();
@@ -414,7 +414,7 @@ void ClientShell::turn_tail(OpenTail& tail, Moment now) {
   }
 }
 
-void ClientShell::arm_timer() {
+void AsioClient::arm_timer() {
   Moment at = core_.next_wakeup();
   {
     const MutexLock lock(producer_mutex_);
@@ -439,21 +439,21 @@ void ClientShell::arm_timer() {
   });
 }
 
-void ClientShell::on_connected(SocketName name) {
+void AsioClient::on_connected(SocketId name) {
   core_.on_connected(name.connection, name.generation, moment_now());
   turn();
 }
 
-void ClientShell::on_lost(SocketName name, Error error) {
+void AsioClient::on_lost(SocketId name, Error error) {
   core_.on_lost(name.connection, name.generation, error, moment_now());
   turn();
 }
 
-void ClientShell::on_bytes(SocketName name) {
+void AsioClient::on_bytes(SocketId name) {
   core_.on_bytes(name.connection, name.generation, moment_now());
 }
 
-void ClientShell::on_messages(SocketName name, std::vector<ClientSocket::Message> messages) {
+void AsioClient::on_messages(SocketId name, std::vector<ClientSocket::Message> messages) {
   for (ClientSocket::Message& message : messages) {
     core_.on_message(name.connection, name.generation, std::move(message.response),
                      std::move(message.payload), moment_now());
@@ -461,7 +461,7 @@ void ClientShell::on_messages(SocketName name, std::vector<ClientSocket::Message
   turn();
 }
 
-void ClientShell::post_turn() {
+void AsioClient::post_turn() {
   boost::asio::post(*io_, [this] { turn(); });
 }
 

@@ -41,15 +41,15 @@ namespace lignum::net {
 // is used by appending threads and by the client's thread, and each tail has its own mutex. Neither
 // is held while callbacks run or while the other is taken. Everything else is used only by the
 // client's thread.
-class ClientShell final : public AskingClient, private ClientSocket::Events {
+class AsioClient final : public AdminClient, private ClientSocket::Events {
  public:
   // start() reports options that are wrong. With `own_name` the client acts for others: each
   // request must say for whom (Request.acts_for), and what the client asks on its own account, such
   // as appends, is in this name.
-  explicit ClientShell(ClientOptions options, std::string own_name = {});
-  ~ClientShell() override;
-  ClientShell(const ClientShell&) = delete;
-  ClientShell& operator=(const ClientShell&) = delete;
+  explicit AsioClient(ClientOptions options, std::string own_name = {});
+  ~AsioClient() override;
+  AsioClient(const AsioClient&) = delete;
+  AsioClient& operator=(const AsioClient&) = delete;
 
   // Starts the thread and connects.
   [[nodiscard]] Result<void> start();
@@ -61,17 +61,17 @@ class ClientShell final : public AskingClient, private ClientSocket::Events {
   Result<AppendAck> append_expecting(std::string_view stream, ShardNumber shard, Offset expected,
                                      std::vector<Record> records) override;
   void flush() override;
-  bool flush_for(std::chrono::milliseconds patience) override;
-  std::optional<Error> append_trouble() override;
+  bool flush_for(std::chrono::milliseconds timeout) override;
+  std::optional<Error> append_error() override;
   void close() override;
   Result<std::unique_ptr<Tail>> tail(TailOptions options) override;
   // Ends all calls, appends and tails with an error, and all later ones at once. Threads that use
   // the client may go on until close() is called. May be called from any thread.
   void cancel();
 
-  [[nodiscard]] std::future<CallResult> begin_to_ask(wire::Request request,
-                                                     std::optional<ShardKey> shard, Retry retry,
-                                                     Payload payload) override;
+  [[nodiscard]] std::future<CallResult> send_request_async(wire::Request request,
+                                                           std::optional<ShardKey> shard,
+                                                           Retry retry, Payload payload) override;
   // Sends a request and returns at once. `call.done` runs on the client's thread, at the latest
   // after `time_limit`. It is dropped if the client is closed before the request has begun.
   void start_call(Call call, std::chrono::microseconds time_limit);
@@ -100,7 +100,7 @@ class ClientShell final : public AskingClient, private ClientSocket::Events {
   // ---- Called by the user's threads.
   [[nodiscard]] Result<void> add(std::string_view stream, const BorrowedRecord& record,
                                  AppendWaiter waiter);
-  void wake_if_wanted() REQUIRES(producer_mutex_);
+  void wake_if_needed() REQUIRES(producer_mutex_);
   [[nodiscard]] Producer::Now now_for_append() REQUIRES(producer_mutex_);
   void post_turn();
 
@@ -120,17 +120,17 @@ class ClientShell final : public AskingClient, private ClientSocket::Events {
   void send_batches(std::vector<SendBatch> sends, Moment now);
   void resolve_for_producer(const std::string& name, Moment now);
   void init_producer(Moment now);
-  void on_tail_asks(const std::shared_ptr<TailState>& state);
+  void on_tail_turn_requested(const std::shared_ptr<TailState>& state);
   void turn_tail(OpenTail& tail, Moment now);
-  void carry_out(ClientCore::Effect effect);
+  void apply_effect(ClientCore::Effect effect);
   void arm_timer();
-  void end_everything();
+  void fail_all_pending();
   void shut_down();
 
-  void on_connected(SocketName name) override;
-  void on_lost(SocketName name, Error error) override;
-  void on_bytes(SocketName name) override;
-  void on_messages(SocketName name, std::vector<ClientSocket::Message> messages) override;
+  void on_connected(SocketId name) override;
+  void on_lost(SocketId name, Error error) override;
+  void on_bytes(SocketId name) override;
+  void on_messages(SocketId name, std::vector<ClientSocket::Message> messages) override;
 
   const ClientOptions options_;
   const std::string own_name_;

@@ -14,7 +14,7 @@
 
 namespace lignum::net {
 
-bool changes_something(const wire::Request& request) {
+bool is_mutation(const wire::Request& request) {
   switch (request.body_case()) {
     case wire::Request::kAppend:
     case wire::Request::kCreateStream:
@@ -98,14 +98,14 @@ std::optional<Error> failure_of(const wire::Response& response) {
   return std::nullopt;
 }
 
-std::optional<std::string> leader_named(const wire::Response& response) {
+std::optional<std::string> leader_hint_of(const wire::Response& response) {
   const wire::Failure& failure = response.failure();
   if (!failure.group_leader().empty()) return failure.group_leader();
   if (!failure.leader().empty()) return failure.leader();
   return std::nullopt;
 }
 
-Moment wanted_pause(const wire::Response& response) {
+Moment retry_after_of(const wire::Response& response) {
   return response.failure().retry_ms() * kMillisecond;
 }
 
@@ -114,19 +114,19 @@ bool is_refusal(const Error& error) {
          error.code() == Errc::kUnsupported;
 }
 
-bool may_have_happened(const Error& error) {
+bool may_have_been_applied(const Error& error) {
   return error.outcome_unknown() || error.code() == Errc::kIo || error.code() == Errc::kProtocol ||
          error.code() == Errc::kInternal;
 }
 
-void tell_unknown(const Call& call, CallResult& result) {
+void mark_outcome_unknown(const Call& call, CallResult& result) {
   // The caller decides.
   if (!result.error || call.retry == Retry::kNever) return;
   if (!result.maybe_processed || result.error->outcome_unknown()) return;
-  if (call.retry != Retry::kUnlessStarted && !changes_something(call.request)) return;
+  if (call.retry != Retry::kUnlessStarted && !is_mutation(call.request)) return;
   // A refusal is certain: had an earlier attempt succeeded, this one would have succeeded, too.
   const bool refused = result.response.has_failure() && !result.error->may_retry() &&
-                       !may_have_happened(*result.error);
+                       !may_have_been_applied(*result.error);
   if (refused) return;
   result.error =
       Error(Errc::kUnknownOutcome, "a request was not answered: " + result.error->message());

@@ -60,7 +60,7 @@ struct Call {
 [[nodiscard]] std::optional<GroupId> group_of(const wire::Request& request);
 
 // True if the request changes state, so that a lost response leaves its outcome unknown.
-[[nodiscard]] bool changes_something(const wire::Request& request);
+[[nodiscard]] bool is_mutation(const wire::Request& request);
 
 // Returns the error of an operation whose deadline has passed. `text` says so, and `cause` is the
 // error of the last attempt, if one failed. The code is kTimeout, or kNoSpace if that was the
@@ -71,20 +71,20 @@ struct Call {
 [[nodiscard]] std::optional<Error> failure_of(const wire::Response& response);
 
 // Returns host:port of the leader, if a failure names it.
-[[nodiscard]] std::optional<std::string> leader_named(const wire::Response& response);
+[[nodiscard]] std::optional<std::string> leader_hint_of(const wire::Response& response);
 
 // How long the server wants the client to wait before it repeats the request; 0: it does not say.
-[[nodiscard]] Moment wanted_pause(const wire::Response& response);
+[[nodiscard]] Moment retry_after_of(const wire::Response& response);
 
 // True if a node does not accept connections of this client, or this client must not connect to it:
 // the next attempt would end like this one.
 [[nodiscard]] bool is_refusal(const Error& error);
 
 // True if the request may have been carried out in spite of this reply (docs/wire_protocol.md).
-[[nodiscard]] bool may_have_happened(const Error& error);
+[[nodiscard]] bool may_have_been_applied(const Error& error);
 
 // Gives a change that may have happened the error kUnknownOutcome.
-void tell_unknown(const Call& call, CallResult& result);
+void mark_outcome_unknown(const Call& call, CallResult& result);
 
 // The pauses between attempts at a failing operation. They double from `first` to `most`. Each is
 // drawn at random from the upper half of its range, so that clients that failed together do not

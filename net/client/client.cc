@@ -1,4 +1,4 @@
-// The part of ClientShell that runs in the user's threads. The part that runs in the client's
+// The part of AsioClient that runs in the user's threads. The part that runs in the client's
 // thread is in asio_client.cc.
 
 #include "net/client/client.h"
@@ -55,7 +55,7 @@ Result<void> check_options(const ClientOptions& options) {
 
 }  // namespace
 
-Producer::Now ClientShell::now_for_append() {
+Producer::Now AsioClient::now_for_append() {
   const Moment moment = moment_now();
   if (moment - wall_read_at_ >= kWallReadEvery) {
     const auto wall = std::chrono::system_clock::now().time_since_epoch();
@@ -65,15 +65,15 @@ Producer::Now ClientShell::now_for_append() {
   return {.moment = moment, .wall = wall_read_};
 }
 
-Result<void> ClientShell::add(std::string_view stream, const BorrowedRecord& record,
-                              AppendWaiter waiter) {
+Result<void> AsioClient::add(std::string_view stream, const BorrowedRecord& record,
+                             AppendWaiter waiter) {
   const MutexLock lock(producer_mutex_);
   TRY(producer_.append(stream, record, std::move(waiter), now_for_append()));
-  wake_if_wanted();
+  wake_if_needed();
   return {};
 }
 
-void ClientShell::wake_if_wanted() {
+void AsioClient::wake_if_needed() {
   // One wake-up is enough for a burst: the turn serves everything that was appended until then. No
   // wake-up is needed inside a callback, because the current turn continues until there is nothing
   // left to do.
@@ -83,18 +83,18 @@ void ClientShell::wake_if_wanted() {
   }
 }
 
-Result<void> ClientShell::append(std::string_view stream, Record record, AppendCallback done) {
+Result<void> AsioClient::append(std::string_view stream, Record record, AppendCallback done) {
   const std::vector<FieldView> fields = fields_of(record);
   return add(stream, borrow(record, fields),
              {.listener = nullptr, .tag = 0, .callback = std::move(done)});
 }
 
-Result<void> ClientShell::append_view(std::string_view stream, const BorrowedRecord& record,
-                                      AppendListener& listener, std::uint64_t tag) {
+Result<void> AsioClient::append_view(std::string_view stream, const BorrowedRecord& record,
+                                     AppendListener& listener, std::uint64_t tag) {
   return add(stream, record, {.listener = &listener, .tag = tag, .callback = {}});
 }
 
-Result<AppendAck> ClientShell::append_wait(std::string_view stream, Record record) {
+Result<AppendAck> AsioClient::append_wait(std::string_view stream, Record record) {
   CHECK(std::this_thread::get_id() != thread_.get_id());
   const std::vector<FieldView> fields = fields_of(record);
   const BorrowedRecord borrowed = borrow(record, fields);
@@ -120,13 +120,13 @@ Result<AppendAck> ClientShell::append_wait(std::string_view stream, Record recor
         return fail(Errc::kTimeout, "the append buffer stayed full until the deadline");
       }
     }
-    wake_if_wanted();
+    wake_if_needed();
   }
   return future.get();
 }
 
-Result<AppendAck> ClientShell::append_expecting(std::string_view stream, ShardNumber shard,
-                                                Offset expected, std::vector<Record> records) {
+Result<AppendAck> AsioClient::append_expecting(std::string_view stream, ShardNumber shard,
+                                               Offset expected, std::vector<Record> records) {
   TRY_ASSIGN(info, resolve(stream));
   const auto outcome = std::make_shared<std::promise<Result<AppendAck>>>();
   auto future = outcome->get_future();
@@ -135,49 +135,49 @@ Result<AppendAck> ClientShell::append_expecting(std::string_view stream, ShardNu
     const MutexLock lock(producer_mutex_);
     producer_.on_stream(info, now_for_append());
     // Needed even if the next call fails: other records may have waited for the stream.
-    wake_if_wanted();
+    wake_if_needed();
     TRY(producer_.append_expecting(stream, shard, expected, records,
                                    {.listener = nullptr, .tag = 0, .callback = std::move(done)},
                                    now_for_append()));
-    wake_if_wanted();
+    wake_if_needed();
   }
   return future.get();
 }
 
-void ClientShell::flush() {
+void AsioClient::flush() {
   while (!flush_for(std::chrono::hours(1))) {
   }
 }
 
-bool ClientShell::flush_for(std::chrono::milliseconds patience) {
+bool AsioClient::flush_for(std::chrono::milliseconds timeout) {
   CHECK(std::this_thread::get_id() != thread_.get_id());
-  const auto until = std::chrono::steady_clock::now() + patience;
+  const auto until = std::chrono::steady_clock::now() + timeout;
   const MutexLock lock(producer_mutex_);
   producer_.flush();
-  wake_if_wanted();
+  wake_if_needed();
   while (!producer_.idle() || delivering_) {
     if (!progress_.wait_until(producer_mutex_, until)) {
       return false;
     }
     // Records that were staged or waiting when flush() was called must not linger either.
     producer_.flush();
-    wake_if_wanted();
+    wake_if_needed();
   }
   return true;
 }
 
-std::optional<Error> ClientShell::append_trouble() {
+std::optional<Error> AsioClient::append_error() {
   const MutexLock lock(producer_mutex_);
-  return producer_.trouble();
+  return producer_.error();
 }
 
-Result<std::unique_ptr<Tail>> ClientShell::tail(TailOptions options) {
+Result<std::unique_ptr<Tail>> AsioClient::tail(TailOptions options) {
   return tail_for({}, std::move(options));
 }
 
-Result<std::unique_ptr<Tail>> ClientShell::tail_for(const std::string& user, TailOptions options,
-                                                    const std::string& account,
-                                                    const std::function<Result<void>()>& check) {
+Result<std::unique_ptr<Tail>> AsioClient::tail_for(const std::string& user, TailOptions options,
+                                                   const std::string& account,
+                                                   const std::function<Result<void>()>& check) {
   CHECK(std::this_thread::get_id() != thread_.get_id());
   TailReader::Options reader{
       .tail = std::move(options),
@@ -192,27 +192,27 @@ Result<std::unique_ptr<Tail>> ClientShell::tail_for(const std::string& user, Tai
   });
   // The tail keeps the io_context alive. After the client is destroyed, posted tasks are not run.
   auto tail = std::make_unique<ClientTail>(state, [this, io = io_, state] {
-    boost::asio::post(*io, [this, state] { on_tail_asks(state); });
+    boost::asio::post(*io, [this, state] { on_tail_turn_requested(state); });
   });
   TRY(tail->wait_until_settled(check));
   return tail;
 }
 
-std::future<CallResult> ClientShell::begin_to_ask(wire::Request request,
-                                                  std::optional<ShardKey> shard, Retry retry,
-                                                  Payload payload) {
+std::future<CallResult> AsioClient::send_request_async(wire::Request request,
+                                                       std::optional<ShardKey> shard, Retry retry,
+                                                       Payload payload) {
   CHECK(std::this_thread::get_id() != thread_.get_id());
-  const auto answer = std::make_shared<std::promise<CallResult>>();
+  const auto reply = std::make_shared<std::promise<CallResult>>();
   start_call({.request = std::move(request),
               .payload = std::move(payload),
               .shard = shard,
               .retry = retry,
-              .done = [answer](CallResult result) { answer->set_value(std::move(result)); }},
+              .done = [reply](CallResult result) { reply->set_value(std::move(result)); }},
              options_.request_timeout);
-  return answer->get_future();
+  return reply->get_future();
 }
 
-void ClientShell::start_call(Call call, std::chrono::microseconds time_limit) {
+void AsioClient::start_call(Call call, std::chrono::microseconds time_limit) {
   call.done = [this, done = std::move(call.done)](CallResult result) {
     learn_streams(result.response);
     done(std::move(result));
@@ -234,7 +234,7 @@ std::vector<std::byte> to_bytes(std::string_view text) {
 
 Result<std::unique_ptr<Client>> Client::connect(ClientOptions options) {
   TRY(net::check_options(options));
-  auto client = std::make_unique<net::ClientShell>(std::move(options));
+  auto client = std::make_unique<net::AsioClient>(std::move(options));
   TRY(client->start());
   return client;
 }

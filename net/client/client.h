@@ -306,10 +306,10 @@ class Client {
   // Blocks until all appends made so far have their outcomes.
   virtual void flush() = 0;
   // The same, but blocks for at most `patience`; false if some append has no outcome yet.
-  virtual bool flush_for(std::chrono::milliseconds patience) = 0;
+  virtual bool flush_for(std::chrono::milliseconds timeout) = 0;
   // Returns why appends wait: the last error of an append without an outcome. Empty if no attempt
   // has failed.
-  virtual std::optional<Error> append_trouble() = 0;
+  virtual std::optional<Error> append_error() = 0;
   // Stops at once, like the destructor. All callbacks have returned when it returns. After it, only
   // the destructor may be called.
   virtual void close() = 0;

@@ -58,7 +58,7 @@ void ClientCore::start(std::function<void(std::optional<Error>)> done, Moment no
   if (!options_.only_endpoints) refresh_at_ = now + kRefreshEvery;
   // If an endpoint is listed twice, its connection may already be pausing. submit() then fails
   // immediately, and the next endpoint is tried.
-  endpoint(0).be_patient();
+  endpoint(0).use_full_connect_timeout();
   endpoint(0).submit(kStartToken, std::move(request), {}, now + 2 * options_.connect_timeout, now);
   drain(now);
 }
@@ -101,7 +101,7 @@ void ClientCore::on_start_result(CallResult result, Moment now) {
   wire::Request request;
   request.set_acts_for(options_.own_name);
   request.mutable_routing();
-  endpoint(current_endpoint_).be_patient();
+  endpoint(current_endpoint_).use_full_connect_timeout();
   endpoint(current_endpoint_)
       .submit(kStartToken, std::move(request), {}, now + 2 * options_.connect_timeout, now);
 }
@@ -123,7 +123,7 @@ void ClientCore::call(Call call, Moment now) {
                   .retry_at = kMomentMax,
                   .backoff = Backoff(options_.backoff, next_seed()),
                   .maybe_processed = false,
-                  .trouble = std::nullopt};
+                  .error = std::nullopt};
   const auto [at, inserted] = pending_.emplace(token, std::move(pending));
   if (stopped_ || pending_.size() > kCallsMax) {
     end(token, {.error = stopped_ ? Error(Errc::kCancelled, "the client is closed")
@@ -231,7 +231,7 @@ ClientCore::Route ClientCore::route_for(const Call& call, Moment now) {
 void ClientCore::attempt(std::uint64_t token, Pending& pending, Moment now) {
   pending.retry_at = kMomentMax;
   const Route route = route_for(pending.call, now);
-  pending.asked = current_endpoint_;
+  pending.endpoint_index = current_endpoint_;
   pending.connection = route.connection;
   if (route.connection) {
     // Keep the request for another attempt, or for learn(). The payload is shared, not copied.
@@ -243,12 +243,12 @@ void ClientCore::attempt(std::uint64_t token, Pending& pending, Moment now) {
     return;
   }
   CallResult result{
-      .error = common_trouble(), .maybe_processed = false, .response = {}, .payload = {}};
-  if (!shall_retry(pending, result)) {
+      .error = common_error(), .maybe_processed = false, .response = {}, .payload = {}};
+  if (!should_retry(pending, result)) {
     end(token, std::move(result));
     return;
   }
-  pending.trouble = result.error;
+  pending.error = result.error;
   Moment until = kMomentMax;
   for (const auto& connection : connections_) {
     until = connection->usable() ? until : std::min(until, connection->pause_end());
@@ -256,27 +256,27 @@ void ClientCore::attempt(std::uint64_t token, Pending& pending, Moment now) {
   park(token, pending, until);
 }
 
-std::optional<Error> ClientCore::common_trouble() {
-  std::optional<Error> trouble = endpoint(current_endpoint_).last_error();
+std::optional<Error> ClientCore::common_error() {
+  std::optional<Error> error = endpoint(current_endpoint_).last_error();
   for (std::size_t i = 0; i < endpoints_.size(); ++i) {
     const std::optional<Error>& other = endpoint(i).last_error();
     if (!other) continue;
     if (other->code() == Errc::kUnauthenticated) return other;
-    if (!trouble || (is_refusal(*trouble) && !is_refusal(*other))) trouble = other;
+    if (!error || (is_refusal(*error) && !is_refusal(*other))) error = other;
   }
-  return trouble;
+  return error;
 }
 
 void ClientCore::park(std::uint64_t token, Pending& pending, Moment until) {
   pending.retry_at = std::min(until, pending.call.deadline);
   parked_.emplace(pending.retry_at, token);
-  if (!pending.call.on_retry || !pending.trouble) return;
-  ended_.push_back({.done = [tell = pending.call.on_retry,
-                             error = *pending.trouble](const CallResult&) { tell(error); },
+  if (!pending.call.on_retry || !pending.error) return;
+  ended_.push_back({.done = [report = pending.call.on_retry,
+                             error = *pending.error](const CallResult&) { report(error); },
                     .result = {}});
 }
 
-bool ClientCore::shall_retry(const Pending& pending, const CallResult& result) const {
+bool ClientCore::should_retry(const Pending& pending, const CallResult& result) const {
   if (stopped_ || !result.error) {
     return false;
   }
@@ -292,7 +292,7 @@ bool ClientCore::shall_retry(const Pending& pending, const CallResult& result) c
   return false;
 }
 
-bool ClientCore::shall_ask_another(Pending& pending, const CallResult& result) const {
+bool ClientCore::should_try_another_node(Pending& pending, const CallResult& result) const {
   if (stopped_ || !result.error || result.response.has_failure() || result.maybe_processed) {
     return false;
   }
@@ -311,25 +311,26 @@ void ClientCore::on_result(std::uint64_t token, CallResult result, Moment now) {
   }
   Pending& pending = found->second;
   learn(pending, result, now);
-  const bool open = result.maybe_processed || (result.error && may_have_happened(*result.error));
+  const bool open =
+      result.maybe_processed || (result.error && may_have_been_applied(*result.error));
   pending.maybe_processed = pending.maybe_processed || open;
-  if (now < pending.call.deadline && shall_retry(pending, result)) {
-    pending.trouble = std::move(result.error);
-    park(token, pending, now + std::max(pending.backoff.next(), wanted_pause(result.response)));
+  if (now < pending.call.deadline && should_retry(pending, result)) {
+    pending.error = std::move(result.error);
+    park(token, pending, now + std::max(pending.backoff.next(), retry_after_of(result.response)));
     return;
   }
-  if (now < pending.call.deadline && shall_ask_another(pending, result)) {
-    pending.trouble = std::move(result.error);
+  if (now < pending.call.deadline && should_try_another_node(pending, result)) {
+    pending.error = std::move(result.error);
     park(token, pending, now);
     return;
   }
   const bool cut_off =
       result.error && result.error->code() == Errc::kTimeout && !result.response.has_failure();
-  if (cut_off && pending.trouble && pending.trouble->code() != Errc::kTimeout) {
+  if (cut_off && pending.error && pending.error->code() != Errc::kTimeout) {
     // The last attempt may have had almost no time, so the one before it can say more.
     result.error =
         Error(Errc::kTimeout, result.error->message() + "; an earlier attempt ended with " +
-                                  pending.trouble->describe());
+                                  pending.error->describe());
   }
   result.maybe_processed = pending.maybe_processed;
   end(token, std::move(result));
@@ -364,7 +365,7 @@ void ClientCore::learn(const Pending& pending, const CallResult& result, Moment 
     // No leader is needed, so another node may serve this call.
     const Errc code = result.error->code();
     const bool try_another = code == Errc::kTimeout || code == Errc::kNotLeader;
-    if (try_another && pending.asked == current_endpoint_) leave_endpoint();
+    if (try_another && pending.endpoint_index == current_endpoint_) leave_endpoint();
     return;
   }
   if (!suggests_stale_routing(pending.call, result)) return;
@@ -375,8 +376,8 @@ void ClientCore::learn(const Pending& pending, const CallResult& result, Moment 
   if (pending.call.shard) routing_.correct_group(*pending.call.shard, result.response.failure());
   const bool corrected =
       pending.call.shard
-          ? routing_.correct_leader(*pending.call.shard, leader_named(result.response))
-          : routing_.correct_leader(*group, leader_named(result.response));
+          ? routing_.correct_leader(*pending.call.shard, leader_hint_of(result.response))
+          : routing_.correct_leader(*group, leader_hint_of(result.response));
   if (!corrected) {
     // Another node may know the leader.
     leave_endpoint();
@@ -405,14 +406,14 @@ void ClientCore::refresh_routing(Moment now) {
                                       .retry_at = kMomentMax,
                                       .backoff = Backoff(options_.backoff, next_seed()),
                                       .maybe_processed = false,
-                                      .trouble = std::nullopt,
-                                      .asked = current_endpoint_});
+                                      .error = std::nullopt,
+                                      .endpoint_index = current_endpoint_});
   attempt(token, at->second, now);
 }
 
 void ClientCore::end(std::uint64_t token, CallResult result) {
   const auto found = pending_.find(token);
-  tell_unknown(found->second.call, result);
+  mark_outcome_unknown(found->second.call, result);
   ended_.push_back({.done = std::move(found->second.call.done), .result = std::move(result)});
   pending_.erase(found);
   cancellable_.erase(token);
@@ -435,7 +436,7 @@ void ClientCore::end_cancelled_calls(Moment now) {
 }
 
 void ClientCore::expire(std::uint64_t token, const Pending& pending) {
-  end(token, {.error = deadline_error("the deadline passed", pending.trouble),
+  end(token, {.error = deadline_error("the deadline passed", pending.error),
               .maybe_processed = pending.maybe_processed,
               .response = {},
               .payload = {}});

@@ -28,7 +28,7 @@ namespace lignum::net {
 // their deadline, and refreshes the routing cache. If it has never been able to connect to a
 // leader, another node forwards the calls to it (Request.forward_to).
 //
-// Owned by ClientShell or a simulator; used by one thread. Every call ends exactly once and is then
+// Owned by AsioClient or a simulator; used by one thread. Every call ends exactly once and is then
 // returned by take_ended(). The owner runs the handlers, so a handler may start the next call. If
 // the server may have processed a request, it is repeated only if it is Retry::kIdempotent.
 //
@@ -116,9 +116,9 @@ class ClientCore {
     // An attempt was sent and got no reply.
     bool maybe_processed = false;
     // Why the last attempt failed.
-    std::optional<Error> trouble;
+    std::optional<Error> error;
     // Value of current_endpoint_ at the last attempt.
-    std::size_t asked = 0;
+    std::size_t endpoint_index = 0;
     // Connections that were refused (is_refusal()).
     std::size_t refused = 0;
     // The connection of the last attempt.
@@ -152,12 +152,12 @@ class ClientCore {
   void attempt(std::uint64_t token, Pending& pending, Moment now);
   void park(std::uint64_t token, Pending& pending, Moment until);
   void on_result(std::uint64_t token, CallResult result, Moment now);
-  [[nodiscard]] bool shall_retry(const Pending& pending, const CallResult& result) const;
+  [[nodiscard]] bool should_retry(const Pending& pending, const CallResult& result) const;
   // True if no connection was accepted, and another node may accept one.
-  [[nodiscard]] bool shall_ask_another(Pending& pending, const CallResult& result) const;
+  [[nodiscard]] bool should_try_another_node(Pending& pending, const CallResult& result) const;
   // Why no endpoint can be asked now. Trouble that can pass comes before refusals, except that all
   // nodes refuse the same logins.
-  [[nodiscard]] std::optional<Error> common_trouble();
+  [[nodiscard]] std::optional<Error> common_error();
   void end(std::uint64_t token, CallResult result);
   void expire(std::uint64_t token, const Pending& pending);
   void end_cancelled_calls(Moment now);

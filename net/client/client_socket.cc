@@ -35,7 +35,7 @@ namespace asio = boost::asio;
 using boost::system::error_code;
 
 // Encrypted bytes that are written at once.
-constexpr std::size_t kSealedMax = std::size_t{1} << 20;
+constexpr std::size_t kEncryptedMax = std::size_t{1} << 20;
 
 struct HostPort {
   std::string host;
@@ -77,8 +77,8 @@ std::size_t whole_write(const error_code& error, std::size_t /*written*/) {
 
 }  // namespace
 
-ClientSocket::ClientSocket(asio::io_context& io, Events& events, SocketName name,
-                           const ClientProtection& protection)
+ClientSocket::ClientSocket(asio::io_context& io, Events& events, SocketId name,
+                           const TransportSecurity& protection)
     : events_(events),
       name_(name),
       protection_(protection),
@@ -134,28 +134,28 @@ void ClientSocket::on_connected() {
   error_code ignored;
   socket_.set_option(asio::ip::tcp::no_delay(true), ignored);
   if (protection_.tls) {
-    tls_ = protection_.tls->dial(kSealedMax);
-    shake_hands();
+    tls_ = protection_.tls->dial(kEncryptedMax);
+    handshake();
   } else {
     read();
     events_.on_connected(name_);
   }
 }
 
-void ClientSocket::shake_hands() {
-  shaken_ = tls_->shake_hands();
-  write_sealed();
-  if (const std::optional<Error>& trouble = tls_->trouble()) {
-    lose(trouble->code(), trouble->message());
+void ClientSocket::handshake() {
+  handshake_done_ = tls_->handshake();
+  write_encrypted();
+  if (const std::optional<Error>& error = tls_->error()) {
+    lose(error->code(), error->message());
     return;
   }
   read();
-  if (shaken_) events_.on_connected(name_);
+  if (handshake_done_) events_.on_connected(name_);
 }
 
 void ClientSocket::read() {
-  const std::span<std::byte> room = tls_ ? tls_->prepare() : reader_.prepare();
-  socket_.async_read_some(asio::buffer(room.data(), room.size()),
+  const std::span<std::byte> space = tls_ ? tls_->prepare() : reader_.prepare();
+  socket_.async_read_some(asio::buffer(space.data(), space.size()),
                           [self = shared_from_this()](error_code error, std::size_t bytes) {
                             if (error == asio::error::eof) {
                               self->lose(Errc::kUnavailable, "the node closed the connection");
@@ -174,16 +174,16 @@ void ClientSocket::on_read(std::size_t bytes) {
     if (!take_messages(messages)) return;
   } else {
     tls_->commit(bytes);
-    if (!shaken_) {
-      shake_hands();
+    if (!handshake_done_) {
+      handshake();
       return;
     }
     while (const std::size_t plain = tls_->read(reader_.prepare())) {
       reader_.commit(plain);
       if (!take_messages(messages)) return;
     }
-    if (const std::optional<Error>& trouble = tls_->trouble()) {
-      lose(trouble->code(), trouble->message());
+    if (const std::optional<Error>& error = tls_->error()) {
+      lose(error->code(), error->message());
       return;
     }
   }
@@ -228,7 +228,7 @@ void ClientSocket::send(const wire::Request& request, Payload payload) {
 
 void ClientSocket::write() {
   if (tls_) {
-    write_sealed();
+    write_encrypted();
     return;
   }
   if (closed_ || !writing_.empty() || queued_.empty()) {
@@ -254,41 +254,41 @@ void ClientSocket::write() {
                     });
 }
 
-void ClientSocket::write_sealed() {
-  if (closed_ || !sealed_.empty()) return;
-  if (shaken_) seal();
-  sealed_ = tls_->take_output(std::move(sealed_));
-  if (sealed_.empty()) return;
-  asio::async_write(socket_, asio::buffer(sealed_), whole_write,
+void ClientSocket::write_encrypted() {
+  if (closed_ || !encrypted_.empty()) return;
+  if (handshake_done_) encrypt();
+  encrypted_ = tls_->take_output(std::move(encrypted_));
+  if (encrypted_.empty()) return;
+  asio::async_write(socket_, asio::buffer(encrypted_), whole_write,
                     [self = shared_from_this()](error_code error, std::size_t) {
-                      self->sealed_.clear();
+                      self->encrypted_.clear();
                       if (error) {
                         self->lose(Errc::kUnavailable, error.message());
                       } else {
-                        self->write_sealed();
+                        self->write_encrypted();
                       }
                     });
 }
 
-void ClientSocket::seal() {
+void ClientSocket::encrypt() {
   while (tls_->wants_output() && !(writing_.empty() && queued_.empty())) {
     if (writing_.empty()) {
       writing_.swap(queued_);
-      sealed_bytes_ = 0;
+      encrypted_bytes_ = 0;
     }
-    std::vector<Bytes> pieces;
-    std::size_t skip = sealed_bytes_;
+    std::vector<Bytes> views;
+    std::size_t skip = encrypted_bytes_;
     std::size_t left = 0;
     for (const Outgoing& outgoing : writing_) {
       for (const Bytes part : {Bytes(outgoing.head), outgoing.payload.bytes()}) {
         const std::size_t before = std::min(skip, part.size());
         skip -= before;
         left += part.size() - before;
-        if (before < part.size()) pieces.push_back(part.subspan(before));
+        if (before < part.size()) views.push_back(part.subspan(before));
       }
     }
-    const std::size_t taken = tls_->write(pieces);
-    sealed_bytes_ += taken;
+    const std::size_t taken = tls_->write(views);
+    encrypted_bytes_ += taken;
     if (taken == left) writing_.clear();
   }
 }
@@ -306,7 +306,7 @@ void ClientSocket::lose(Error why) {
 }
 
 void ClientSocket::close() {
-  if (tls_ && !closed_ && sealed_.empty()) {
+  if (tls_ && !closed_ && encrypted_.empty()) {
     // Best effort: what is being written would be mixed with it.
     tls_->close();
     error_code ignored;

@@ -19,7 +19,7 @@ namespace lignum::net {
 
 // Identifies a socket: the ClientCore's connection that it serves, and its generation in that
 // connection.
-struct SocketName {
+struct SocketId {
   std::uint32_t connection = 0;
   std::uint64_t generation = 0;
 };
@@ -31,7 +31,7 @@ struct SocketName {
 // A node that has the wrong key gets nothing but the handshake, and another machine gets no plain
 // text unless that was allowed. Both end with kPermissionDenied.
 //
-// Created by ClientShell and kept alive by its own pending operations. Used only on the client's
+// Created by AsioClient and kept alive by its own pending operations. Used only on the client's
 // thread. Reports everything as events and takes no decisions. There are no events after close().
 class ClientSocket : public std::enable_shared_from_this<ClientSocket> {
  public:
@@ -43,17 +43,17 @@ class ClientSocket : public std::enable_shared_from_this<ClientSocket> {
   class Events {
    public:
     virtual ~Events() = default;
-    virtual void on_connected(SocketName name) = 0;
+    virtual void on_connected(SocketId name) = 0;
     // Called at most once; it is the last event.
-    virtual void on_lost(SocketName name, Error error) = 0;
+    virtual void on_lost(SocketId name, Error error) = 0;
     // A part of an incomplete message arrived.
-    virtual void on_bytes(SocketName name) = 0;
+    virtual void on_bytes(SocketId name) = 0;
     // All messages that arrived together.
-    virtual void on_messages(SocketName name, std::vector<Message> messages) = 0;
+    virtual void on_messages(SocketId name, std::vector<Message> messages) = 0;
   };
 
-  ClientSocket(boost::asio::io_context& io, Events& events, SocketName name,
-               const ClientProtection& protection);
+  ClientSocket(boost::asio::io_context& io, Events& events, SocketId name,
+               const TransportSecurity& protection);
 
   // Connects to host:port or [v6]:port. Ends with on_connected or on_lost, which are never called
   // during open().
@@ -72,21 +72,21 @@ class ClientSocket : public std::enable_shared_from_this<ClientSocket> {
 
   void connect(const boost::asio::ip::tcp::resolver::results_type& found);
   void on_connected();
-  void shake_hands();
+  void handshake();
   void read();
   void on_read(std::size_t bytes);
   // Adds the complete messages that the reader has. False if the connection was lost over it.
   [[nodiscard]] bool take_messages(std::vector<Message>& messages);
   void write();
   // Encrypts what is queued, and writes it.
-  void write_sealed();
-  void seal();
+  void write_encrypted();
+  void encrypt();
   void lose(Errc code, const std::string& what);
   void lose(Error why);
 
   Events& events_;
-  const SocketName name_;
-  const ClientProtection protection_;
+  const SocketId name_;
+  const TransportSecurity protection_;
   std::string address_;
   boost::asio::ip::tcp::resolver resolver_;
   boost::asio::ip::tcp::socket socket_;
@@ -96,11 +96,11 @@ class ClientSocket : public std::enable_shared_from_this<ClientSocket> {
   std::vector<Outgoing> writing_;
   // Null without encryption.
   std::unique_ptr<TlsEngine> tls_;
-  bool shaken_ = false;
+  bool handshake_done_ = false;
   // Bytes of writing_ that are encrypted.
-  std::size_t sealed_bytes_ = 0;
+  std::size_t encrypted_bytes_ = 0;
   // Encrypted, and being written.
-  std::vector<std::byte> sealed_;
+  std::vector<std::byte> encrypted_;
   MessageReader reader_;
 };
 

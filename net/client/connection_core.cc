@@ -36,7 +36,7 @@ std::uint32_t wire_deadline(Moment deadline, Moment now) {
 ConnectionCore::ConnectionCore(Options options)
     : options_(std::move(options)),
       backoff_(options_.backoff, options_.seed),
-      patience_(std::min(kFirstPatience, options_.connect_timeout)) {}
+      attempt_timeout_(std::min(kInitialConnectTimeout, options_.connect_timeout)) {}
 
 void ConnectionCore::submit(std::uint64_t token, wire::Request request, Payload payload,
                             Moment deadline, Moment now) {
@@ -96,7 +96,7 @@ void ConnectionCore::move_to(std::string address) {
   state_ = State::kIdle;
   timer_ = kMomentMax;
   backoff_.reset();
-  patience_ = std::min(kFirstPatience, options_.connect_timeout);
+  attempt_timeout_ = std::min(kInitialConnectTimeout, options_.connect_timeout);
   last_error_.reset();
   reached_ = false;
   limits_ = {};
@@ -105,7 +105,7 @@ void ConnectionCore::move_to(std::string address) {
 void ConnectionCore::open(Moment now) {
   state_ = State::kConnecting;
   ++generation_;
-  timer_ = now + patience_;
+  timer_ = now + attempt_timeout_;
   effects_.emplace_back(OpenSocket{.generation = generation_, .address = options_.address});
 }
 
@@ -117,8 +117,9 @@ void ConnectionCore::transmit(Waiting waiting, Moment now) {
     quiet_since_ = now;
     pinged_at_.reset();
   }
-  sent_.emplace(
-      id, Sent{.token = waiting.token, .deadline = waiting.deadline, .heard = messages_heard_});
+  sent_.emplace(id, Sent{.token = waiting.token,
+                         .deadline = waiting.deadline,
+                         .received_before = messages_received_});
   sent_deadlines_.emplace(waiting.deadline, id);
   effects_.emplace_back(SendMessage{.generation = generation_,
                                     .request = std::move(waiting.request),
@@ -129,12 +130,12 @@ void ConnectionCore::on_connected(std::uint64_t generation, Moment now) {
   if (generation != generation_ || state_ != State::kConnecting) {
     return;
   }
-  shake_hands(now);
+  handshake(now);
 }
 
-void ConnectionCore::shake_hands(Moment now) {
+void ConnectionCore::handshake(Moment now) {
   state_ = State::kHandshaking;
-  timer_ = now + patience_;
+  timer_ = now + attempt_timeout_;
   hello_id_ = next_id_++;
   wire::Request request;
   request.set_id(hello_id_);
@@ -163,8 +164,8 @@ void ConnectionCore::on_hello(const wire::Response& response, Moment now) {
   const wire::HelloReply& hello = response.hello();
   cluster_ = hello.cluster_id();
   if (!admit_cluster(now)) return;
-  const auto take = [](std::size_t& limit, std::uint32_t told) {
-    limit = told == 0 ? limit : told;
+  const auto take = [](std::size_t& limit, std::uint32_t advertised) {
+    limit = advertised == 0 ? limit : advertised;
   };
   take(limits_.message_bytes, hello.message_bytes_max());
   take(limits_.batch_bytes, hello.batch_bytes_max());
@@ -174,7 +175,7 @@ void ConnectionCore::on_hello(const wire::Response& response, Moment now) {
   timer_ = kMomentMax;
   last_error_.reset();
   backoff_.reset();
-  patience_ = std::min(kFirstPatience, options_.connect_timeout);
+  attempt_timeout_ = std::min(kInitialConnectTimeout, options_.connect_timeout);
   for (Waiting& waiting : std::exchange(waiting_, {})) {
     transmit(std::move(waiting), now);
   }
@@ -196,11 +197,11 @@ void ConnectionCore::on_message(std::uint64_t generation, wire::Response respons
   if (generation != generation_ || (state_ != State::kHandshaking && state_ != State::kReady)) {
     return;
   }
-  ++messages_heard_;
+  ++messages_received_;
   on_bytes(generation, now);
-  if (const auto last_words = failure_of(response); response.id() == 0 && last_words) {
+  if (const auto final_error = failure_of(response); response.id() == 0 && final_error) {
     // The node says why it closes (docs/wire_protocol.md).
-    lose(*last_words, now);
+    lose(*final_error, now);
     return;
   }
   if (state_ == State::kHandshaking) {
@@ -273,9 +274,9 @@ void ConnectionCore::on_tick(Moment now) {
       state_ = State::kIdle;
       timer_ = kMomentMax;
     } else {
-      patience_ = std::min(2 * patience_, options_.connect_timeout);
+      attempt_timeout_ = std::min(2 * attempt_timeout_, options_.connect_timeout);
       lose(Error(Errc::kUnavailable, options_.address + " did not answer in time"), now);
-      timer_ = std::max(timer_, now + kFirstPatience);
+      timer_ = std::max(timer_, now + kInitialConnectTimeout);
       return;
     }
   }
@@ -290,7 +291,7 @@ void ConnectionCore::on_tick(Moment now) {
 }
 
 Moment ConnectionCore::silence_end() const {
-  if (state_ != State::kReady || sent_.empty() || sent_.size() >= kJudgedBelow) {
+  if (state_ != State::kReady || sent_.empty() || sent_.size() >= kPingOutstandingMax) {
     return kMomentMax;
   }
   return pinged_at_ ? *pinged_at_ + options_.ping_timeout : quiet_since_ + options_.ping_after;
@@ -323,7 +324,7 @@ bool ConnectionCore::expire_sent(Moment now) {
   bool silent = false;
   while (!sent_deadlines_.empty() && sent_deadlines_.begin()->first <= now) {
     const auto found = sent_.find(sent_deadlines_.begin()->second);
-    silent = silent || messages_heard_ == found->second.heard;
+    silent = silent || messages_received_ == found->second.received_before;
     finish(found->second.token,
            Error(Errc::kTimeout, options_.address + " did not answer before the deadline"), true);
     sent_.erase(found);

@@ -39,9 +39,10 @@ namespace lignum::net {
 // since it was sent. Bytes alone do not count: if the length of a message was damaged, they would
 // arrive for ever without completing it.
 //
-// The first attempt to connect has only kFirstPatience, so that a node that is gone holds up no
-// request that another node can serve. Each further one has twice as long, up to `connect_timeout`.
-// After an attempt without any reply, the pause is long enough to find another node.
+// The first attempt to connect has only kInitialConnectTimeout, so that a node that is gone holds
+// up no request that another node can serve. Each further one has twice as long, up to
+// `connect_timeout`. After an attempt without any reply, the pause is long enough to find another
+// node.
 //
 // Idle connections are not pinged. Nor are those with so many outstanding requests that the server
 // has stopped reading.
@@ -98,8 +99,8 @@ class ConnectionCore {
   static constexpr std::size_t kOutstandingMax = 8192;
   // With this many outstanding requests the node is not pinged: a server stops reading until it has
   // answered some (docs/wire_protocol.md).
-  static constexpr std::size_t kJudgedBelow = 4096;
-  static constexpr Moment kFirstPatience = kSecond;
+  static constexpr std::size_t kPingOutstandingMax = 4096;
+  static constexpr Moment kInitialConnectTimeout = kSecond;
 
   explicit ConnectionCore(Options options);
 
@@ -114,7 +115,7 @@ class ConnectionCore {
   // True while requests have no result.
   [[nodiscard]] bool busy() const { return !waiting_.empty() || !sent_.empty(); }
   // Gives the next attempt to connect the whole connect_timeout.
-  void be_patient() { patience_ = options_.connect_timeout; }
+  void use_full_connect_timeout() { attempt_timeout_ = options_.connect_timeout; }
   // Connects without a request, unless a connection is open or pausing.
   void probe(Moment now) {
     if (state_ == State::kIdle) open(now);
@@ -164,13 +165,13 @@ class ConnectionCore {
   struct Sent {
     std::uint64_t token;
     Moment deadline;
-    // messages_heard_ when it was sent.
-    std::uint64_t heard;
+    // messages_received_ when it was sent.
+    std::uint64_t received_before;
   };
 
   void open(Moment now);
   void transmit(Waiting waiting, Moment now);
-  void shake_hands(Moment now);
+  void handshake(Moment now);
   void on_hello(const wire::Response& response, Moment now);
   // False if the connection was closed instead.
   bool admit_cluster(Moment now);
@@ -188,13 +189,13 @@ class ConnectionCore {
   Backoff backoff_;
   State state_ = State::kIdle;
   // Time limit for connecting, and again for the handshake.
-  Moment patience_;
+  Moment attempt_timeout_;
   // End of connecting, of the handshake or of the pause, by state.
   Moment timer_ = kMomentMax;
   std::uint64_t generation_ = 0;
   std::uint64_t next_id_ = 1;
   std::uint64_t hello_id_ = 0;
-  std::uint64_t messages_heard_ = 0;
+  std::uint64_t messages_received_ = 0;
   // When bytes last arrived, or when the first request after them was sent.
   Moment quiet_since_ = 0;
   // When the node was pinged after that.

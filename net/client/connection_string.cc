@@ -136,7 +136,7 @@ Result<std::vector<std::string>> parse_cluster_keys(std::string_view text) {
 
 }  // namespace
 
-Result<LoginLine> parse_login_line(std::string_view text) {
+Result<ConnectionString> parse_connection_string(std::string_view text) {
   const std::size_t first = text.find_first_not_of(kSpace);
   if (first == std::string_view::npos) return refuse("it is empty");
   text = text.substr(first, text.find_last_not_of(kSpace) + 1 - first);
@@ -147,18 +147,18 @@ Result<LoginLine> parse_login_line(std::string_view text) {
   text.remove_prefix(kScheme.size());
   // No part contains the character that ends it.
   const std::size_t slash = std::min(text.find('/'), text.size());
-  const std::string_view place = text.substr(0, slash);
-  const std::size_t at = place.rfind('@');
-  const std::size_t colon = place.find(':');
+  const std::string_view location = text.substr(0, slash);
+  const std::size_t at = location.rfind('@');
+  const std::size_t colon = location.find(':');
   if (at == std::string_view::npos || colon > at) {
     return refuse("it has no user or no key; it begins with lignum://USER:KEY@");
   }
-  LoginLine line{.user = std::string(place.substr(0, colon)),
-                 .key = std::string(place.substr(colon + 1, at - colon - 1)),
-                 .endpoints = {},
-                 .cluster_keys = {}};
+  ConnectionString line{.user = std::string(location.substr(0, colon)),
+                        .key = std::string(location.substr(colon + 1, at - colon - 1)),
+                        .endpoints = {},
+                        .cluster_keys = {}};
   TRY(check_user(line.user, line.key));
-  const std::string_view endpoints = place.substr(at + 1);
+  const std::string_view endpoints = location.substr(at + 1);
   if (!endpoints.empty()) {
     // The error quotes an address.
     if (endpoints.contains(kKeyStart)) return refuse("there is a key among the addresses");
@@ -174,7 +174,7 @@ Result<LoginLine> parse_login_line(std::string_view text) {
   return line;
 }
 
-std::string print_login_line(const LoginLine& line) {
+std::string format_connection_string(const ConnectionString& line) {
   return fmt::format("{}{}:{}@{}/{}", kScheme, line.user, line.key, fmt::join(line.endpoints, ","),
                      fmt::join(line.cluster_keys, ","));
 }
@@ -192,7 +192,7 @@ Result<ClientAccess> read_access(const ClientOptions& options) {
     return fail(Errc::kInvalidArgument, "a client needs a login line or a token, not both");
   }
   if (!options.login.empty()) {
-    TRY_ASSIGN(line, parse_login_line(options.login));
+    TRY_ASSIGN(line, parse_connection_string(options.login));
     access.protection.tls = std::make_shared<const TlsClient>(std::move(line.cluster_keys));
     access.user = std::move(line.user);
     access.key = std::move(line.key);

@@ -28,7 +28,7 @@ inline constexpr std::string_view kDefaultEndpoint = "127.0.0.1:7400";
 //
 // Pure. A line is a secret: no error quotes a key, and callers must not print one.
 
-struct LoginLine {
+struct ConnectionString {
   std::string user;
   // "lgn_" and 43 characters.
   std::string key;
@@ -37,14 +37,14 @@ struct LoginLine {
   // The public keys of clusters that are accepted, 43 characters of base64url each. At least one.
   // Two prepare a program for a new token.
   std::vector<std::string> cluster_keys;
-  friend bool operator==(const LoginLine&, const LoginLine&) = default;
+  friend bool operator==(const ConnectionString&, const ConnectionString&) = default;
 };
 
 // Ignores space around the line. kInvalidArgument names the wrong part.
-[[nodiscard]] Result<LoginLine> parse_login_line(std::string_view text);
+[[nodiscard]] Result<ConnectionString> parse_connection_string(std::string_view text);
 
-// parse_login_line() returns an equal line for the text.
-[[nodiscard]] std::string print_login_line(const LoginLine& line);
+// parse_connection_string() returns an equal line for the text.
+[[nodiscard]] std::string format_connection_string(const ConnectionString& line);
 
 }  // namespace lignum
 
@@ -52,7 +52,7 @@ namespace lignum::net {
 
 // How a client protects its connections. The same for all addresses, also for those that nodes
 // name.
-struct ClientProtection {
+struct TransportSecurity {
   // Encrypts them. Null: plain text, and only within this machine.
   std::shared_ptr<const TlsClient> tls;
   // Plain text also to other machines. Has no effect with `tls`.
@@ -60,7 +60,7 @@ struct ClientProtection {
 };
 
 struct ClientAccess {
-  ClientProtection protection;
+  TransportSecurity protection;
   // For the hello. Without a login both are empty.
   std::string user;
   std::string key;

@@ -39,7 +39,7 @@ Errc code_of(std::uint32_t code) {
 
 }  // namespace
 
-Error wrong_answer() { return {Errc::kProtocol, "the answer does not belong to the request"}; }
+Error unexpected_reply() { return {Errc::kProtocol, "the answer does not belong to the request"}; }
 
 StreamDescription description_of(const wire::StreamInfo& stream) {
   StreamDescription description{.id = StreamId(stream.id()),
@@ -135,7 +135,7 @@ NodeStat stat_of(const wire::StatReply& reply) {
     const wire::CertificateStatus& certificate = reply.certificate();
     stat.certificate = {.remaining = std::chrono::milliseconds(certificate.remaining_ms()),
                         .valid = certificate.valid(),
-                        .trouble = certificate.trouble()};
+                        .error = certificate.error()};
   }
   if (reply.has_backup()) {
     const wire::BackupStatus& backup = reply.backup();
@@ -144,7 +144,7 @@ NodeStat stat_of(const wire::StatReply& reply) {
                    .exists = backup.exists(),
                    .age = std::chrono::milliseconds(backup.age_ms()),
                    .missing = backup.missing(),
-                   .trouble = backup.trouble(),
+                   .error = backup.error(),
                    .progress = backup.progress()};
   }
   for (const wire::GroupStatus& group : reply.groups()) {
@@ -161,14 +161,14 @@ NodeStat stat_of(const wire::StatReply& reply) {
     row.log_bytes = group.log_bytes();
     row.live_bytes = group.live_bytes();
     row.disk_bytes = group.has_disk_bytes() ? group.disk_bytes() : group.log_bytes();
-    row.finder_bytes = group.finder_bytes();
+    row.search_index_bytes = group.search_index_bytes();
     row.waiting_segments = group.waiting_segments();
     row.segments = group.segments();
     row.shards = group.shards();
     for (const std::uint32_t voter : group.voters()) row.voters.emplace_back(voter);
     for (const std::uint32_t learner : group.learners()) row.learners.emplace_back(learner);
-    row.damage = group.damage();
-    row.trouble = group.trouble();
+    row.corruption = group.corruption();
+    row.error = group.error();
     stat.groups.push_back(std::move(row));
   }
   return stat;

@@ -12,7 +12,7 @@
 namespace lignum::net {
 
 // The error for a reply of another kind than the request.
-[[nodiscard]] Error wrong_answer();
+[[nodiscard]] Error unexpected_reply();
 [[nodiscard]] StreamDescription description_of(const wire::StreamInfo& stream);
 // Includes the state of each shard.
 [[nodiscard]] StreamDescription description_of(const wire::DescribeStreamReply& reply);

@@ -47,11 +47,11 @@ void put(const LogId& id, peer::LogId& out) {
   out.set_index(id.index.value());
 }
 
-void put(const storage::LogMark& mark, peer::LogMark& out) {
-  put(mark.id, *out.mutable_id());
-  out.set_chain_low(mark.chain.low);
-  out.set_chain_high(mark.chain.high);
-  out.set_append_time_us(mark.append_time);
+void put(const storage::LogPosition& position, peer::LogPosition& out) {
+  put(position.id, *out.mutable_id());
+  out.set_chain_low(position.chain.low);
+  out.set_chain_high(position.chain.high);
+  out.set_append_time_us(position.append_time);
 }
 
 void put(const EntryHeader& header, peer::EntryHeader& out) {
@@ -92,7 +92,7 @@ LogId log_id_of(const peer::LogId& in) {
   return {.term = Term(in.term()), .index = Index(in.index())};
 }
 
-storage::LogMark log_mark_of(const peer::LogMark& in) {
+storage::LogPosition log_position_of(const peer::LogPosition& in) {
   return {.id = log_id_of(in.id()),
           .chain = {.low = in.chain_low(), .high = in.chain_high()},
           .append_time = in.append_time_us()};
@@ -119,16 +119,16 @@ Result<raft::Membership> membership_of(const peer::Membership& in) {
   return out;
 }
 
-Result<Entry> entry_of(const peer::EntryHeader& in, const EntryPlace& place,
-                       PayloadCutter& payload) {
+Result<Entry> entry_of(const peer::EntryHeader& in, const EntryContext& position,
+                       PayloadSplitter& payload) {
   if (in.kind() < static_cast<std::uint32_t>(EntryKind::kNoOp) ||
       in.kind() > static_cast<std::uint32_t>(EntryKind::kCommand)) {
     return broken("an entry of an unknown kind");
   }
   Entry entry{.header = header_of(in), .payload = {}};
-  entry.header.group = place.group;
-  entry.header.index = place.before.index.next();
-  if (entry.header.term < place.before.term) return broken("terms that do not rise");
+  entry.header.group = position.group;
+  entry.header.index = position.before.index.next();
+  if (entry.header.term < position.before.term) return broken("terms that do not rise");
   auto bytes = payload.cut(entry.header.payload_bytes);
   if (!bytes) return broken("an entry longer than the message");
   entry.payload = std::move(*bytes);

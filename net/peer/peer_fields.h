@@ -20,7 +20,7 @@ namespace lignum::net {
 
 void put(const ReplicaId& replica, peer::Replica& out);
 void put(const LogId& id, peer::LogId& out);
-void put(const storage::LogMark& mark, peer::LogMark& out);
+void put(const storage::LogPosition& position, peer::LogPosition& out);
 void put(const EntryHeader& header, peer::EntryHeader& out);
 void put(const raft::Membership& membership, peer::Membership& out);
 
@@ -38,15 +38,15 @@ void put(const raft::Membership& membership, peer::Membership& out);
 [[nodiscard]] std::unexpected<Error> broken(const char* what);
 
 // Splits the payload of a message into the payloads of its entries.
-class PayloadCutter {
+class PayloadSplitter {
  public:
-  explicit PayloadCutter(const Payload& payload) : payload_(payload) {}
+  explicit PayloadSplitter(const Payload& payload) : payload_(payload) {}
   std::optional<Payload> cut(std::size_t bytes) {
     if (bytes > payload_.size() - at_) return std::nullopt;
     at_ += bytes;
     return bytes == 0 ? Payload() : payload_.slice(at_ - bytes, bytes);
   }
-  [[nodiscard]] bool used_up() const { return at_ == payload_.size(); }
+  [[nodiscard]] bool exhausted() const { return at_ == payload_.size(); }
 
  private:
   const Payload& payload_;
@@ -55,18 +55,18 @@ class PayloadCutter {
 
 [[nodiscard]] ReplicaId replica_of(const peer::Replica& in);
 [[nodiscard]] LogId log_id_of(const peer::LogId& in);
-[[nodiscard]] storage::LogMark log_mark_of(const peer::LogMark& in);
+[[nodiscard]] storage::LogPosition log_position_of(const peer::LogPosition& in);
 // kProtocol if the membership is not valid.
 [[nodiscard]] Result<raft::Membership> membership_of(const peer::Membership& in);
 
 // The fields of an entry header that are not sent, because they follow from the entry's place in
 // the message.
-struct EntryPlace {
+struct EntryContext {
   GroupIncarnation group;
   LogId before;
 };
 // Decodes an entry and checks its kind, term, length and checksum. kProtocol or kCorrupt.
-[[nodiscard]] Result<Entry> entry_of(const peer::EntryHeader& in, const EntryPlace& place,
-                                     PayloadCutter& payload);
+[[nodiscard]] Result<Entry> entry_of(const peer::EntryHeader& in, const EntryContext& position,
+                                     PayloadSplitter& payload);
 
 }  // namespace lignum::net

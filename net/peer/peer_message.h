@@ -1,6 +1,6 @@
 #pragma once
 
-// The messages that nodes exchange, as plain values. All but NodeNews are about a group.
+// The messages that nodes exchange, as plain values. All but NodeGossip are about a group.
 // net/peer/raft_codec.h encodes them.
 
 #include <cstddef>
@@ -78,7 +78,7 @@ struct ClockReading {
   friend bool operator==(const ClockReading&, const ClockReading&) = default;
 };
 
-struct NodeNews {
+struct NodeGossip {
   static constexpr std::size_t kAddressesMax = 10'000;
 
   ReplicaId from;
@@ -101,19 +101,19 @@ struct NodeNews {
 // net/peer/raft_codec.h encodes them.
 
 // A run of consecutive whole batches.
-struct OldPiece {
+struct OldChunk {
   TimeUs last = 0;  // append time of the last batch
   std::uint64_t bytes = 0;
   bool one_batch = false;
-  friend bool operator==(const OldPiece&, const OldPiece&) = default;
+  friend bool operator==(const OldChunk&, const OldChunk&) = default;
 };
 // Largest number of pieces for one shard.
-inline constexpr std::size_t kOldPiecesMax = 64;
+inline constexpr std::size_t kOldChunksMax = 64;
 
 struct ShardSize {
   std::uint64_t bytes = 0;
   // The oldest records, oldest first.
-  std::vector<OldPiece> oldest;
+  std::vector<OldChunk> oldest;
   friend bool operator==(const ShardSize&, const ShardSize&) = default;
 };
 
@@ -163,14 +163,14 @@ struct PeerMessage {
   GroupIncarnation incarnation;
   // The highest stamp that the sender's node has seen in any group
   // (server/replica/clocks.h); 0 where the message does not tell.
-  TimeUs highest_stamp = 0;
+  TimeUs max_append_time = 0;
   // Only a leader sends it: the confirmed time of the group (server/replica/clocks.h).
   std::optional<std::int64_t> confirmed_us{};
   // How far the sender's wall clock is ahead of it, if that is proven.
   std::optional<std::int64_t> wall_ahead_us{};
-  std::variant<raft::Message, SnapshotOffer, SnapshotPull, SnapshotLog, SnapshotImage,
-               RepairRequest, RepairReply, RepairImageRequest, RepairImage, LeaveRequest,
-               LeaveReply, SizeReport, SizeCuts, KeyUse, StalledLearner, NodeNews>
+  std::variant<raft::Message, SnapshotOffer, SnapshotPull, SnapshotLogChunk, SnapshotFileChunk,
+               RepairRequest, RepairReply, RepairSnapshotFileRequest, RepairSnapshotFile,
+               LeaveRequest, LeaveReply, SizeReport, SizeCuts, KeyUse, StalledLearner, NodeGossip>
       body;
 
   [[nodiscard]] ReplicaId from() const {

@@ -60,7 +60,7 @@ class Encoder {
       if (!entry.payload.empty()) payload_.push_back(entry.payload);
     }
   }
-  void operator()(const raft::AppendReply& body) {
+  void operator()(const raft::AppendEntriesReply& body) {
     auto& out = *out_.mutable_append_reply();
     out.set_term(body.term.value());
     out.set_session(body.session);
@@ -86,11 +86,11 @@ class Encoder {
   void operator()(const raft::TimeoutNow& body) {
     out_.mutable_timeout_now()->set_term(body.term.value());
   }
-  void operator()(const raft::ReadRequest& body) {
+  void operator()(const raft::ReadIndexRequest& body) {
     out_.mutable_read_request()->set_term(body.term.value());
     out_.mutable_read_request()->set_id(body.id);
   }
-  void operator()(const raft::ReadReply& body) {
+  void operator()(const raft::ReadIndexReply& body) {
     out_.mutable_read_reply()->set_term(body.term.value());
     out_.mutable_read_reply()->set_id(body.id);
     out_.mutable_read_reply()->set_index(body.index.value());
@@ -102,14 +102,14 @@ class Encoder {
   std::vector<Payload>& payload_;
 };
 
-void put(const NodeNews& news, peer::NodeNews& out) {
-  CHECK(news.addresses.size() <= NodeNews::kAddressesMax);
-  out.set_wall_us(news.clock.wall_us);
-  out.set_monotonic_us(news.clock.monotonic_us);
-  if (news.clock.echo_us) out.set_echo_us(*news.clock.echo_us);
-  out.set_held_us(news.clock.held_us);
-  out.set_addresses_hash(news.addresses_hash);
-  for (const KnownAddress& each : news.addresses) {
+void put(const NodeGossip& gossip, peer::NodeGossip& out) {
+  CHECK(gossip.addresses.size() <= NodeGossip::kAddressesMax);
+  out.set_wall_us(gossip.clock.wall_us);
+  out.set_monotonic_us(gossip.clock.monotonic_us);
+  if (gossip.clock.echo_us) out.set_echo_us(*gossip.clock.echo_us);
+  out.set_held_us(gossip.clock.held_us);
+  out.set_addresses_hash(gossip.addresses_hash);
+  for (const KnownAddress& each : gossip.addresses) {
     peer::KnownAddress& known = *out.add_addresses();
     known.set_node(each.node.value());
     known.set_address(each.address);
@@ -136,35 +136,35 @@ Result<raft::AppendEntries> decode(const peer::AppendEntries& in, GroupIncarnati
                           .entries = {}};
   if (!bounded(in.previous().index())) return broken("an index out of bounds");
   out.entries.reserve(static_cast<std::size_t>(in.entries_size()));
-  PayloadCutter cutter(payload);
+  PayloadSplitter splitter(payload);
   LogId before = out.previous;
   for (const peer::EntryHeader& each : in.entries()) {
-    TRY_ASSIGN(entry, entry_of(each, {.group = group, .before = before}, cutter));
+    TRY_ASSIGN(entry, entry_of(each, {.group = group, .before = before}, splitter));
     if (entry.header.term > out.term) return broken("terms that do not rise");
     before = entry.header.id();
     out.entries.push_back(std::move(entry));
   }
-  if (!cutter.used_up()) return broken("payload that belongs to no entry");
+  if (!splitter.exhausted()) return broken("payload that belongs to no entry");
   if (out.commit > before.index) {
     return broken("a commit index beyond its entries");
   }
   return out;
 }
 
-Result<NodeNews> decode(const peer::PeerHeader& header) {
-  const peer::NodeNews& in = header.node_news();
+Result<NodeGossip> decode(const peer::PeerHeader& header) {
+  const peer::NodeGossip& in = header.node_gossip();
   for (const std::int64_t time : {in.wall_us(), in.monotonic_us(), in.echo_us(), in.held_us()}) {
     if (!is_time(time)) return broken("a time out of bounds");
   }
-  if (static_cast<std::size_t>(in.addresses_size()) > NodeNews::kAddressesMax) {
+  if (static_cast<std::size_t>(in.addresses_size()) > NodeGossip::kAddressesMax) {
     return broken("too many addresses");
   }
-  NodeNews out{.from = replica_of(header.from()),
-               .to = replica_of(header.to()),
-               .clock = {.wall_us = in.wall_us(),
-                         .monotonic_us = in.monotonic_us(),
-                         .held_us = in.held_us()},
-               .addresses_hash = in.addresses_hash()};
+  NodeGossip out{.from = replica_of(header.from()),
+                 .to = replica_of(header.to()),
+                 .clock = {.wall_us = in.wall_us(),
+                           .monotonic_us = in.monotonic_us(),
+                           .held_us = in.held_us()},
+                 .addresses_hash = in.addresses_hash()};
   if (in.has_echo_us()) out.clock.echo_us = in.echo_us();
   for (const peer::KnownAddress& each : in.addresses()) {
     out.addresses.push_back(
@@ -191,12 +191,12 @@ Result<RaftBody> decode_vote(const peer::PeerHeader& header) {
                                 .granted = in.granted()};
 }
 
-raft::AppendReply append_reply_of(const peer::AppendReply& in) {
-  raft::AppendReply out{.term = Term(in.term()),
-                        .session = in.session(),
-                        .previous = Index(in.previous()),
-                        .match = Index(in.match()),
-                        .conflict = std::nullopt};
+raft::AppendEntriesReply append_reply_of(const peer::AppendEntriesReply& in) {
+  raft::AppendEntriesReply out{.term = Term(in.term()),
+                               .session = in.session(),
+                               .previous = Index(in.previous()),
+                               .match = Index(in.match()),
+                               .conflict = std::nullopt};
   if (in.has_conflict()) out.conflict = log_id_of(in.conflict());
   return out;
 }
@@ -227,27 +227,27 @@ Result<RaftBody> decode_body(const peer::PeerHeader& header, const Payload& payl
     case Body::kTimeoutNow:
       return raft::TimeoutNow{.term = Term(header.timeout_now().term())};
     case Body::kReadRequest:
-      return raft::ReadRequest{.term = Term(header.read_request().term()),
-                               .id = header.read_request().id()};
+      return raft::ReadIndexRequest{.term = Term(header.read_request().term()),
+                                    .id = header.read_request().id()};
     case Body::kReadReply:
-      return raft::ReadReply{.term = Term(header.read_reply().term()),
-                             .id = header.read_reply().id(),
-                             .index = Index(header.read_reply().index())};
+      return raft::ReadIndexReply{.term = Term(header.read_reply().term()),
+                                  .id = header.read_reply().id(),
+                                  .index = Index(header.read_reply().index())};
     case Body::kSnapshotOffer:
     case Body::kSnapshotPull:
-    case Body::kSnapshotLog:
-    case Body::kSnapshotImage:
+    case Body::kSnapshotLogChunk:
+    case Body::kSnapshotFileChunk:
     case Body::kRepairRequest:
     case Body::kRepairReply:
-    case Body::kRepairImageRequest:
-    case Body::kRepairImage:
+    case Body::kRepairSnapshotFileRequest:
+    case Body::kRepairSnapshotFile:
     case Body::kLeaveRequest:
     case Body::kLeaveReply:
     case Body::kSizeReport:
     case Body::kSizeCuts:
     case Body::kKeyUse:
     case Body::kStalledLearner:
-    case Body::kNodeNews:
+    case Body::kNodeGossip:
     case Body::kAppendEntries:
     case Body::BODY_NOT_SET:
       break;
@@ -262,7 +262,7 @@ EncodedPeerMessage encode_peer_message(const PeerMessage& message) {
   peer::PeerHeader header;
   header.set_group(message.group.value());
   header.set_incarnation(message.incarnation.value());
-  header.set_highest_stamp_us(message.highest_stamp);
+  header.set_max_append_time_us(message.max_append_time);
   if (message.confirmed_us) header.set_confirmed_us(*message.confirmed_us);
   if (message.wall_ahead_us) header.set_wall_ahead_us(*message.wall_ahead_us);
   put(message.from(), *header.mutable_from());
@@ -270,8 +270,8 @@ EncodedPeerMessage encode_peer_message(const PeerMessage& message) {
   if (const auto* const sent = std::get_if<raft::Message>(&message.body)) {
     header.set_recovery(sent->recovery);
     std::visit(Encoder(message.incarnation, header, encoded.payload), sent->body);
-  } else if (const auto* const news = std::get_if<NodeNews>(&message.body)) {
-    put(*news, *header.mutable_node_news());
+  } else if (const auto* const gossip = std::get_if<NodeGossip>(&message.body)) {
+    put(*gossip, *header.mutable_node_gossip());
   } else {
     encode_snapshot(message, header, encoded.payload);
   }
@@ -285,13 +285,13 @@ Result<PeerMessage> decode_peer_message(Bytes bytes, const Payload& payload) {
     return broken("it does not parse");
   }
   if (!bounded(header.recovery())) return broken("a recovery out of bounds");
-  if (!is_time(header.highest_stamp_us()) || !is_time(header.confirmed_us()) ||
+  if (!is_time(header.max_append_time_us()) || !is_time(header.confirmed_us()) ||
       !is_time(header.wall_ahead_us())) {
     return broken("a time out of bounds");
   }
   PeerMessage message{.group = GroupId(header.group()),
                       .incarnation = GroupIncarnation(header.incarnation()),
-                      .highest_stamp = header.highest_stamp_us(),
+                      .max_append_time = header.max_append_time_us(),
                       .body = {}};
   if (header.has_confirmed_us()) message.confirmed_us = header.confirmed_us();
   if (header.has_wall_ahead_us()) message.wall_ahead_us = header.wall_ahead_us();
@@ -299,10 +299,10 @@ Result<PeerMessage> decode_peer_message(Bytes bytes, const Payload& payload) {
     TRY(decode_snapshot(header, payload, message));
     return message;
   }
-  if (header.has_node_news()) {
+  if (header.has_node_gossip()) {
     if (!payload.empty()) return broken("payload that belongs to no entry");
-    TRY_ASSIGN(news, decode(header));
-    message.body = std::move(news);
+    TRY_ASSIGN(gossip, decode(header));
+    message.body = std::move(gossip);
     return message;
   }
   TRY_ASSIGN(body, decode_body(header, payload));

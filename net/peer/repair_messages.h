@@ -35,20 +35,20 @@
 namespace lignum::net {
 
 // Largest number of bytes of entries in one reply, as in a piece of a snapshot.
-inline constexpr std::size_t kRepairPieceBytes = kSnapshotPieceBytes;
+inline constexpr std::size_t kRepairChunkBytes = kSnapshotChunkBytes;
 
 struct RepairRequest {
   ReplicaId from;
   ReplicaId to;
   // Identifies the request in its reply.
   std::uint64_t number = 0;
-  storage::LogMark after;
+  storage::LogPosition after;
   // Last entry of the missing range. Empty: up to the end of a leader's log.
   std::optional<Index> last;
 };
 
 struct RepairReply {
-  enum class Answer : std::uint8_t {
+  enum class RepairStatus : std::uint8_t {
     kNothing,  // the member does not have the entries, is busy, or may not answer
     kItems,    // `items` follow `after`
     kEnd,      // leader only: its log ends at `after`, or has another history there
@@ -60,25 +60,25 @@ struct RepairReply {
   // As raft::Message::recovery. A requester that knows a newer recovery ignores what this member
   // says about the end of the log.
   std::uint64_t recovery = 0;
-  Answer answer = Answer::kNothing;
-  storage::LogMark after;
+  RepairStatus status = RepairStatus::kNothing;
+  storage::LogPosition after;
   // Leader only: the last entry of its log. For kCleaned: the entry before its first one.
   Index end;
-  std::vector<storage::KeptItem> items;
+  std::vector<storage::RetainedItem> items;
 };
 
-struct RepairImageRequest {
+struct RepairSnapshotFileRequest {
   ReplicaId from;
   ReplicaId to;
   std::uint64_t number = 0;
   // The image must contain at least this entry.
   Index least;
   // The image whose transfer has begun. Empty: the newest one.
-  std::optional<LogId> image;
+  std::optional<LogId> snapshot_file;
   std::uint64_t from_byte = 0;
 };
 
-struct RepairImage {
+struct RepairSnapshotFile {
   ReplicaId from;
   ReplicaId to;
   std::uint64_t number = 0;
@@ -86,9 +86,9 @@ struct RepairImage {
   std::uint64_t recovery = 0;
   // If this is not the requested image, that one no longer exists, and this is the beginning of a
   // newer one.
-  LogId image;
+  LogId snapshot_file;
   // 0: there is no suitable image now.
-  std::uint64_t image_bytes = 0;
+  std::uint64_t snapshot_file_bytes = 0;
   std::uint64_t from_byte = 0;
   Payload bytes;
 };

@@ -30,7 +30,7 @@ class Encoder {
 
   // Encoded by raft_codec.cc.
   void operator()(const raft::Message& /*message*/) { CHECK(false); }
-  void operator()(const NodeNews& /*news*/) { CHECK(false); }
+  void operator()(const NodeGossip& /*news*/) { CHECK(false); }
   void operator()(const SnapshotOffer& body) {
     CHECK(body.snapshot.id == body.last.id);
     auto& out = *out_.mutable_snapshot_offer();
@@ -39,7 +39,7 @@ class Encoder {
     out_.set_recovery(body.recovery);
     put(body.last, *out.mutable_last());
     put(body.snapshot.membership, *out.mutable_membership());
-    out.set_image_bytes(body.image_bytes);
+    out.set_snapshot_file_bytes(body.snapshot_file_bytes);
   }
   void operator()(const SnapshotPull& body) {
     CHECK(body.known.size() <= kSnapshotKnownMax);
@@ -47,18 +47,18 @@ class Encoder {
     out.set_session(body.session);
     put(body.snapshot, *out.mutable_snapshot());
     out.set_want(static_cast<std::uint32_t>(body.want));
-    for (const storage::LogMark& each : body.known) put(each, *out.add_known());
-    out.set_image_from(body.image_from);
+    for (const storage::LogPosition& each : body.known) put(each, *out.add_known());
+    out.set_snapshot_file_from(body.snapshot_file_from);
   }
-  void operator()(const SnapshotLog& body) {
-    auto& out = *out_.mutable_snapshot_log();
+  void operator()(const SnapshotLogChunk& body) {
+    auto& out = *out_.mutable_snapshot_log_chunk();
     out.set_session(body.session);
     put(body.snapshot, *out.mutable_snapshot());
     put(body.after, *out.mutable_after());
     put_items(body.items, out);
   }
-  void operator()(const SnapshotImage& body) {
-    auto& out = *out_.mutable_snapshot_image();
+  void operator()(const SnapshotFileChunk& body) {
+    auto& out = *out_.mutable_snapshot_file_chunk();
     out.set_session(body.session);
     put(body.snapshot, *out.mutable_snapshot());
     out.set_from(body.from_byte);
@@ -74,24 +74,24 @@ class Encoder {
     auto& out = *out_.mutable_repair_reply();
     out_.set_recovery(body.recovery);
     out.set_number(body.number);
-    out.set_answer(static_cast<std::uint32_t>(body.answer));
+    out.set_status(static_cast<std::uint32_t>(body.status));
     put(body.after, *out.mutable_after());
     out.set_end(body.end.value());
     put_items(body.items, out);
   }
-  void operator()(const RepairImageRequest& body) {
-    auto& out = *out_.mutable_repair_image_request();
+  void operator()(const RepairSnapshotFileRequest& body) {
+    auto& out = *out_.mutable_repair_snapshot_file_request();
     out.set_number(body.number);
     out.set_least(body.least.value());
-    if (body.image) put(*body.image, *out.mutable_image());
+    if (body.snapshot_file) put(*body.snapshot_file, *out.mutable_snapshot_file());
     out.set_from(body.from_byte);
   }
-  void operator()(const RepairImage& body) {
-    auto& out = *out_.mutable_repair_image();
+  void operator()(const RepairSnapshotFile& body) {
+    auto& out = *out_.mutable_repair_snapshot_file();
     out_.set_recovery(body.recovery);
     out.set_number(body.number);
-    put(body.image, *out.mutable_image());
-    out.set_image_bytes(body.image_bytes);
+    put(body.snapshot_file, *out.mutable_snapshot_file());
+    out.set_snapshot_file_bytes(body.snapshot_file_bytes);
     out.set_from(body.from_byte);
     if (!body.bytes.empty()) payload_.push_back(body.bytes);
   }
@@ -109,11 +109,11 @@ class Encoder {
       out.set_shard(shard.key.shard.value());
       out.set_cut_us(shard.cut);
       out.set_bytes(shard.size.bytes);
-      for (const OldPiece& piece : shard.size.oldest) {
-        peer::OldPiece& old = *out.add_oldest();
-        old.set_last_us(piece.last);
-        old.set_bytes(piece.bytes);
-        old.set_one_batch(piece.one_batch);
+      for (const OldChunk& chunk : shard.size.oldest) {
+        peer::OldChunk& old = *out.add_oldest();
+        old.set_last_us(chunk.last);
+        old.set_bytes(chunk.bytes);
+        old.set_one_batch(chunk.one_batch);
       }
     }
     out_.mutable_size_report();
@@ -138,9 +138,9 @@ class Encoder {
 
  private:
   template <class Out>
-  void put_items(const std::vector<storage::KeptItem>& items, Out& out) {
+  void put_items(const std::vector<storage::RetainedItem>& items, Out& out) {
     CHECK(items.size() <= kSnapshotItemsMax);
-    for (const storage::KeptItem& item : items) {
+    for (const storage::RetainedItem& item : items) {
       if (item.skip_to) {
         put(*item.skip_to, *out.add_items()->mutable_skip_to());
         continue;
@@ -157,13 +157,15 @@ class Encoder {
   std::vector<Payload>& payload_;
 };
 
-bool bounded(const storage::LogMark& mark) { return net::bounded(mark.id.index.value()); }
+bool bounded(const storage::LogPosition& position) {
+  return net::bounded(position.id.index.value());
+}
 
 Result<void> decode(const peer::SnapshotOffer& in, SnapshotOffer& out) {
   out.term = Term(in.term());
   out.session = in.session();
-  out.last = log_mark_of(in.last());
-  out.image_bytes = in.image_bytes();
+  out.last = log_position_of(in.last());
+  out.snapshot_file_bytes = in.snapshot_file_bytes();
   if (!bounded(out.last)) return broken("an index out of bounds");
   if (!net::bounded(in.term()) || out.last.id.term > out.term) {
     return broken("a term out of bounds");
@@ -177,38 +179,38 @@ Result<void> decode(const peer::SnapshotPull& in, SnapshotPull& out) {
   if (static_cast<std::size_t>(in.known_size()) > kSnapshotKnownMax) {
     return broken("too many places of a log");
   }
-  if (in.want() > static_cast<std::uint32_t>(SnapshotPull::Want::kImage)) {
+  if (in.want() > static_cast<std::uint32_t>(SnapshotPull::Want::kSnapshotFile)) {
     return broken("an unknown want");
   }
   out.session = in.session();
   out.snapshot = log_id_of(in.snapshot());
   out.want = static_cast<SnapshotPull::Want>(in.want());
-  for (const peer::LogMark& each : in.known()) {
-    out.known.push_back(log_mark_of(each));
+  for (const peer::LogPosition& each : in.known()) {
+    out.known.push_back(log_position_of(each));
     if (!bounded(out.known.back())) return broken("an index out of bounds");
   }
   if (out.want == SnapshotPull::Want::kLog && out.known.size() != 1) {
     return broken("a pull of entries after more or less than one place");
   }
-  out.image_from = in.image_from();
+  out.snapshot_file_from = in.snapshot_file_from();
   return {};
 }
 
-// Decodes the items after `after` from a SnapshotLog or a RepairReply.
+// Decodes the items after `after` from a SnapshotLogChunk or a RepairReply.
 template <class In>
-Result<std::vector<storage::KeptItem>> items_of(const In& in, const EntryPlace& after,
-                                                const Payload& payload) {
+Result<std::vector<storage::RetainedItem>> items_of(const In& in, const EntryContext& after,
+                                                    const Payload& payload) {
   if (static_cast<std::size_t>(in.items_size()) > kSnapshotItemsMax) {
     return broken("too many items");
   }
-  std::vector<storage::KeptItem> items;
-  PayloadCutter cutter(payload);
+  std::vector<storage::RetainedItem> items;
+  PayloadSplitter splitter(payload);
   LogId before = after.before;
   items.reserve(static_cast<std::size_t>(in.items_size()));
   for (const peer::SnapshotItem& each : in.items()) {
-    storage::KeptItem item;
+    storage::RetainedItem item;
     if (each.has_skip_to()) {
-      item.skip_to = log_mark_of(each.skip_to());
+      item.skip_to = log_position_of(each.skip_to());
       if (!bounded(*item.skip_to) || item.skip_to->id.index <= before.index ||
           item.skip_to->id.term < before.term) {
         return broken("a hole that leads backwards");
@@ -216,21 +218,21 @@ Result<std::vector<storage::KeptItem>> items_of(const In& in, const EntryPlace& 
       before = item.skip_to->id;
     } else {
       if (!each.has_entry()) return broken("an item that this build does not know");
-      TRY_ASSIGN(entry, entry_of(each.entry(), {.group = after.group, .before = before}, cutter));
+      TRY_ASSIGN(entry, entry_of(each.entry(), {.group = after.group, .before = before}, splitter));
       item.entry = std::move(entry);
       before = item.entry.header.id();
     }
     items.push_back(std::move(item));
   }
-  if (!cutter.used_up()) return broken("payload that belongs to no entry");
+  if (!splitter.exhausted()) return broken("payload that belongs to no entry");
   return items;
 }
 
-Result<void> decode(const peer::SnapshotLog& in, GroupIncarnation group, const Payload& payload,
-                    SnapshotLog& out) {
+Result<void> decode(const peer::SnapshotLogChunk& in, GroupIncarnation group,
+                    const Payload& payload, SnapshotLogChunk& out) {
   out.session = in.session();
   out.snapshot = log_id_of(in.snapshot());
-  out.after = log_mark_of(in.after());
+  out.after = log_position_of(in.after());
   if (!bounded(out.after)) return broken("an index out of bounds");
   TRY_ASSIGN(items, items_of(in, {.group = group, .before = out.after.id}, payload));
   out.items = std::move(items);
@@ -239,7 +241,7 @@ Result<void> decode(const peer::SnapshotLog& in, GroupIncarnation group, const P
 
 Result<void> decode(const peer::RepairRequest& in, RepairRequest& out) {
   out.number = in.number();
-  out.after = log_mark_of(in.after());
+  out.after = log_position_of(in.after());
   if (!bounded(out.after)) return broken("an index out of bounds");
   if (!in.has_last()) return {};
   if (in.last() <= out.after.id.index.value() || !net::bounded(in.last())) {
@@ -251,12 +253,12 @@ Result<void> decode(const peer::RepairRequest& in, RepairRequest& out) {
 
 Result<void> decode(const peer::RepairReply& in, GroupIncarnation group, const Payload& payload,
                     RepairReply& out) {
-  if (in.answer() > static_cast<std::uint32_t>(RepairReply::Answer::kCleaned)) {
+  if (in.status() > static_cast<std::uint32_t>(RepairReply::RepairStatus::kCleaned)) {
     return broken("an unknown answer");
   }
   out.number = in.number();
-  out.answer = static_cast<RepairReply::Answer>(in.answer());
-  out.after = log_mark_of(in.after());
+  out.status = static_cast<RepairReply::RepairStatus>(in.status());
+  out.after = log_position_of(in.after());
   out.end = Index(in.end());
   if (!bounded(out.after) || !net::bounded(in.end())) return broken("an index out of bounds");
   TRY_ASSIGN(items, items_of(in, {.group = group, .before = out.after.id}, payload));
@@ -264,23 +266,26 @@ Result<void> decode(const peer::RepairReply& in, GroupIncarnation group, const P
   return {};
 }
 
-Result<void> decode(const peer::RepairImage& in, const Payload& payload, RepairImage& out) {
-  if (payload.size() > kSnapshotPieceBytes) return broken("a piece that is too large");
+Result<void> decode(const peer::RepairSnapshotFile& in, const Payload& payload,
+                    RepairSnapshotFile& out) {
+  if (payload.size() > kSnapshotChunkBytes) return broken("a piece that is too large");
   out.number = in.number();
-  out.image = log_id_of(in.image());
-  out.image_bytes = in.image_bytes();
+  out.snapshot_file = log_id_of(in.snapshot_file());
+  out.snapshot_file_bytes = in.snapshot_file_bytes();
   out.from_byte = in.from();
-  if (out.from_byte > out.image_bytes || payload.size() > out.image_bytes - out.from_byte) {
+  if (out.from_byte > out.snapshot_file_bytes ||
+      payload.size() > out.snapshot_file_bytes - out.from_byte) {
     return broken("a piece that leads behind the end");
   }
   out.bytes = payload;
   return {};
 }
 
-RepairImageRequest image_request_of(const peer::RepairImageRequest& in, const ReplicaId& from,
-                                    const ReplicaId& to) {
-  RepairImageRequest out{.from = from, .to = to, .number = in.number(), .least = Index(in.least())};
-  if (in.has_image()) out.image = log_id_of(in.image());
+RepairSnapshotFileRequest snapshot_file_request_of(const peer::RepairSnapshotFileRequest& in,
+                                                   const ReplicaId& from, const ReplicaId& to) {
+  RepairSnapshotFileRequest out{
+      .from = from, .to = to, .number = in.number(), .least = Index(in.least())};
+  if (in.has_snapshot_file()) out.snapshot_file = log_id_of(in.snapshot_file());
   out.from_byte = in.from();
   return out;
 }
@@ -292,7 +297,7 @@ Result<SizeReport> size_report_of(const peer::SizeReport& in, const ReplicaId& f
     return broken("too many shards");
   }
   for (const peer::SizedShard& each : in.shards()) {
-    if (static_cast<std::size_t>(each.oldest_size()) > kOldPiecesMax) {
+    if (static_cast<std::size_t>(each.oldest_size()) > kOldChunksMax) {
       return broken("too many pieces of a shard");
     }
     if (!is_time(each.cut_us())) return broken("a time out of bounds");
@@ -301,12 +306,12 @@ Result<SizeReport> size_report_of(const peer::SizeReport& in, const ReplicaId& f
     shard.cut = each.cut_us();
     shard.size.bytes = each.bytes();
     std::uint64_t left = each.bytes();
-    for (const peer::OldPiece& piece : each.oldest()) {
-      if (piece.bytes() > left) return broken("pieces that are larger than their shard");
-      if (!is_time(piece.last_us())) return broken("a time out of bounds");
-      left -= piece.bytes();
+    for (const peer::OldChunk& chunk : each.oldest()) {
+      if (chunk.bytes() > left) return broken("pieces that are larger than their shard");
+      if (!is_time(chunk.last_us())) return broken("a time out of bounds");
+      left -= chunk.bytes();
       shard.size.oldest.push_back(
-          {.last = piece.last_us(), .bytes = piece.bytes(), .one_batch = piece.one_batch()});
+          {.last = chunk.last_us(), .bytes = chunk.bytes(), .one_batch = chunk.one_batch()});
     }
   }
   return out;
@@ -332,7 +337,7 @@ Result<SizeCuts> size_cuts_of(const peer::SizeCuts& in, const ReplicaId& from,
 }
 
 // Messages about members, sizes and keys. Returns false if it is another one.
-Result<bool> decode_news(const peer::PeerHeader& header, PeerMessage& message) {
+Result<bool> decode_gossip(const peer::PeerHeader& header, PeerMessage& message) {
   const ReplicaId from = replica_of(header.from());
   const ReplicaId to = replica_of(header.to());
   if (header.has_leave_request()) {
@@ -364,9 +369,10 @@ Result<bool> decode_news(const peer::PeerHeader& header, PeerMessage& message) {
 }  // namespace
 
 bool holds_snapshot(const peer::PeerHeader& header) {
-  return header.has_snapshot_offer() || header.has_snapshot_pull() || header.has_snapshot_log() ||
-         header.has_snapshot_image() || header.has_repair_request() || header.has_repair_reply() ||
-         header.has_repair_image_request() || header.has_repair_image() ||
+  return header.has_snapshot_offer() || header.has_snapshot_pull() ||
+         header.has_snapshot_log_chunk() || header.has_snapshot_file_chunk() ||
+         header.has_repair_request() || header.has_repair_reply() ||
+         header.has_repair_snapshot_file_request() || header.has_repair_snapshot_file() ||
          header.has_leave_request() || header.has_leave_reply() || header.has_size_report() ||
          header.has_size_cuts() || header.has_key_use() || header.has_stalled_learner();
 }
@@ -380,9 +386,9 @@ Result<void> decode_snapshot(const peer::PeerHeader& header, const Payload& payl
                              PeerMessage& message) {
   const ReplicaId from = replica_of(header.from());
   const ReplicaId to = replica_of(header.to());
-  if (header.has_snapshot_log()) {
-    SnapshotLog out{.from = from, .to = to};
-    TRY(decode(header.snapshot_log(), message.incarnation, payload, out));
+  if (header.has_snapshot_log_chunk()) {
+    SnapshotLogChunk out{.from = from, .to = to};
+    TRY(decode(header.snapshot_log_chunk(), message.incarnation, payload, out));
     message.body = std::move(out);
     return {};
   }
@@ -392,27 +398,27 @@ Result<void> decode_snapshot(const peer::PeerHeader& header, const Payload& payl
     message.body = std::move(out);
     return {};
   }
-  if (header.has_snapshot_image()) {
-    if (payload.size() > kSnapshotPieceBytes) return broken("a piece that is too large");
-    message.body = SnapshotImage{.from = from,
-                                 .to = to,
-                                 .session = header.snapshot_image().session(),
-                                 .snapshot = log_id_of(header.snapshot_image().snapshot()),
-                                 .from_byte = header.snapshot_image().from(),
-                                 .bytes = payload};
+  if (header.has_snapshot_file_chunk()) {
+    if (payload.size() > kSnapshotChunkBytes) return broken("a piece that is too large");
+    message.body = SnapshotFileChunk{.from = from,
+                                     .to = to,
+                                     .session = header.snapshot_file_chunk().session(),
+                                     .snapshot = log_id_of(header.snapshot_file_chunk().snapshot()),
+                                     .from_byte = header.snapshot_file_chunk().from(),
+                                     .bytes = payload};
     return {};
   }
-  if (header.has_repair_image()) {
-    RepairImage out{.from = from, .to = to, .recovery = header.recovery()};
-    TRY(decode(header.repair_image(), payload, out));
+  if (header.has_repair_snapshot_file()) {
+    RepairSnapshotFile out{.from = from, .to = to, .recovery = header.recovery()};
+    TRY(decode(header.repair_snapshot_file(), payload, out));
     message.body = std::move(out);
     return {};
   }
   if (!payload.empty()) return broken("payload that belongs to no entry");
-  TRY_ASSIGN(is_news, decode_news(header, message));
-  if (is_news) return {};
-  if (header.has_repair_image_request()) {
-    message.body = image_request_of(header.repair_image_request(), from, to);
+  TRY_ASSIGN(is_gossip, decode_gossip(header, message));
+  if (is_gossip) return {};
+  if (header.has_repair_snapshot_file_request()) {
+    message.body = snapshot_file_request_of(header.repair_snapshot_file_request(), from, to);
     return {};
   }
   if (header.has_snapshot_offer()) {

@@ -5,11 +5,11 @@
 //
 //     leader                                   follower
 //       offer (image of I, log up to I) ---->
-//                                        <---- pull kPlace (places that it knows)
+//                                        <---- pull kPosition (places that it knows)
 //       log, without items: begin there ---->
 //                                        <---- pull kLog (after that) ... until I
 //       log (items) ------------------------>
-//                                        <---- pull kImage (from byte) ... until its end
+//                                        <---- pull kSnapshotFile (from byte) ... until its end
 //       image (bytes) ---------------------->
 //
 // The follower then passes raft::InstallSnapshot to its own core, whose reply goes to the leader.
@@ -30,12 +30,12 @@ namespace lignum::net {
 
 // Largest number of bytes of entries, or of an image, in one piece. A single larger entry is sent
 // alone.
-inline constexpr std::size_t kSnapshotPieceBytes = std::size_t{1} << 20;
+inline constexpr std::size_t kSnapshotChunkBytes = std::size_t{1} << 20;
 // Largest number of log positions in one pull.
 inline constexpr std::size_t kSnapshotKnownMax = 64;
 // Largest number of items in one piece: the smallest entry counts 160 bytes, and a hole may precede
 // each.
-inline constexpr std::size_t kSnapshotItemsMax = 2 * (kSnapshotPieceBytes / 160 + 2);
+inline constexpr std::size_t kSnapshotItemsMax = 2 * (kSnapshotChunkBytes / 160 + 2);
 
 struct SnapshotOffer {
   ReplicaId from;
@@ -46,38 +46,38 @@ struct SnapshotOffer {
   std::uint64_t recovery = 0;
   // snapshot.id must equal last.id.
   raft::Snapshot snapshot;
-  storage::LogMark last;
-  std::uint64_t image_bytes = 0;
+  storage::LogPosition last;
+  std::uint64_t snapshot_file_bytes = 0;
 };
 
 struct SnapshotPull {
   enum class Want : std::uint8_t {
-    kNothing,  // the follower is still busy with the last piece; do not give up
-    kPlace,    // which of the `known` positions (newest first) the leader's log shares
-    kLog,      // the items after the single position in `known`
-    kImage,    // the bytes from `image_from` on
+    kNothing,       // the follower is still busy with the last piece; do not give up
+    kPosition,      // which of the `known` positions (newest first) the leader's log shares
+    kLog,           // the items after the single position in `known`
+    kSnapshotFile,  // the bytes from `snapshot_file_from` on
   };
   ReplicaId from;
   ReplicaId to;
   raft::Session session = 0;
   LogId snapshot;
   Want want = Want::kNothing;
-  std::vector<storage::LogMark> known;
-  std::uint64_t image_from = 0;
+  std::vector<storage::LogPosition> known;
+  std::uint64_t snapshot_file_from = 0;
 };
 
-struct SnapshotLog {
+struct SnapshotLogChunk {
   ReplicaId from;
   ReplicaId to;
   raft::Session session = 0;
   LogId snapshot;
-  // Reply to kPlace: the shared position, without items; index 0 if there is none. Reply to kLog:
-  // the position before `items`.
-  storage::LogMark after;
-  std::vector<storage::KeptItem> items;
+  // Reply to kPosition: the shared position, without items; index 0 if there is none. Reply to
+  // kLog: the position before `items`.
+  storage::LogPosition after;
+  std::vector<storage::RetainedItem> items;
 };
 
-struct SnapshotImage {
+struct SnapshotFileChunk {
   ReplicaId from;
   ReplicaId to;
   raft::Session session = 0;

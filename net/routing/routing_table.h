@@ -68,7 +68,7 @@ struct NodeRoute {
   std::string address;
   // Identify its latest known start; see NodeHello in net/proto/client.proto.
   std::uint64_t start = 0;
-  std::uint64_t start_mark = 0;
+  std::uint64_t boot_id = 0;
   std::uint32_t command_version = 0;
   // Nodes of one zone may fail together. Empty: a zone of its own.
   std::string zone{};

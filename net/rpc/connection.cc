@@ -56,9 +56,9 @@ class TurnService final : public asio::execution_context::service {
   // NOLINTNEXTLINE(*-identifier-naming,*-non-const-global-variables): as Asio requires.
   static inline asio::execution_context::id id;
 
-  explicit TurnService(asio::io_context& lane)
-      : service(lane),
-        scheduler([&lane](TurnScheduler::Task task) { asio::post(lane, std::move(task)); }) {}
+  explicit TurnService(asio::io_context& reactor)
+      : service(reactor),
+        scheduler([&reactor](TurnScheduler::Task task) { asio::post(reactor, std::move(task)); }) {}
   void shutdown() override {}
 
   TurnScheduler scheduler;
@@ -72,18 +72,17 @@ TurnScheduler& scheduler_of(tcp::socket& socket) {
 
 }  // namespace
 
-Connection::Connection(tcp::socket socket, ConnectionFacts facts,
-                       const SessionFactory& make_session, ConnectionCounters& counters,
-                       std::move_only_function<void()> on_closed)
+Connection::Connection(tcp::socket socket, ConnectionInfo info, const SessionFactory& make_session,
+                       ConnectionCounters& counters, std::move_only_function<void()> on_closed)
     : socket_(std::move(socket)),
       turns_(scheduler_of(socket_)),
       closed_(std::make_shared<std::atomic<bool>>(false)),
-      facts_(std::move(facts)),
+      info_(std::move(info)),
       make_session_(make_session),
       counters_(counters),
       on_closed_(std::move(on_closed)) {
-  facts_.closed = closed_;
-  facts_.turn_is_over = [this] { return steady_moment() - turn_start_ >= TurnScheduler::kQuantum; };
+  info_.closed = closed_;
+  info_.turn_is_over = [this] { return steady_moment() - turn_start_ >= TurnScheduler::kQuantum; };
 }
 
 Connection::~Connection() {
@@ -93,7 +92,7 @@ Connection::~Connection() {
 
 void Connection::start() {
   // A session calls this only before close(), which the destructor calls: this object still exists.
-  session_ = make_session_(facts_, [this] {
+  session_ = make_session_(info_, [this] {
     asio::post(socket_.get_executor(), [weak = weak_from_this()] {
       if (const auto self = weak.lock()) self->pump();
     });
@@ -146,13 +145,13 @@ void Connection::on_tick(Moment now, const LoginSlots& logins, bool requires_log
 }
 
 bool Connection::misses_login(Moment now, const LoginSlots& logins, bool requires_login) {
-  constexpr Moment kTrialDeadline = 2 * kSecond;
-  if (session_->is_trusted() || !(requires_login || facts_.on_trial)) {
+  constexpr Moment kProvisionalDeadline = 2 * kSecond;
+  if (session_->is_trusted() || !(requires_login || info_.provisional)) {
     slot_.reset();
     return false;
   }
   if (slot_) return now >= login_end_;
-  login_end_ = now + (requires_login ? kLoginDeadline : kTrialDeadline);
+  login_end_ = now + (requires_login ? kLoginDeadline : kProvisionalDeadline);
   auto evict = [executor = socket_.get_executor(), weak = weak_from_this()] {
     asio::post(executor, [weak] {
       const auto self = weak.lock();
@@ -190,15 +189,15 @@ asio::awaitable<void> Connection::run_reading(std::shared_ptr<Connection> self) 
         continue;
       }
     }
-    const std::span<std::byte> room = self->session_->prepare();
+    const std::span<std::byte> space = self->session_->prepare();
     const auto [error, bytes] =
-        co_await socket.async_read_some(asio::buffer(room.data(), room.size()), kAwait);
+        co_await socket.async_read_some(asio::buffer(space.data(), space.size()), kAwait);
     self->on_read(error, bytes);
   }
-  std::array<std::byte, 1024> rubbish{};
+  std::array<std::byte, 1024> discarded{};
   while (!self->closed() && self->lingering_) {
     const auto [error, bytes] =
-        co_await socket.async_read_some(asio::buffer(rubbish.data(), rubbish.size()), kAwait);
+        co_await socket.async_read_some(asio::buffer(discarded.data(), discarded.size()), kAwait);
     if (error && error != asio::error::operation_aborted) self->close();
   }
   self->reading_ = false;
@@ -256,7 +255,7 @@ bool Connection::advance_session() {
     // Output that left may have lifted a bound, and requests that were read before may wait there.
     const bool lifted = at_bound && !closed() && !lingering_ && session_->wants_read();
     if (!more && !lifted) return true;
-    if (facts_.turn_is_over()) break;
+    if (info_.turn_is_over()) break;
   }
   return false;
 }
@@ -275,12 +274,12 @@ void Connection::flush(bool more) {
 }
 
 bool Connection::write_some() {
-  std::array<Bytes, kGatherMax> pieces;
-  const std::size_t count = session_->output(pieces);
+  std::array<Bytes, kGatherMax> buffers;
+  const std::size_t count = session_->output(buffers);
   if (count == 0) return false;
   gathered_.clear();
-  for (const Bytes& piece : std::span(pieces).first(count)) {
-    gathered_.emplace_back(piece.data(), piece.size());
+  for (const Bytes& buffer : std::span(buffers).first(count)) {
+    gathered_.emplace_back(buffer.data(), buffer.size());
   }
   error_code error;
   const std::size_t bytes = socket_.write_some(gathered_, error);

@@ -20,7 +20,7 @@ namespace lignum::net {
 
 // A server connection: passes bytes between a socket and its Session.
 //
-// Created by a ListenerLane, and also kept alive by its own pending operations. All methods are
+// Created by a ListenerReactor, and also kept alive by its own pending operations. All methods are
 // called on the lane. There are at most two coroutines: run_reading runs while the session wants to
 // read, run_writing while the socket accepts no more bytes. Output is written at once, as much as
 // possible with one system call. The session checks deadlines when the lane ticks. Closing the
@@ -34,7 +34,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
 
   // Sets `facts.closed`. `on_closed` is called once, on the lane, possibly while the lane iterates
   // over its connections, so it must not remove the connection.
-  Connection(boost::asio::ip::tcp::socket socket, ConnectionFacts facts,
+  Connection(boost::asio::ip::tcp::socket socket, ConnectionInfo info,
              const SessionFactory& make_session, ConnectionCounters& counters,
              std::move_only_function<void()> on_closed);
   ~Connection();
@@ -83,7 +83,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   // When the present turn began.
   Moment turn_start_ = 0;
   std::shared_ptr<std::atomic<bool>> closed_;
-  ConnectionFacts facts_;
+  ConnectionInfo info_;
   const SessionFactory& make_session_;
   ConnectionCounters& counters_;
   std::move_only_function<void()> on_closed_;

@@ -41,27 +41,27 @@
 
 namespace lignum::net {
 
-ConnectionCensus::Admission ConnectionCensus::admit(const std::string& address, bool local) {
+ConnectionLimiter::Admission ConnectionLimiter::admit(const std::string& address, bool local) {
   const MutexLock lock(mutex_);
   std::size_t& same_address = per_address_[address];
-  const bool fits = total_ - trials_ < caps_.connections_max &&
+  const bool fits = total_ - provisional_count_ < caps_.connections_max &&
                     (local || same_address < caps_.connections_per_address_max);
   ++total_;
   ++same_address;
-  if (!fits) ++trials_;
-  return fits ? Admission::kAdmitted : Admission::kOnTrial;
+  if (!fits) ++provisional_count_;
+  return fits ? Admission::kAdmitted : Admission::kProvisional;
 }
 
-void ConnectionCensus::leave(const std::string& address, Admission admission) {
+void ConnectionLimiter::leave(const std::string& address, Admission admission) {
   const MutexLock lock(mutex_);
-  if (admission == Admission::kOnTrial) --trials_;
+  if (admission == Admission::kProvisional) --provisional_count_;
   const auto found = per_address_.find(address);
   CHECK(found != per_address_.end() && total_ > 0);
   if (--found->second == 0) per_address_.erase(found);
   if (--total_ == 0) empty_.notify_all();
 }
 
-bool ConnectionCensus::wait_empty(std::chrono::milliseconds deadline) {
+bool ConnectionLimiter::wait_empty(std::chrono::milliseconds deadline) {
   const auto end = std::chrono::steady_clock::now() + deadline;
   const MutexLock lock(mutex_);
   while (total_ > 0) {
@@ -77,33 +77,33 @@ namespace {
 // Owned by Listener and by its own posted tasks. One timer serves all connections: at each tick
 // every session checks its deadlines. Without connections the timer stops. All methods except the
 // constructor are called on the lane.
-class ListenerLane : public std::enable_shared_from_this<ListenerLane> {
+class ListenerReactor : public std::enable_shared_from_this<ListenerReactor> {
  public:
   // Shared by all lanes of a listener, and outlives them.
   struct Shared {
     Shared(SessionFactory sessions, const ListenerOptions& options)
         : make_session(std::move(sessions)),
-          census({.connections_max = options.connections_max,
-                  .connections_per_address_max = options.connections_per_address_max}),
+          limiter({.connections_max = options.connections_max,
+                   .connections_per_address_max = options.connections_per_address_max}),
           tick(options.tick),
           logins(options.logins),
           requires_login(options.requires_login) {}
 
     const SessionFactory make_session;
-    ConnectionCensus census;
+    ConnectionLimiter limiter;
     ConnectionCounters counters;
     const std::chrono::milliseconds tick;
     const LoginSlots logins;
     const std::function<bool()> requires_login;
   };
 
-  ListenerLane(boost::asio::io_context& context, std::shared_ptr<Shared> shared)
+  ListenerReactor(boost::asio::io_context& context, std::shared_ptr<Shared> shared)
       : context_(context), shared_(std::move(shared)), timer_(context) {}
 
   [[nodiscard]] boost::asio::io_context& context() { return context_; }
 
   // Adds a connection that the census has admitted. Calls leave() of the census when it is closed.
-  void add(boost::asio::ip::tcp::socket socket, ConnectionFacts facts, std::string address);
+  void add(boost::asio::ip::tcp::socket socket, ConnectionInfo info, std::string address);
   void drain();
   void close();
 
@@ -111,10 +111,10 @@ class ListenerLane : public std::enable_shared_from_this<ListenerLane> {
   struct Entry {
     std::shared_ptr<Connection> connection;
     std::string address;
-    ConnectionCensus::Admission admission;
+    ConnectionLimiter::Admission admission;
   };
 
-  static boost::asio::awaitable<void> run_ticking(std::shared_ptr<ListenerLane> self);
+  static boost::asio::awaitable<void> run_ticking(std::shared_ptr<ListenerReactor> self);
   void forget(std::uint64_t id);
 
   boost::asio::io_context& context_;
@@ -134,14 +134,14 @@ Moment read_clock() {
       .count();
 }
 
-void ListenerLane::add(asio::ip::tcp::socket socket, ConnectionFacts facts, std::string address) {
-  using Admission = ConnectionCensus::Admission;
-  const Admission admission = facts.on_trial ? Admission::kOnTrial : Admission::kAdmitted;
+void ListenerReactor::add(asio::ip::tcp::socket socket, ConnectionInfo info, std::string address) {
+  using Admission = ConnectionLimiter::Admission;
+  const Admission admission = info.provisional ? Admission::kProvisional : Admission::kAdmitted;
   if (closed_) {
-    shared_->census.leave(address, admission);
+    shared_->limiter.leave(address, admission);
     return;
   }
-  const std::uint64_t id = facts.connection;
+  const std::uint64_t id = info.connection;
   // Posted, because a connection may close in the midst of a walk over all of them.
   auto forget = [weak = weak_from_this(), id] {
     const auto self = weak.lock();
@@ -149,7 +149,7 @@ void ListenerLane::add(asio::ip::tcp::socket socket, ConnectionFacts facts, std:
     asio::post(self->context_, [self, id] { self->forget(id); });
   };
   auto connection =
-      std::make_shared<Connection>(std::move(socket), std::move(facts), shared_->make_session,
+      std::make_shared<Connection>(std::move(socket), std::move(info), shared_->make_session,
                                    shared_->counters, std::move(forget));
   connections_.emplace(
       id, Entry{.connection = connection, .address = std::move(address), .admission = admission});
@@ -163,29 +163,29 @@ void ListenerLane::add(asio::ip::tcp::socket socket, ConnectionFacts facts, std:
   }
 }
 
-void ListenerLane::forget(std::uint64_t id) {
+void ListenerReactor::forget(std::uint64_t id) {
   const auto found = connections_.find(id);
   CHECK(found != connections_.end());
   const std::string address = std::move(found->second.address);
-  const ConnectionCensus::Admission admission = found->second.admission;
+  const ConnectionLimiter::Admission admission = found->second.admission;
   connections_.erase(found);
   shared_->counters.connections_open.fetch_sub(1);
   if (connections_.empty()) timer_.cancel();
   // This comes last, because the thread that waits for it may then stop the lanes.
-  shared_->census.leave(address, admission);
+  shared_->limiter.leave(address, admission);
 }
 
-void ListenerLane::drain() {
+void ListenerReactor::drain() {
   draining_ = true;
   for (const auto& [id, entry] : connections_) entry.connection->drain();
 }
 
-void ListenerLane::close() {
+void ListenerReactor::close() {
   closed_ = true;
   for (const auto& [id, entry] : connections_) entry.connection->close();
 }
 
-asio::awaitable<void> ListenerLane::run_ticking(std::shared_ptr<ListenerLane> self) {
+asio::awaitable<void> ListenerReactor::run_ticking(std::shared_ptr<ListenerReactor> self) {
   while (!self->connections_.empty()) {
     self->timer_.expires_after(self->shared_->tick);
     co_await self->timer_.async_wait(asio::as_tuple(asio::use_awaitable));
@@ -257,16 +257,16 @@ Result<void> listen_on(tcp::acceptor& acceptor, const std::string& host, std::ui
 // Outlives its Listener for as long as something that it started still runs.
 class Listener::Impl : public std::enable_shared_from_this<Listener::Impl> {
  public:
-  Impl(ListenerOptions options, const std::vector<asio::io_context*>& lanes,
+  Impl(ListenerOptions options, const std::vector<asio::io_context*>& reactors,
        SessionFactory make_session)
       : host_(std::move(options.host)),
         port_(options.port),
-        shared_(std::make_shared<ListenerLane::Shared>(std::move(make_session), options)),
+        shared_(std::make_shared<ListenerReactor::Shared>(std::move(make_session), options)),
         report_(std::move(options.report)),
-        acceptor_(*lanes.front()),
-        pause_(*lanes.front()) {
-    for (asio::io_context* lane : lanes) {
-      lanes_.push_back(std::make_shared<ListenerLane>(*lane, shared_));
+        acceptor_(*reactors.front()),
+        pause_(*reactors.front()) {
+    for (asio::io_context* reactor : reactors) {
+      reactors_.push_back(std::make_shared<ListenerReactor>(*reactor, shared_));
     }
   }
 
@@ -290,45 +290,46 @@ class Listener::Impl : public std::enable_shared_from_this<Listener::Impl> {
 
   void drain() {
     stop_accepting();
-    for_each_lane([](ListenerLane& lane) { lane.drain(); });
+    for_each_reactor([](ListenerReactor& reactor) { reactor.drain(); });
   }
 
   void stop() {
     stop_accepting();
-    for_each_lane([](ListenerLane& lane) { lane.close(); });
+    for_each_reactor([](ListenerReactor& reactor) { reactor.close(); });
   }
 
   bool wait_closed(std::chrono::milliseconds deadline) {
-    return shared_->census.wait_empty(deadline);
+    return shared_->limiter.wait_empty(deadline);
   }
 
  private:
   static asio::awaitable<void> run_accepting(std::shared_ptr<Impl> self) {
     std::size_t next = 0;
     while (!self->stopped_.load()) {
-      const std::shared_ptr<ListenerLane> lane = self->lanes_[next++ % self->lanes_.size()];
-      auto [error, socket] = co_await self->acceptor_.async_accept(lane->context(), kAwait);
+      const std::shared_ptr<ListenerReactor> reactor =
+          self->reactors_[next++ % self->reactors_.size()];
+      auto [error, socket] = co_await self->acceptor_.async_accept(reactor->context(), kAwait);
       if (self->stopped_.load()) break;
       if (!error) {
-        self->admit(std::move(socket), lane);
+        self->admit(std::move(socket), reactor);
       } else if (error != asio::error::connection_aborted) {
         // Out of descriptors or memory: the listening socket would be ready again at once.
-        self->tell(fmt::format("cannot accept connections, trying again every {} ms: {}",
-                               kAcceptPause.count(), error.message()));
+        self->report(fmt::format("cannot accept connections, trying again every {} ms: {}",
+                                 kAcceptPause.count(), error.message()));
         self->pause_.expires_after(kAcceptPause);
         co_await self->pause_.async_wait(kAwait);
       }
     }
   }
 
-  void tell(const std::string& trouble) {
+  void report(const std::string& error) {
     const auto now = std::chrono::steady_clock::now();
-    if (told_at_ && now - *told_at_ < kReportEvery) return;
-    told_at_ = now;
-    report_(trouble);
+    if (reported_at_ && now - *reported_at_ < kReportEvery) return;
+    reported_at_ = now;
+    report_(error);
   }
 
-  void admit(tcp::socket socket, const std::shared_ptr<ListenerLane>& lane) {
+  void admit(tcp::socket socket, const std::shared_ptr<ListenerReactor>& reactor) {
     error_code error;
     const tcp::endpoint peer = socket.remote_endpoint(error);
     if (error) return;
@@ -339,24 +340,25 @@ class Listener::Impl : public std::enable_shared_from_this<Listener::Impl> {
       own = asio::ip::make_address_v4(asio::ip::v4_mapped, own.to_v6());
     }
     std::string address = peer.address().to_string();
-    const bool on_trial =
-        shared_->census.admit(address, local) == ConnectionCensus::Admission::kOnTrial;
-    if (on_trial) {
+    const bool provisional =
+        shared_->limiter.admit(address, local) == ConnectionLimiter::Admission::kProvisional;
+    if (provisional) {
       shared_->counters.connections_refused.fetch_add(1);
-      tell("connections are refused: as many are open as are taken at most");
+      report("connections are refused: as many are open as are taken at most");
     }
     shared_->counters.connections_accepted.fetch_add(1);
-    const auto number = static_cast<std::size_t>(std::ranges::find(lanes_, lane) - lanes_.begin());
-    ConnectionFacts facts{.connection = ++last_connection_,
-                          .peer = fmt::format("{}:{}", address, peer.port()),
-                          .reached_at = own.to_string(),
-                          .local = local,
-                          .on_trial = on_trial,
-                          .lane = number,
-                          .closed = {}};
-    asio::post(lane->context(), [lane, moved = std::move(socket), about = std::move(facts),
-                                 from = std::move(address)]() mutable {
-      lane->add(std::move(moved), std::move(about), std::move(from));
+    const auto number =
+        static_cast<std::size_t>(std::ranges::find(reactors_, reactor) - reactors_.begin());
+    ConnectionInfo info{.connection = ++last_connection_,
+                        .peer = fmt::format("{}:{}", address, peer.port()),
+                        .reached_at = own.to_string(),
+                        .local = local,
+                        .provisional = provisional,
+                        .reactor = number,
+                        .closed = {}};
+    asio::post(reactor->context(), [reactor, moved = std::move(socket), about = std::move(info),
+                                    from = std::move(address)]() mutable {
+      reactor->add(std::move(moved), std::move(about), std::move(from));
     });
   }
 
@@ -370,31 +372,31 @@ class Listener::Impl : public std::enable_shared_from_this<Listener::Impl> {
   }
 
   template <class Use>
-  void for_each_lane(Use use) {
+  void for_each_reactor(Use use) {
     // By way of the acceptor's lane: after the connections that it admitted before it stopped.
     asio::post(acceptor_.get_executor(), [self = shared_from_this(), use] {
-      for (const auto& lane : self->lanes_) {
-        asio::post(lane->context(), [lane, use] { use(*lane); });
+      for (const auto& reactor : self->reactors_) {
+        asio::post(reactor->context(), [reactor, use] { use(*reactor); });
       }
     });
   }
 
   const std::string host_;
   std::uint16_t port_;
-  const std::shared_ptr<ListenerLane::Shared> shared_;
-  std::vector<std::shared_ptr<ListenerLane>> lanes_;
+  const std::shared_ptr<ListenerReactor::Shared> shared_;
+  std::vector<std::shared_ptr<ListenerReactor>> reactors_;
   const std::function<void(const std::string&)> report_;
   // On the first lane, as what follows.
   tcp::acceptor acceptor_;
   asio::steady_timer pause_;
   std::uint64_t last_connection_ = 0;
-  std::optional<std::chrono::steady_clock::time_point> told_at_;
+  std::optional<std::chrono::steady_clock::time_point> reported_at_;
   std::atomic<bool> stopped_{false};
 };
 
-Listener::Listener(ListenerOptions options, const std::vector<asio::io_context*>& lanes,
+Listener::Listener(ListenerOptions options, const std::vector<asio::io_context*>& reactors,
                    SessionFactory make_session)
-    : impl_(std::make_shared<Impl>(std::move(options), lanes, std::move(make_session))) {}
+    : impl_(std::make_shared<Impl>(std::move(options), reactors, std::move(make_session))) {}
 
 // NOLINTNEXTLINE(bugprone-exception-escape): only for want of memory, which ends the process.
 Listener::~Listener() { impl_->stop(); }

@@ -28,16 +28,16 @@ namespace lignum::net {
 // Connections above a limit are taken on trial, so that anonymous clients lock out neither nodes
 // nor users: a connection may stay if it proves the token or logs in. Until then it holds a login
 // slot.
-class ConnectionCensus {
+class ConnectionLimiter {
  public:
   struct Caps {
     std::size_t connections_max = 0;
     // Does not count for this machine.
     std::size_t connections_per_address_max = 0;
   };
-  enum class Admission : std::uint8_t { kAdmitted, kOnTrial };
+  enum class Admission : std::uint8_t { kAdmitted, kProvisional };
 
-  explicit ConnectionCensus(Caps caps) : caps_(caps) {}
+  explicit ConnectionLimiter(Caps caps) : caps_(caps) {}
 
   // Counts a connection. `local`: it comes from this machine.
   [[nodiscard]] Admission admit(const std::string& address, bool local) EXCLUDES(mutex_);
@@ -53,7 +53,7 @@ class ConnectionCensus {
   std::size_t total_ GUARDED_BY(mutex_) = 0;
   std::map<std::string, std::size_t> per_address_ GUARDED_BY(mutex_);
   // The part of total_ that is on trial.
-  std::size_t trials_ GUARDED_BY(mutex_) = 0;
+  std::size_t provisional_count_ GUARDED_BY(mutex_) = 0;
 };
 
 struct ListenerOptions {
@@ -82,7 +82,7 @@ class Listener {
 
   // `lanes` (Lanes::contexts()) must not be empty, and must outlive the listener and its
   // connections. `make_session` is called on the connection's lane.
-  Listener(ListenerOptions options, const std::vector<boost::asio::io_context*>& lanes,
+  Listener(ListenerOptions options, const std::vector<boost::asio::io_context*>& reactors,
            SessionFactory make_session);
   // Calls stop().
   ~Listener();

@@ -21,7 +21,7 @@ namespace lignum::net {
 
 namespace asio = boost::asio;
 
-struct Lanes::Lane {
+struct Reactors::Reactor {
   // The argument tells Asio that only one thread runs the loop, which is faster.
   asio::io_context io{1};
   asio::executor_work_guard<asio::io_context::executor_type> work = asio::make_work_guard(io);
@@ -42,14 +42,14 @@ struct Lanes::Lane {
   }
 };
 
-Lanes::Lanes(const LanesOptions& options) {
+Reactors::Reactors(const ReactorsOptions& options) {
   CHECK(options.count > 0);
   try {
     for (std::size_t i = 0; i < options.count; ++i) {
-      Lane& lane = *lanes_.emplace_back(std::make_unique<Lane>());
-      lane.thread = std::thread([&lane, spin = options.spin] { lane.run(spin); });
+      Reactor& reactor = *reactors_.emplace_back(std::make_unique<Reactor>());
+      reactor.thread = std::thread([&reactor, spin = options.spin] { reactor.run(spin); });
       // Visible in `top -H` and `perf`. Failure is harmless.
-      pthread_setname_np(lane.thread.native_handle(), fmt::format("lane-{}", i).c_str());
+      pthread_setname_np(reactor.thread.native_handle(), fmt::format("lane-{}", i).c_str());
     }
   } catch (...) {
     // Destroying a running std::thread would end the process.
@@ -58,14 +58,16 @@ Lanes::Lanes(const LanesOptions& options) {
   }
 }
 
-Lanes::~Lanes() { stop(); }
+Reactors::~Reactors() { stop(); }
 
-std::size_t Lanes::count() const { return lanes_.size(); }
+std::size_t Reactors::count() const { return reactors_.size(); }
 
-void Lanes::post(std::size_t lane, Task task) { asio::post(context(lane), std::move(task)); }
+void Reactors::post(std::size_t reactor, Task task) {
+  asio::post(context(reactor), std::move(task));
+}
 
-void Lanes::post_after(std::size_t lane, std::chrono::microseconds delay, Task task) {
-  auto timer = std::make_unique<asio::steady_timer>(context(lane), delay);
+void Reactors::post_after(std::size_t reactor, std::chrono::microseconds delay, Task task) {
+  auto timer = std::make_unique<asio::steady_timer>(context(reactor), delay);
   asio::steady_timer& waiting = *timer;
   waiting.async_wait([timer = std::move(timer),
                       task = std::move(task)](const boost::system::error_code& error) mutable {
@@ -73,31 +75,31 @@ void Lanes::post_after(std::size_t lane, std::chrono::microseconds delay, Task t
   });
 }
 
-asio::io_context& Lanes::context(std::size_t lane) {
-  CHECK(lane < lanes_.size());
-  return lanes_[lane]->io;
+asio::io_context& Reactors::context(std::size_t reactor) {
+  CHECK(reactor < reactors_.size());
+  return reactors_[reactor]->io;
 }
 
-std::vector<asio::io_context*> Lanes::contexts() {
+std::vector<asio::io_context*> Reactors::contexts() {
   std::vector<asio::io_context*> all;
-  all.reserve(lanes_.size());
-  for (const auto& lane : lanes_) all.push_back(&lane->io);
+  all.reserve(reactors_.size());
+  for (const auto& reactor : reactors_) all.push_back(&reactor->io);
   return all;
 }
 
-void Lanes::finish() {
-  for (const auto& lane : lanes_) lane->work.reset();
+void Reactors::finish() {
+  for (const auto& reactor : reactors_) reactor->work.reset();
   join();
 }
 
-void Lanes::stop() {
-  for (const auto& lane : lanes_) lane->io.stop();
+void Reactors::stop() {
+  for (const auto& reactor : reactors_) reactor->io.stop();
   join();
 }
 
-void Lanes::join() {
-  for (const auto& lane : lanes_) {
-    if (lane->thread.joinable()) lane->thread.join();
+void Reactors::join() {
+  for (const auto& reactor : reactors_) {
+    if (reactor->thread.joinable()) reactor->thread.join();
   }
 }
 

@@ -21,7 +21,7 @@ class io_context;  // NOLINT(readability-identifier-naming): Asio's
 
 namespace lignum::net {
 
-struct LanesOptions {
+struct ReactorsOptions {
   // At least one. Usually the number of cores.
   std::size_t count = 1;
   // How long an idle lane polls before it sleeps; zero: not at all. Waking up costs 40-80 us at the
@@ -29,28 +29,28 @@ struct LanesOptions {
   std::chrono::microseconds spin{0};
 };
 
-class Lanes {
+class Reactors {
  public:
   using Task = std::move_only_function<void()>;
 
   // Starts the threads. Throws std::system_error if a thread or the files it needs cannot be
   // created; no thread is left running then.
-  explicit Lanes(const LanesOptions& options);
+  explicit Reactors(const ReactorsOptions& options);
   // Calls stop().
-  ~Lanes();
-  Lanes(const Lanes&) = delete;
-  Lanes& operator=(const Lanes&) = delete;
+  ~Reactors();
+  Reactors(const Reactors&) = delete;
+  Reactors& operator=(const Reactors&) = delete;
 
   [[nodiscard]] std::size_t count() const;
 
   // Runs `task` on the lane after the tasks that are already queued. May be called from any thread.
   // After the lanes have stopped, tasks are not run; they are destroyed with this object.
-  void post(std::size_t lane, Task task);
+  void post(std::size_t reactor, Task task);
   // The same, but not before `delay` has passed.
-  void post_after(std::size_t lane, std::chrono::microseconds delay, Task task);
+  void post_after(std::size_t reactor, std::chrono::microseconds delay, Task task);
 
   // The event loop of a lane. Lives as long as this object.
-  [[nodiscard]] boost::asio::io_context& context(std::size_t lane);
+  [[nodiscard]] boost::asio::io_context& context(std::size_t reactor);
   [[nodiscard]] std::vector<boost::asio::io_context*> contexts();
 
   // Waits until no task, timer or socket operation is left on any lane, and ends the threads.
@@ -62,10 +62,10 @@ class Lanes {
   void stop();
 
  private:
-  struct Lane;
+  struct Reactor;
   void join();
 
-  std::vector<std::unique_ptr<Lane>> lanes_;
+  std::vector<std::unique_ptr<Reactor>> reactors_;
 };
 
 }  // namespace lignum::net

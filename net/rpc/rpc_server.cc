@@ -34,18 +34,20 @@ std::chrono::milliseconds tick_of(const ServerSession::Options& session) {
 SessionFactory make_plain_sessions(std::shared_ptr<RpcSession::Shared> shared,
                                    const RpcServerOptions& options) {
   return [shared = std::move(shared), for_nodes = options.for_nodes, for_kafka = options.for_kafka](
-             const ConnectionFacts& facts,
+             const ConnectionInfo& info,
              std::move_only_function<void()> to_wake) -> std::unique_ptr<Session> {
-    if (!for_nodes) return std::make_unique<RpcSession>(*shared, facts, std::move(to_wake));
-    return std::make_unique<Door>([shared, for_nodes, for_kafka, facts, wake = std::move(to_wake)](
-                                      Bytes first) mutable -> std::unique_ptr<Session> {
-      const Door::Guest guest = Door::guest_of(first);
-      if (guest == Door::Guest::kUnknown) return nullptr;
-      if (guest == Door::Guest::kNode) return for_nodes(facts, std::move(wake));
-      if (guest == Door::Guest::kKafka && for_kafka)
-        return for_kafka(shared, facts, std::move(wake));
-      return std::make_unique<RpcSession>(*shared, facts, std::move(wake));
-    });
+    if (!for_nodes) return std::make_unique<RpcSession>(*shared, info, std::move(to_wake));
+    return std::make_unique<ProtocolDetector>(
+        [shared, for_nodes, for_kafka, info,
+         wake = std::move(to_wake)](Bytes first) mutable -> std::unique_ptr<Session> {
+          const ProtocolDetector::PeerKind peer_kind = ProtocolDetector::detect_peer(first);
+          if (peer_kind == ProtocolDetector::PeerKind::kUnknown) return nullptr;
+          if (peer_kind == ProtocolDetector::PeerKind::kNode)
+            return for_nodes(info, std::move(wake));
+          if (peer_kind == ProtocolDetector::PeerKind::kKafka && for_kafka)
+            return for_kafka(shared, info, std::move(wake));
+          return std::make_unique<RpcSession>(*shared, info, std::move(wake));
+        });
   };
 }
 
@@ -54,15 +56,15 @@ SessionFactory make_sessions(const RpcServerOptions& options,
   SessionFactory plain = make_plain_sessions(shared, options);
   if (!options.tls) return plain;
   return [tls = options.tls, sessions = options.tls->sessions(std::move(plain))](
-             const ConnectionFacts& facts, std::move_only_function<void()> wake) {
-    return sessions(facts, std::move(wake));
+             const ConnectionInfo& info, std::move_only_function<void()> wake) {
+    return sessions(info, std::move(wake));
   };
 }
 
 }  // namespace
 
 RpcServer::RpcServer(const RpcServerOptions& options,
-                     const std::vector<boost::asio::io_context*>& lanes, RequestHandler& handler)
+                     const std::vector<boost::asio::io_context*>& reactors, RequestHandler& handler)
     : shared_(std::make_shared<RpcSession::Shared>(options.session, handler)),
       listener_({.host = options.host,
                  .port = options.port,
@@ -72,7 +74,7 @@ RpcServer::RpcServer(const RpcServerOptions& options,
                  .report = options.report,
                  .logins = options.session.budgets.logins,
                  .requires_login = options.requires_login},
-                lanes, make_sessions(options, shared_)) {
+                reactors, make_sessions(options, shared_)) {
   // Protobuf would write to standard error whenever a client sends something that does not parse.
   google::protobuf::SetLogHandler(nullptr);
 }

@@ -31,8 +31,7 @@ struct RpcServerOptions {
   SessionFactory for_nodes;
   // Creates the sessions of Kafka clients, which share limits and memory with the others. Needs
   // `for_nodes`. Empty: they are refused like any unknown protocol.
-  std::function<std::unique_ptr<Session>(std::shared_ptr<RpcSession::Shared>,
-                                         const ConnectionFacts&,
+  std::function<std::unique_ptr<Session>(std::shared_ptr<RpcSession::Shared>, const ConnectionInfo&,
                                          std::move_only_function<void()> wake)>
       for_kafka;
   // Serves encrypted connections, too. Null: only plain text.
@@ -53,7 +52,7 @@ class RpcServer {
  public:
   // `lanes` (Lanes::contexts()) must not be empty. Lanes and handler must outlive the server and
   // its connections. Replies may outlive all of them.
-  RpcServer(const RpcServerOptions& options, const std::vector<boost::asio::io_context*>& lanes,
+  RpcServer(const RpcServerOptions& options, const std::vector<boost::asio::io_context*>& reactors,
             RequestHandler& handler);
 
   Result<void> bind() { return listener_.bind(); }

@@ -13,25 +13,25 @@
 namespace lignum::net {
 
 bool TurnScheduler::may_run(std::string_view account) const {
-  const auto found = ledgers_.find(account);
-  return found == ledgers_.end() ||
+  const auto found = account_states_.find(account);
+  return found == account_states_.end() ||
          (found->second.used < kQuantum && found->second.waiting.empty());
 }
 
-TurnScheduler::Ledger& TurnScheduler::ledger_of(std::string_view account) {
-  const auto found = ledgers_.find(account);
-  return found != ledgers_.end() ? found->second : ledgers_[std::string(account)];
+TurnScheduler::AccountState& TurnScheduler::account_state_of(std::string_view account) {
+  const auto found = account_states_.find(account);
+  return found != account_states_.end() ? found->second : account_states_[std::string(account)];
 }
 
 void TurnScheduler::charge(std::string_view account, Moment duration) {
   if (account == Identity::kInternalAccount) duration /= kInternalWeight;
-  Ledger& ledger = ledger_of(account);
-  ledger.used = std::min(ledger.used + duration, kDebtMax);
-  if (ledger.used >= kQuantum || ledgers_.size() > kIdleAccountsMax) post_round();
+  AccountState& account_state = account_state_of(account);
+  account_state.used = std::min(account_state.used + duration, kDebtMax);
+  if (account_state.used >= kQuantum || account_states_.size() > kIdleAccountsMax) post_round();
 }
 
 void TurnScheduler::wait(std::string_view account, Task turn) {
-  ledger_of(account).waiting.push_back(std::move(turn));
+  account_state_of(account).waiting.push_back(std::move(turn));
   post_round();
 }
 
@@ -41,17 +41,19 @@ void TurnScheduler::post_round() {
 
 void TurnScheduler::run_round() {
   round_posted_ = false;
-  for (auto next = ledgers_.begin(); next != ledgers_.end();) {
-    Ledger& ledger = next->second;
-    ledger.used -= std::min(ledger.used, kQuantum);
+  for (auto next = account_states_.begin(); next != account_states_.end();) {
+    AccountState& account_state = next->second;
+    account_state.used -= std::min(account_state.used, kQuantum);
     // A turn that waits again is left to the next round.
-    for (std::size_t left = ledger.waiting.size(); left > 0 && ledger.used < kQuantum; --left) {
-      Task turn = std::move(ledger.waiting.front());
-      ledger.waiting.pop_front();
+    for (std::size_t left = account_state.waiting.size(); left > 0 && account_state.used < kQuantum;
+         --left) {
+      Task turn = std::move(account_state.waiting.front());
+      account_state.waiting.pop_front();
       turn();
     }
-    if (ledger.used >= kQuantum || !ledger.waiting.empty()) post_round();
-    next = ledger.used == 0 && ledger.waiting.empty() ? ledgers_.erase(next) : std::next(next);
+    if (account_state.used >= kQuantum || !account_state.waiting.empty()) post_round();
+    next = account_state.used == 0 && account_state.waiting.empty() ? account_states_.erase(next)
+                                                                    : std::next(next);
   }
 }
 

@@ -45,17 +45,17 @@ class TurnScheduler {
   // With more accounts, a round removes the idle ones.
   static constexpr std::size_t kIdleAccountsMax = 1024;
 
-  struct Ledger {
+  struct AccountState {
     Moment used = 0;
     std::deque<Task> waiting;
   };
 
-  [[nodiscard]] Ledger& ledger_of(std::string_view account);
+  [[nodiscard]] AccountState& account_state_of(std::string_view account);
   void post_round();
   void run_round();
 
   const std::function<void(Task)> post_;
-  std::map<std::string, Ledger, std::less<>> ledgers_;
+  std::map<std::string, AccountState, std::less<>> account_states_;
   bool round_posted_ = false;
 };
 

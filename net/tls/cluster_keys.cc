@@ -158,14 +158,14 @@ void add_extension(X509& certificate, X509& issuer, int kind, const char* value)
 }
 
 // For certificates that only carry a key: no clock of the cluster may make them invalid.
-void be_valid_for_ever(X509& certificate) {
+void set_no_expiry(X509& certificate) {
   CHECK(ASN1_TIME_set_string_X509(X509_getm_notBefore(&certificate), "19700101000000Z") == 1);
   CHECK(ASN1_TIME_set_string_X509(X509_getm_notAfter(&certificate), "99991231235959Z") == 1);
 }
 
 std::shared_ptr<X509> make_node_certificate(EVP_PKEY& key) {
   std::shared_ptr<X509> certificate = begin_certificate(key, "lignum");
-  be_valid_for_ever(*certificate);
+  set_no_expiry(*certificate);
   CHECK(X509_set_issuer_name(certificate.get(), X509_get_subject_name(certificate.get())) == 1);
   add_extension(*certificate, *certificate, NID_subject_alt_name, "DNS:lignum");
   CHECK(X509_sign(certificate.get(), &key, nullptr) > 0);
@@ -176,7 +176,7 @@ std::shared_ptr<X509> make_authority(EVP_PKEY& key, std::string_view public_key)
   // Programs find the signer by its name, so clusters need different ones.
   std::shared_ptr<X509> certificate =
       begin_certificate(key, fmt::format("Lignum cluster {}", public_key.substr(0, 12)));
-  be_valid_for_ever(*certificate);
+  set_no_expiry(*certificate);
   CHECK(X509_set_issuer_name(certificate.get(), X509_get_subject_name(certificate.get())) == 1);
   add_extension(*certificate, *certificate, NID_basic_constraints, "critical,CA:TRUE,pathlen:0");
   add_extension(*certificate, *certificate, NID_key_usage, "critical,keyCertSign");

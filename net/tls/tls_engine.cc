@@ -162,35 +162,35 @@ std::span<std::byte> TlsEngine::prepare() {
 void TlsEngine::commit(std::size_t bytes) {
   if (bytes == 0) return;
   const std::byte first = input_[received_end_];
-  if (!std::exchange(heard_, true)) plain_peer_ = first != kAlert && first != kHandshake;
+  if (!std::exchange(has_received_, true)) plain_peer_ = first != kAlert && first != kHandshake;
   received_end_ += bytes;
   CHECK(received_end_ <= kInputBytes);
   input_used_ = std::max(input_used_, received_end_);
   readable_ = true;
   // Nothing counts that comes after the end.
-  if (ended_ || trouble_) received_ = received_end_ = 0;
+  if (ended_ || error_) received_ = received_end_ = 0;
 }
 
-bool TlsEngine::shake_hands() {
-  if (shaken_ || trouble_) return shaken_;
+bool TlsEngine::handshake() {
+  if (handshake_done_ || error_) return handshake_done_;
   ERR_clear_error();
   const int result = SSL_do_handshake(ssl_);
   if (result == 1) {
-    shaken_ = true;
+    handshake_done_ = true;
   } else {
     on_stop(result);
   }
-  return shaken_;
+  return handshake_done_;
 }
 
 bool TlsEngine::peer_has_key() const {
-  return shaken_ && SSL_get0_peer_certificate(ssl_) != nullptr;
+  return handshake_done_ && SSL_get0_peer_certificate(ssl_) != nullptr;
 }
 
-std::size_t TlsEngine::read(std::span<std::byte> room) {
+std::size_t TlsEngine::read(std::span<std::byte> space) {
   std::size_t filled = 0;
-  while (filled < room.size() && readable()) {
-    const std::span<std::byte> rest = room.subspan(filled);
+  while (filled < space.size() && readable()) {
+    const std::span<std::byte> rest = space.subspan(filled);
     std::size_t bytes = 0;
     ERR_clear_error();
     const int result = SSL_read_ex(ssl_, rest.data(), rest.size(), &bytes);
@@ -200,17 +200,17 @@ std::size_t TlsEngine::read(std::span<std::byte> room) {
   return filled;
 }
 
-std::size_t TlsEngine::write(std::span<const Bytes> pieces) {
+std::size_t TlsEngine::write(std::span<const Bytes> buffers) {
   // Small pieces share a record: each costs 22 bytes and a microsecond.
   std::array<std::byte, kRecordBytes> shared;
   std::size_t filled = 0;
   std::size_t taken = 0;
-  for (std::size_t i = 0; i < pieces.size(); ++i) {
-    Bytes piece = pieces[i];
-    while (!piece.empty() && wants_output()) {
-      const std::size_t count = std::min(piece.size(), kRecordBytes - filled);
-      const Bytes part = piece.first(count);
-      if (filled == 0 && (count == kRecordBytes || i + 1 == pieces.size())) {
+  for (std::size_t i = 0; i < buffers.size(); ++i) {
+    Bytes buffer = buffers[i];
+    while (!buffer.empty() && wants_output()) {
+      const std::size_t count = std::min(buffer.size(), kRecordBytes - filled);
+      const Bytes part = buffer.first(count);
+      if (filled == 0 && (count == kRecordBytes || i + 1 == buffers.size())) {
         encrypt(part);
       } else {
         std::memcpy(shared.data() + filled, part.data(), count);
@@ -218,7 +218,7 @@ std::size_t TlsEngine::write(std::span<const Bytes> pieces) {
         if (filled == kRecordBytes) encrypt(Bytes(shared).first(std::exchange(filled, 0)));
       }
       taken += count;
-      piece = piece.subspan(count);
+      buffer = buffer.subspan(count);
     }
   }
   if (filled > 0) encrypt(Bytes(shared).first(filled));
@@ -226,16 +226,16 @@ std::size_t TlsEngine::write(std::span<const Bytes> pieces) {
 }
 
 void TlsEngine::encrypt(Bytes record) {
-  if (trouble_) return;
+  if (error_) return;
   std::size_t bytes = 0;
   ERR_clear_error();
   const int result = SSL_write_ex(ssl_, record.data(), record.size(), &bytes);
   // The buffer takes everything, so it cannot be "later".
-  if (result != 1 || bytes != record.size()) trouble_ = explain();
+  if (result != 1 || bytes != record.size()) error_ = explain();
 }
 
 void TlsEngine::close() {
-  if (std::exchange(closed_, true) || trouble_ || !shaken_) return;
+  if (std::exchange(closed_, true) || error_ || !handshake_done_) return;
   ERR_clear_error();
   if (SSL_shutdown(ssl_) < 0) ERR_clear_error();
 }
@@ -277,7 +277,7 @@ void TlsEngine::on_stop(int result) {
       ended_ = true;
       return;
     default:
-      trouble_ = explain();
+      error_ = explain();
   }
 }
 

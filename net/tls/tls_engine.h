@@ -63,19 +63,19 @@ class TlsEngine {
   void commit(std::size_t bytes);
 
   // Continues the handshake with what was received. True when it is complete; call it until then.
-  [[nodiscard]] bool shake_hands();
+  [[nodiscard]] bool handshake();
   // After the handshake: the peer has shown that it has one of `peer_keys`.
   [[nodiscard]] bool peer_has_key() const;
 
   // Decrypts into `room` and returns the number of bytes. Less than the room means that nothing is
   // left. Only after the handshake, as write().
-  [[nodiscard]] std::size_t read(std::span<std::byte> room);
+  [[nodiscard]] std::size_t read(std::span<std::byte> space);
   // False if read() would certainly return nothing.
-  [[nodiscard]] bool readable() const { return readable_ && !trouble_ && !ended_; }
+  [[nodiscard]] bool readable() const { return readable_ && !error_ && !ended_; }
   // True if write() would take something.
-  [[nodiscard]] bool wants_output() const { return !trouble_ && output().size() < output_max_; }
+  [[nodiscard]] bool wants_output() const { return !error_ && output().size() < output_max_; }
   // Encrypts the pieces, in order, and returns how many bytes it took.
-  [[nodiscard]] std::size_t write(std::span<const Bytes> pieces);
+  [[nodiscard]] std::size_t write(std::span<const Bytes> buffers);
   // Tells the peer that nothing more follows. Without that, it knows that the stream was cut.
   void close();
 
@@ -88,7 +88,7 @@ class TlsEngine {
   // The peer has said that nothing more follows. It may still read.
   [[nodiscard]] bool ended() const { return ended_; }
   // Why the connection cannot be used. kPermissionDenied: the peer has another key.
-  [[nodiscard]] const std::optional<Error>& trouble() const { return trouble_; }
+  [[nodiscard]] const std::optional<Error>& error() const { return error_; }
 
   [[nodiscard]] bool holds_buffer() const { return input_ != nullptr || output_.capacity() > 0; }
   // An estimate of the memory in use, including OpenSSL's.
@@ -119,15 +119,15 @@ class TlsEngine {
   std::size_t input_used_ = 0;
   std::vector<std::byte> output_;
   std::size_t output_begin_ = 0;
-  bool shaken_ = false;
+  bool handshake_done_ = false;
   bool readable_ = false;
   bool ended_ = false;
   bool closed_ = false;
   bool wrong_key_ = false;
-  bool heard_ = false;
+  bool has_received_ = false;
   // The first byte of the peer is not one of TLS.
   bool plain_peer_ = false;
-  std::optional<Error> trouble_;
+  std::optional<Error> error_;
   SSL* ssl_;
 };
 

@@ -37,7 +37,7 @@ constexpr std::byte kTlsHandshake{0x16};
 // Of the extension in a ClientHello: lengths and kind before the name (RFC 6066, section 3).
 constexpr std::size_t kNameAt = 5;
 
-std::string_view asked_name(SSL* ssl) {
+std::string_view requested_server_name(SSL* ssl) {
   const unsigned char* data = nullptr;
   std::size_t size = 0;
   if (SSL_client_hello_get0_ext(ssl, TLSEXT_TYPE_server_name, &data, &size) != 1) return {};
@@ -132,7 +132,7 @@ struct TlsServer::Contexts {
   // Chooses certificate and rules by the server name.
   static int on_hello(SSL* ssl, int* alert, void* contexts) {
     const auto& self = *static_cast<const Contexts*>(contexts);
-    const bool ours = asked_name(ssl) == kNodeServerName;
+    const bool ours = requested_server_name(ssl) == kNodeServerName;
     if (ours ? self.nodes == nullptr : !self.serves_foreign) {
       *alert = SSL_AD_UNRECOGNIZED_NAME;
       return SSL_CLIENT_HELLO_ERROR;
@@ -178,17 +178,18 @@ std::unique_ptr<TlsEngine> TlsServer::accept() const {
 
 SessionFactory TlsServer::sessions(SessionFactory inner) const {
   return [this, shared = std::make_shared<const SessionFactory>(std::move(inner))](
-             const ConnectionFacts& about, std::move_only_function<void()> to_wake) {
-    return std::make_unique<Door>([this, inner = shared, facts = about, wake = std::move(to_wake)](
-                                      Bytes first) mutable -> std::unique_ptr<Session> {
-      if (first.front() != kTlsHandshake) return (*inner)(facts, std::move(wake));
-      return std::make_unique<TlsSession>(
-          accept(), [inner, facts, wake = std::move(wake)](bool has_token) mutable {
-            facts.encrypted = true;
-            facts.has_token = has_token;
-            return (*inner)(facts, std::move(wake));
-          });
-    });
+             const ConnectionInfo& about, std::move_only_function<void()> to_wake) {
+    return std::make_unique<ProtocolDetector>(
+        [this, inner = shared, info = about,
+         wake = std::move(to_wake)](Bytes first) mutable -> std::unique_ptr<Session> {
+          if (first.front() != kTlsHandshake) return (*inner)(info, std::move(wake));
+          return std::make_unique<TlsSession>(
+              accept(), [inner, info, wake = std::move(wake)](bool has_token) mutable {
+                info.encrypted = true;
+                info.has_token = has_token;
+                return (*inner)(info, std::move(wake));
+              });
+        });
   };
 }
 

@@ -21,11 +21,11 @@
 namespace lignum::net {
 
 TlsSession::TlsSession(std::unique_ptr<TlsEngine> engine, MakeSession make,
-                       std::move_only_function<void(const Error&)> on_trouble)
-    : engine_(std::move(engine)), make_(std::move(make)), on_trouble_(std::move(on_trouble)) {}
+                       std::move_only_function<void(const Error&)> on_error)
+    : engine_(std::move(engine)), make_(std::move(make)), on_error_(std::move(on_error)) {}
 
 bool TlsSession::wants_read() const {
-  if (over_ || engine_->trouble() || !engine_->wants_input()) return false;
+  if (over_ || engine_->error() || !engine_->wants_input()) return false;
   // After the end of the peer's stream, reading only shows when the connection is closed.
   return !inner_ || engine_->ended() || inner_->wants_read();
 }
@@ -40,18 +40,18 @@ void TlsSession::release_idle() {
 }
 
 bool TlsSession::advance() {
-  if (over_ || !shake_hands()) return false;
+  if (over_ || !handshake()) return false;
   decrypt();
   more_ = inner_->advance() || (engine_->readable() && inner_->wants_read());
   encrypt();
   return more_ && !over_;
 }
 
-bool TlsSession::shake_hands() {
+bool TlsSession::handshake() {
   if (inner_) return true;
-  if (!engine_->shake_hands()) {
-    if (const auto& trouble = engine_->trouble(); trouble && on_trouble_) {
-      std::exchange(on_trouble_, nullptr)(*trouble);
+  if (!engine_->handshake()) {
+    if (const auto& error = engine_->error(); error && on_error_) {
+      std::exchange(on_error_, nullptr)(*error);
     }
     return false;
   }
@@ -72,10 +72,10 @@ void TlsSession::decrypt() {
 }
 
 void TlsSession::encrypt() {
-  std::array<Bytes, kGatherMax> pieces;
+  std::array<Bytes, kGatherMax> buffers;
   while (!over_ && engine_->wants_output()) {
-    if (const std::size_t count = inner_->output(pieces); count > 0) {
-      inner_->sent(engine_->write(std::span(pieces).first(count)));
+    if (const std::size_t count = inner_->output(buffers); count > 0) {
+      inner_->sent(engine_->write(std::span(buffers).first(count)));
     } else if (!more_ && inner_->finished()) {
       engine_->close();
       over_ = true;
@@ -85,21 +85,21 @@ void TlsSession::encrypt() {
   }
 }
 
-std::size_t TlsSession::output(std::span<Bytes> pieces) const {
-  if (pieces.empty() || engine_->output().empty()) return 0;
-  pieces.front() = engine_->output();
+std::size_t TlsSession::output(std::span<Bytes> buffers) const {
+  if (buffers.empty() || engine_->output().empty()) return 0;
+  buffers.front() = engine_->output();
   return 1;
 }
 
 void TlsSession::sent(std::size_t bytes) {
-  took_some_ = took_some_ || bytes > 0;
+  made_progress_ = made_progress_ || bytes > 0;
   engine_->sent(bytes);
   if (inner_ && engine_->output().empty()) encrypt();
 }
 
 bool TlsSession::on_tick(Moment now) {
   if (!opened_) opened_ = now;
-  if (engine_->output().empty() || std::exchange(took_some_, false)) {
+  if (engine_->output().empty() || std::exchange(made_progress_, false)) {
     waiting_.reset();
   } else if (!waiting_) {
     waiting_ = now;
@@ -116,16 +116,16 @@ void TlsSession::drain() {
 
 bool TlsSession::finished() const {
   if (!engine_->output().empty()) return false;
-  return over_ || engine_->trouble() || (!inner_ && draining_);
+  return over_ || engine_->error() || (!inner_ && draining_);
 }
 
 bool TlsSession::broken() const {
-  return late_ || engine_->trouble() || (inner_ && inner_->broken());
+  return late_ || engine_->error() || (inner_ && inner_->broken());
 }
 
 void TlsSession::close() {
   make_ = nullptr;
-  on_trouble_ = nullptr;
+  on_error_ = nullptr;
   if (inner_) inner_->close();
 }
 
@@ -142,19 +142,19 @@ std::unique_ptr<TlsEngine> TlsClient::dial(std::size_t output_max) const {
 }
 
 SessionFactory TlsClient::sessions(SessionFactory inner,
-                                   std::function<void(const Error&)> on_trouble) const {
-  return [engine_of = *this, make = std::move(inner), tell = std::move(on_trouble)](
-             const ConnectionFacts& about, std::move_only_function<void()> to_wake) {
+                                   std::function<void(const Error&)> on_error) const {
+  return [engine_of = *this, make = std::move(inner), report = std::move(on_error)](
+             const ConnectionInfo& about, std::move_only_function<void()> to_wake) {
     // This side speaks first.
     to_wake();
     return std::make_unique<TlsSession>(
         engine_of.dial(),
-        [make, facts = about, wake = std::move(to_wake)](bool has_token) mutable {
-          facts.encrypted = true;
-          facts.has_token = has_token;
-          return make(facts, std::move(wake));
+        [make, info = about, wake = std::move(to_wake)](bool has_token) mutable {
+          info.encrypted = true;
+          info.has_token = has_token;
+          return make(info, std::move(wake));
         },
-        tell);
+        report);
   };
 }
 

@@ -27,12 +27,12 @@ namespace lignum::net {
 // received still go out.
 class TlsSession final : public Session {
  public:
-  // `has_token`: see ConnectionFacts.
+  // `has_token`: see ConnectionInfo.
   using MakeSession = std::move_only_function<std::unique_ptr<Session>(bool has_token)>;
 
-  // `on_trouble`, which may be empty, is called at most once, when the handshake has failed.
+  // `on_error`, which may be empty, is called at most once, when the handshake has failed.
   TlsSession(std::unique_ptr<TlsEngine> engine, MakeSession make,
-             std::move_only_function<void(const Error&)> on_trouble = {});
+             std::move_only_function<void(const Error&)> on_error = {});
 
   [[nodiscard]] bool wants_read() const override;
   [[nodiscard]] std::span<std::byte> prepare() override { return engine_->prepare(); }
@@ -40,7 +40,7 @@ class TlsSession final : public Session {
   [[nodiscard]] bool holds_buffer() const override;
   void release_idle() override;
   [[nodiscard]] bool advance() override;
-  [[nodiscard]] std::size_t output(std::span<Bytes> pieces) const override;
+  [[nodiscard]] std::size_t output(std::span<Bytes> buffers) const override;
   void sent(std::size_t bytes) override;
   [[nodiscard]] bool on_tick(Moment now) override;
   void drain() override;
@@ -66,19 +66,19 @@ class TlsSession final : public Session {
   static constexpr std::size_t kGatherMax = 64;
 
   // False while the handshake is not complete.
-  [[nodiscard]] bool shake_hands();
+  [[nodiscard]] bool handshake();
   // Passes on what was received, as far as the inner session takes it.
   void decrypt();
   void encrypt();
 
   const std::unique_ptr<TlsEngine> engine_;
   MakeSession make_;
-  std::move_only_function<void(const Error&)> on_trouble_;
+  std::move_only_function<void(const Error&)> on_error_;
   std::unique_ptr<Session> inner_;
   std::optional<Moment> opened_;
   // Since when the output waits.
   std::optional<Moment> waiting_;
-  bool took_some_ = false;
+  bool made_progress_ = false;
   // The inner session has more to do at once.
   bool more_ = false;
   bool draining_ = false;
@@ -102,11 +102,11 @@ class TlsClient {
   [[nodiscard]] std::unique_ptr<TlsEngine> dial(
       std::size_t output_max = TlsEngine::kOutputMax) const;
 
-  // Returns a factory for outgoing connections; it calls `inner` after the handshake. `on_trouble`
+  // Returns a factory for outgoing connections; it calls `inner` after the handshake. `on_error`
   // is called if the handshake fails, and says why. This object may be destroyed before the
   // sessions.
   [[nodiscard]] SessionFactory sessions(SessionFactory inner,
-                                        std::function<void(const Error&)> on_trouble) const;
+                                        std::function<void(const Error&)> on_error) const;
 
  private:
   const std::shared_ptr<SSL_CTX> context_;

@@ -20,7 +20,7 @@
 namespace lignum::net {
 
 // Guarded by the pool's mutex.
-struct Grant::Ledger {
+struct Grant::AccountState {
   struct Waiter {
     std::size_t units = 0;
     Budget::Wake wake;
@@ -36,39 +36,40 @@ struct Grant::Ledger {
 
 class Budget::Pool {
  public:
-  using Ledger = Grant::Ledger;
+  using AccountState = Grant::AccountState;
   using Wakes = std::vector<Wake>;
 
   explicit Pool(Options pool_options) : options(std::move(pool_options)) {}
 
   [[nodiscard]] std::size_t largest_grant() const { return options.units - options.units / 8; }
 
-  [[nodiscard]] Ledger& open(const Account& account) REQUIRES(mutex) {
-    const auto [found, added] = ledgers.try_emplace(account);
+  [[nodiscard]] AccountState& open(const Account& account) REQUIRES(mutex) {
+    const auto [found, added] = account_states.try_emplace(account);
     if (added) found->second.account = account;
     ++found->second.grants;
     return found->second;
   }
 
   // The most that a grant which holds `own` units may add now.
-  [[nodiscard]] std::size_t allowance(const Ledger& ledger, std::size_t own) const REQUIRES(mutex) {
+  [[nodiscard]] std::size_t allowance(const AccountState& account_state, std::size_t own) const
+      REQUIRES(mutex) {
     const auto minus = [](std::size_t a, std::size_t b) { return a - std::min(a, b); };
-    const std::size_t fair = minus(minus(options.units, held), ledger.held) / 2;
-    return ledger.held == own ? std::max(fair, minus(largest_grant(), held)) : fair;
+    const std::size_t fair = minus(minus(options.units, held), account_state.held) / 2;
+    return account_state.held == own ? std::max(fair, minus(largest_grant(), held)) : fair;
   }
 
-  void take(Ledger& ledger, std::size_t units) REQUIRES(mutex) {
-    ledger.held += units;
+  void take(AccountState& account_state, std::size_t units) REQUIRES(mutex) {
+    account_state.held += units;
     held += units;
     peak = std::max(peak, held);
   }
 
   // Returns units, and hands them to waiting grants. The caller runs the result without the lock.
-  [[nodiscard]] Wakes give_back(Ledger& ledger, std::size_t units) REQUIRES(mutex) {
-    ledger.held -= units;
+  [[nodiscard]] Wakes give_back(AccountState& account_state, std::size_t units) REQUIRES(mutex) {
+    account_state.held -= units;
     held -= units;
     Wakes wakes;
-    while (Ledger* const next = next_to_serve()) {
+    while (AccountState* const next = next_to_serve()) {
       auto waiter = next->waiters.extract(next->waiters.begin());
       take(*next, waiter.mapped().units);
       wakes.push_back(std::move(waiter.mapped().wake));
@@ -92,9 +93,9 @@ class Budget::Pool {
 
   const Options options;
   mutable Mutex mutex;
-  std::map<Account, Ledger> ledgers GUARDED_BY(mutex);
+  std::map<Account, AccountState> account_states GUARDED_BY(mutex);
   // The accounts that have waiting grants.
-  std::vector<Ledger*> queued GUARDED_BY(mutex);
+  std::vector<AccountState*> queued GUARDED_BY(mutex);
   std::size_t held GUARDED_BY(mutex) = 0;
   std::size_t peak GUARDED_BY(mutex) = 0;
   // Also the last ticket.
@@ -103,14 +104,14 @@ class Budget::Pool {
 
  private:
   // An account whose first waiter does not fit does not hold up other accounts.
-  [[nodiscard]] Ledger* next_to_serve() const REQUIRES(mutex) {
-    const auto rank = [](const Ledger& ledger) {
-      return std::pair(ledger.held, ledger.waiters.begin()->first);
+  [[nodiscard]] AccountState* next_to_serve() const REQUIRES(mutex) {
+    const auto rank = [](const AccountState& account_state) {
+      return std::pair(account_state.held, account_state.waiters.begin()->first);
     };
-    Ledger* best = nullptr;
-    for (Ledger* const ledger : queued) {
-      if (ledger->waiters.begin()->second.units > allowance(*ledger, 0)) continue;
-      if (best == nullptr || rank(*ledger) < rank(*best)) best = ledger;
+    AccountState* best = nullptr;
+    for (AccountState* const account_state : queued) {
+      if (account_state->waiters.begin()->second.units > allowance(*account_state, 0)) continue;
+      if (best == nullptr || rank(*account_state) < rank(*best)) best = account_state;
     }
     return best;
   }
@@ -136,18 +137,18 @@ Result<Grant> Budget::acquire(const Account& account, std::size_t units, Wake wa
     ++pool.refusals;
     return std::unexpected(pool.too_large(units));
   }
-  Grant::Ledger& ledger = pool.open(account);
+  Grant::AccountState& account_state = pool.open(account);
   grant.pool_ = pool_;
-  grant.ledger_ = &ledger;
+  grant.account_state_ = &account_state;
   grant.units_ = units;
-  if (ledger.waiters.empty() && units <= pool.allowance(ledger, 0)) {
-    pool.take(ledger, units);
+  if (account_state.waiters.empty() && units <= pool.allowance(account_state, 0)) {
+    pool.take(account_state, units);
     return grant;
   }
-  if (ledger.waiters.empty()) pool.queued.push_back(&ledger);
+  if (account_state.waiters.empty()) pool.queued.push_back(&account_state);
   grant.ticket_ = ++pool.waits;
-  ledger.waiters.emplace(grant.ticket_,
-                         Grant::Ledger::Waiter{.units = units, .wake = std::move(wake)});
+  account_state.waiters.emplace(
+      grant.ticket_, Grant::AccountState::Waiter{.units = units, .wake = std::move(wake)});
   return grant;
 }
 
@@ -156,7 +157,7 @@ Result<Grant> Budget::try_acquire(const Account& account, std::size_t units) con
   grant.pool_ = pool_;
   {
     const MutexLock lock(pool_->mutex);
-    grant.ledger_ = &pool_->open(account);
+    grant.account_state_ = &pool_->open(account);
   }
   if (Result<void> grown = grant.grow(units); !grown) return std::unexpected(grown.error());
   return grant;
@@ -176,10 +177,12 @@ Budget::Usage Budget::usage(std::size_t accounts) const {
   const Pool& pool = *pool_;
   const MutexLock lock(pool.mutex);
   Usage usage{.held = pool.held, .waits = pool.waits, .refusals = pool.refusals};
-  for (const Grant::Ledger* const ledger : pool.queued) usage.waiting += ledger->waiters.size();
+  for (const Grant::AccountState* const account_state : pool.queued)
+    usage.waiting += account_state->waiters.size();
   if (accounts == 0) return usage;
-  for (const auto& [account, ledger] : pool.ledgers) {
-    if (ledger.held > 0) usage.largest.push_back({.account = account, .held = ledger.held});
+  for (const auto& [account, account_state] : pool.account_states) {
+    if (account_state.held > 0)
+      usage.largest.push_back({.account = account, .held = account_state.held});
   }
   std::ranges::sort(usage.largest, std::greater(), &AccountUsage::held);
   if (usage.largest.size() > accounts) usage.largest.resize(accounts);
@@ -212,7 +215,7 @@ Grant& Grant::operator=(Grant&& other) noexcept {
   if (this == &other) return *this;
   release();
   pool_ = std::move(other.pool_);
-  ledger_ = std::exchange(other.ledger_, nullptr);
+  account_state_ = std::exchange(other.account_state_, nullptr);
   units_ = std::exchange(other.units_, 0);
   ticket_ = std::exchange(other.ticket_, 0);
   return *this;
@@ -221,7 +224,7 @@ Grant& Grant::operator=(Grant&& other) noexcept {
 bool Grant::ready() const {
   if (ticket_ == 0) return true;
   const MutexLock lock(pool_->mutex);
-  if (!ledger_->waiters.contains(ticket_)) ticket_ = 0;
+  if (!account_state_->waiters.contains(ticket_)) ticket_ = 0;
   return ticket_ == 0;
 }
 
@@ -230,13 +233,13 @@ Result<void> Grant::grow(std::size_t units) {
   if (pool_ && units > 0) {
     Budget::Pool& pool = *pool_;
     const MutexLock lock(pool.mutex);
-    if (units > pool.allowance(*ledger_, units_)) {
+    if (units > pool.allowance(*account_state_, units_)) {
       ++pool.refusals;
       const std::size_t total = std::max(units, units_ + units);
       return std::unexpected(total > pool.largest_grant() ? pool.too_large(total)
                                                           : pool.exhausted());
     }
-    pool.take(*ledger_, units);
+    pool.take(*account_state_, units);
   }
   units_ += units;
   return {};
@@ -247,8 +250,8 @@ std::size_t Grant::grow_up_to(std::size_t units) {
   if (pool_) {
     Budget::Pool& pool = *pool_;
     const MutexLock lock(pool.mutex);
-    units = std::min(units, pool.allowance(*ledger_, units_));
-    pool.take(*ledger_, units);
+    units = std::min(units, pool.allowance(*account_state_, units_));
+    pool.take(*account_state_, units);
   }
   units_ += units;
   return units;
@@ -259,7 +262,7 @@ void Grant::overdraw(std::size_t units) {
   if (pool_) {
     Budget::Pool& pool = *pool_;
     const MutexLock lock(pool.mutex);
-    pool.take(*ledger_, units);
+    pool.take(*account_state_, units);
   }
   units_ += units;
 }
@@ -272,7 +275,7 @@ void Grant::shrink(std::size_t units) {
   Budget::Pool::Wakes wakes;
   {
     const MutexLock lock(pool.mutex);
-    wakes = pool.give_back(*ledger_, units);
+    wakes = pool.give_back(*account_state_, units);
   }
   for (Budget::Wake& wake : wakes) wake();
 }
@@ -283,14 +286,15 @@ void Grant::release() {
   Budget::Pool& pool = *owner;
   // Both are destroyed without the lock, because they may own other grants.
   Budget::Pool::Wakes wakes;
-  decltype(Ledger::waiters)::node_type cancelled;
+  decltype(AccountState::waiters)::node_type cancelled;
   {
     const MutexLock lock(pool.mutex);
-    cancelled = ledger_->waiters.extract(ticket_);
-    if (cancelled && ledger_->waiters.empty()) std::erase(pool.queued, ledger_);
+    cancelled = account_state_->waiters.extract(ticket_);
+    if (cancelled && account_state_->waiters.empty()) std::erase(pool.queued, account_state_);
     // A cancelled grant returns nothing, but may have held up the ones behind it.
-    wakes = pool.give_back(*ledger_, cancelled ? 0 : units_);
-    if (--ledger_->grants == 0) pool.ledgers.erase(pool.ledgers.find(ledger_->account));
+    wakes = pool.give_back(*account_state_, cancelled ? 0 : units_);
+    if (--account_state_->grants == 0)
+      pool.account_states.erase(pool.account_states.find(account_state_->account));
   }
   for (Budget::Wake& wake : wakes) wake();
 }

@@ -140,8 +140,8 @@ class Grant {
 
   std::shared_ptr<Budget::Pool> pool_;
   // The pool's record of the account. Valid while this grant exists.
-  struct Ledger;
-  Ledger* ledger_ = nullptr;
+  struct AccountState;
+  AccountState* account_state_ = nullptr;
   std::size_t units_ = 0;
   // Position in the account's queue, until the grant is known to be ready. 0: ready.
   mutable std::uint64_t ticket_ = 0;

@@ -24,7 +24,7 @@ constexpr std::size_t kGrowth = 4;
 constexpr std::size_t kFastGrowth = 16;
 constexpr std::size_t kFastGrowthMax = std::size_t{1} << 20;
 // Small replies share a piece up to this size: one buffer and one iovec for a hundred of them.
-constexpr std::size_t kPieceBytes = std::size_t{32} << 10;
+constexpr std::size_t kSendBufferBytes = std::size_t{32} << 10;
 // Payload slices up to this size are copied into the piece: cheaper than an iovec of their own.
 constexpr std::size_t kCopiedSliceMax = 1024;
 
@@ -45,17 +45,17 @@ std::span<std::byte> ReadBuffer::prepare() {
     return {buffer_.get() + end_, std::min(capacity_ - end_, wanted_ - filled())};
   }
   const std::size_t missing = wanted_ > filled() ? wanted_ - filled() : 1;
-  const std::size_t room = capacity_ - end_;
+  const std::size_t space = capacity_ - end_;
   // The chunk is nearly full and holds only a small part of a message. Moving that part is cheaper
   // than many short reads.
-  const bool cramped = room < chunk_bytes() / 4 && filled() < chunk_bytes() / 4;
+  const bool nearly_full = space < chunk_bytes() / 4 && filled() < chunk_bytes() / 4;
   // After a large message, read only the beginning of the next one, so that the rest can be read
   // directly into its own buffer.
   const bool head_only = empty() && proven_ > chunk_bytes();
   // A buffer that grew for a large header may contain more complete messages than fit into one
   // chunk.
   const std::size_t waiting = filled() < chunk_bytes() ? 0 : filled();
-  if (room < missing || cramped) {
+  if (space < missing || nearly_full) {
     relocate(head_only ? kFirstChunkBytes : waiting + chunk_bytes());
   }
   return {buffer_.get() + end_, capacity_ - end_};
@@ -79,7 +79,7 @@ Payload ReadBuffer::cut(std::size_t at, std::size_t bytes) {
   // A slice keeps the whole buffer alive, so copy small payloads.
   if (bytes < kCopyMax || bytes < capacity_ / 4) return Payload::copy_of(view);
   shared_ = true;
-  return Payload::cut_from(buffer_, view);
+  return Payload::from_exclusive_range(buffer_, view);
 }
 
 void ReadBuffer::pop() {
@@ -116,28 +116,29 @@ void ReadBuffer::relocate(std::size_t bytes) {
   begin_ = 0;
 }
 
-std::vector<std::byte>& SendQueue::open_piece() {
-  if (pieces_.empty() || pieces_.back().own.empty() || pieces_.back().own.size() >= kPieceBytes) {
-    pieces_.push_back({.own = std::exchange(spare_, {}), .shared = {}});
+std::vector<std::byte>& SendQueue::open_buffer() {
+  if (buffers_.empty() || buffers_.back().own.empty() ||
+      buffers_.back().own.size() >= kSendBufferBytes) {
+    buffers_.push_back({.own = std::exchange(spare_, {}), .shared = {}});
   }
-  return pieces_.back().own;
+  return buffers_.back().own;
 }
 
 void SendQueue::add(Payload slice) {
   bytes_ += slice.size();
   if (slice.size() > kCopiedSliceMax) {
-    pieces_.push_back({.own = {}, .shared = std::move(slice)});
+    buffers_.push_back({.own = {}, .shared = std::move(slice)});
   } else if (!slice.empty()) {
     const Bytes bytes = slice.bytes();
-    std::vector<std::byte>& copy = open_piece();
+    std::vector<std::byte>& copy = open_buffer();
     copy.insert(copy.end(), bytes.begin(), bytes.end());
   }
 }
 
-std::size_t SendQueue::output(std::span<Bytes> pieces) const {
-  const std::size_t count = std::min(pieces_.size(), pieces.size());
-  for (std::size_t i = 0; i < count; ++i) pieces[i] = pieces_[i].bytes();
-  if (count > 0) pieces[0] = pieces[0].subspan(begin_);
+std::size_t SendQueue::output(std::span<Bytes> buffers) const {
+  const std::size_t count = std::min(buffers_.size(), buffers.size());
+  for (std::size_t i = 0; i < count; ++i) buffers[i] = buffers_[i].bytes();
+  if (count > 0) buffers[0] = buffers[0].subspan(begin_);
   return count;
 }
 
@@ -146,16 +147,16 @@ void SendQueue::sent(std::size_t bytes) {
   bytes_ -= bytes;
   bytes_sent_ += bytes;
   begin_ += bytes;
-  while (!pieces_.empty() && begin_ >= pieces_.front().bytes().size()) {
-    begin_ -= pieces_.front().bytes().size();
-    spare_ = std::move(pieces_.front().own);
+  while (!buffers_.empty() && begin_ >= buffers_.front().bytes().size()) {
+    begin_ -= buffers_.front().bytes().size();
+    spare_ = std::move(buffers_.front().own);
     spare_.clear();
-    pieces_.pop_front();
+    buffers_.pop_front();
   }
 }
 
 void SendQueue::clear() {
-  pieces_.clear();
+  buffers_.clear();
   begin_ = bytes_ = 0;
 }
 

@@ -90,7 +90,7 @@ class SendQueue {
   // Calls `append` with a buffer, to which it appends bytes.
   template <class Append>
   void write(Append append) {
-    std::vector<std::byte>& own = open_piece();
+    std::vector<std::byte>& own = open_buffer();
     const std::size_t before = own.size();
     append(own);
     bytes_ += own.size() - before;
@@ -98,7 +98,7 @@ class SendQueue {
   void add(Payload slice);
 
   // As Session::output() and Session::sent().
-  [[nodiscard]] std::size_t output(std::span<Bytes> pieces) const;
+  [[nodiscard]] std::size_t output(std::span<Bytes> buffers) const;
   void sent(std::size_t bytes);
 
   [[nodiscard]] std::size_t bytes() const { return bytes_; }
@@ -112,14 +112,14 @@ class SendQueue {
 
  private:
   // Either an own buffer, to which further small parts are appended, or a payload.
-  struct Piece {
+  struct Buffer {
     std::vector<std::byte> own;
     Payload shared;
     [[nodiscard]] Bytes bytes() const { return own.empty() ? shared.bytes() : Bytes(own); }
   };
-  std::vector<std::byte>& open_piece();
+  std::vector<std::byte>& open_buffer();
 
-  std::deque<Piece> pieces_;
+  std::deque<Buffer> buffers_;
   // The buffer of a piece that was sent, reused for the next one.
   std::vector<std::byte> spare_;
   // Number of bytes of the first piece that were sent.

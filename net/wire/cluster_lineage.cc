@@ -14,12 +14,12 @@ namespace {
 
 constexpr std::size_t kClusterIdBytes = 16;
 constexpr std::size_t kFamilyBytes = 6;
-constexpr std::string_view kRestoredMark = "LGN";
-constexpr std::size_t kRestoredTimeAt = kFamilyBytes + kRestoredMark.size();
+constexpr std::string_view kRestoredTag = "LGN";
+constexpr std::size_t kRestoredTimeAt = kFamilyBytes + kRestoredTag.size();
 
 // 0 for a cluster that has replaced none.
 TimeUs restored_at(std::string_view id) {
-  if (id.substr(kFamilyBytes, kRestoredMark.size()) != kRestoredMark) return 0;
+  if (id.substr(kFamilyBytes, kRestoredTag.size()) != kRestoredTag) return 0;
   TimeUs time = 0;
   for (const char byte : id.substr(kRestoredTimeAt)) {
     time = time * 256 + static_cast<unsigned char>(byte);
@@ -32,7 +32,7 @@ TimeUs restored_at(std::string_view id) {
 std::string successor_id(std::string_view old, TimeUs now) {
   CHECK(old.size() == kClusterIdBytes);
   std::string id(old.substr(0, kFamilyBytes));
-  id += kRestoredMark;
+  id += kRestoredTag;
   id.resize(kClusterIdBytes);
   TimeUs time = std::max(now, restored_at(old) + 1);
   for (std::size_t i = kClusterIdBytes; i > kRestoredTimeAt; --i, time /= 256) {

@@ -16,82 +16,83 @@
 
 namespace lignum::net {
 
-Door::Guest Door::guest_of(Bytes first) {
+ProtocolDetector::PeerKind ProtocolDetector::detect_peer(Bytes first) {
   // Kafka begins with a big-endian length of at most 100 MiB. Lignum begins with 'L', TLS with 22.
   constexpr std::byte kKafkaFirstMax{6};
-  if (first.front() <= kKafkaFirstMax) return Guest::kKafka;
+  if (first.front() <= kKafkaFirstMax) return PeerKind::kKafka;
   // A hello is shorter than the limit.
-  const Guest incomplete = first.size() < kFirstReadBytes ? Guest::kUnknown : Guest::kClient;
+  const PeerKind incomplete =
+      first.size() < kFirstReadBytes ? PeerKind::kUnknown : PeerKind::kClient;
   MessageReader reader(MessageLimits::before_handshake());
   while (!first.empty()) {
-    const std::span<std::byte> room = reader.prepare();
-    const std::size_t count = std::min(room.size(), first.size());
-    std::memcpy(room.data(), first.data(), count);
+    const std::span<std::byte> space = reader.prepare();
+    const std::size_t count = std::min(space.size(), first.size());
+    std::memcpy(space.data(), first.data(), count);
     reader.commit(count);
     first = first.subspan(count);
   }
   const auto next = reader.next();
-  if (!next) return Guest::kClient;
+  if (!next) return PeerKind::kClient;
   const std::optional<ReceivedMessage>& message = *next;
   if (!message) return incomplete;
   wire::Request request;
   const Bytes header = message->header;
   const bool node = request.ParseFromArray(header.data(), static_cast<int>(header.size())) &&
                     request.has_hello() && request.hello().has_node();
-  return node ? Guest::kNode : Guest::kClient;
+  return node ? PeerKind::kNode : PeerKind::kClient;
 }
 
-std::span<std::byte> Door::prepare() {
-  if (guest_) return guest_->prepare();
+std::span<std::byte> ProtocolDetector::prepare() {
+  if (inner_) return inner_->prepare();
   first_.resize(kFirstReadBytes);
   CHECK(filled_ < first_.size());
   return std::span(first_).subspan(filled_);
 }
 
-void Door::commit(std::size_t bytes) {
-  if (guest_) return guest_->commit(bytes);
+void ProtocolDetector::commit(std::size_t bytes) {
+  if (inner_) return inner_->commit(bytes);
   filled_ += bytes;
   if (filled_ == 0) return;
-  guest_ = decide_(Bytes(first_).first(filled_));
-  if (!guest_) return;
+  inner_ = decide_(Bytes(first_).first(filled_));
+  if (!inner_) return;
   decide_ = nullptr;
   // It has its own deadlines.
-  if (opened_) static_cast<void>(guest_->on_tick(*opened_));
-  pass_on(Bytes(first_).first(filled_));
+  if (opened_) static_cast<void>(inner_->on_tick(*opened_));
+  forward_first_bytes(Bytes(first_).first(filled_));
   first_ = std::vector<std::byte>();
-  if (draining_) guest_->drain();
+  if (draining_) inner_->drain();
 }
 
-void Door::pass_on(Bytes first) {
+void ProtocolDetector::forward_first_bytes(Bytes first) {
   while (!first.empty()) {
-    const std::span<std::byte> room = guest_->prepare();
-    const std::size_t count = std::min(room.size(), first.size());
-    std::memcpy(room.data(), first.data(), count);
-    guest_->commit(count);
+    const std::span<std::byte> space = inner_->prepare();
+    const std::size_t count = std::min(space.size(), first.size());
+    std::memcpy(space.data(), first.data(), count);
+    inner_->commit(count);
     first = first.subspan(count);
   }
 }
 
-void Door::release_idle() {
-  if (guest_) guest_->release_idle();
+void ProtocolDetector::release_idle() {
+  if (inner_) inner_->release_idle();
 }
 
-bool Door::on_tick(Moment now) {
-  if (guest_) return guest_->on_tick(now);
+bool ProtocolDetector::on_tick(Moment now) {
+  if (inner_) return inner_->on_tick(now);
   if (!opened_) opened_ = now;
   late_ = now - *opened_ >= kHelloDeadline;
   return late_;
 }
 
-void Door::drain() {
+void ProtocolDetector::drain() {
   draining_ = true;
-  if (guest_) guest_->drain();
+  if (inner_) inner_->drain();
 }
 
-bool Door::finished() const { return guest_ ? guest_->finished() : draining_; }
+bool ProtocolDetector::finished() const { return inner_ ? inner_->finished() : draining_; }
 
-void Door::close() {
-  if (guest_) guest_->close();
+void ProtocolDetector::close() {
+  if (inner_) inner_->close();
 }
 
 }  // namespace lignum::net

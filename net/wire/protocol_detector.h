@@ -17,7 +17,7 @@ namespace lignum::net {
 
 // The session of a connection before it is known who connected: reads the first bytes, then creates
 // the session for them and passes them on to it.
-class Door final : public Session {
+class ProtocolDetector final : public Session {
  public:
   // Creates the session for a connection that begins with these bytes, at least one. Returns null
   // if more are needed to decide; with kFirstReadBytes it must decide. Not called again after that.
@@ -26,47 +26,47 @@ class Door final : public Session {
   // A hello is below 200 bytes, and requests may follow it in the same read.
   static constexpr std::size_t kFirstReadBytes = 1024;
 
-  explicit Door(Decide decide) : decide_(std::move(decide)) {}
+  explicit ProtocolDetector(Decide decide) : decide_(std::move(decide)) {}
 
-  enum class Guest : std::uint8_t { kUnknown, kClient, kNode, kKafka };
+  enum class PeerKind : std::uint8_t { kUnknown, kClient, kNode, kKafka };
   // Tells who begins a connection with these bytes; kUnknown if more are needed. Whatever is
   // neither a node's hello nor a request of Kafka counts as a client, which then gets the error.
-  [[nodiscard]] static Guest guest_of(Bytes first);
+  [[nodiscard]] static PeerKind detect_peer(Bytes first);
 
-  [[nodiscard]] bool wants_read() const override { return !guest_ || guest_->wants_read(); }
+  [[nodiscard]] bool wants_read() const override { return !inner_ || inner_->wants_read(); }
   [[nodiscard]] std::span<std::byte> prepare() override;
   void commit(std::size_t bytes) override;
-  [[nodiscard]] bool holds_buffer() const override { return guest_ && guest_->holds_buffer(); }
+  [[nodiscard]] bool holds_buffer() const override { return inner_ && inner_->holds_buffer(); }
   void release_idle() override;
-  [[nodiscard]] bool advance() override { return guest_ && guest_->advance(); }
-  [[nodiscard]] std::size_t output(std::span<Bytes> pieces) const override {
-    return guest_ ? guest_->output(pieces) : 0;
+  [[nodiscard]] bool advance() override { return inner_ && inner_->advance(); }
+  [[nodiscard]] std::size_t output(std::span<Bytes> buffers) const override {
+    return inner_ ? inner_->output(buffers) : 0;
   }
-  void sent(std::size_t bytes) override { guest_->sent(bytes); }
+  void sent(std::size_t bytes) override { inner_->sent(bytes); }
   [[nodiscard]] bool on_tick(Moment now) override;
   void drain() override;
   [[nodiscard]] bool finished() const override;
-  [[nodiscard]] bool is_trusted() const override { return guest_ && guest_->is_trusted(); }
+  [[nodiscard]] bool is_trusted() const override { return inner_ && inner_->is_trusted(); }
   [[nodiscard]] std::size_t buffer_bytes() const override {
-    return guest_ ? guest_->buffer_bytes() : first_.size();
+    return inner_ ? inner_->buffer_bytes() : first_.size();
   }
   [[nodiscard]] bool charge_buffers(std::size_t bytes) override {
-    return !guest_ || guest_->charge_buffers(bytes);
+    return !inner_ || inner_->charge_buffers(bytes);
   }
   [[nodiscard]] std::string_view account() const override {
-    return guest_ ? guest_->account() : std::string_view();
+    return inner_ ? inner_->account() : std::string_view();
   }
-  [[nodiscard]] bool broken() const override { return guest_ ? guest_->broken() : late_; }
+  [[nodiscard]] bool broken() const override { return inner_ ? inner_->broken() : late_; }
   void close() override;
 
  private:
   static constexpr Moment kHelloDeadline = 5 * kSecond;
 
   // Gives the guest what was read before.
-  void pass_on(Bytes first);
+  void forward_first_bytes(Bytes first);
 
   Decide decide_;
-  std::unique_ptr<Session> guest_;
+  std::unique_ptr<Session> inner_;
   std::vector<std::byte> first_;
   std::size_t filled_ = 0;
   std::optional<Moment> opened_;

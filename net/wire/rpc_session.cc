@@ -68,20 +68,20 @@ constexpr std::size_t kClientNameBytesMax = 128;
 
 }  // namespace
 
-RpcSession::RpcSession(Shared& shared, const ConnectionFacts& facts,
+RpcSession::RpcSession(Shared& shared, const ConnectionInfo& info,
                        std::move_only_function<void()> wake)
     : shared_(shared),
-      context_{.connection = facts.connection,
-               .peer = facts.peer,
-               .local = facts.local,
-               .encrypted = facts.encrypted,
-               .has_token = facts.has_token,
+      context_{.connection = info.connection,
+               .peer = info.peer,
+               .local = info.local,
+               .encrypted = info.encrypted,
+               .has_token = info.has_token,
                .client = {},
                .login = nullptr,
-               .lane = facts.lane,
-               .closed = facts.closed},
-      on_trial_(facts.on_trial),
-      turn_is_over_(facts.turn_is_over),
+               .reactor = info.reactor,
+               .closed = info.closed},
+      provisional_(info.provisional),
+      turn_is_over_(info.turn_is_over),
       replies_(std::make_shared<ReplyBox>(std::move(wake))),
       session_(shared.options, [box = replies_] { box->put({.wakes_only = true}); }) {}
 
@@ -123,7 +123,7 @@ bool RpcSession::advance() {
     if (each.wakes_only) {
       woken = true;
     } else {
-      answer(std::move(each));
+      reply(std::move(each));
     }
   }
   // Requests that were left at a bound have been read already: no further byte may come for them.
@@ -142,17 +142,17 @@ bool RpcSession::on_tick(Moment now) {
   return revocation_.expired(now, is_revoked) || session_.on_tick(now);
 }
 
-void RpcSession::answer(PostedReply answer) {
-  searches_.erase(answer.id);
+void RpcSession::reply(PostedReply reply) {
+  searches_.erase(reply.id);
   if (session_.handshaken()) {
-    session_.reply(answer.id, std::move(answer.response), std::move(answer.payload),
-                   std::move(answer.memory));
-  } else if (answer.response.has_failure()) {
-    session_.turn_away(Error(static_cast<Errc>(answer.response.failure().code()),
-                             answer.response.failure().message()));
+    session_.reply(reply.id, std::move(reply.response), std::move(reply.payload),
+                   std::move(reply.memory));
+  } else if (reply.response.has_failure()) {
+    session_.reject_client(Error(static_cast<Errc>(reply.response.failure().code()),
+                                 reply.response.failure().message()));
   } else {
     session_.set_identity(shared_.handler.identify(context_));
-    if (!session_.broken()) session_.welcome();
+    if (!session_.broken()) session_.accept_client();
   }
 }
 
@@ -167,8 +167,8 @@ void RpcSession::greet(const wire::HelloRequest& hello, std::uint64_t id) {
     without_login_ = shared_.without_login;
     ++*without_login_;
   }
-  if (on_trial_ && !context_.has_token && context_.login == nullptr) {
-    return session_.turn_away(
+  if (provisional_ && !context_.has_token && context_.login == nullptr) {
+    return session_.reject_client(
         Error(Errc::kOverloaded, "this node has as many connections as it takes; retry"));
   }
   shared_.handler.greet(context_, PendingReply(replies_, id));

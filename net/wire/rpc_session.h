@@ -114,7 +114,7 @@ struct RequestContext {
   std::uint64_t connection = 0;
   // host:port
   std::string peer;
-  // See ConnectionFacts.
+  // See ConnectionInfo.
   bool local = false;
   bool encrypted = false;
   bool has_token = false;
@@ -124,7 +124,7 @@ struct RequestContext {
   std::shared_ptr<const Login> login;
   // It asks for others: each request says for whom.
   bool acts_for_others = false;
-  std::size_t lane = 0;
+  std::size_t reactor = 0;
   // Becomes true when the connection closes: work for it may be dropped.
   std::shared_ptr<const std::atomic<bool>> closed;
   // The request's grant, which may be grown for the reply until that is sent. Null for a hello.
@@ -177,7 +177,7 @@ class RpcSession final : public Session {
         std::make_shared<std::atomic<std::uint32_t>>(0);
   };
 
-  RpcSession(Shared& shared, const ConnectionFacts& facts, std::move_only_function<void()> wake);
+  RpcSession(Shared& shared, const ConnectionInfo& info, std::move_only_function<void()> wake);
   ~RpcSession() override;
 
   [[nodiscard]] bool wants_read() const override { return session_.wants_read(); }
@@ -186,8 +186,8 @@ class RpcSession final : public Session {
   [[nodiscard]] bool holds_buffer() const override { return session_.holds_buffer(); }
   void release_idle() override { session_.release_idle(); }
   [[nodiscard]] bool advance() override;
-  [[nodiscard]] std::size_t output(std::span<Bytes> pieces) const override {
-    return session_.output(pieces);
+  [[nodiscard]] std::size_t output(std::span<Bytes> buffers) const override {
+    return session_.output(buffers);
   }
   void sent(std::size_t bytes) override { session_.sent(bytes); }
   [[nodiscard]] bool on_tick(Moment now) override;
@@ -201,7 +201,7 @@ class RpcSession final : public Session {
     return !session_.handshaken() || session_.charge_buffers(bytes);
   }
   [[nodiscard]] std::string_view account() const override {
-    return session_.identity().lane_account();
+    return session_.identity().reactor_account();
   }
   [[nodiscard]] bool broken() const override { return session_.broken().has_value(); }
   void close() override;
@@ -212,13 +212,13 @@ class RpcSession final : public Session {
 
   void greet(const wire::HelloRequest& hello, std::uint64_t id);
   void dispatch(ServerSession::Incoming incoming);
-  void answer(PostedReply answer);
+  void reply(PostedReply reply);
   void cancel(const wire::Request& request);
 
   Shared& shared_;
   RequestContext context_;
   RevocationTimer revocation_;
-  const bool on_trial_;
+  const bool provisional_;
   const std::function<bool()> turn_is_over_;
   // Counted in Shared.
   // Null unless this session is counted.

@@ -62,7 +62,7 @@ ServerSession::ServerSession(const Options& options, std::function<void()> wake)
 
 void ServerSession::set_identity(Identity identity) {
   const auto admitted = account_.set_identity(std::move(identity));
-  if (!admitted) break_off(admitted.error());
+  if (!admitted) abort_session(admitted.error());
 }
 
 std::size_t ServerSession::buffer_bytes() const {
@@ -71,7 +71,7 @@ std::size_t ServerSession::buffer_bytes() const {
 }
 
 bool ServerSession::is_below_limits() const {
-  if (broken_ || greeting_ || output_.bytes() >= options_.output_bytes_max) return false;
+  if (broken_ || pending_hello_ || output_.bytes() >= options_.output_bytes_max) return false;
   if (account_.is(Kind::kUnauthenticated)) {
     return outstanding_bytes_ < kUnauthenticatedBytesMax &&
            output_.bytes() < kUnauthenticatedBytesMax;
@@ -120,11 +120,11 @@ void ServerSession::release_idle() {
 std::optional<ServerSession::Incoming> ServerSession::next_request() {
   while (is_below_limits()) {
     const Result<bool> reserved = reserve_message();
-    if (!reserved) break_off(reserved.error());
+    if (!reserved) abort_session(reserved.error());
     if (!reserved || !*reserved) return std::nullopt;
     auto message = reader_.next();
     if (!message) {
-      break_off(message.error());
+      abort_session(message.error());
       return std::nullopt;
     }
     std::optional<ReceivedMessage>& received = *message;
@@ -140,7 +140,7 @@ std::optional<ServerSession::Incoming> ServerSession::accept(ReceivedMessage mes
   incoming->payload = std::move(message.payload);
   if (!incoming->request.ParseFromArray(message.header.data(),
                                         static_cast<int>(message.header.size()))) {
-    break_off(Error(Errc::kProtocol, "a message header is not a Request"));
+    abort_session(Error(Errc::kProtocol, "a message header is not a Request"));
     return std::nullopt;
   }
   const std::size_t header_bytes = message.header.size();
@@ -162,7 +162,7 @@ std::optional<ServerSession::Incoming> ServerSession::accept(ReceivedMessage mes
 bool ServerSession::admit(const wire::Request& request) {
   const std::uint64_t id = request.id();
   if (id == 0 || outstanding_.contains(id)) {
-    break_off(
+    abort_session(
         Error(Errc::kProtocol, fmt::format("request id {} is zero or already outstanding", id)));
     return false;
   }
@@ -190,35 +190,35 @@ bool ServerSession::admit(const wire::Request& request) {
 
 bool ServerSession::greet(const wire::Request& request) {
   if (!request.has_hello()) {
-    break_off(Error(Errc::kProtocol, "the first request of a connection must be a hello"));
+    abort_session(Error(Errc::kProtocol, "the first request of a connection must be a hello"));
     return false;
   }
   if (request.hello().protocol_version() != kProtocolVersion) {
-    break_off(Error(Errc::kUnsupported,
-                    fmt::format("protocol version {}; this node speaks {}",
-                                request.hello().protocol_version(), kProtocolVersion)));
+    abort_session(Error(Errc::kUnsupported,
+                        fmt::format("protocol version {}; this node speaks {}",
+                                    request.hello().protocol_version(), kProtocolVersion)));
     return false;
   }
   has_key_ = request.hello().has_login();
-  greeting_ = request.id();
+  pending_hello_ = request.id();
   return true;
 }
 
-void ServerSession::welcome() {
-  CHECK(greeting_.has_value());
+void ServerSession::accept_client() {
+  CHECK(pending_hello_.has_value());
   wire::Response response;
-  response.set_id(*greeting_);
-  greeting_.reset();
+  response.set_id(*pending_hello_);
+  pending_hello_.reset();
   *response.mutable_hello() = options_.hello;
   handshaken_ = true;
   reader_.set_limits(options_.limits);
   send(response, {});
 }
 
-void ServerSession::turn_away(Error why) {
-  CHECK(greeting_.has_value());
-  greeting_.reset();
-  break_off(std::move(why));
+void ServerSession::reject_client(Error why) {
+  CHECK(pending_hello_.has_value());
+  pending_hello_.reset();
+  abort_session(std::move(why));
 }
 
 void ServerSession::reply(std::uint64_t id, wire::Response response, std::vector<Payload> payload,
@@ -270,7 +270,7 @@ void ServerSession::send(const wire::Response& response, std::vector<Payload> pa
   }
 }
 
-void ServerSession::break_off(Error why) {
+void ServerSession::abort_session(Error why) {
   wire::Response response;
   set_failure(response, why);
   send(response, {});

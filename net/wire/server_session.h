@@ -20,7 +20,8 @@
 // it does not read its replies.
 //
 //     kHello --hello--> kGreeted --welcome()--> kServing --drain()--> kDraining --> finished
-//        \                 \ turn_away()           \                      \----> broken, finished
+//        \                 \ reject_client()           \                      \----> broken,
+//        finished
 
 #include <cstddef>
 #include <cstdint>
@@ -88,7 +89,7 @@ class ServerSession {
   [[nodiscard]] bool charge_buffers(std::size_t bytes) { return account_.charge_buffers(bytes); }
 
   // Reading: prepare(), commit(n), then next_request() until it returns nothing. The first request
-  // is the client's hello. Nothing is read after it until welcome() or turn_away() is called.
+  // is the client's hello. Nothing is read after it until welcome() or reject_client() is called.
   [[nodiscard]] std::span<std::byte> prepare() { return reader_.prepare(); }
   void commit(std::size_t n) { reader_.commit(n); }
   [[nodiscard]] std::optional<Incoming> next_request();
@@ -100,8 +101,8 @@ class ServerSession {
   [[nodiscard]] bool holds_buffer() const { return reader_.holds_buffer(); }
 
   // Lets the client in, or ends the connection with an error.
-  void welcome();
-  void turn_away(Error why);
+  void accept_client();
+  void reject_client(Error why);
   // Sends the reply to the request `id`, which must be outstanding (CHECKed). Sets the id of the
   // response. A response whose header is over the limit is replaced by kTooLarge. `memory` is the
   // request's grant, which now covers the reply.
@@ -110,7 +111,9 @@ class ServerSession {
 
   // Writing: fills `pieces` from the front with the bytes to send next and returns how many it
   // filled. The views are valid until the next call of reply(), next_request() or sent().
-  [[nodiscard]] std::size_t output(std::span<Bytes> pieces) const { return output_.output(pieces); }
+  [[nodiscard]] std::size_t output(std::span<Bytes> buffers) const {
+    return output_.output(buffers);
+  }
   // The first `bytes` of the output were sent.
   void sent(std::size_t bytes);
   [[nodiscard]] std::size_t output_bytes() const { return output_.bytes(); }
@@ -144,7 +147,7 @@ class ServerSession {
   [[nodiscard]] Result<Grant> take_memory(const wire::Request& request, std::size_t header_bytes,
                                           std::size_t payload_bytes);
   void send(const wire::Response& response, std::vector<Payload> payload);
-  void break_off(Error why);
+  void abort_session(Error why);
 
   const Options& options_;
   SessionAccount account_;
@@ -152,7 +155,7 @@ class ServerSession {
   // The client has sent a key in its hello.
   bool has_key_ = false;
   // Id of the hello that nobody has decided about yet.
-  std::optional<std::uint64_t> greeting_;
+  std::optional<std::uint64_t> pending_hello_;
   bool handshaken_ = false;
   bool draining_ = false;
   std::optional<Error> broken_;

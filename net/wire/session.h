@@ -53,7 +53,7 @@ class Session {
 
   // Fills `pieces` from the front with the bytes to send next and returns how many it filled. The
   // views live until the next call of advance() or sent().
-  [[nodiscard]] virtual std::size_t output(std::span<Bytes> pieces) const = 0;
+  [[nodiscard]] virtual std::size_t output(std::span<Bytes> buffers) const = 0;
   // The first `bytes` of the output were sent.
   virtual void sent(std::size_t bytes) = 0;
 
@@ -82,7 +82,7 @@ class Session {
 };
 
 // Facts about the connection of a session. Cheap to copy; may outlive the connection.
-struct ConnectionFacts {
+struct ConnectionInfo {
   // Counts the connections of a listener.
   std::uint64_t connection = 0;
   // host:port
@@ -96,8 +96,8 @@ struct ConnectionFacts {
   // machines.
   bool has_token = false;
   // There are too many connections: it ends within two seconds unless Session::is_trusted().
-  bool on_trial = false;
-  std::size_t lane = 0;
+  bool provisional = false;
+  std::size_t reactor = 0;
   // Becomes true when the connection closes: work for it may be dropped.
   std::shared_ptr<const std::atomic<bool>> closed;
   // For advance() only: true if it has worked long enough and should stop early. May be empty.
@@ -106,6 +106,6 @@ struct ConnectionFacts {
 
 // `wake` makes the connection call advance() soon. It may be called from any thread.
 using SessionFactory = std::function<std::unique_ptr<Session>(
-    const ConnectionFacts& facts, std::move_only_function<void()> wake)>;
+    const ConnectionInfo& info, std::move_only_function<void()> wake)>;
 
 }  // namespace lignum::net

@@ -20,8 +20,8 @@ Result<void> SessionAccount::set_identity(Identity identity) {
   if (identity == identity_) return {};
   Grant connection;
   if (identity.kind == Identity::Kind::kUser) {
-    TRY_ASSIGN(place, budgets_.connections.try_acquire({.name = identity.name}, 1));
-    connection = std::move(place);
+    TRY_ASSIGN(connection_grant, budgets_.connections.try_acquire({.name = identity.name}, 1));
+    connection = std::move(connection_grant);
   }
   connection_ = std::move(connection);
   identity_ = std::move(identity);

@@ -39,7 +39,7 @@ struct Identity {
   static constexpr std::string_view kInternalAccount = "(internal)";
 
   // For Session::account(). Clients that have not logged in share one.
-  [[nodiscard]] std::string_view lane_account() const {
+  [[nodiscard]] std::string_view reactor_account() const {
     if (kind == Kind::kInternal) return kInternalAccount;
     return kind == Kind::kUnauthenticated ? "(unauthenticated)" : std::string_view(name);
   }

@@ -15,24 +15,25 @@ void write_to_stderr(std::string_view text) {
   static_cast<void>(std::fwrite(text.data(), 1, text.size(), stderr));
 }
 
-std::atomic<LastWordsWriter> last_words_writer{&write_to_stderr};
+std::atomic<FatalMessageWriter> fatal_message_writer{&write_to_stderr};
 
 }  // namespace
 
-void set_last_words_writer(LastWordsWriter writer) { last_words_writer = writer; }
+void set_fatal_message_writer(FatalMessageWriter writer) { fatal_message_writer = writer; }
 
-void say_last_words(std::string_view text) { last_words_writer.load()(text); }
+void write_fatal_message(std::string_view text) { fatal_message_writer.load()(text); }
 
 void check_failed(std::string_view expression, std::source_location where) {
-  say_last_words("CHECK failed: " + std::string(expression) + " at " + where.file_name() + ":" +
-                 std::to_string(where.line()) + " (" + where.function_name() + ")\n");
+  write_fatal_message("CHECK failed: " + std::string(expression) + " at " + where.file_name() +
+                      ":" + std::to_string(where.line()) + " (" + where.function_name() + ")\n");
   std::abort();
 }
 
 void stop_for_failed_disk(std::string_view what) {
-  say_last_words("fatal: " + std::string(what) +
-                 "\nThe node stops because a failed write leaves the page cache untrustworthy; see "
-                 "docs/operating/disk-failure.md before starting it again.\n");
+  write_fatal_message(
+      "fatal: " + std::string(what) +
+      "\nThe node stops because a failed write leaves the page cache untrustworthy; see "
+      "docs/operating/disk-failure.md before starting it again.\n");
   constexpr int kExitIo = 7;
   std::_Exit(kExitIo);
 }

@@ -9,13 +9,13 @@ namespace lignum {
 
 // Writes `text`, which consists of whole lines. It must return soon even if nobody reads the
 // output, because the process ends only afterwards. Called from any thread.
-using LastWordsWriter = void (*)(std::string_view text);
+using FatalMessageWriter = void (*)(std::string_view text);
 
 // The default writes to stderr and waits as long as that takes. That suits a command-line tool; a
 // server sets a writer that does not block.
-void set_last_words_writer(LastWordsWriter writer);
+void set_fatal_message_writer(FatalMessageWriter writer);
 
-void say_last_words(std::string_view text);
+void write_fatal_message(std::string_view text);
 
 // Prints "CHECK failed: <expression> at file:line (function)" to stderr and aborts.
 [[noreturn]] void check_failed(std::string_view expression,

@@ -21,17 +21,18 @@ class Payload {
   explicit Payload(std::vector<std::byte> bytes) {
     auto held = std::make_shared<std::vector<std::byte>>(std::move(bytes));
     view_ = *held;
-    alone_ = held->data();
+    exclusive_data_ = held->data();
     owner_ = std::move(held);
   }
   // `owner` keeps the bytes of `view` alive.
   Payload(std::shared_ptr<const void> owner, Bytes view) : owner_(std::move(owner)), view_(view) {}
 
   // The same for a part of a buffer that nobody else reads or writes any more.
-  [[nodiscard]] static Payload cut_from(std::shared_ptr<void> buffer, std::span<std::byte> part) {
+  [[nodiscard]] static Payload from_exclusive_range(std::shared_ptr<void> buffer,
+                                                    std::span<std::byte> part) {
     // A count of its own, which tells who else has this part.
     Payload payload(std::make_shared<std::shared_ptr<void>>(std::move(buffer)), part);
-    payload.alone_ = part.data();
+    payload.exclusive_data_ = part.data();
     return payload;
   }
   [[nodiscard]] static Payload copy_of(Bytes bytes) {
@@ -49,15 +50,15 @@ class Payload {
   // Returns the bytes for a change that no other Payload sees: they are copied first, unless this
   // one alone has them. Valid until this Payload is copied or sliced.
   [[nodiscard]] std::span<std::byte> unshare() {
-    if (alone_ == nullptr || owner_.use_count() != 1) *this = copy_of(view_);
-    return {alone_, view_.size()};
+    if (exclusive_data_ == nullptr || owner_.use_count() != 1) *this = copy_of(view_);
+    return {exclusive_data_, view_.size()};
   }
 
  private:
   std::shared_ptr<const void> owner_;
   Bytes view_;
   // The start of view_, if only those who share owner_ have these bytes.
-  std::byte* alone_ = nullptr;
+  std::byte* exclusive_data_ = nullptr;
 };
 
 }  // namespace lignum

@@ -19,20 +19,22 @@ namespace lignum::server {
 
 namespace {
 
-constexpr std::array<std::pair<Right, std::string_view>, 5> kNames = {{{Right::kRead, "read"},
-                                                                       {Right::kWrite, "write"},
-                                                                       {Right::kManage, "manage"},
-                                                                       {Right::kGroup, "group"},
-                                                                       {Right::kAdmin, "admin"}}};
+constexpr std::array<std::pair<Permission, std::string_view>, 5> kNames = {
+    {{Permission::kRead, "read"},
+     {Permission::kWrite, "write"},
+     {Permission::kManage, "manage"},
+     {Permission::kGroup, "group"},
+     {Permission::kAdmin, "admin"}}};
 
-std::unexpected<Error> only_nodes() {
+std::unexpected<Error> nodes_only_error() {
   return fail(Errc::kPermissionDenied,
               "only the nodes of the cluster may do this; show its token with --token-file");
 }
 
 // Of a client without a login.
-Result<void> check_stranger(const AccessTable& users, const AccessPolicy& policy, Right right) {
-  if (policy.insecure && right != Right::kChangeUsers) return {};
+Result<void> check_unauthenticated(const AccessTable& users, const AccessPolicy& policy,
+                                   Permission permission) {
+  if (policy.insecure && permission != Permission::kChangeUsers) return {};
   if (!users.empty()) {
     return fail(Errc::kUnauthenticated,
                 "log in first: 'logctl login' takes the line that 'logctl users add' has printed");
@@ -43,45 +45,46 @@ Result<void> check_stranger(const AccessTable& users, const AccessPolicy& policy
               "DATA-DIRECTORY/token users add NAME --admin");
 }
 
-Result<void> check_user(const User& user, Right right, std::string_view name) {
-  if (user.may(right, name)) return {};
-  if (right == Right::kToken) return only_nodes();
-  if (right == Right::kAdmin || right == Right::kChangeUsers) {
+Result<void> check_user(const User& user, Permission permission, std::string_view name) {
+  if (user.may(permission, name)) return {};
+  if (permission == Permission::kToken) return nodes_only_error();
+  if (permission == Permission::kAdmin || permission == Permission::kChangeUsers) {
     return fail(Errc::kPermissionDenied,
                 fmt::format("user '{}' is not an administrator; one can change that with: logctl "
                             "users set {} --admin",
                             user.name, user.name));
   }
   // It may contain anything, and the message repeats it.
-  if (right == Right::kGroup && !check_name("consumer group", name)) {
+  if (permission == Permission::kGroup && !check_name("consumer group", name)) {
     return fail(Errc::kPermissionDenied,
                 fmt::format("user '{}' may not use this consumer group; an administrator can allow "
                             "it with: logctl users set {} --group 'BEGINNING*'",
                             user.name, user.name));
   }
   TRY(check_stream_name(name));
-  if (right != Right::kGroup && is_internal_stream(name)) {
+  if (permission != Permission::kGroup && is_internal_stream(name)) {
     return fail(Errc::kPermissionDenied,
                 fmt::format("'{}' is internal: only administrators may use it", name));
   }
-  if (right == Right::kAnyRight) {
+  if (permission == Permission::kAnyPermission) {
     return fail(Errc::kPermissionDenied,
                 fmt::format("user '{}' has no right on {}; an administrator can give it one with: "
                             "logctl users set {} --read '{}' (or --write)",
                             user.name, name, user.name, name));
   }
-  return fail(
-      Errc::kPermissionDenied,
-      fmt::format("user '{}' may not {} {}; an administrator can allow it with: logctl "
-                  "users set {} --{} '{}'",
-                  user.name, right == Right::kGroup ? "use the consumer group" : right_name(right),
-                  name, user.name, right_name(right), name));
+  return fail(Errc::kPermissionDenied,
+              fmt::format("user '{}' may not {} {}; an administrator can allow it with: logctl "
+                          "users set {} --{} '{}'",
+                          user.name,
+                          permission == Permission::kGroup ? "use the consumer group"
+                                                           : permission_name(permission),
+                          name, user.name, permission_name(permission), name));
 }
 
-Result<void> check_login(const AccessTable& users, const net::Login& login, Right right,
+Result<void> check_login(const AccessTable& users, const net::Login& login, Permission permission,
                          std::string_view name) {
   const User* const user = find_user(users, login);
-  if (user != nullptr) return check_user(*user, right, name);
+  if (user != nullptr) return check_user(*user, permission, name);
   if (login.user.empty()) {
     return fail(Errc::kUnauthenticated, "the login is wrong: no user has this key");
   }
@@ -93,30 +96,31 @@ Result<void> check_login(const AccessTable& users, const net::Login& login, Righ
 
 }  // namespace
 
-std::string_view right_name(Right right) {
+std::string_view permission_name(Permission permission) {
   const auto* const found =
-      std::ranges::find(kNames, right, &std::pair<Right, std::string_view>::first);
+      std::ranges::find(kNames, permission, &std::pair<Permission, std::string_view>::first);
   return found == kNames.end() ? std::string_view() : found->second;
 }
 
-std::optional<Right> right_of(std::string_view name) {
+std::optional<Permission> parse_permission(std::string_view name) {
   const auto* const found =
-      std::ranges::find(kNames, name, &std::pair<Right, std::string_view>::second);
+      std::ranges::find(kNames, name, &std::pair<Permission, std::string_view>::second);
   return found == kNames.end() ? std::nullopt : std::optional(found->first);
 }
 
-bool Rule::allows(Right wanted, std::string_view called) const {
-  if (right == Right::kAdmin) return wanted != Right::kToken;
-  const bool any = wanted == Right::kAnyRight && right != Right::kGroup;
-  if (wanted != right && !any) return false;
-  if (right != Right::kGroup && is_internal_stream(called)) return false;
+bool Rule::allows(Permission wanted, std::string_view called) const {
+  if (permission == Permission::kAdmin) return wanted != Permission::kToken;
+  const bool any = wanted == Permission::kAnyPermission && permission != Permission::kGroup;
+  if (wanted != permission && !any) return false;
+  if (permission != Permission::kGroup && is_internal_stream(called)) return false;
   if (!names.ends_with('*')) return names == called;
   return called.starts_with(std::string_view(names).substr(0, names.size() - 1));
 }
 
-bool User::may(Right right, std::string_view called) const {
-  if (right == Right::kNothing || right == Right::kLogin) return true;
-  return std::ranges::any_of(rules, [&](const Rule& rule) { return rule.allows(right, called); });
+bool User::may(Permission permission, std::string_view called) const {
+  if (permission == Permission::kNothing || permission == Permission::kLogin) return true;
+  return std::ranges::any_of(rules,
+                             [&](const Rule& rule) { return rule.allows(permission, called); });
 }
 
 const UserKey* find_key(const User& user, const net::Login& login) {
@@ -154,8 +158,8 @@ std::string name_to_act_for(const AccessTable& users, const Caller& caller) {
 }
 
 Result<void> check_access(const AccessTable& users, const AccessPolicy& policy,
-                          const Caller& caller, Right right, std::string_view name) {
-  if (right == Right::kNothing) return {};
+                          const Caller& caller, Permission permission, std::string_view name) {
+  if (permission == Permission::kNothing) return {};
   if (caller.acts_for_others) {
     // Only holders of the token may act for others, and each request must say for whom.
     if (!caller.has_token || caller.acts_for.empty()) {
@@ -163,22 +167,22 @@ Result<void> check_access(const AccessTable& users, const AccessPolicy& policy,
     }
     if (caller.acts_for == Caller::kNode) return {};
     const auto user = users.find(caller.acts_for);
-    if (user != users.end()) return check_user(user->second, right, name);
+    if (user != users.end()) return check_user(user->second, permission, name);
     if (caller.acts_for != Caller::kAnybody) {
       return fail(Errc::kUnauthenticated, fmt::format("there is no user '{}'", caller.acts_for));
     }
   } else if (caller.has_token) {
     return {};
   }
-  if (right == Right::kToken) {
+  if (permission == Permission::kToken) {
     // A cluster on one machine, to try things out: its nodes get the token from each other.
     if (users.empty() && !policy.reachable && caller.local) return {};
-    return only_nodes();
+    return nodes_only_error();
   }
   if (caller.login != nullptr) {
-    return check_login(users, *caller.login, right, name);
+    return check_login(users, *caller.login, permission, name);
   }
-  return check_stranger(users, policy, right);
+  return check_unauthenticated(users, policy, permission);
 }
 
 }  // namespace lignum::server

@@ -20,30 +20,30 @@
 namespace lignum::server {
 
 // What a request needs. Those from kRead to kAdmin can be given to users; their numbers are stored.
-enum class Right : std::uint8_t {
+enum class Permission : std::uint8_t {
   kNothing = 0,
-  kLogin = 1,        // any user
-  kAnyRight = 2,     // a user with any right on the stream
-  kRead = 3,         // records of a stream
-  kWrite = 4,        // appends; makes streams with the default settings
-  kManage = 5,       // settings of streams, trims, deletions
-  kGroup = 6,        // positions of consumer groups
-  kAdmin = 7,        // everything that users may do
-  kChangeUsers = 8,  // kAdmin; without users, whoever may do everything, except with --insecure
-  kToken = 9,        // the cluster's token: what nodes do among themselves
+  kLogin = 1,          // any user
+  kAnyPermission = 2,  // a user with any right on the stream
+  kRead = 3,           // records of a stream
+  kWrite = 4,          // appends; makes streams with the default settings
+  kManage = 5,         // settings of streams, trims, deletions
+  kGroup = 6,          // positions of consumer groups
+  kAdmin = 7,          // everything that users may do
+  kChangeUsers = 8,    // kAdmin; without users, whoever may do everything, except with --insecure
+  kToken = 9,          // the cluster's token: what nodes do among themselves
 };
 
 // "read", "write", "manage", "group" or "admin"; empty for the others.
-[[nodiscard]] std::string_view right_name(Right right);
-[[nodiscard]] std::optional<Right> right_of(std::string_view name);
+[[nodiscard]] std::string_view permission_name(Permission permission);
+[[nodiscard]] std::optional<Permission> parse_permission(std::string_view name);
 
 // Allows `right` on a name, or on all names that begin as `names` says: "app-*".
 struct Rule {
-  Right right = Right::kRead;
+  Permission permission = Permission::kRead;
   std::string names;
   // True if the rule allows `wanted` on what is so called. Only kAdmin covers the internal
   // stream `__consumer_offsets`.
-  [[nodiscard]] bool allows(Right wanted, std::string_view called) const;
+  [[nodiscard]] bool allows(Permission wanted, std::string_view called) const;
   friend bool operator==(const Rule&, const Rule&) = default;
 };
 
@@ -72,7 +72,7 @@ struct User {
   std::optional<std::uint32_t> max_shards{};
   // The number of the next key.
   std::uint32_t next_key = 1;
-  [[nodiscard]] bool may(Right right, std::string_view called) const;
+  [[nodiscard]] bool may(Permission permission, std::string_view called) const;
   friend bool operator==(const User&, const User&) = default;
 };
 
@@ -117,6 +117,7 @@ enum class TokenState : std::uint8_t {
 // it lacks `right` on `name`; the message says who would lack what, and which command allows it. It
 // is the same whether `name` exists or not.
 [[nodiscard]] Result<void> check_access(const AccessTable& users, const AccessPolicy& policy,
-                                        const Caller& caller, Right right, std::string_view name);
+                                        const Caller& caller, Permission permission,
+                                        std::string_view name);
 
 }  // namespace lignum::server

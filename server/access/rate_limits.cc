@@ -33,13 +33,13 @@ RateLimits::Bucket& RateLimits::refill(std::string_view user, Flow flow, std::ui
 }
 
 std::int64_t RateLimits::admit(std::string_view user, Flow flow, std::uint64_t rate,
-                               std::uint64_t bytes, std::int64_t now_us, std::int64_t patience_us) {
+                               std::uint64_t bytes, std::int64_t now_us, std::int64_t wait_max_us) {
   if (rate == 0) return 0;
   const MutexLock lock(mutex_);
   Bucket& bucket = refill(user, flow, rate, now_us);
   const auto wait_us = static_cast<std::int64_t>(
       std::ceil(std::max(0.0, -bucket.bytes) * kSecond / static_cast<double>(rate)));
-  if (wait_us <= patience_us) bucket.bytes -= static_cast<double>(bytes);
+  if (wait_us <= wait_max_us) bucket.bytes -= static_cast<double>(bytes);
   return wait_us;
 }
 

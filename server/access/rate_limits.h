@@ -21,10 +21,10 @@ class RateLimits {
   enum class Flow : std::uint8_t { kWrite, kRead, kSearchCpu, kProducerIds };
 
   // Returns the µs after which the user may go on. Takes `bytes` out of the bucket only if that is
-  // at most `patience_us`. `rate` is in bytes per second; 0: no limit. `now_us` is monotonic.
+  // at most `wait_max_us`. `rate` is in bytes per second; 0: no limit. `now_us` is monotonic.
   [[nodiscard]] std::int64_t admit(std::string_view user, Flow flow, std::uint64_t rate,
                                    std::uint64_t bytes, std::int64_t now_us,
-                                   std::int64_t patience_us = 0) EXCLUDES(mutex_);
+                                   std::int64_t wait_max_us = 0) EXCLUDES(mutex_);
   // Takes out bytes whose number was not known when they were admitted.
   void charge(std::string_view user, Flow flow, std::uint64_t rate, std::uint64_t bytes,
               std::int64_t now_us) EXCLUDES(mutex_);

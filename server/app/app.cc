@@ -81,7 +81,7 @@ class App::Impl {
   Result<void> start();
   bool stop();
   void watch_directory();
-  void give_back_memory();
+  void release_memory();
   [[nodiscard]] const net::Budgets& budgets() const { return resources_->budgets(); }
   [[nodiscard]] std::uint16_t port() const { return server_->port(); }
   [[nodiscard]] const std::string& data_directory() const { return settings_.options.data; }
@@ -105,29 +105,29 @@ class App::Impl {
   // Where clients are served.
   [[nodiscard]] std::string bound_address() const;
   Result<void> announce();
-  [[nodiscard]] NodeFacts node_facts();
+  [[nodiscard]] NodeInfo node_info();
 
   Settings settings_;
   Logging logging_;
-  const std::chrono::steady_clock::time_point begun_ = std::chrono::steady_clock::now();
+  const std::chrono::steady_clock::time_point started_ = std::chrono::steady_clock::now();
   std::unique_ptr<Resources> resources_;
   PortFile port_file_;
   Latencies latencies_;
-  http::Strangers strangers_;
+  http::UnauthenticatedClients unauthenticated_;
   NodeClock clock_;
   // In the order of making; unmade in reverse by stop().
   std::unique_ptr<NodeStorage> storage_;
   std::unique_ptr<TokenFile> token_file_;
   NodeKeys keys_;
-  std::unique_ptr<CertificateKeeper> certificate_;
+  std::unique_ptr<CertificateManager> certificate_;
   std::unique_ptr<WorkPool> flush_pool_;
   std::unique_ptr<WorkPool> read_pool_;
   std::unique_ptr<WorkPool> background_pool_;
   std::unique_ptr<WorkPool> prepare_pool_;
   std::unique_ptr<WorkPool> idle_pool_;
   std::unique_ptr<WorkPool> search_pool_;
-  std::unique_ptr<net::Lanes> lanes_;
-  std::unique_ptr<LanePorts> boot_ports_;
+  std::unique_ptr<net::Reactors> reactors_;
+  std::unique_ptr<AsioEnv> boot_env_;
   std::unique_ptr<GroupHost> host_;
   std::unique_ptr<ClusterLinks> links_;
   BootReport report_;
@@ -153,7 +153,7 @@ Result<void> App::start() {
 }
 bool App::stop() { return impl_->stop(); }
 void App::watch_directory() { impl_->watch_directory(); }
-void App::give_back_memory() { impl_->give_back_memory(); }
+void App::release_memory() { impl_->release_memory(); }
 std::uint16_t App::port() const { return impl_->port(); }
 std::uint16_t App::http_port() const { return impl_->http_port(); }
 const net::Budgets& App::budgets() const { return impl_->budgets(); }
@@ -193,9 +193,9 @@ void App::Impl::end(const Error& why) {
   std::_Exit(exit_code(why));
 }
 
-void App::Impl::give_back_memory() {
+void App::Impl::release_memory() {
   const auto& counters = server_->counters();
-  resources_->give_back_memory(counters.bytes_received + counters.bytes_sent);
+  resources_->release_memory(counters.bytes_received + counters.bytes_sent);
 }
 
 Result<void> App::Impl::start() {
@@ -229,8 +229,8 @@ Result<void> App::Impl::open_groups() {
   search_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{
       .threads = resources_->budgets().searches.options().units, .nice = kRequestThreadNice});
   // One core is left to the flush workers and the kernel.
-  lanes_ = std::make_unique<net::Lanes>(
-      net::LanesOptions{.count = options.lanes == 0 ? cores - 1 : options.lanes});
+  reactors_ = std::make_unique<net::Reactors>(
+      net::ReactorsOptions{.count = options.reactors == 0 ? cores - 1 : options.reactors});
   const Pools pools{.flush = flush_pool_.get(),
                     .read = read_pool_.get(),
                     .background = background_pool_.get(),
@@ -238,28 +238,28 @@ Result<void> App::Impl::open_groups() {
                     .idle = idle_pool_.get(),
                     .search = search_pool_.get(),
                     .flush_times = &latencies_.flush};
-  boot_ports_ = std::make_unique<LanePorts>(lanes_->context(0), pools, clock_, logging_,
-                                            [](const net::PeerMessage& /*message*/) {});
-  host_ = std::make_unique<GroupHost>(GroupHostParts{
+  boot_env_ = std::make_unique<AsioEnv>(reactors_->context(0), pools, clock_, logging_,
+                                        [](const net::PeerMessage& /*message*/) {});
+  host_ = std::make_unique<GroupHost>(GroupHostDeps{
       .root = storage_->root(),
       .bootstrap = joined.bootstrap,
       .make_log = make_segmented_log({}),
       .open_log = open_segmented_log(segment_options(options, *resources_, *storage_)),
       .store = storage_->state_store(),
       .reset_store = [this] { return storage_->reset_state_store(); },
-      .make_ports = [this, pools](GroupId group) -> std::unique_ptr<Ports> {
-        const std::size_t lane = group.value() % lanes_->count();
-        return std::make_unique<LanePorts>(
-            lanes_->context(lane), pools, clock_, logging_,
-            [this, lane](const net::PeerMessage& message) { links_->send(lane, message); });
+      .make_env = [this, pools](GroupId group) -> std::unique_ptr<Env> {
+        const std::size_t reactor = group.value() % reactors_->count();
+        return std::make_unique<AsioEnv>(
+            reactors_->context(reactor), pools, clock_, logging_,
+            [this, reactor](const net::PeerMessage& message) { links_->send(reactor, message); });
       },
-      .boot_ports = *boot_ports_,
+      .boot_env = *boot_env_,
       .defaults = stream_defaults(options),
       .cluster_key = keys_.public_key(),
       .consumer_limits = {.shard_bytes = resources_->memory().consumer_shard,
                           .member_bytes = resources_->memory().consumer_members,
                           .memory = resources_->budgets().memory},
-      .raft = raft_options(mint_number()),
+      .raft = raft_options(generate_number()),
       .tick_us = kTickUs,
       .replace_after_us = std::chrono::microseconds(options.replace_after).count(),
       .begin_repair = repair_segmented_log({})});
@@ -267,12 +267,12 @@ Result<void> App::Impl::open_groups() {
   TRY_ASSIGN(report, host_->open());
   report_ = report;
   TRY(check_token());
-  certificate_ = std::make_unique<CertificateKeeper>(
+  certificate_ = std::make_unique<CertificateManager>(
       options, *keys_.server(),
       [this](const std::string& text) { logging_.write(Severity::kWarn, text); });
   TRY(certificate_->start(keys_.keys().get(), clock_.now().wall_us / 1000));
   TRY(forget_joining(storage_->root()));
-  TRY_ASSIGN(start, count_start(storage_->root(), mint_number()));
+  TRY_ASSIGN(start, count_start(storage_->root(), generate_number()));
   TRY(connect_cluster(joined, start));
   return start_groups();
 }
@@ -281,9 +281,9 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
   net::RpcServerOptions options = rpc_options(settings_.options, *resources_, logging_);
   options.tls = keys_.server();
   options.session.hello = hello_of(host_->identity(), options.session.limits);
-  options.for_nodes = [this](const net::ConnectionFacts& facts,
+  options.for_nodes = [this](const net::ConnectionInfo& info,
                              std::move_only_function<void()> wake) {
-    return links_->sessions()(facts, std::move(wake));
+    return links_->sessions()(info, std::move(wake));
   };
   if (!settings_.options.backup_to.empty()) {
     backups_ =
@@ -291,35 +291,36 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
   }
   services_ = std::make_unique<ServiceContext>(
       ServiceContext{.router = host_->router(),
-                     .facts = node_facts(),
+                     .info = node_info(),
                      .address_of = [this](NodeId node) { return links_->address_of(node); },
                      .access = access_policy(settings_.options),
                      .budgets = resources_->budgets(),
                      .thread_cpu_us = thread_cpu_us});
   front_ends_ = std::make_unique<FrontEnds>(
-      FrontEnds::Parts{.node = *services_,
-                       .logging = logging_,
-                       .latencies = latencies_,
-                       .is_alive = [this](NodeId node) { return links_->is_alive(node); },
-                       .defaults = stream_defaults(settings_.options),
-                       .cluster_id = host_->identity().cluster.text()});
+      FrontEnds::Deps{.node = *services_,
+                      .logging = logging_,
+                      .latencies = latencies_,
+                      .is_alive = [this](NodeId node) { return links_->is_alive(node); },
+                      .defaults = stream_defaults(settings_.options),
+                      .cluster_id = host_->identity().cluster.text()});
   options.requires_login = [this] { return requires_login(services_->router, services_->access); };
   front_ends_->serve_kafka(options);
-  server_ = std::make_unique<net::RpcServer>(options, lanes_->contexts(), front_ends_->handler());
+  server_ =
+      std::make_unique<net::RpcServer>(options, reactors_->contexts(), front_ends_->handler());
   TRY(server_->bind());
   front_ends_->set_endpoint(bound_address());
-  host_->router().set_inner_client(std::bind_front(&FrontEnds::ask_cluster, front_ends_.get()));
-  const std::vector<boost::asio::io_context*> lanes = lanes_->contexts();
-  links_ = std::make_unique<ClusterLinks>(ClusterLinks::Parts{
+  host_->router().set_internal_client(std::bind_front(&FrontEnds::call_cluster, front_ends_.get()));
+  const std::vector<boost::asio::io_context*> reactors = reactors_->contexts();
+  links_ = std::make_unique<ClusterLinks>(ClusterLinks::Deps{
       .host = *host_,
-      .lanes = lanes,
+      .reactors = reactors,
       .address =
           settings_.options.advertise.empty() ? bound_address() : settings_.options.advertise,
       .zone = settings_.options.zone,
       .start = start,
       .root = storage_->root(),
       .addresses = joined.addresses,
-      .meeting_point = settings_.options.join,
+      .seed_address = settings_.options.join,
       .access = services_->access,
       .tls = [this] { return keys_.client(); },
       .hello = options.session.hello,
@@ -331,7 +332,7 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
 }
 
 Result<void> App::Impl::start_groups() {
-  const bool needs_others = host_->router().seat(kMetaGroup)->wants_repair();
+  const bool needs_others = host_->router().hosted_group(kMetaGroup)->wants_repair();
   // Shared: they may begin after a failed start.
   auto serving = std::make_shared<std::promise<void>>();
   host_->start([serving] { serving->set_value(); });
@@ -348,7 +349,7 @@ Result<void> App::Impl::start_groups() {
   return {};
 }
 
-NodeFacts App::Impl::node_facts() {
+NodeInfo App::Impl::node_info() {
   const storage::NodeIdentity& identity = host_->identity();
   std::string cluster(identity.cluster.bytes.size(), '\0');
   std::memcpy(cluster.data(), identity.cluster.bytes.data(), cluster.size());
@@ -360,7 +361,7 @@ NodeFacts App::Impl::node_facts() {
       .uptime_ms =
           [this] {
             return static_cast<std::uint64_t>(std::chrono::duration_cast<std::chrono::milliseconds>(
-                                                  std::chrono::steady_clock::now() - begun_)
+                                                  std::chrono::steady_clock::now() - started_)
                                                   .count());
           },
       .disk_free_bytes = [this] { return storage_->root().free_bytes().value_or(0); },
@@ -371,11 +372,12 @@ NodeFacts App::Impl::node_facts() {
           [this] {
             return static_cast<std::uint32_t>(server_->counters().connections_open.load());
           },
-      .connections_without_login = [this] { return server_->without_login() + strangers_.count(); },
+      .connections_without_login =
+          [this] { return server_->without_login() + unauthenticated_.count(); },
       .insecure = settings_.options.insecure,
       .clock_ahead_us = [this] { return links_->clock_ahead_us(); },
       .set_log_level = [this](std::string_view level) { return change_log_level(level); },
-      .make_user_key = mint_user_key,
+      .make_user_key = generate_user_key,
       .cluster_key = [this] { return keys_.public_key(); },
       .sign_backup =
           [this](std::string_view digest) {
@@ -390,15 +392,15 @@ Result<void> App::Impl::open_http() {
   const auto address = http_address(settings_.options);
   if (!address) return {};
   CHECK(services_ != nullptr);
-  http_ = std::make_unique<http::HttpService>(http::HttpService::Parts{
-      .door = {.host = address->host,
-               .port = address->port,
-               .tls = keys_.server().get(),
-               .plain_text = is_loopback(address->host) || settings_.options.insecure},
+  http_ = std::make_unique<http::HttpService>(http::HttpService::Deps{
+      .server = {.host = address->host,
+                 .port = address->port,
+                 .tls = keys_.server().get(),
+                 .plain_text = is_loopback(address->host) || settings_.options.insecure},
       .clients = front_ends_->clients(),
       .node = *services_,
       .latencies = latencies_,
-      .strangers = strangers_,
+      .unauthenticated = unauthenticated_,
       .log = front_ends_->access_log(),
       .host_names = names_of_node(settings_.options),
       .query_time = settings_.options.query_time});
@@ -416,16 +418,17 @@ std::string App::Impl::bound_address() const {
 
 Result<void> App::Impl::announce() {
   const Options& options = settings_.options;
-  const std::string place = bound_address();
-  const auto http_place = http_address(options);
-  const bool serves_http = http_ && http_place;
-  logging_.write(Severity::kInfo,
-                 ready_line(options, report_,
-                            {.listening = place,
-                             .http = serves_http ? print_address(*http_place, http_->port()) : "",
-                             .start_time = std::chrono::duration_cast<std::chrono::milliseconds>(
-                                 std::chrono::steady_clock::now() - begun_),
-                             .files_max = resources_->files()}));
+  const std::string address = bound_address();
+  const auto http_endpoint = http_address(options);
+  const bool serves_http = http_ && http_endpoint;
+  logging_.write(
+      Severity::kInfo,
+      ready_line(options, report_,
+                 {.listening = address,
+                  .http = serves_http ? print_address(*http_endpoint, http_->port()) : "",
+                  .start_time = std::chrono::duration_cast<std::chrono::milliseconds>(
+                      std::chrono::steady_clock::now() - started_),
+                  .files_max = resources_->files()}));
   // A node that has just joined does not know the users yet.
   const bool knows_users = options.join.empty() || !report_.made;
   const AccessPolicy& access = services_->access;
@@ -446,7 +449,7 @@ Result<void> App::Impl::announce() {
                                                  written.error().message(), resources_->files()));
   }
   TRY(written);
-  sd_notify(fmt::format("READY=1\nSTATUS=listening on {}\nMAINPID={}", place, ::getpid()));
+  sd_notify(fmt::format("READY=1\nSTATUS=listening on {}\nMAINPID={}", address, ::getpid()));
   return {};
 }
 
@@ -482,7 +485,7 @@ bool App::Impl::stop() {
     if (!server_->wait_closed(std::min(left(), std::chrono::milliseconds(500)))) server_->stop();
     in_time = server_->wait_closed(left()) && in_time;
   }
-  if (lanes_) lanes_->stop();
+  if (reactors_) reactors_->stop();
   if (front_ends_) front_ends_->close_clients();
   flush_pool_.reset();
   read_pool_.reset();
@@ -494,8 +497,8 @@ bool App::Impl::stop() {
   backups_.reset();
   links_.reset();
   host_.reset();
-  boot_ports_.reset();
-  lanes_.reset();
+  boot_env_.reset();
+  reactors_.reset();
   storage_.reset();
   if (ready_)
     logging_.write(Severity::kInfo, in_time ? "stopped" : "stopped before all work was finished");

@@ -40,7 +40,7 @@ class App {
   // Called about once a second.
   void watch_directory();
   // Returns memory that malloc keeps after a burst to the system. Called about once a second.
-  void give_back_memory();
+  void release_memory();
 
   // The port that the server listens on. Valid after start().
   [[nodiscard]] std::uint16_t port() const;

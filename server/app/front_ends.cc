@@ -24,7 +24,7 @@ namespace lignum::server {
 
 namespace {
 
-AccessLog::Holder holder_of(const Router& router, const net::Login& login) {
+AccessLog::KeyOwner key_owner_of(const Router& router, const net::Login& login) {
   const auto users = router.users();
   const User* const user = find_user(*users, login);
   if (user == nullptr) return {.user = login.user};
@@ -33,34 +33,33 @@ AccessLog::Holder holder_of(const Router& router, const net::Login& login) {
 
 }  // namespace
 
-FrontEnds::FrontEnds(Parts parts)
-    : access_log_(parts.logging, std::bind_front(holder_of, std::cref(parts.node.router))),
-      handler_(parts.node, access_log_, parts.latencies),
-      broker_{.node = parts.node,
+FrontEnds::FrontEnds(Deps deps)
+    : access_log_(deps.logging, std::bind_front(key_owner_of, std::cref(deps.node.router))),
+      handler_(deps.node, access_log_, deps.latencies),
+      broker_{.node = deps.node,
               .is_open = [this] { return handler_.is_open(); },
               .serve = std::bind_front(&ServiceHandler::serve, &handler_),
-              .ask_cluster = std::bind_front(&FrontEnds::ask_cluster, this),
-              .is_alive = std::move(parts.is_alive),
+              .call_cluster = std::bind_front(&FrontEnds::call_cluster, this),
+              .is_alive = std::move(deps.is_alive),
               .note = std::bind_front(&AccessLog::note, &access_log_),
-              .warn = [&logging = parts.logging](
+              .warn = [&logging = deps.logging](
                           const std::string& text) { logging.write(Severity::kWarn, text); },
-              .defaults = parts.defaults,
-              .cluster_id = std::move(parts.cluster_id)} {}
+              .defaults = deps.defaults,
+              .cluster_id = std::move(deps.cluster_id)} {}
 
 void FrontEnds::serve_kafka(net::RpcServerOptions& options) {
   options.for_kafka = [this](std::shared_ptr<net::RpcSession::Shared> shared,
-                             const net::ConnectionFacts& facts,
+                             const net::ConnectionInfo& info,
                              std::move_only_function<void()> wake) {
-    return std::make_unique<kafka::KafkaSession>(broker_, std::move(shared), facts,
-                                                 std::move(wake));
+    return std::make_unique<kafka::KafkaSession>(broker_, std::move(shared), info, std::move(wake));
   };
 }
 
 void FrontEnds::set_endpoint(std::string endpoint) {
-  clients_ = std::make_unique<InnerClients>(broker_.node, std::move(endpoint));
+  clients_ = std::make_unique<InternalClients>(broker_.node, std::move(endpoint));
 }
 
-void FrontEnds::ask_cluster(net::Call call, net::Moment time_limit) {
+void FrontEnds::call_cluster(net::Call call, net::Moment time_limit) {
   clients_->now()->start_call(std::move(call), std::chrono::microseconds(time_limit));
 }
 

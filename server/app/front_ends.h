@@ -25,7 +25,7 @@ namespace lignum::server {
 // Owned by App. Must outlive the lanes.
 class FrontEnds {
  public:
-  struct Parts {
+  struct Deps {
     // These outlive it.
     const ServiceContext& node;
     Logging& logging;
@@ -36,7 +36,7 @@ class FrontEnds {
     std::string cluster_id;
   };
 
-  explicit FrontEnds(Parts parts);
+  explicit FrontEnds(Deps deps);
 
   // Lets a server with these options take Kafka clients.
   void serve_kafka(net::RpcServerOptions& options);
@@ -46,9 +46,9 @@ class FrontEnds {
   [[nodiscard]] ServiceHandler& handler() { return handler_; }
   [[nodiscard]] AccessLog& access_log() { return access_log_; }
   // Valid after set_endpoint().
-  [[nodiscard]] InnerClients& clients() { return *clients_; }
-  // See ClientShell::start_call(). Valid after set_endpoint().
-  void ask_cluster(net::Call call, net::Moment time_limit);
+  [[nodiscard]] InternalClients& clients() { return *clients_; }
+  // See AsioClient::start_call(). Valid after set_endpoint().
+  void call_cluster(net::Call call, net::Moment time_limit);
   // Ends what the node's own client does, and all that it is asked later.
   void cancel_clients();
   // Ends its thread. Called when the lanes have stopped, and before they are destroyed.
@@ -57,7 +57,7 @@ class FrontEnds {
  private:
   AccessLog access_log_;
   ServiceHandler handler_;
-  std::unique_ptr<InnerClients> clients_;
+  std::unique_ptr<InternalClients> clients_;
   kafka::Broker broker_;
 };
 

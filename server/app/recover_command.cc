@@ -41,16 +41,16 @@ bool wanted(const RecoverRequest& request, GroupId group) {
   return !request.group || *request.group == group.value();
 }
 
-Result<OpenedNode> open_node(const RecoverParts& parts) {
+Result<OpenedNode> open_node(const RecoverDeps& deps) {
   std::error_code error;
   // Opening it would make it.
-  if (!std::filesystem::exists(parts.data + "/" + storage::kIdentityFileName, error)) {
+  if (!std::filesystem::exists(deps.data + "/" + storage::kIdentityFileName, error)) {
     return fail(Errc::kNotFound,
                 fmt::format("{}: there is no data of a node here; choose its directory with --data",
-                            parts.data));
+                            deps.data));
   }
   OpenedNode opened;
-  TRY_ASSIGN(storage, NodeStorage::open(parts.data));
+  TRY_ASSIGN(storage, NodeStorage::open(deps.data));
   opened.storage = std::move(storage);
   TRY_ASSIGN(node,
              OfflineNode::open(
@@ -58,20 +58,20 @@ Result<OpenedNode> open_node(const RecoverParts& parts) {
                   .store = opened.storage->state_store(),
                   .reset_store = [&store = *opened.storage] { return store.reset_state_store(); },
                   .segments = {},
-                  .now = parts.now,
-                  .report = [&parts](Severity /*severity*/,
-                                     const std::string& text) { parts.remark(text); }}));
+                  .now = deps.now,
+                  .report = [&deps](Severity /*severity*/,
+                                    const std::string& text) { deps.warn(text); }}));
   opened.node = std::move(node);
   return opened;
 }
 
-Result<void> print_facts(const RecoverRequest& request, const RecoverParts& parts) {
-  TRY_ASSIGN(opened, open_node(parts));
+Result<void> print_report(const RecoverRequest& request, const RecoverDeps& deps) {
+  TRY_ASSIGN(opened, open_node(deps));
   bool any = false;
   for (const GroupSurvivor& each : opened.node->survivors()) {
     if (!wanted(request, each.group)) continue;
     any = true;
-    parts.print(print_survivor(each) + "\n");
+    deps.print(print_survivor(each) + "\n");
   }
   for (const GroupId group : opened.node->unread()) {
     if (!wanted(request, group)) continue;
@@ -80,13 +80,13 @@ Result<void> print_facts(const RecoverRequest& request, const RecoverParts& part
                                        group.value()));
   }
   if (any) return {};
-  return fail(Errc::kNotFound, fmt::format("{}: there is no such group here", parts.data));
+  return fail(Errc::kNotFound, fmt::format("{}: there is no such group here", deps.data));
 }
 
-Result<Plans> read_plans(const RecoverRequest& request, const RecoverParts& parts) {
+Result<Plans> read_plans(const RecoverRequest& request, const RecoverDeps& deps) {
   Plans plans;
   for (const std::string& file : request.survivors) {
-    TRY_ASSIGN(text, parts.read_file(file));
+    TRY_ASSIGN(text, deps.read_file(file));
     TRY_ASSIGN(found, parse_survivors(text, file));
     for (GroupSurvivor& each : found) {
       if (wanted(request, each.group)) {
@@ -111,39 +111,39 @@ Result<Plans> read_plans(const RecoverRequest& request, const RecoverParts& part
   return plans;
 }
 
-Result<void> carry_out(const Plans& plans, const RecoverParts& parts) {
-  TRY_ASSIGN(opened, open_node(parts));
+Result<void> carry_out(const Plans& plans, const RecoverDeps& deps) {
+  TRY_ASSIGN(opened, open_node(deps));
   const NodeId node = opened.node->node();
   for (const auto& [group, each] : plans) {
-    const auto told = std::ranges::find_if(
+    const auto report = std::ranges::find_if(
         each.survivors, [&](const raft::Survivor& survivor) { return survivor.self.node == node; });
-    if (told == each.survivors.end()) {
+    if (report == each.survivors.end()) {
       return fail(
           Errc::kInvalidArgument,
           fmt::format(
               "group {}: this is the data of node {}, which is not in the files of --survivors",
               group.value(), node.value()));
     }
-    TRY_ASSIGN(now, opened.node->recover({.group = group, .survivor = *told}, each.plan));
-    parts.print(fmt::format("group {}: node {}'s part is done{}\n", group.value(), node.value(),
-                            now ? "" : " already"));
+    TRY_ASSIGN(now, opened.node->recover({.group = group, .survivor = *report}, each.plan));
+    deps.print(fmt::format("group {}: node {}'s part is done{}\n", group.value(), node.value(),
+                           now ? "" : " already"));
   }
   return {};
 }
 
 }  // namespace
 
-Result<void> recover_groups(const RecoverRequest& request, const RecoverParts& parts) {
+Result<void> recover_groups(const RecoverRequest& request, const RecoverDeps& deps) {
   if (request.survivors.empty()) {
-    if (!request.dry_run) return print_facts(request, parts);
+    if (!request.dry_run) return print_report(request, deps);
     return fail(Errc::kInvalidArgument, "--dry-run needs --survivors FILE");
   }
-  TRY_ASSIGN(plans, read_plans(request, parts));
+  TRY_ASSIGN(plans, read_plans(request, deps));
   for (const auto& [group, each] : plans) {
-    parts.print(print_plan(group, each.plan, each.survivors));
+    deps.print(print_plan(group, each.plan, each.survivors));
   }
-  if (!request.dry_run) return carry_out(plans, parts);
-  parts.print("dry run: nothing was changed\n");
+  if (!request.dry_run) return carry_out(plans, deps);
+  deps.print("dry run: nothing was changed\n");
   return {};
 }
 

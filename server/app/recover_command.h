@@ -19,18 +19,18 @@
 namespace lignum::server {
 
 // The inputs and outputs of recover_groups().
-struct RecoverParts {
+struct RecoverDeps {
   // Path of the data directory.
   std::string data;
   Now now;
   std::function<Result<std::string>(const std::string&)> read_file;
   // Print text to stdout, and remarks to stderr.
   std::function<void(const std::string&)> print;
-  std::function<void(const std::string&)> remark;
+  std::function<void(const std::string&)> warn;
 };
 
 // Runs the command. Fails with kInvalidArgument if the facts allow no recovery or do not match this
 // node's replicas, and with kNotFound, kLocked, kCorrupt, kIo and others for the data directory.
-Result<void> recover_groups(const RecoverRequest& request, const RecoverParts& parts);
+Result<void> recover_groups(const RecoverRequest& request, const RecoverDeps& deps);
 
 }  // namespace lignum::server

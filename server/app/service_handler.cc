@@ -29,7 +29,7 @@ namespace lignum::server {
 
 namespace {
 
-using Deed = ServiceHandler::Deed;
+using AuditedAction = ServiceHandler::AuditedAction;
 
 std::string number(std::uint64_t value) { return std::to_string(value); }
 
@@ -58,13 +58,13 @@ std::string detail_of(const wire::UsersRequest& users) {
   std::string rules;
   for (const wire::Rule& rule : (users.has_add() ? users.add() : users.set()).rules()) {
     // This right includes all others, and must not be cut off.
-    if (rule.right() == "admin") return "admin";
-    rules += fmt::format("{}{} {}", rules.empty() ? "" : ", ", rule.right(), rule.names());
+    if (rule.permission() == "admin") return "admin";
+    rules += fmt::format("{}{} {}", rules.empty() ? "" : ", ", rule.permission(), rule.names());
   }
   return rules.empty() ? "no rights" : rules;
 }
 
-Deed deed_of(const wire::UsersRequest& users) {
+AuditedAction audited_action_of(const wire::UsersRequest& users) {
   const std::string_view change = change_of(users);
   if (change.empty()) return {.action = "list users", .changes = false};
   // One of them is set.
@@ -74,15 +74,15 @@ Deed deed_of(const wire::UsersRequest& users) {
           .detail = detail_of(users)};
 }
 
-Deed deed_of(const wire::ConsumersRequest& consumers) {
+AuditedAction audited_action_of(const wire::ConsumersRequest& consumers) {
   if (consumers.has_set_offsets()) return {.action = "seek consumers", .name = consumers.name()};
   if (consumers.has_forget()) return {.action = "delete consumers", .name = consumers.name()};
   return {.action = "list consumers", .name = consumers.name(), .changes = false};
 }
 
-Deed deed_of(const wire::ShardsRequest& shards) {
+AuditedAction audited_action_of(const wire::ShardsRequest& shards) {
   if (shards.has_move()) {
-    const wire::MoveWish& move = shards.move();
+    const wire::MoveShardRequest& move = shards.move();
     return {.action = "move shard",
             .name = fmt::format("{}/{}:{}", move.stream(), move.shard(), move.group())};
   }
@@ -91,7 +91,7 @@ Deed deed_of(const wire::ShardsRequest& shards) {
   return {.action = "switch balance", .name = shards.balance().on() ? "on" : "off"};
 }
 
-Deed deed_of(const wire::Request& request, const net::RoutingTable& table) {
+AuditedAction audited_action_of(const wire::Request& request, const net::RoutingTable& table) {
   using Body = wire::Request::BodyCase;
   const auto stream = [&] {
     // At most one of them is set.
@@ -123,11 +123,11 @@ Deed deed_of(const wire::Request& request, const net::RoutingTable& table) {
     case Body::kJoin:
       return {.action = "join", .name = request.join().address()};
     case Body::kUsers:
-      return deed_of(request.users());
+      return audited_action_of(request.users());
     case Body::kConsumers:
-      return deed_of(request.consumers());
+      return audited_action_of(request.consumers());
     case Body::kShards:
-      return deed_of(request.shards());
+      return audited_action_of(request.shards());
     case Body::kSection:
       return {.action = "move section", .changes = request.section().has_command()};
     case Body::kAppend:
@@ -177,7 +177,7 @@ Caller caller_of(const net::RequestContext& context, std::string acts_for) {
 
 }  // namespace
 
-ServiceHandler::Deed ServiceHandler::deed_of_stream(std::uint64_t id, bool appends) const {
+ServiceHandler::AuditedAction ServiceHandler::stream_action(std::uint64_t id, bool appends) const {
   const net::StreamRoute* const stream = context_.router.table()->find(StreamId(id));
   return {.action = appends ? "append" : "read",
           .name = stream == nullptr ? std::string() : stream->name,
@@ -216,8 +216,8 @@ void ServiceHandler::handle(const net::RequestContext& context, wire::Request re
          .closed = context.closed,
          .cancelled = context.cancelled,
          .memory = context.memory},
-        [reply = std::move(reply)](Answer answer) mutable {
-          reply(std::move(answer.response), std::move(answer.payload));
+        [reply = std::move(reply)](ServiceReply result) mutable {
+          reply(std::move(result.response), std::move(result.payload));
         });
 }
 
@@ -227,27 +227,27 @@ void ServiceHandler::serve(Call call, Respond respond) {
   const std::int64_t append_from = request.has_append() ? context_.router.now().monotonic_us : 0;
   // There are too many appends and reads to prepare what only a refusal needs.
   const std::uint64_t stream = request.append().stream() + request.read().stream();
-  Deed deed{.action = {}, .changes = false};
-  if (stream == 0) deed = deed_of(request, *context_.router.table());
-  Respond noted = [this, deed = std::move(deed), caller = call.caller, append_from, stream,
-                   respond = std::move(respond)](Answer answer) mutable {
+  AuditedAction audited{.action = {}, .changes = false};
+  if (stream == 0) audited = audited_action_of(request, *context_.router.table());
+  Respond noted = [this, audited = std::move(audited), caller = call.caller, append_from, stream,
+                   respond = std::move(respond)](ServiceReply result) mutable {
     if (append_from != 0) {
       latencies_.append.add(context_.router.now().monotonic_us - append_from);
-      if (answer.response.has_failure()) ++latencies_.failed_appends;
+      if (result.response.has_failure()) ++latencies_.failed_appends;
     }
-    const bool refused = is_refusal(answer.response);
+    const bool refused = is_refusal(result.response);
     // Every holder of the token can act for others, so such changes are logged here, too.
-    if (refused ? !(caller.acts_for_others && caller.has_token) : deed.changes) {
-      if (stream != 0) deed = deed_of_stream(stream, append_from != 0);
-      const auto error = net::failure_of(answer.response);
-      log_.note(caller, {.action = deed.action,
-                         .name = deed.name,
-                         .detail = deed.detail,
-                         .failure = answer.response.failure().message(),
+    if (refused ? !(caller.acts_for_others && caller.has_token) : audited.changes) {
+      if (stream != 0) audited = stream_action(stream, append_from != 0);
+      const auto error = net::failure_of(result.response);
+      log_.note(caller, {.action = audited.action,
+                         .name = audited.name,
+                         .detail = audited.detail,
+                         .failure = result.response.failure().message(),
                          .refused = refused,
-                         .frequent = error && !net::may_have_happened(*error)});
+                         .frequent = error && !net::may_have_been_applied(*error)});
     }
-    respond(std::move(answer));
+    respond(std::move(result));
   };
   dispatch(context_, std::move(call), std::move(noted));
 }

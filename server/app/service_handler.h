@@ -37,7 +37,7 @@ class ServiceHandler final : public net::RequestHandler {
   [[nodiscard]] bool is_open() const { return open_; }
 
   // What a request does, for the log.
-  struct Deed {
+  struct AuditedAction {
     std::string_view action;
     std::string name{};
     std::string detail{};
@@ -46,7 +46,7 @@ class ServiceHandler final : public net::RequestHandler {
   };
 
  private:
-  [[nodiscard]] Deed deed_of_stream(std::uint64_t id, bool appends) const;
+  [[nodiscard]] AuditedAction stream_action(std::uint64_t id, bool appends) const;
 
   const ServiceContext& context_;
   AccessLog& log_;

@@ -73,7 +73,7 @@ class NodeStorage::Store final : public storage::StateStore {
       return fail(Errc::kUnavailable,
                   path_ + ": the state database was damaged and is written again");
     }
-    return judged(database_->write(batch));
+    return note_outcome(database_->write(batch));
   }
   Result<void> scan(std::string_view prefix,
                     const std::function<Result<void>(std::string_view key, std::string_view value)>&
@@ -83,8 +83,8 @@ class NodeStorage::Store final : public storage::StateStore {
   }
   Result<void> drop(std::string_view prefix) override {
     TRY(ensure_database());
-    TRY(judged(database_->drop(prefix)));
-    if (replaced_) begun_.emplace(prefix);
+    TRY(note_outcome(database_->drop(prefix)));
+    if (replaced_) started_.emplace(prefix);
     return {};
   }
 
@@ -115,16 +115,16 @@ class NodeStorage::Store final : public storage::StateStore {
     return unopened_ ? fail(Errc::kNoSpace, path_ + ": no room to open the state database")
                      : Result<void>();
   }
-  Result<void> judged(Result<void> outcome) {
+  Result<void> note_outcome(Result<void> outcome) {
     if (outcome || outcome.error().code() != Errc::kCorrupt) return outcome;
     database_.reset();
     replaced_ = true;
-    begun_.clear();
+    started_.clear();
     return outcome;
   }
   [[nodiscard]] bool knows(const storage::StateWrite& write) const {
     return std::ranges::any_of(
-        begun_, [&](const std::string& prefix) { return write.key.starts_with(prefix); });
+        started_, [&](const std::string& prefix) { return write.key.starts_with(prefix); });
   }
 
   std::string path_;
@@ -132,7 +132,7 @@ class NodeStorage::Store final : public storage::StateStore {
   bool unopened_ = false;
   // Since the start; and the prefixes that were dropped after that.
   bool replaced_ = false;
-  std::set<std::string> begun_;
+  std::set<std::string> started_;
 };
 
 NodeStorage::NodeStorage() : store_(std::make_unique<Store>()) {}
@@ -164,7 +164,7 @@ Result<std::unique_ptr<NodeStorage>> NodeStorage::open(const std::string& path) 
 }
 
 Result<void> NodeStorage::check() const {
-  TRY(root_->check_place());
+  TRY(root_->check_path());
   return lock_->check();
 }
 
@@ -202,11 +202,11 @@ Error explain_permission(const Error& why, const std::string& path) {
 namespace {
 
 // Of a new cluster with so many data groups.
-BootstrapOptions mint_identity(std::uint32_t groups) {
+BootstrapOptions generate_identity(std::uint32_t groups) {
   std::random_device random;
   BootstrapOptions bootstrap{.groups = groups};
   for (std::byte& byte : bootstrap.cluster.bytes) byte = static_cast<std::byte>(random());
-  bootstrap.incarnation = NodeIncarnation(mint_number());
+  bootstrap.incarnation = NodeIncarnation(generate_number());
   return bootstrap;
 }
 
@@ -228,7 +228,7 @@ Result<Joined> join_another(storage::Directory& root, const Options& options,
              .address = address,
              .token = token,
              .insecure = options.insecure,
-             .fresh = NodeIncarnation(mint_number()),
+             .fresh = NodeIncarnation(generate_number()),
              .report = [&](const std::string& text) { logging.write(Severity::kWarn, text); }});
 }
 
@@ -247,19 +247,19 @@ Result<std::string> read_member_token(const Joined& joined, const Options& optio
 
 }  // namespace
 
-std::uint64_t mint_number() {
+std::uint64_t generate_number() {
   std::random_device random;
   return (std::uint64_t{random()} << 32U) | std::uint64_t{random()};
 }
 
-std::string mint_token() {
+std::string generate_token() {
   // The keys of the cluster follow from it, so only the kernel's generator is good enough.
   std::array<std::uint8_t, 32> bytes{};
   CHECK(::getentropy(bytes.data(), bytes.size()) == 0);
   return fmt::format("{:02x}", fmt::join(bytes, ""));
 }
 
-std::string mint_user_key() {
+std::string generate_user_key() {
   constexpr std::string_view kDigits =
       "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
   std::array<std::uint8_t, 43> bytes{};
@@ -282,7 +282,7 @@ Result<Joined> find_cluster(storage::Directory& root, const Options& options, To
                               options.token_file));
   }
   TRY_ASSIGN(exists, root.exists(storage::kIdentityFileName));
-  Joined joined{.bootstrap = mint_identity(options.groups), .addresses = {}};
+  Joined joined{.bootstrap = generate_identity(options.groups), .addresses = {}};
   if (exists) {
     if (!options.join.empty()) {
       logging.write(Severity::kInfo,
@@ -297,7 +297,7 @@ Result<Joined> find_cluster(storage::Directory& root, const Options& options, To
                             options.data, storage::kTokenFileName));
   }
   if (options.join.empty()) {
-    TRY(token.store(token.token().empty() ? mint_token() : token.token()));
+    TRY(token.store(token.token().empty() ? generate_token() : token.token()));
     return joined;
   }
   TRY_ASSIGN(found, join_another(root, options, token.token(), logging));
@@ -312,18 +312,20 @@ Result<void> NodeStorage::raise_format(std::uint32_t version) {
 }
 
 bool raise_format(NodeStorage& storage, const net::RoutingTable* table) {
-  return table != nullptr && check_understood(table->nodes(), net::kCommandVersion) &&
+  return table != nullptr && check_command_supported(table->nodes(), net::kCommandVersion) &&
          storage.raise_format(storage::kDataFormatVersionCommands);
 }
 
 SegmentStoreOptions segment_options(const Options& options, const Resources& resources,
                                     NodeStorage& storage) {
   SegmentStoreOptions segments{.tail_cache_bytes = resources.memory().cache,
-                               .finder_memory_bytes = resources.memory().finder};
-  if (options.finders) segments.describe = describe_batch;
+                               .search_index_memory_bytes = resources.memory().search_index};
+  if (options.search_indexes) segments.describe = describe_batch;
   // An older build would take packed segments for damage.
-  const auto raise = [&storage] { return storage.raise_format(storage::kDataFormatVersionPacked); };
-  if (options.pack) segments.before_packing = raise;
+  const auto raise = [&storage] {
+    return storage.raise_format(storage::kDataFormatVersionCompressed);
+  };
+  if (options.compress_segments) segments.before_compression = raise;
   return segments;
 }
 
@@ -342,7 +344,7 @@ LoggingOptions logging_options(const Options& options) {
           .level = options.log_level,
           // NOLINTBEGIN(concurrency-mt-unsafe): before any thread
           .journald = std::getenv("JOURNAL_STREAM") != nullptr && !terminal,
-          .colour = terminal && std::getenv("NO_COLOR") == nullptr};
+          .color = terminal && std::getenv("NO_COLOR") == nullptr};
   // NOLINTEND(concurrency-mt-unsafe)
 }
 

@@ -72,11 +72,11 @@ class NodeStorage {
 
 // Who a new node is: what it draws at random, and the cluster that it belongs to.
 
-[[nodiscard]] std::uint64_t mint_number();
+[[nodiscard]] std::uint64_t generate_number();
 // 64 hexadecimal digits.
-[[nodiscard]] std::string mint_token();
+[[nodiscard]] std::string generate_token();
 // "lgn_" and 32 random bytes as 43 characters (base64url).
-[[nodiscard]] std::string mint_user_key();
+[[nodiscard]] std::string generate_user_key();
 
 // Returns what a new data directory is made from: a cluster of its own, or the one that the node is
 // told to join, which it then waits for (join.h). `token` then has the token of that cluster, if

@@ -65,9 +65,9 @@ class BackupSchedule::Worker {
  private:
   using Clock = std::chrono::steady_clock;
   using Duration = std::chrono::microseconds;
-  static constexpr Duration kLookMin = std::chrono::milliseconds(500);
-  static constexpr Duration kLookMax = std::chrono::minutes(5);
-  static constexpr Duration kLookWhileDue = std::chrono::seconds(30);
+  static constexpr Duration kCheckIntervalMin = std::chrono::milliseconds(500);
+  static constexpr Duration kCheckIntervalMax = std::chrono::minutes(5);
+  static constexpr Duration kCheckIntervalWhileDue = std::chrono::seconds(30);
   // The pause after a failure doubles, up to the time between two looks.
   static constexpr Duration kFirstRetry = std::chrono::seconds(5);
 
@@ -75,10 +75,11 @@ class BackupSchedule::Worker {
   std::optional<Node> wait_until(Clock::time_point time) EXCLUDES(mutex_);
   // Returns the time until a backup is due.
   Result<Duration> turn(const Node& node) EXCLUDES(mutex_);
-  Result<Duration> look(storage::BackupStore& store, const net::BackupKeys& keys) EXCLUDES(mutex_);
-  Result<void> back_up(storage::BackupStore& store, const Node& node, const net::BackupKeys& keys)
+  Result<Duration> check_backups(storage::ObjectStore& store, const net::BackupKeys& keys)
       EXCLUDES(mutex_);
-  void expire(net::BackupFolder folder, const std::string& newest) EXCLUDES(mutex_);
+  Result<void> back_up(storage::ObjectStore& store, const Node& node, const net::BackupKeys& keys)
+      EXCLUDES(mutex_);
+  void expire(net::BackupRepository repository, const std::string& newest) EXCLUDES(mutex_);
   void note_failure(const Error& error) EXCLUDES(mutex_);
   void report(Severity severity, const std::string& text) EXCLUDES(mutex_);
 
@@ -102,8 +103,8 @@ class BackupSchedule::Worker {
   net::BackupAges ages_ GUARDED_BY(mutex_);
   // Why the last turn failed, and the remarks of the last backup.
   std::string failure_ GUARDED_BY(mutex_);
-  std::string remarks_ GUARDED_BY(mutex_);
-  TimeUs remarks_of_ GUARDED_BY(mutex_) = 0;
+  std::string warnings_ GUARDED_BY(mutex_);
+  TimeUs warnings_of_ GUARDED_BY(mutex_) = 0;
   std::string progress_ GUARDED_BY(mutex_);
 };
 
@@ -111,25 +112,26 @@ void BackupSchedule::Worker::run() {
   // Appends get the processors first. Linux has a priority for each thread.
   constexpr int kNice = 10;
   ::setpriority(PRIO_PROCESS, static_cast<id_t>(::gettid()), kNice);
-  const Duration between_looks =
-      std::clamp<Duration>(options_.backup_every / 4, kLookMin, kLookMax);
+  const Duration check_interval =
+      std::clamp<Duration>(options_.backup_every / 4, kCheckIntervalMin, kCheckIntervalMax);
   Duration retry = kFirstRetry;
   Clock::time_point next = Clock::now();
   while (const auto node = wait_until(next)) {
     const auto due = turn(*node);
-    Duration pause = between_looks;
+    Duration pause = check_interval;
     if (due) {
       retry = kFirstRetry;
       // If a backup is due, another node is making it, or the cluster has no streams yet.
       pause = std::min(
-          *due > Duration(0) || (node->leads && node->has_streams) ? *due : kLookWhileDue, pause);
+          *due > Duration(0) || (node->leads && node->has_streams) ? *due : kCheckIntervalWhileDue,
+          pause);
       const MutexLock lock(mutex_);
       failure_.clear();
     } else if (due.error().code() != Errc::kCancelled) {
       note_failure(due.error());
-      pause = std::min(std::exchange(retry, std::min(2 * retry, kLookMax)), pause);
+      pause = std::min(std::exchange(retry, std::min(2 * retry, kCheckIntervalMax)), pause);
     }
-    next = Clock::now() + std::max(pause, kLookMin);
+    next = Clock::now() + std::max(pause, kCheckIntervalMin);
   }
   const MutexLock lock(mutex_);
   ended_ = true;
@@ -152,7 +154,7 @@ Result<BackupSchedule::Worker::Duration> BackupSchedule::Worker::turn(const Node
   // Each time, so that new credentials and keys are used without a restart.
   TRY_ASSIGN(store, storage::open_store(options_.backup_to, interrupted_));
   net::BackupKeys keys{.clusters = {node.cluster_key}};
-  TRY_ASSIGN(due, look(*store, keys));
+  TRY_ASSIGN(due, check_backups(*store, keys));
   // On every node, so that a missing file is reported before that node leads.
   TRY_ASSIGN(encryption, net::read_backup_keys(options_.backup_key_file));
   keys.encryption = std::move(encryption);
@@ -169,26 +171,26 @@ Result<BackupSchedule::Worker::Duration> BackupSchedule::Worker::turn(const Node
     progress_.clear();
   }
   TRY(made);
-  return look(*store, keys);
+  return check_backups(*store, keys);
 }
 
-Result<BackupSchedule::Worker::Duration> BackupSchedule::Worker::look(storage::BackupStore& store,
-                                                                      const net::BackupKeys& keys) {
-  net::BackupFolder folder(store, cluster_, keys);
-  TRY_ASSIGN(ages, net::read_ages(folder));
+Result<BackupSchedule::Worker::Duration> BackupSchedule::Worker::check_backups(
+    storage::ObjectStore& store, const net::BackupKeys& keys) {
+  net::BackupRepository repository(store, cluster_, keys);
+  TRY_ASSIGN(ages, net::read_ages(repository));
   TRY_ASSIGN(now, store.now());
   const MutexLock lock(mutex_);
   if (ages.complete) age_from_ = Clock::now() - Duration(std::max<TimeUs>(now - *ages.complete, 0));
   // The remarks are about a backup that is no longer the newest one.
-  if (ages.newest > remarks_of_) remarks_.clear();
+  if (ages.newest > warnings_of_) warnings_.clear();
   ages_ = std::move(ages);
   return Duration(ages_.due(now, Duration(options_.backup_every).count()) - now);
 }
 
-Result<void> BackupSchedule::Worker::back_up(storage::BackupStore& store, const Node& node,
+Result<void> BackupSchedule::Worker::back_up(storage::ObjectStore& store, const Node& node,
                                              const net::BackupKeys& keys) {
-  const Clock::time_point begun = Clock::now();
-  Clock::time_point logged = begun;
+  const Clock::time_point started = Clock::now();
+  Clock::time_point logged = started;
   net::ProgressMeter meter("copied", std::chrono::seconds(1), [&](const std::string& text) {
     if (Clock::now() >= logged + net::ProgressMeter::kInFile) {
       logged = Clock::now();
@@ -197,41 +199,41 @@ Result<void> BackupSchedule::Worker::back_up(storage::BackupStore& store, const 
     const MutexLock lock(mutex_);
     progress_ = text;
   });
-  TRY_ASSIGN(outcome, net::make_live_backup({.cluster = node.client,
-                                             .rate = options_.backup_rate.value_or(0),
-                                             .meter = meter,
-                                             .stop = interrupted_,
-                                             .keys = keys.encryption},
-                                            store));
+  TRY_ASSIGN(outcome, net::run_live_backup({.cluster = node.client,
+                                            .rate = options_.backup_rate.value_or(0),
+                                            .meter = meter,
+                                            .stop = interrupted_,
+                                            .keys = keys.encryption},
+                                           store));
   if (!outcome.complete())
     report(Severity::kError, "INCOMPLETE: " + net::missing_in(outcome.backup));
-  for (const std::string& remark : outcome.remarks) report(Severity::kWarn, remark);
+  for (const std::string& warning : outcome.warnings) report(Severity::kWarn, warning);
   report(
       Severity::kInfo,
       fmt::format("{} records, {} are in {} (copied now: {} in {})",
                   grouped(outcome.backup.records()), human_bytes(outcome.backup.bytes()),
                   options_.backup_to, human_bytes(outcome.copied.bytes_done),
-                  human_duration(std::chrono::ceil<std::chrono::seconds>(Clock::now() - begun))));
+                  human_duration(std::chrono::ceil<std::chrono::seconds>(Clock::now() - started))));
   {
     const MutexLock lock(mutex_);
-    remarks_ = fmt::format("{}", fmt::join(outcome.remarks, "; "));
-    remarks_of_ = net::begun_at(outcome.backup);
+    warnings_ = fmt::format("{}", fmt::join(outcome.warnings, "; "));
+    warnings_of_ = net::backup_start_time(outcome.backup);
   }
   if (outcome.complete()) expire({store, cluster_, keys}, outcome.name);
   return {};
 }
 
-void BackupSchedule::Worker::expire(net::BackupFolder folder, const std::string& newest) {
+void BackupSchedule::Worker::expire(net::BackupRepository repository, const std::string& newest) {
   // It reads the lists of all backups, so frequent backups do not each do it.
   constexpr int kExpiriesPerKeep = 32;
   if (Clock::now() < next_expiry_) return;
   // Also with keep = forever there is what interrupted backups have left.
   const Duration keep = options_.backup_keep.value_or(std::chrono::days(36500));
-  const auto expired = net::expire_backups(folder, newest, keep.count());
+  const auto expired = net::expire_backups(repository, newest, keep.count());
   if (!expired && expired.error().code() == Errc::kCancelled) return;
   next_expiry_ = Clock::now() + std::min<Duration>(keep, std::chrono::days(30)) / kExpiriesPerKeep;
-  const std::string trouble = expired ? expired->trouble : expired.error().message();
-  if (!trouble.empty()) report(Severity::kWarn, "old backups stay for now: " + trouble);
+  const std::string error = expired ? expired->error : expired.error().message();
+  if (!error.empty()) report(Severity::kWarn, "old backups stay for now: " + error);
   const std::string deleted = expired ? net::describe(*expired) : "";
   if (!deleted.empty()) report(Severity::kInfo, deleted);
 }
@@ -265,8 +267,8 @@ void BackupSchedule::Worker::stop() {
 }
 
 bool BackupSchedule::Worker::wait_for_end() {
-  constexpr std::chrono::milliseconds kPatience{1200};
-  const Clock::time_point deadline = Clock::now() + kPatience;
+  constexpr std::chrono::milliseconds kTimeout{1200};
+  const Clock::time_point deadline = Clock::now() + kTimeout;
   const MutexLock lock(mutex_);
   while (!ended_ && changed_.wait_until(mutex_, deadline)) {
   }
@@ -282,7 +284,7 @@ wire::BackupStatus BackupSchedule::Worker::status() const {
   const auto age = std::chrono::duration_cast<std::chrono::milliseconds>(Clock::now() - age_from_);
   status.set_age_ms(static_cast<std::uint64_t>(age.count()));
   status.set_missing(ages_.missing);
-  status.set_trouble(failure_.empty() ? remarks_ : failure_);
+  status.set_error(failure_.empty() ? warnings_ : failure_);
   status.set_progress(progress_);
   return status;
 }
@@ -303,13 +305,13 @@ BackupSchedule::~BackupSchedule() {
 void BackupSchedule::on_tick(const ServiceContext& node, const std::string& endpoint,
                              Logging& logging) {
   const auto table = node.router.table();
-  ClientOptions client = InnerClients(node, endpoint).options();
+  ClientOptions client = InternalClients(node, endpoint).options();
   client.name = "backup";
   const Worker::Lines lines =
-      worker_->update({.leads = node.router.meta_leader() == NodeId(node.facts.node_id),
+      worker_->update({.leads = node.router.meta_leader() == NodeId(node.info.node_id),
                        .has_streams = table != nullptr && table->has_streams(),
                        .client = std::move(client),
-                       .cluster_key = node.facts.cluster_key()});
+                       .cluster_key = node.info.cluster_key()});
   for (const auto& [severity, text] : lines) logging.write(severity, text);
 }
 

@@ -57,17 +57,17 @@ namespace {
 // blocks.
 class GroupWriter {
  public:
-  struct Parts {
+  struct Deps {
     // The directories groups/ and images/, in which there is nothing of this group yet. They must
     // outlive the writer.
     storage::Directory& logs;
-    storage::Directory& images;
+    storage::Directory& snapshot_files;
     GroupId group;
     GroupIncarnation incarnation;
     ReplicaId self;
     SegmentStoreOptions segments;
   };
-  [[nodiscard]] static Result<std::unique_ptr<GroupWriter>> create(const Parts& parts);
+  [[nodiscard]] static Result<std::unique_ptr<GroupWriter>> create(const Deps& deps);
 
   // Adds a batch that was appended later than those before. Group, index, term and chain of its
   // header are set here.
@@ -77,20 +77,20 @@ class GroupWriter {
   [[nodiscard]] Result<void> finish(TimeUs closed, const StateMachine& machine);
 
  private:
-  explicit GroupWriter(const Parts& parts) : parts_(parts) {}
+  explicit GroupWriter(const Deps& deps) : deps_(deps) {}
   [[nodiscard]] Result<void> open();
   [[nodiscard]] Result<void> write_items();
-  [[nodiscard]] Result<void> write_image(const StateMachine& machine);
+  [[nodiscard]] Result<void> write_snapshot_file(const StateMachine& machine);
 
-  const Parts parts_;
+  const Deps deps_;
   std::unique_ptr<storage::Directory> directory_;
   // What the log wants to do in the background.
   std::deque<std::pair<Work, WorkDone>> work_;
   std::unique_ptr<storage::SegmentedLog> log_;
-  std::unique_ptr<storage::LogStage> stage_;
-  storage::LogMark mark_;
+  std::unique_ptr<storage::StagedLog> stage_;
+  storage::LogPosition position_;
   // Not written yet.
-  std::vector<storage::KeptItem> items_;
+  std::vector<storage::RetainedItem> items_;
   std::size_t bytes_ = 0;
 };
 
@@ -98,41 +98,41 @@ class GroupWriter {
 constexpr std::size_t kWriteBytes = std::size_t{4} << 20;
 constexpr Term kFirstTerm{1};
 
-Result<std::unique_ptr<GroupWriter>> GroupWriter::create(const Parts& parts) {
-  std::unique_ptr<GroupWriter> writer(new GroupWriter(parts));
+Result<std::unique_ptr<GroupWriter>> GroupWriter::create(const Deps& deps) {
+  std::unique_ptr<GroupWriter> writer(new GroupWriter(deps));
   TRY(writer->open());
   return writer;
 }
 
 Result<void> GroupWriter::open() {
-  TRY_ASSIGN(directory, parts_.logs.open_directory(group_directory_name(parts_.group)));
+  TRY_ASSIGN(directory, deps_.logs.open_directory(group_directory_name(deps_.group)));
   directory_ = std::move(directory);
   const storage::SegmentedLogOptions options{
-      .group = parts_.group,
-      .incarnation = parts_.incarnation,
-      .node = parts_.self.incarnation,
+      .group = deps_.group,
+      .incarnation = deps_.incarnation,
+      .node = deps_.self.incarnation,
       .background = [this](Work work,
                            WorkDone done) { work_.emplace_back(std::move(work), std::move(done)); },
-      .segment_bytes_min = parts_.segments.segment_bytes_min,
-      .segment_bytes_max = parts_.segments.segment_bytes_max};
+      .segment_bytes_min = deps_.segments.segment_bytes_min,
+      .segment_bytes_max = deps_.segments.segment_bytes_max};
   TRY(storage::SegmentedLog::create(*directory_, options));
   TRY_ASSIGN(opened, storage::SegmentedLog::open(*directory_, options, {}));
   log_ = std::move(opened.log);
   stage_ = log_->begin_stage({});
   // Any chain will do, but no two groups should have the same.
-  mark_ = {.id = {.term = kFirstTerm, .index = Index(1)},
-           .chain = {.low = parts_.incarnation.value(), .high = 1}};
-  items_.push_back({.skip_to = mark_, .entry = {}});
+  position_ = {.id = {.term = kFirstTerm, .index = Index(1)},
+               .chain = {.low = deps_.incarnation.value(), .high = 1}};
+  items_.push_back({.skip_to = position_, .entry = {}});
   return {};
 }
 
 Result<void> GroupWriter::add(Entry batch) {
   EntryHeader& header = batch.header;
-  header.group = parts_.incarnation;
+  header.group = deps_.incarnation;
   header.term = kFirstTerm;
-  header.index = mark_.id.index.next();
-  header.previous_chain = mark_.chain;
-  mark_ = storage::mark_after(header);
+  header.index = position_.id.index.next();
+  header.previous_chain = position_.chain;
+  position_ = storage::position_after(header);
   bytes_ += batch.payload.size();
   items_.push_back({.skip_to = {}, .entry = std::move(batch)});
   return bytes_ < kWriteBytes ? Result<void>() : write_items();
@@ -147,11 +147,11 @@ Result<void> GroupWriter::write_items() {
 }
 
 Result<void> GroupWriter::finish(TimeUs closed, const StateMachine& machine) {
-  Entry mark;
-  mark.header.kind = EntryKind::kNoOp;
-  mark.header.append_time = std::max(closed, mark_.append_time + 1);
-  mark.header.payload_crc = crc32c(mark.payload.bytes());
-  TRY(add(std::move(mark)));
+  Entry closed_time_entry;
+  closed_time_entry.header.kind = EntryKind::kNoOp;
+  closed_time_entry.header.append_time = std::max(closed, position_.append_time + 1);
+  closed_time_entry.header.payload_crc = crc32c(closed_time_entry.payload.bytes());
+  TRY(add(std::move(closed_time_entry)));
   if (!items_.empty()) TRY(write_items());
   TRY(stage_->finish());
   auto job = log_->take_restore(std::move(stage_));
@@ -163,26 +163,28 @@ Result<void> GroupWriter::finish(TimeUs closed, const StateMachine& machine) {
     work_.pop_front();
     done(work());
   }
-  return write_image(machine);
+  return write_snapshot_file(machine);
 }
 
-Result<void> GroupWriter::write_image(const StateMachine& machine) {
-  TRY_ASSIGN(images, parts_.images.open_directory(group_directory_name(parts_.group)));
-  TRY_ASSIGN(image, storage::ImageWriter::create(*images, {.group = parts_.group,
-                                                           .incarnation = parts_.incarnation,
-                                                           .applied = mark_.id,
-                                                           .chain = mark_.chain,
-                                                           .append_time = mark_.append_time}));
+Result<void> GroupWriter::write_snapshot_file(const StateMachine& machine) {
+  TRY_ASSIGN(snapshot_files,
+             deps_.snapshot_files.open_directory(group_directory_name(deps_.group)));
+  TRY_ASSIGN(snapshot_file, storage::SnapshotFileWriter::create(
+                                *snapshot_files, {.group = deps_.group,
+                                                  .incarnation = deps_.incarnation,
+                                                  .applied = position_.id,
+                                                  .chain = position_.chain,
+                                                  .append_time = position_.append_time}));
   raft::ConfigAt config;
-  config.membership.voters = {parts_.self};
+  config.membership.voters = {deps_.self};
   Result<void> outcome;
   const auto add = [&](std::string_view key, std::string_view value) {
-    if (outcome) outcome = image->add(key, value);
+    if (outcome) outcome = snapshot_file->add(key, value);
   };
   add(ConfiguredState::kKey, ConfiguredState::encode(config));
   machine.for_each(add);
   TRY(outcome);
-  return image->finish();
+  return snapshot_file->finish();
 }
 
 // Removes a directory that has a directory with files for each group.
@@ -205,8 +207,8 @@ Result<void> remove_groups(storage::Directory& root, const std::string& name) {
 // Marks the directory, and removes what an interrupted restore has left.
 Result<void> begin(storage::Directory& root) {
   TRY(check_restorable(root));
-  TRY_ASSIGN(begun, root.exists(storage::kRestoringFileName));
-  if (!begun) {
+  TRY_ASSIGN(started, root.exists(storage::kRestoringFileName));
+  if (!started) {
     TRY_ASSIGN(marker, root.open(storage::kRestoringFileName, storage::OpenMode::kCreate));
     TRY(marker->sync());
   }
@@ -217,27 +219,27 @@ Result<void> begin(storage::Directory& root) {
     if (exists) TRY(root.remove(name));
   }
   TRY(remove_groups(root, kGroupsDirectoryName));
-  TRY(remove_groups(root, kImagesDirectoryName));
+  TRY(remove_groups(root, kSnapshotFilesDirectoryName));
   return root.sync();
 }
 
 class Restore {
  public:
-  Restore(storage::Directory& root, net::BackupFolder& folder, const schema::BackupRecord& backup,
-          const RestoreOptions& options)
-      : root_(root), folder_(folder), backup_(backup), options_(options) {}
+  Restore(storage::Directory& root, net::BackupRepository& repository,
+          const schema::BackupRecord& backup, const RestoreOptions& options)
+      : root_(root), repository_(repository), backup_(backup), options_(options) {}
 
   Result<RestoreOutcome> run() {
     TRY(net::check_record(backup_));
     for (const schema::GroupBackup& group : backup_.groups()) {
       if (group.has_state()) groups_.emplace(group.group(), &group);
     }
-    TRY(read_catalogue());
+    TRY(read_metadata());
     TRY(find_sections());
     // Until here nothing was changed.
     TRY(begin(root_));
     TRY_ASSIGN(votes, storage::HardStateFile::create(root_));
-    for (const GroupId group : catalogue_.data_groups()) TRY(votes->make_room(group));
+    for (const GroupId group : metadata_.data_groups()) TRY(votes->make_space(group));
     TRY(write_groups());
     TRY(finish());
     return std::move(outcome_);
@@ -257,20 +259,20 @@ class Restore {
     return root_.sync();
   }
 
-  Result<void> read_catalogue() {
-    TRY_ASSIGN(state, folder_.state(backup_.groups(0)));
+  Result<void> read_metadata() {
+    TRY_ASSIGN(state, repository_.state(backup_.groups(0)));
     for (const schema::StatePair& pair : state.pairs()) {
       if (pair.key().starts_with('u')) {
         TRY(restore_user(pair));
       } else {
-        TRY(catalogue_.restore(pair.key(), pair.value()));
+        TRY(metadata_.restore(pair.key(), pair.value()));
       }
     }
-    if (!catalogue_.cluster()) return fail(Errc::kCorrupt, "the catalogue of the backup is empty");
-    catalogue_.begin_anew(
+    if (!metadata_.cluster()) return fail(Errc::kCorrupt, "the catalogue of the backup is empty");
+    metadata_.rebuild_for_restore(
         options_.cluster.bytes,
         {.replica = self_, .address = {}, .command_version = net::kCommandVersion});
-    outcome_.streams = catalogue_.table()->streams().size();
+    outcome_.streams = metadata_.table()->streams().size();
     return {};
   }
 
@@ -281,23 +283,23 @@ class Restore {
     }
     if (!options_.keep_user_keys) user.clear_keys();
     outcome_.users.push_back(pair.key().substr(1));
-    return catalogue_.restore(pair.key(), user.SerializeAsString());
+    return metadata_.restore(pair.key(), user.SerializeAsString());
   }
 
   Result<void> write_groups() {
     TRY_ASSIGN(logs, root_.open_directory(kGroupsDirectoryName));
-    TRY_ASSIGN(images, root_.open_directory(kImagesDirectoryName));
+    TRY_ASSIGN(snapshot_files, root_.open_directory(kSnapshotFilesDirectoryName));
     const auto begin_group = [&](GroupId group) {
       return GroupWriter::create({.logs = *logs,
-                                  .images = *images,
+                                  .snapshot_files = *snapshot_files,
                                   .group = group,
                                   .incarnation = group_incarnation(options_.cluster, group),
                                   .self = self_,
                                   .segments = options_.segments});
     };
     TRY_ASSIGN(meta, begin_group(kMetaGroup));
-    TRY(meta->finish(backup_.moment_us(), catalogue_));
-    for (const GroupId group : catalogue_.data_groups()) {
+    TRY(meta->finish(backup_.moment_us(), metadata_));
+    for (const GroupId group : metadata_.data_groups()) {
       TRY_ASSIGN(writer, begin_group(group));
       TRY(copy_batches(group, *writer));
       TRY_ASSIGN(shards, make_shards(group));
@@ -305,7 +307,7 @@ class Restore {
       TRY(writer->finish(backup_.moment_us(), *shards));
     }
     TRY(logs->sync());
-    return images->sync();
+    return snapshot_files->sync();
   }
 
   // A section as the backup has it, and as it is restored.
@@ -316,16 +318,16 @@ class Restore {
     std::optional<net::Section> successor{};
   };
   // By the number of the section.
-  using Parts = std::map<std::uint32_t, Part>;
+  using Sections = std::map<std::uint32_t, Part>;
 
   // The catalogue of a backup may be ahead of its records, or behind them. So the sections of each
   // shard are those that the groups have.
   Result<void> find_sections() {
-    const auto table = catalogue_.table();
-    for (const GroupId group : catalogue_.data_groups()) {
+    const auto table = metadata_.table();
+    for (const GroupId group : metadata_.data_groups()) {
       const auto found = groups_.find(group.value());
       if (found == groups_.end()) continue;
-      TRY_ASSIGN(state, folder_.state(*found->second));
+      TRY_ASSIGN(state, repository_.state(*found->second));
       for (const schema::ShardEnd& end : state.shards()) {
         const ShardKey stored = net::key_of(end);
         // Its stream was deleted while the backup was made.
@@ -336,9 +338,9 @@ class Restore {
     for (const net::StreamRoute* const stream : table->streams()) {
       for (std::uint32_t number = 0; number < stream->shards.size(); ++number) {
         const ShardKey key{.stream = stream->id, .shard = ShardNumber(number)};
-        Parts& parts = shards_[key];
+        Sections& parts = shards_[key];
         if (parts.empty()) parts[0] = {.group = stream->shards[number]};
-        catalogue_.set_sections(key, join(parts));
+        metadata_.set_sections(key, join(parts));
       }
     }
     return {};
@@ -346,7 +348,7 @@ class Restore {
 
   // Makes `parts` a chain that begins with records, and returns it. The newest section takes
   // appends again.
-  std::vector<net::Section> join(Parts& parts) const {
+  std::vector<net::Section> join(Sections& parts) const {
     for (auto at = std::prev(parts.end()); at != parts.begin(); --at) {
       // This one was trimmed. So the older ones were deleted before, after their state was read.
       if (net::is_complete(backup_) && std::prev(at)->second.end.next() < at->second.end.start()) {
@@ -391,20 +393,22 @@ class Restore {
   Result<void> copy_batches(GroupId group, GroupWriter& writer) {
     const auto found = groups_.find(group.value());
     if (found == groups_.end()) return {};
-    TRY_ASSIGN(state, folder_.state(*found->second));
-    TRY_ASSIGN(list, folder_.list(*found->second));
-    TRY(net::check_cover(list, state));
+    TRY_ASSIGN(state, repository_.state(*found->second));
+    TRY_ASSIGN(list, repository_.list(*found->second));
+    TRY(net::check_coverage(list, state));
     net::ShardChains chains;
     for (const schema::BundleRecord& bundle : list.bundles()) {
       if (!bundle.has_object()) continue;
-      TRY_ASSIGN(batches, folder_.bundle(group, bundle));
+      TRY_ASSIGN(batches, repository_.bundle(group, bundle));
       chains.pass(net::ShardChains::after(chains.before(bundle), batches));
       for (Entry& batch : batches) {
         const EntryHeader& header = batch.header;
         bytes_read_ += batch.payload.size();
         const Part* const part = part_of(header.shard, group);
         // They were deleted before the backup, or their stream while it was made.
-        if (part == nullptr || header.base_offset.value() + header.record_count <= part->end.start()) continue;
+        if (part == nullptr ||
+            header.base_offset.value() + header.record_count <= part->end.start())
+          continue;
         outcome_.records += header.base_offset.value() + header.record_count -
                             std::max(header.base_offset.value(), part->end.start());
         outcome_.bytes += batch.payload.size();
@@ -417,7 +421,7 @@ class Restore {
 
   Result<std::unique_ptr<ShardState>> make_shards(GroupId group) {
     auto shards = std::make_unique<ShardState>();
-    const auto table = catalogue_.table();
+    const auto table = metadata_.table();
     for (const auto& [key, parts] : shards_) {
       for (const auto& [number, part] : parts) {
         if (part.group != group) continue;
@@ -429,13 +433,13 @@ class Restore {
         shard.chain = {.low = part.end.chain_low(), .high = part.end.chain_high()};
         shard.last_append = part.end.last_append_us();
         for (const Part& each : std::views::values(parts)) {
-          shard.event_lead = std::max(shard.event_lead, each.end.event_lead_us());
+          shard.event_time_lead = std::max(shard.event_time_lead, each.end.event_lead_us());
         }
         shard.first = part.section.first;
         shard.after = part.section.after;
         shard.successor = part.successor;
         // Producers that live on are ahead of the backup: all of them count as forgotten.
-        shard.producers.restore_evicted(ProducerId(catalogue_.next_producer().value() - 1));
+        shard.producers.restore_evicted(ProducerId(metadata_.next_producer().value() - 1));
         TRY(shards->restore(shard_key_text(net::stored_key(key, number)),
                             encode_shard_record(shard)));
       }
@@ -446,7 +450,7 @@ class Restore {
   Result<void> add_consumers(GroupId group, ShardState& shards) {
     const auto found = groups_.find(group.value());
     if (found == groups_.end()) return {};
-    TRY_ASSIGN(state, folder_.state(*found->second));
+    TRY_ASSIGN(state, repository_.state(*found->second));
     for (const schema::StatePair& pair : state.pairs()) {
       const auto home = ConsumerTable::home_of(pair.key());
       if (home && shards.find(*home) != nullptr) TRY(shards.restore(pair.key(), pair.value()));
@@ -455,14 +459,14 @@ class Restore {
   }
 
   storage::Directory& root_;
-  net::BackupFolder& folder_;
+  net::BackupRepository& repository_;
   const schema::BackupRecord& backup_;
   const RestoreOptions& options_;
   const ReplicaId self_{.node = NodeId(1), .incarnation = options_.incarnation};
   // By number; those that the backup has.
   std::map<std::uint32_t, const schema::GroupBackup*> groups_;
-  MetaState catalogue_;
-  std::map<ShardKey, Parts> shards_;
+  MetaState metadata_;
+  std::map<ShardKey, Sections> shards_;
   RestoreOutcome outcome_;
   std::uint64_t bytes_read_ = 0;
 };
@@ -470,8 +474,8 @@ class Restore {
 }  // namespace
 
 Result<void> check_restorable(const storage::Directory& root) {
-  TRY_ASSIGN(begun, root.exists(storage::kRestoringFileName));
-  if (begun) return {};
+  TRY_ASSIGN(started, root.exists(storage::kRestoringFileName));
+  if (started) return {};
   TRY_ASSIGN(names, root.list());
   for (const std::string& name : names) {
     if (name == storage::kLockFileName || name == "lost+found") continue;
@@ -483,10 +487,10 @@ Result<void> check_restorable(const storage::Directory& root) {
   return {};
 }
 
-Result<RestoreOutcome> restore_backup(storage::Directory& root, net::BackupFolder& folder,
+Result<RestoreOutcome> restore_backup(storage::Directory& root, net::BackupRepository& repository,
                                       const schema::BackupRecord& backup,
                                       const RestoreOptions& options) {
-  return Restore(root, folder, backup, options).run();
+  return Restore(root, repository, backup, options).run();
 }
 
 }  // namespace lignum::server

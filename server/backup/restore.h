@@ -57,7 +57,7 @@ struct RestoreOutcome {
 // a damaged or missing object. kUnsupported: the backup is from a newer version. Errors of
 // check_restorable(); kNoSpace and kIo for the directory. After a failure `restoring` stays there.
 [[nodiscard]] Result<RestoreOutcome> restore_backup(storage::Directory& root,
-                                                    net::BackupFolder& folder,
+                                                    net::BackupRepository& repository,
                                                     const schema::BackupRecord& backup,
                                                     const RestoreOptions& options);
 

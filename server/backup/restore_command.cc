@@ -52,11 +52,11 @@ struct Chosen {
   bool deleted = false;
 };
 
-Result<std::string> choose_cluster(const RestoreRequest& request, storage::BackupStore& store) {
-  TRY_ASSIGN(folders, net::BackupFolder::clusters(store));
+Result<std::string> choose_cluster(const RestoreRequest& request, storage::ObjectStore& store) {
+  TRY_ASSIGN(directories, net::BackupRepository::clusters(store));
   std::vector<std::string> clusters;
-  for (const std::string& cluster : folders) {
-    TRY_ASSIGN(names, net::BackupFolder(store, cluster).backups());
+  for (const std::string& cluster : directories) {
+    TRY_ASSIGN(names, net::BackupRepository(store, cluster).backups());
     if (!names.empty()) clusters.push_back(cluster);
   }
   if (clusters.empty()) {
@@ -75,7 +75,7 @@ Result<std::string> choose_cluster(const RestoreRequest& request, storage::Backu
                           request.cluster, fmt::join(clusters, ", ")));
 }
 
-std::unexpected<Error> explain_damage(const Error& error) {
+std::unexpected<Error> explain_corruption(const Error& error) {
   // A forged backup has the exit code of a damaged one.
   if (error.code() == Errc::kUnauthenticated) return fail(Errc::kCorrupt, error.message());
   if (error.code() != Errc::kCorrupt && error.code() != Errc::kNotFound)
@@ -86,8 +86,8 @@ std::unexpected<Error> explain_damage(const Error& error) {
 }
 
 // The keys that authenticate and decrypt the backup.
-Result<net::BackupKeys> keys_for_restore(const RestoreRequest& request, const RestoreParts& parts) {
-  TRY_ASSIGN(encryption, net::read_backup_keys(parts.key_file));
+Result<net::BackupKeys> keys_for_restore(const RestoreRequest& request, const RestoreDeps& deps) {
+  TRY_ASSIGN(encryption, net::read_backup_keys(deps.key_file));
   net::BackupKeys keys{.encryption = std::move(encryption)};
   if (!request.cluster_key.empty()) {
     if (!net::is_public_key(request.cluster_key)) {
@@ -96,8 +96,8 @@ Result<net::BackupKeys> keys_for_restore(const RestoreRequest& request, const Re
                   "'/' of a login line");
     }
     keys.clusters = {request.cluster_key};
-  } else if (request.old_cluster_is_gone && !parts.token_file.empty()) {
-    TRY_ASSIGN(token, read_token(parts.token_file));
+  } else if (request.old_cluster_is_gone && !deps.token_file.empty()) {
+    TRY_ASSIGN(token, read_token(deps.token_file));
     TRY_ASSIGN(cluster, net::ClusterKeys::derive(token));
     keys.clusters = {cluster->public_key()};
   }
@@ -105,41 +105,41 @@ Result<net::BackupKeys> keys_for_restore(const RestoreRequest& request, const Re
 }
 
 // Reads the file of a backup, and refuses it if the folder's keys do.
-Result<schema::BackupRecord> read_accepted(net::BackupFolder& folder, const std::string& name,
-                                           const RestoreRequest& request,
-                                           const RestoreParts& parts) {
-  TRY_ASSIGN(backup, folder.backup(name));
-  const auto accepted = folder.keys().check(backup);
+Result<schema::BackupRecord> read_accepted(net::BackupRepository& repository,
+                                           const std::string& name, const RestoreRequest& request,
+                                           const RestoreDeps& deps) {
+  TRY_ASSIGN(backup, repository.backup(name));
+  const auto accepted = repository.keys().check(backup);
   if (accepted) return backup;
   std::string advice = "Name a file that has this key with --backup-key-file";
-  if (!folder.keys().accepts_signer(backup)) {
+  if (!repository.keys().accepts_signer(backup)) {
     advice = fmt::format(
         "Either {} that the cluster had then, or the backup is forged; --at "
         "chooses an earlier one",
-        request.cluster_key.empty() ? parts.token_file + " does not have the token"
+        request.cluster_key.empty() ? deps.token_file + " does not have the token"
                                     : "--cluster-key is not the key");
   } else if (backup.key_id().empty()) {
     advice = "Add --cluster-key to check its signature, or leave out the backup key file";
   }
-  return fail(accepted.error().code(), fmt::format("{}/backups/{}: {}. {}", folder.cluster(), name,
-                                                   accepted.error().message(), advice));
+  return fail(accepted.error().code(), fmt::format("{}/backups/{}: {}. {}", repository.cluster(),
+                                                   name, accepted.error().message(), advice));
 }
 
 // An earlier backup does not know of a rotation, so it would accept the rotated token again. The
 // later backup `name` cannot be authenticated with that token; a forged one only rules out the
 // flag.
-Result<void> check_not_rotated(net::BackupFolder& folder, const std::string& name) {
-  const auto later = folder.backup(name);
-  if (!later || later->groups().empty() || folder.keys().accepts_signer(*later)) return {};
-  const auto state = folder.state(later->groups(0));
-  MetaState catalogue;
+Result<void> check_not_rotated(net::BackupRepository& repository, const std::string& name) {
+  const auto later = repository.backup(name);
+  if (!later || later->groups().empty() || repository.keys().accepts_signer(*later)) return {};
+  const auto state = repository.state(later->groups(0));
+  MetaState metadata;
   // The record of the cluster sorts first.
   if (!state || state->pairs().empty() ||
-      !catalogue.restore(state->pairs(0).key(), state->pairs(0).value())) {
+      !metadata.restore(state->pairs(0).key(), state->pairs(0).value())) {
     return {};
   }
-  const std::string& key = folder.keys().clusters.front();
-  if (catalogue.token_state(key) != TokenState::kRetired) return {};
+  const std::string& key = repository.keys().clusters.front();
+  if (metadata.token_state(key) != TokenState::kRetired) return {};
   return fail(
       Errc::kInvalidArgument,
       fmt::format("the token was rotated before backup {} and cannot be used again. Give the "
@@ -166,31 +166,31 @@ bool is_later(const Result<schema::BackupRecord>& backup, const std::string& nam
 }
 
 // The newest backup that fits the request.
-Result<Chosen> choose(const RestoreRequest& request, const RestoreParts& parts,
-                      storage::BackupStore& store, const net::BackupKeys& keys) {
-  TRY_ASSIGN(until, latest_time(request, parts.now.wall_us));
+Result<Chosen> choose(const RestoreRequest& request, const RestoreDeps& deps,
+                      storage::ObjectStore& store, const net::BackupKeys& keys) {
+  TRY_ASSIGN(until, latest_time(request, deps.now.wall_us));
   TRY_ASSIGN(cluster, choose_cluster(request, store));
-  net::BackupFolder folder(store, cluster, keys);
-  TRY_ASSIGN(files, folder.objects(net::BackupFolder::Part::kBackups));
+  net::BackupRepository repository(store, cluster, keys);
+  TRY_ASSIGN(files, repository.objects(net::BackupRepository::Part::kBackups));
   std::size_t incomplete = 0;
   for (const auto& [name, file] : files | std::views::reverse) {
-    if (request.old_cluster_is_gone) TRY(check_not_rotated(folder, name));
-    auto read = read_accepted(folder, name, request, parts);
+    if (request.old_cluster_is_gone) TRY(check_not_rotated(repository, name));
+    auto read = read_accepted(repository, name, request, deps);
     if (is_later(read, name, until)) continue;
     // The operator has deleted a damaged file, as 'logctl backup verify' advises.
     if (!read && file.deleted && read.error().code() == Errc::kCorrupt) continue;
     if (!read && file.deleted && read.error().code() == Errc::kUnauthenticated) {
-      parts.remark("skipping a deleted backup: " + read.error().message());
+      deps.warn("skipping a deleted backup: " + read.error().message());
       continue;
     }
-    if (!read) return explain_damage(read.error());
+    if (!read) return explain_corruption(read.error());
     schema::BackupRecord& backup = *read;
     if (request.incomplete || net::is_complete(backup)) {
       return Chosen{
           .cluster = std::move(cluster), .backup = std::move(backup), .deleted = file.deleted};
     }
     ++incomplete;
-    parts.remark(
+    deps.warn(
         fmt::format("the backup of {} lacks records, so an earlier one is looked for; "
                     "--incomplete takes it",
                     rfc3339(backup.moment_us(), Zone::kLocal)));
@@ -201,14 +201,14 @@ Result<Chosen> choose(const RestoreRequest& request, const RestoreParts& parts,
 }
 
 // The old token would let nodes and clients of the old cluster in.
-Result<std::string> choose_token(const RestoreRequest& request, const RestoreParts& parts,
+Result<std::string> choose_token(const RestoreRequest& request, const RestoreDeps& deps,
                                  const schema::BackupRecord& backup) {
-  if (parts.token_file.empty()) {
-    if (!request.old_cluster_is_gone) return parts.make_token();
+  if (deps.token_file.empty()) {
+    if (!request.old_cluster_is_gone) return deps.make_token();
     return fail(Errc::kInvalidArgument,
                 "--old-cluster-is-gone needs --token-file with the token of the old cluster");
   }
-  TRY_ASSIGN(token, read_token(parts.token_file));
+  TRY_ASSIGN(token, read_token(deps.token_file));
   TRY_ASSIGN(keys, net::ClusterKeys::derive(token));
   const bool is_old = keys->public_key() == backup.cluster_key();
   if (is_old == request.old_cluster_is_gone) return token;
@@ -219,13 +219,13 @@ Result<std::string> choose_token(const RestoreRequest& request, const RestorePar
                     "is gone for ever, add --old-cluster-is-gone; if not, leave out "
                     "--token-file, so that the new cluster gets a token of its own, and "
                     "authenticate the backup with --cluster-key={}",
-                    parts.token_file, keys->public_key()));
+                    deps.token_file, keys->public_key()));
   }
   return fail(
       Errc::kInvalidArgument,
       fmt::format("{} does not have the token of the cluster that the backup is of. Without "
                   "--old-cluster-is-gone any token will do, but clients must log in anew",
-                  parts.token_file));
+                  deps.token_file));
 }
 
 // Of the file system on which the directory is or would be made.
@@ -239,29 +239,29 @@ std::optional<std::uint64_t> free_bytes(std::filesystem::path path) {
   return error ? std::nullopt : std::optional<std::uint64_t>(space.available);
 }
 
-Result<void> check_room(const RestoreRequest& request, const RestoreParts& parts,
-                        const schema::BackupRecord& backup) {
+Result<void> check_space(const RestoreRequest& request, const RestoreDeps& deps,
+                         const schema::BackupRecord& backup) {
   // A segment has its full size while it is written.
-  constexpr std::uint64_t kBesideRecords = std::uint64_t{80} << 20;
-  const std::uint64_t needed = backup.bytes() + kBesideRecords;
-  const auto free = free_bytes(parts.data);
+  constexpr std::uint64_t kOverheadBytes = std::uint64_t{80} << 20;
+  const std::uint64_t needed = backup.bytes() + kOverheadBytes;
+  const auto free = free_bytes(deps.data);
   if (request.dry_run) {
-    parts.print(fmt::format("{} needs at least {}{}\n", parts.data, human_bytes(needed),
-                            free ? fmt::format("; {} are free", human_bytes(*free)) : ""));
+    deps.print(fmt::format("{} needs at least {}{}\n", deps.data, human_bytes(needed),
+                           free ? fmt::format("; {} are free", human_bytes(*free)) : ""));
   }
   // What an interrupted restore has written is deleted first.
   std::error_code error;
-  const bool again = std::filesystem::exists(parts.data + "/" + storage::kRestoringFileName, error);
+  const bool again = std::filesystem::exists(deps.data + "/" + storage::kRestoringFileName, error);
   if (!free || *free > needed || again) return {};
   return fail(Errc::kNoSpace, fmt::format("{}: the restore needs {}, but only {} are free",
-                                          parts.data, human_bytes(needed), human_bytes(*free)));
+                                          deps.data, human_bytes(needed), human_bytes(*free)));
 }
 
-Result<storage::ClusterId> make_cluster_id(const RestoreRequest& request, const RestoreParts& parts,
+Result<storage::ClusterId> make_cluster_id(const RestoreRequest& request, const RestoreDeps& deps,
                                            const schema::BackupRecord& backup) {
   storage::ClusterId id;
   if (!request.old_cluster_is_gone) {
-    const std::array<std::uint64_t, 2> numbers = {parts.make_number(), parts.make_number()};
+    const std::array<std::uint64_t, 2> numbers = {deps.make_number(), deps.make_number()};
     static_assert(sizeof(numbers) == sizeof(id.bytes));
     std::memcpy(id.bytes.data(), numbers.data(), sizeof(numbers));
     return id;
@@ -269,7 +269,7 @@ Result<storage::ClusterId> make_cluster_id(const RestoreRequest& request, const 
   if (backup.cluster_id().size() != id.bytes.size()) {
     return fail(Errc::kCorrupt, "the backup does not say which cluster it is of");
   }
-  const std::string successor = net::successor_id(backup.cluster_id(), parts.now.wall_us);
+  const std::string successor = net::successor_id(backup.cluster_id(), deps.now.wall_us);
   std::memcpy(id.bytes.data(), successor.data(), id.bytes.size());
   return id;
 }
@@ -278,83 +278,82 @@ std::string counted_streams(std::uint64_t count) {
   return count == 1 ? "1 stream" : grouped(count) + " streams";
 }
 
-void print_outcome(const RestoreRequest& request, const RestoreParts& parts,
+void print_outcome(const RestoreRequest& request, const RestoreDeps& deps,
                    const schema::BackupRecord& backup, const RestoreOutcome& outcome) {
-  parts.print(fmt::format("restored {} records ({}) of {}, as they were at {}\n",
-                          grouped(outcome.records), human_bytes(outcome.bytes),
-                          counted_streams(outcome.streams),
-                          rfc3339(backup.moment_us(), Zone::kLocal)));
+  deps.print(fmt::format("restored {} records ({}) of {}, as they were at {}\n",
+                         grouped(outcome.records), human_bytes(outcome.bytes),
+                         counted_streams(outcome.streams),
+                         rfc3339(backup.moment_us(), Zone::kLocal)));
   if (!outcome.users.empty()) {
-    parts.print(fmt::format("users of that time, also those deleted since: {}\n",
-                            fmt::join(outcome.users, ", ")));
+    deps.print(fmt::format("users of that time, also those deleted since: {}\n",
+                           fmt::join(outcome.users, ", ")));
     if (!request.old_cluster_is_gone) {
-      parts.print(
+      deps.print(
           fmt::format("their keys were not restored; make new ones with: logctl "
                       "--endpoints HOST:PORT --token-file {}/{} users key add NAME\n",
-                      parts.data, storage::kTokenFileName));
+                      deps.data, storage::kTokenFileName));
     }
   }
-  parts.print(fmt::format("the token {} is in {}/{}; other nodes need it to join\n",
-                          request.old_cluster_is_gone ? "of the old cluster" : "of the new cluster",
-                          parts.data, storage::kTokenFileName));
+  deps.print(fmt::format("the token {} is in {}/{}; other nodes need it to join\n",
+                         request.old_cluster_is_gone ? "of the old cluster" : "of the new cluster",
+                         deps.data, storage::kTokenFileName));
 }
 
 }  // namespace
 
-Result<void> run_restore(const RestoreRequest& request, const RestoreParts& parts) {
+Result<void> run_restore(const RestoreRequest& request, const RestoreDeps& deps) {
   // A signal ends the process.
   const std::atomic<bool> never = false;
   TRY_ASSIGN(store, storage::open_store(request.url, never));
-  if (const auto all = store->include_old_versions(); !all) parts.remark(all.error().message());
-  TRY_ASSIGN(keys, keys_for_restore(request, parts));
-  TRY_ASSIGN(chosen, choose(request, parts, *store, keys));
-  if (chosen.deleted)
-    parts.remark("this backup was deleted; it is read from the bucket's versions");
+  if (const auto all = store->include_old_versions(); !all) deps.warn(all.error().message());
+  TRY_ASSIGN(keys, keys_for_restore(request, deps));
+  TRY_ASSIGN(chosen, choose(request, deps, *store, keys));
+  if (chosen.deleted) deps.warn("this backup was deleted; it is read from the bucket's versions");
   const schema::BackupRecord& backup = chosen.backup;
   TRY(net::check_record(backup));
-  TRY_ASSIGN(cluster, make_cluster_id(request, parts, backup));
-  TRY_ASSIGN(token, choose_token(request, parts, backup));
-  if (!net::is_complete(backup)) parts.print("INCOMPLETE: " + net::missing_in(backup) + "\n");
-  parts.print(fmt::format("backup of {}: {} records, {}, cluster {}\n",
-                          rfc3339(backup.moment_us(), Zone::kLocal), grouped(backup.records()),
-                          human_bytes(backup.bytes()), chosen.cluster));
+  TRY_ASSIGN(cluster, make_cluster_id(request, deps, backup));
+  TRY_ASSIGN(token, choose_token(request, deps, backup));
+  if (!net::is_complete(backup)) deps.print("INCOMPLETE: " + net::missing_in(backup) + "\n");
+  deps.print(fmt::format("backup of {}: {} records, {}, cluster {}\n",
+                         rfc3339(backup.moment_us(), Zone::kLocal), grouped(backup.records()),
+                         human_bytes(backup.bytes()), chosen.cluster));
   if (keys.empty()) {
-    parts.remark(fmt::format(
+    deps.warn(fmt::format(
         "warning: this backup is not authenticated, so its records and the rights of its users may "
         "be forged. It is signed with cluster key {}; if your login lines do not end with that "
         "key, do not use it. --cluster-key makes this check",
         backup.cluster_key()));
   }
-  TRY(check_room(request, parts, backup));
-  net::BackupFolder folder(*store, chosen.cluster, keys);
+  TRY(check_space(request, deps, backup));
+  net::BackupRepository repository(*store, chosen.cluster, keys);
   if (request.dry_run) {
-    const auto present = net::PresenceCheck(folder).check(backup);
-    if (!present) return explain_damage(present.error());
-    parts.print("dry run: nothing was changed\n");
+    const auto present = net::PresenceCheck(repository).check(backup);
+    if (!present) return explain_corruption(present.error());
+    deps.print("dry run: nothing was changed\n");
     return {};
   }
-  TRY_ASSIGN(root, storage::open_posix_directory(parts.data));
+  TRY_ASSIGN(root, storage::open_posix_directory(deps.data));
   TRY(check_restorable(*root));
   TRY_ASSIGN(lock, root->lock());
-  TokenFile token_file(*root, parts.data);
+  TokenFile token_file(*root, deps.data);
   net::ProgressMeter meter(
-      "restored", parts.progress ? net::ProgressMeter::kOnTerminal : net::ProgressMeter::kInFile,
-      parts.progress ? parts.progress : parts.remark);
+      "restored", deps.progress ? net::ProgressMeter::kOnTerminal : net::ProgressMeter::kInFile,
+      deps.progress ? deps.progress : deps.warn);
   const auto progress = [&](std::uint64_t bytes) {
     meter.update(bytes, static_cast<double>(bytes) / static_cast<double>(backup.bytes()));
     return Result<void>();
   };
-  const auto outcome = restore_backup(*root, folder, backup,
+  const auto outcome = restore_backup(*root, repository, backup,
                                       {.cluster = cluster,
-                                       .incarnation = NodeIncarnation(parts.make_number()),
+                                       .incarnation = NodeIncarnation(deps.make_number()),
                                        .keep_token = [&] { return token_file.store(token); },
                                        .progress = progress,
                                        .segments = {},
                                        // choose_token() has matched the token with the signer.
                                        .keep_user_keys = request.old_cluster_is_gone});
-  if (parts.progress) parts.progress("");
-  if (!outcome) return explain_damage(outcome.error());
-  print_outcome(request, parts, backup, *outcome);
+  if (deps.progress) deps.progress("");
+  if (!outcome) return explain_corruption(outcome.error());
+  print_outcome(request, deps, backup, *outcome);
   return {};
 }
 

@@ -16,7 +16,7 @@
 namespace lignum::server {
 
 // The inputs and outputs of run_restore().
-struct RestoreParts {
+struct RestoreDeps {
   // Path of the data directory.
   std::string data;
   // The file of --token-file; may be empty.
@@ -29,7 +29,7 @@ struct RestoreParts {
   std::function<std::string()> make_token;
   // Print text to stdout, and remarks to stderr.
   std::function<void(const std::string&)> print;
-  std::function<void(const std::string&)> remark;
+  std::function<void(const std::string&)> warn;
   // Only if stderr is a terminal: prints a line that the next one replaces.
   std::function<void(const std::string&)> progress = nullptr;
 };
@@ -37,6 +37,6 @@ struct RestoreParts {
 // Runs the command. kInvalidArgument: the flags or the token do not fit. kNotFound: there is no
 // such backup. kLocked: a logd uses the directory. kCorrupt: the backup is damaged or
 // forged. kUnsupported: its backup key is missing. Other errors as for restore_backup().
-[[nodiscard]] Result<void> run_restore(const RestoreRequest& request, const RestoreParts& parts);
+[[nodiscard]] Result<void> run_restore(const RestoreRequest& request, const RestoreDeps& deps);
 
 }  // namespace lignum::server

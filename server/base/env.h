@@ -60,9 +60,9 @@ class Lifetime {
 // server/process/asio_env.h implements the ports with Asio and thread pools; tests and
 // simulations use a queue of events. A replica does not own its ports. Methods are called from the
 // replica's lane unless they say otherwise; all callbacks run on that lane.
-class Ports {
+class Env {
  public:
-  virtual ~Ports() = default;
+  virtual ~Env() = default;
 
   // May be called from any thread.
   [[nodiscard]] virtual Now now() const = 0;

@@ -10,7 +10,7 @@ namespace lignum::server {
 
 Error halted_error(const HaltedReplica& replica) {
   std::string text = fmt::format("group {} is halted on node {}: {}", replica.group.value(),
-                                 replica.node.value(), replica.damage);
+                                 replica.node.value(), replica.corruption);
   if (!replica.alone) return {Errc::kNotLeader, std::move(text)};
   text += replica.readable ? ". It accepts no appends; readable records are served"
                            : ". It could not be opened, so it accepts and serves nothing";

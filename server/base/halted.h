@@ -13,7 +13,7 @@ namespace lignum::server {
 struct HaltedReplica {
   NodeId node;
   GroupId group;
-  std::string damage;
+  std::string corruption;
   // The group has no other members.
   bool alone = true;
   // Records applied before the halt can still be read. False if the log could not be opened.

@@ -10,7 +10,7 @@
 
 namespace lignum::server {
 
-std::string describe(const OpenWork& work) {
+std::string describe(const PendingCounts& work) {
   const std::array<std::pair<std::string_view, std::uint64_t>, 10> parts = {
       {{"callers await entries", work.entries_awaited},
        {"reads unconfirmed", work.reads_unconfirmed},

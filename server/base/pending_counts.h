@@ -8,7 +8,7 @@ namespace lignum::server {
 // The unfinished requests of a group and the memory that they use. Each count has a limit at which
 // the group refuses requests. All counts are zero if no request is open; otherwise there is a leak,
 // and the group refuses requests sooner or later.
-struct OpenWork {
+struct PendingCounts {
   // Callers that wait until an entry is applied.
   std::uint64_t entries_awaited = 0;
   // Reads that wait until the leader has confirmed that it still leads.
@@ -27,10 +27,10 @@ struct OpenWork {
   std::uint64_t unanswered_bytes = 0;
   // Clients that wait for a producer id.
   std::uint64_t producers_waiting = 0;
-  friend bool operator==(const OpenWork&, const OpenWork&) = default;
+  friend bool operator==(const PendingCounts&, const PendingCounts&) = default;
 };
 
 // "3 reads parked, 200 queued bytes"; empty if all are zero.
-[[nodiscard]] std::string describe(const OpenWork& work);
+[[nodiscard]] std::string describe(const PendingCounts& work);
 
 }  // namespace lignum::server

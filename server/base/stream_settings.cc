@@ -108,9 +108,10 @@ std::string print_bytes(std::int64_t bytes) {
 
 Result<void> check_same_settings(const net::StreamRoute& stream, const StreamSettings& wanted) {
   std::vector<std::string> differ;
-  const auto compare = [&differ](std::string_view name, auto is, const auto& asked, auto print) {
-    if (!asked || *asked == is) return;
-    differ.push_back(fmt::format("{} = {}, not {}", name, print(is), print(*asked)));
+  const auto compare = [&differ](std::string_view name, auto is, const auto& requested,
+                                 auto print) {
+    if (!requested || *requested == is) return;
+    differ.push_back(fmt::format("{} = {}, not {}", name, print(is), print(*requested)));
   };
   compare("shards", stream.shards.size(), wanted.shards, std::identity());
   compare("retention", stream.retention_ms, wanted.retention_ms, print_time);

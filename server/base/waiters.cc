@@ -25,9 +25,9 @@ void Waiters::add(LogId id, std::int64_t deadline_monotonic_us, Callback callbac
     waiters_.push_back(std::move(waiter));
     return;
   }
-  const auto place =
+  const auto pos =
       std::ranges::upper_bound(waiters_, id.index, {}, [](const Waiter& w) { return w.id.index; });
-  waiters_.insert(place, std::move(waiter));
+  waiters_.insert(pos, std::move(waiter));
 }
 
 void Waiters::applied(LogId id) {
@@ -35,21 +35,21 @@ void Waiters::applied(LogId id) {
     // Taken out first: the callback may add a waiter.
     Waiter waiter = std::move(waiters_.front());
     waiters_.pop_front();
-    waiter.callback(waiter.id == id ? Fate::kApplied : Fate::kLost);
+    waiter.callback(waiter.id == id ? ProposalOutcome::kApplied : ProposalOutcome::kLost);
   }
 }
 
-void Waiters::passed(Index index) {
+void Waiters::skipped_to(Index index) {
   while (!waiters_.empty() && waiters_.front().id.index <= index) {
     Waiter waiter = std::move(waiters_.front());
     waiters_.pop_front();
-    waiter.callback(Fate::kUnknown);
+    waiter.callback(ProposalOutcome::kUnknown);
   }
 }
 
 void Waiters::fail_all() {
   std::deque<Waiter> all = std::exchange(waiters_, {});
-  for (Waiter& waiter : all) waiter.callback(Fate::kUnknown);
+  for (Waiter& waiter : all) waiter.callback(ProposalOutcome::kUnknown);
 }
 
 void Waiters::expire(std::int64_t monotonic_us) {
@@ -65,7 +65,7 @@ void Waiters::expire(std::int64_t monotonic_us) {
       waiters_.push_back(std::move(waiter));
     }
   }
-  for (Waiter& waiter : late) waiter.callback(Fate::kUnknown);
+  for (Waiter& waiter : late) waiter.callback(ProposalOutcome::kUnknown);
 }
 
 std::optional<std::int64_t> Waiters::earliest_deadline() const {
@@ -77,17 +77,18 @@ void ReadWaiters::add(std::uint64_t id, std::int64_t deadline_monotonic_us, Call
   CHECK(!full());
   earliest_ = std::min(earliest_, deadline_monotonic_us);
   const bool fresh =
-      asked_.emplace(id, Waiter{.deadline = deadline_monotonic_us, .callback = std::move(callback)})
+      unconfirmed_
+          .emplace(id, Waiter{.deadline = deadline_monotonic_us, .callback = std::move(callback)})
           .second;
   CHECK(fresh);
 }
 
-void ReadWaiters::answer(const raft::ReadReady& read, Index applied) {
-  const auto found = asked_.find(read.id);
+void ReadWaiters::on_read_ready(const raft::ReadState& read, Index applied) {
+  const auto found = unconfirmed_.find(read.id);
   // It may have expired.
-  if (found == asked_.end()) return;
+  if (found == unconfirmed_.end()) return;
   Waiter waiter = std::move(found->second);
-  asked_.erase(found);
+  unconfirmed_.erase(found);
   if (!read.index) {
     waiter.callback(fail(Errc::kNotLeader, "leadership of the group changed"));
   } else if (*read.index <= applied) {
@@ -110,7 +111,7 @@ void ReadWaiters::expire(std::int64_t monotonic_us) {
   if (monotonic_us < earliest_) return;
   earliest_ = std::numeric_limits<std::int64_t>::max();
   std::vector<Waiter> late;
-  const auto take_late = [&](auto& waiters) {
+  const auto take_expired = [&](auto& waiters) {
     for (auto at = waiters.begin(); at != waiters.end();) {
       if (at->second.deadline > monotonic_us) {
         earliest_ = std::min(earliest_, at->second.deadline);
@@ -121,22 +122,22 @@ void ReadWaiters::expire(std::int64_t monotonic_us) {
       }
     }
   };
-  take_late(asked_);
-  take_late(ready_);
+  take_expired(unconfirmed_);
+  take_expired(ready_);
   for (Waiter& waiter : late) {
     waiter.callback(fail(Errc::kTimeout, "no majority confirmed the leader in time"));
   }
 }
 
 void ReadWaiters::fail_all(const Error& error) {
-  auto asked = std::exchange(asked_, {});
+  auto unconfirmed = std::exchange(unconfirmed_, {});
   auto ready = std::exchange(ready_, {});
-  for (auto& [id, waiter] : asked) waiter.callback(std::unexpected(error));
+  for (auto& [id, waiter] : unconfirmed) waiter.callback(std::unexpected(error));
   for (auto& [index, waiter] : ready) waiter.callback(std::unexpected(error));
 }
 
 std::optional<std::int64_t> ReadWaiters::earliest_deadline() const {
-  if (asked_.empty() && ready_.empty()) return std::nullopt;
+  if (unconfirmed_.empty() && ready_.empty()) return std::nullopt;
   return earliest_;
 }
 

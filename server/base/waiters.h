@@ -24,7 +24,7 @@ namespace lignum::server {
 //   kApplied: the entry with this term and index was applied.
 //   kLost:    another entry has this index, or the entry was truncated. It never takes effect.
 //   kUnknown: leadership ended, the deadline passed, or the replica stopped before the outcome.
-enum class Fate : std::uint8_t { kApplied, kLost, kUnknown };
+enum class ProposalOutcome : std::uint8_t { kApplied, kLost, kUnknown };
 
 // Callers that wait for the outcome of an entry that they proposed.
 //
@@ -34,7 +34,7 @@ enum class Fate : std::uint8_t { kApplied, kLost, kUnknown };
 // Owned by a replica; called from its lane.
 class Waiters {
  public:
-  using Callback = std::move_only_function<void(Fate)>;
+  using Callback = std::move_only_function<void(ProposalOutcome)>;
   static constexpr std::size_t kWaitersMax = std::size_t{1} << 16;
 
   [[nodiscard]] bool full() const { return waiters_.size() >= kWaitersMax; }
@@ -48,7 +48,7 @@ class Waiters {
   // The entry `id` was applied. Ends every waiter at or below its index.
   void applied(LogId id);
   // A snapshot replaced the log up to `index`. Waiters up to there end with kUnknown.
-  void passed(Index index);
+  void skipped_to(Index index);
   // Leadership ended or the replica stops. All waiters end with kUnknown.
   void fail_all();
   // Waiters whose deadline is at or before `monotonic_us` end with kUnknown.
@@ -81,12 +81,12 @@ class ReadWaiters {
   static constexpr std::size_t kReadWaitersMax = std::size_t{1} << 16;
 
   [[nodiscard]] bool full() const { return size() >= kReadWaitersMax; }
-  [[nodiscard]] std::size_t size() const { return asked_.size() + ready_.size(); }
+  [[nodiscard]] std::size_t size() const { return unconfirmed_.size() + ready_.size(); }
 
   // Precondition: !full(); `id` is new.
   void add(std::uint64_t id, std::int64_t deadline_monotonic_us, Callback callback);
   // The core has confirmed the leadership for a read, or reported its loss.
-  void answer(const raft::ReadReady& read, Index applied);
+  void on_read_ready(const raft::ReadState& read, Index applied);
   // The state has been applied up to this index.
   void applied(Index index);
   void expire(std::int64_t monotonic_us);
@@ -99,7 +99,7 @@ class ReadWaiters {
     std::int64_t deadline = 0;
     Callback callback;
   };
-  std::map<std::uint64_t, Waiter> asked_;
+  std::map<std::uint64_t, Waiter> unconfirmed_;
   std::multimap<Index, Waiter> ready_;
   // A lower bound, recomputed by expire().
   std::int64_t earliest_ = std::numeric_limits<std::int64_t>::max();

@@ -42,18 +42,18 @@ std::optional<std::string> instance_of(const schema::ConsumerMember& member) {
 
 // Replies if somebody waits.
 template <class T, class Value>
-void tell_waiting(Tell<T>& tell, Value value) {
-  if (tell) std::exchange(tell, nullptr)(std::move(value));
+void fail_waiting(CoordinatorCallback<T>& callback, Value value) {
+  if (callback) std::exchange(callback, nullptr)(std::move(value));
 }
 
 }  // namespace
 
-std::optional<std::int64_t> Membership::Member::expiry() const {
+std::optional<std::int64_t> ConsumerMembership::Member::expiry() const {
   if (joining || syncing) return std::nullopt;
-  return heard_at + record.session_ms() * kMillisecondUs;
+  return last_seen_at + record.session_ms() * kMillisecondUs;
 }
 
-std::size_t Membership::bytes_of(const schema::ConsumerMember& member) {
+std::size_t ConsumerMembership::bytes_of(const schema::ConsumerMember& member) {
   constexpr std::size_t kMemberBytes = 512;
   std::size_t bytes = kMemberBytes + member.instance().size() + member.client().size();
   for (const schema::ConsumerProtocol& protocol : member.protocols()) {
@@ -62,7 +62,7 @@ std::size_t Membership::bytes_of(const schema::ConsumerMember& member) {
   return bytes;
 }
 
-std::size_t Membership::bytes_replaced_by(const schema::ConsumerMember& member) const {
+std::size_t ConsumerMembership::bytes_replaced_by(const schema::ConsumerMember& member) const {
   const auto former = std::ranges::find_if(members_, [&member](const auto& each) {
     if (!member.id().empty()) return each.first == member.id();
     return member.has_instance() && instance_of(each.second.record) == member.instance();
@@ -70,7 +70,7 @@ std::size_t Membership::bytes_replaced_by(const schema::ConsumerMember& member) 
   return former == members_.end() ? 0 : former->second.bytes;
 }
 
-Membership::Membership(const schema::ConsumerMembers& stored, std::int64_t now)
+ConsumerMembership::ConsumerMembership(const schema::ConsumerMembers& stored, std::int64_t now)
     : phase_(stored.members().empty() ? Phase::kEmpty : Phase::kStable),
       generation_(stored.generation()),
       protocol_type_(stored.protocol_type()),
@@ -79,18 +79,19 @@ Membership::Membership(const schema::ConsumerMembers& stored, std::int64_t now)
   for (const schema::ConsumerMember& each : stored.members()) {
     members_.emplace(
         each.id(),
-        Member{.record = each, .bytes = bytes_of(each), .heard_at = now, .inherited = true});
+        Member{.record = each, .bytes = bytes_of(each), .last_seen_at = now, .inherited = true});
     bytes_ += bytes_of(each);
   }
 }
 
-Membership::Members::iterator Membership::find_instance(std::string_view instance) {
+ConsumerMembership::Members::iterator ConsumerMembership::find_instance(std::string_view instance) {
   return std::ranges::find_if(members_, [instance](const auto& each) {
     return each.second.record.has_instance() && each.second.record.instance() == instance;
   });
 }
 
-Decision<Membership::Member*> Membership::find(const Claim& claim) {
+CoordinatorResult<ConsumerMembership::Member*> ConsumerMembership::find(
+    const MemberIdentity& claim) {
   const auto found = members_.find(claim.member);
   const bool known = found != members_.end();
   if (known && (!claim.instance || instance_of(found->second.record) == claim.instance)) {
@@ -101,27 +102,29 @@ Decision<Membership::Member*> Membership::find(const Claim& claim) {
   // To be fenced is fatal for a client.
   const auto holder = claim.instance ? find_instance(*claim.instance) : members_.end();
   const bool replaced = holder != members_.end() && !holder->second.inherited;
-  return std::unexpected(replaced ? Denial::kFenced : Denial::kUnknownMember);
+  return std::unexpected(replaced ? CoordinatorError::kFenced : CoordinatorError::kUnknownMember);
 }
 
-Decision<Membership::Member*> Membership::hear(const Claim& claim, std::int64_t now) {
-  const Decision<Member*> member = find(claim);
+CoordinatorResult<ConsumerMembership::Member*> ConsumerMembership::renew_session(
+    const MemberIdentity& claim, std::int64_t now) {
+  const CoordinatorResult<Member*> member = find(claim);
   if (!member) return member;
-  if (claim.generation != generation_) return std::unexpected(Denial::kOtherGeneration);
-  (*member)->heard_at = now;
+  if (claim.generation != generation_) return std::unexpected(CoordinatorError::kOtherGeneration);
+  (*member)->last_seen_at = now;
   return member;
 }
 
-Decision<void> Membership::admit(const JoinWish& wish, const Member* former) const {
-  const schema::ConsumerMember& member = wish.member;
-  if (member.session_ms() < kSessionLeastMs || member.session_ms() > kSessionMostMs) {
-    return std::unexpected(Denial::kBadTimeout);
+CoordinatorResult<void> ConsumerMembership::admit(const JoinParams& params,
+                                                  const Member* former) const {
+  const schema::ConsumerMember& member = params.member;
+  if (member.session_ms() < kSessionMinMs || member.session_ms() > kSessionMaxMs) {
+    return std::unexpected(CoordinatorError::kBadTimeout);
   }
   const std::size_t others = members_.size() - (former == nullptr ? 0 : 1);
   const std::size_t other_bytes = bytes_ - (former == nullptr ? 0 : former->bytes);
   if (others >= kMembersMax || member.protocols_size() > kProtocolsMax ||
       other_bytes + bytes_of(member) > kBytesMax) {
-    return std::unexpected(Denial::kFull);
+    return std::unexpected(CoordinatorError::kFull);
   }
   const auto is_common = [&](const schema::ConsumerProtocol& protocol) {
     return std::ranges::all_of(members_, [&](const auto& each) {
@@ -129,78 +132,81 @@ Decision<void> Membership::admit(const JoinWish& wish, const Member* former) con
              find_protocol(each.second.record, protocol.name()) != nullptr;
     });
   };
-  if (wish.protocol_type.empty() || wish.protocol_type.size() > kProtocolTypeBytesMax ||
-      (others > 0 && wish.protocol_type != protocol_type_) ||
+  if (params.protocol_type.empty() || params.protocol_type.size() > kProtocolTypeBytesMax ||
+      (others > 0 && params.protocol_type != protocol_type_) ||
       std::ranges::none_of(member.protocols(), is_common)) {
-    return std::unexpected(Denial::kNoCommonProtocol);
+    return std::unexpected(CoordinatorError::kNoCommonProtocol);
   }
   return {};
 }
 
-void Membership::join(JoinWish wish, std::string new_id, std::int64_t now, Tell<Generation> tell) {
-  const bool is_new = wish.member.id().empty();
+void ConsumerMembership::join(JoinParams params, std::string new_id, std::int64_t now,
+                              CoordinatorCallback<Generation> callback) {
+  const bool is_new = params.member.id().empty();
   auto former = members_.end();
   if (!is_new) {
-    const auto known = find({.member = wish.member.id(), .instance = instance_of(wish.member)});
-    if (!known) return tell(std::unexpected(known.error()));
-    former = members_.find(wish.member.id());
-  } else if (wish.member.has_instance()) {
-    former = find_instance(wish.member.instance());
+    const auto known = find({.member = params.member.id(), .instance = instance_of(params.member)});
+    if (!known) return callback(std::unexpected(known.error()));
+    former = members_.find(params.member.id());
+  } else if (params.member.has_instance()) {
+    former = find_instance(params.member.instance());
   }
   const bool has_former = former != members_.end();
-  if (const auto admitted = admit(wish, has_former ? &former->second : nullptr); !admitted) {
-    return tell(std::unexpected(admitted.error()));
+  if (const auto admitted = admit(params, has_former ? &former->second : nullptr); !admitted) {
+    return callback(std::unexpected(admitted.error()));
   }
   // It has lost the reply. A leader that joins a stable group wants to assign again.
   const bool settled =
-      phase_ == Phase::kAssigning || (phase_ == Phase::kStable && wish.member.id() != leader_);
-  if (!is_new && settled && has_same_protocols(former->second.record, wish.member)) {
-    former->second.heard_at = now;
-    return tell(generation_for(former->first));
+      phase_ == Phase::kAssigning || (phase_ == Phase::kStable && params.member.id() != leader_);
+  if (!is_new && settled && has_same_protocols(former->second.record, params.member)) {
+    former->second.last_seen_at = now;
+    return callback(generation_for(former->first));
   }
-  if (has_former) remove(former, is_new ? Denial::kFenced : Denial::kRebalancing);
-  if (is_new) wish.member.set_id(std::move(new_id));
-  protocol_type_ = std::move(wish.protocol_type);
-  const std::string id = wish.member.id();
-  const std::size_t bytes = bytes_of(wish.member);
+  if (has_former)
+    remove(former, is_new ? CoordinatorError::kFenced : CoordinatorError::kRebalancing);
+  if (is_new) params.member.set_id(std::move(new_id));
+  protocol_type_ = std::move(params.protocol_type);
+  const std::string id = params.member.id();
+  const std::size_t bytes = bytes_of(params.member);
   bytes_ += bytes;
-  members_.emplace(id, Member{.record = std::move(wish.member),
+  members_.emplace(id, Member{.record = std::move(params.member),
                               .bytes = bytes,
-                              .heard_at = now,
-                              .joining = std::move(tell),
-                              .closed = is_new ? std::move(wish.closed) : nullptr});
+                              .last_seen_at = now,
+                              .joining = std::move(callback),
+                              .closed = is_new ? std::move(params.closed) : nullptr});
   begin_rebalance(now);
 }
 
-Membership::Members::iterator Membership::remove(Members::iterator member, Denial why) {
-  tell_waiting(member->second.joining, std::unexpected(why));
-  tell_waiting(member->second.syncing, std::unexpected(why));
+ConsumerMembership::Members::iterator ConsumerMembership::remove(Members::iterator member,
+                                                                 CoordinatorError why) {
+  fail_waiting(member->second.joining, std::unexpected(why));
+  fail_waiting(member->second.syncing, std::unexpected(why));
   bytes_ -= member->second.bytes;
   return members_.erase(member);
 }
 
-std::int64_t Membership::phase_end(std::int64_t now) const {
+std::int64_t ConsumerMembership::phase_end(std::int64_t now) const {
   std::int32_t longest_ms = 0;
   for (const auto& [id, member] : members_) {
     longest_ms = std::max(longest_ms, member.record.rebalance_ms());
   }
-  return now + std::max(longest_ms, kSessionLeastMs) * kMillisecondUs;
+  return now + std::max(longest_ms, kSessionMinMs) * kMillisecondUs;
 }
 
-void Membership::begin_rebalance(std::int64_t now) {
+void ConsumerMembership::begin_rebalance(std::int64_t now) {
   if (phase_ == Phase::kEmpty) gather_until_ = now + kFirstJoinUs;
   if (phase_ != Phase::kJoining) phase_end_ = phase_end(now);
   phase_ = Phase::kJoining;
   // An assignment that is not on its way into the log is of no use any more.
   if (std::exchange(assigned_, false)) unsaved_ = false;
   for (auto& [id, member] : members_) {
-    if (member.syncing) member.heard_at = now;
-    tell_waiting(member.syncing, std::unexpected(Denial::kRebalancing));
+    if (member.syncing) member.last_seen_at = now;
+    fail_waiting(member.syncing, std::unexpected(CoordinatorError::kRebalancing));
   }
   complete_join_if_due(now);
 }
 
-void Membership::complete_join_if_due(std::int64_t now) {
+void ConsumerMembership::complete_join_if_due(std::int64_t now) {
   if (gather_until_ && now < *gather_until_ && !members_.empty()) return;
   gather_until_.reset();
   const auto has_joined = [](const auto& each) { return each.second.joining != nullptr; };
@@ -208,7 +214,8 @@ void Membership::complete_join_if_due(std::int64_t now) {
   for (auto each = members_.begin(); each != members_.end();) {
     // Nobody would ever use its id, and its shards would be idle for a whole session.
     const bool abandoned = each->second.closed != nullptr && *each->second.closed;
-    each = has_joined(*each) && !abandoned ? std::next(each) : remove(each, Denial::kUnknownMember);
+    each = has_joined(*each) && !abandoned ? std::next(each)
+                                           : remove(each, CoordinatorError::kUnknownMember);
   }
   generation_ = generation_ == std::numeric_limits<std::int32_t>::max() ? 1 : generation_ + 1;
   if (members_.empty()) {
@@ -223,16 +230,16 @@ void Membership::complete_join_if_due(std::int64_t now) {
   protocol_ = choose_protocol();
   if (!members_.contains(leader_)) leader_ = members_.begin()->first;
   for (auto& [id, member] : members_) {
-    member.heard_at = now;
+    member.last_seen_at = now;
     member.closed = nullptr;
     member.record.clear_assignment();
     member.record.clear_shards();
-    tell_waiting(member.joining, generation_for(id));
+    fail_waiting(member.joining, generation_for(id));
   }
 }
 
 // Each member votes for the first of its protocols that all members have.
-std::string Membership::choose_protocol() const {
+std::string ConsumerMembership::choose_protocol() const {
   std::map<std::string_view, std::size_t> votes;
   for (const schema::ConsumerProtocol& protocol : members_.begin()->second.record.protocols()) {
     const auto has_it = [&](const auto& each) {
@@ -251,7 +258,7 @@ std::string Membership::choose_protocol() const {
   return std::string(most->first);
 }
 
-Generation Membership::generation_for(const std::string& member) const {
+Generation ConsumerMembership::generation_for(const std::string& member) const {
   Generation generation{.number = generation_,
                         .protocol = protocol_,
                         .leader = leader_,
@@ -266,19 +273,19 @@ Generation Membership::generation_for(const std::string& member) const {
   return generation;
 }
 
-void Membership::sync(const Claim& claim, std::vector<Assignment> assignments, std::int64_t now,
-                      Tell<std::string> tell) {
-  const Decision<Member*> found = hear(claim, now);
-  if (!found) return tell(std::unexpected(found.error()));
+void ConsumerMembership::sync(const MemberIdentity& claim, std::vector<Assignment> assignments,
+                              std::int64_t now, CoordinatorCallback<std::string> callback) {
+  const CoordinatorResult<Member*> found = renew_session(claim, now);
+  if (!found) return callback(std::unexpected(found.error()));
   Member& member = **found;
-  if (phase_ == Phase::kJoining) return tell(std::unexpected(Denial::kRebalancing));
-  if (phase_ == Phase::kStable) return tell(member.record.assignment());
-  tell_waiting(member.syncing, std::unexpected(Denial::kRebalancing));
-  member.syncing = std::move(tell);
+  if (phase_ == Phase::kJoining) return callback(std::unexpected(CoordinatorError::kRebalancing));
+  if (phase_ == Phase::kStable) return callback(member.record.assignment());
+  fail_waiting(member.syncing, std::unexpected(CoordinatorError::kRebalancing));
+  member.syncing = std::move(callback);
   if (claim.member == leader_ && !assigned_) assign(std::move(assignments));
 }
 
-void Membership::assign(std::vector<Assignment> assignments) {
+void ConsumerMembership::assign(std::vector<Assignment> assignments) {
   for (Assignment& assignment : assignments) {
     const auto found = members_.find(assignment.member);
     if (found == members_.end()) continue;
@@ -295,7 +302,7 @@ void Membership::assign(std::vector<Assignment> assignments) {
   save_at_ = 0;
 }
 
-std::optional<std::string> Membership::take_unsaved(std::int64_t now) {
+std::optional<std::string> ConsumerMembership::take_unsaved(std::int64_t now) {
   if (!unsaved_ || saving_ || now < save_at_) return std::nullopt;
   unsaved_ = false;
   // A generation without members is followed by one with a higher number.
@@ -303,7 +310,7 @@ std::optional<std::string> Membership::take_unsaved(std::int64_t now) {
   return assigned_ ? record().SerializeAsString() : std::string();
 }
 
-void Membership::saved(Decision<void> outcome, std::int64_t now) {
+void ConsumerMembership::saved(CoordinatorResult<void> outcome, std::int64_t now) {
   const bool current = std::exchange(saving_, std::nullopt) == generation_;
   if (current && phase_ == Phase::kEmpty && !outcome) {
     unsaved_ = true;
@@ -311,11 +318,11 @@ void Membership::saved(Decision<void> outcome, std::int64_t now) {
   }
   if (!current || !assigned_) return;
   for (auto& [id, member] : members_) {
-    if (member.syncing) member.heard_at = now;
+    if (member.syncing) member.last_seen_at = now;
     if (outcome) {
-      tell_waiting(member.syncing, member.record.assignment());
+      fail_waiting(member.syncing, member.record.assignment());
     } else {
-      tell_waiting(member.syncing, std::unexpected(outcome.error()));
+      fail_waiting(member.syncing, std::unexpected(outcome.error()));
       member.record.clear_assignment();
       member.record.clear_shards();
     }
@@ -325,45 +332,49 @@ void Membership::saved(Decision<void> outcome, std::int64_t now) {
   phase_ = Phase::kStable;
 }
 
-Decision<void> Membership::heartbeat(const Claim& claim, std::int64_t now) {
-  if (const auto member = hear(claim, now); !member) return std::unexpected(member.error());
-  if (phase_ == Phase::kJoining) return std::unexpected(Denial::kRebalancing);
+CoordinatorResult<void> ConsumerMembership::heartbeat(const MemberIdentity& claim,
+                                                      std::int64_t now) {
+  if (const auto member = renew_session(claim, now); !member)
+    return std::unexpected(member.error());
+  if (phase_ == Phase::kJoining) return std::unexpected(CoordinatorError::kRebalancing);
   return {};
 }
 
-Decision<void> Membership::leave(const Claim& claim, std::int64_t now) {
+CoordinatorResult<void> ConsumerMembership::leave(const MemberIdentity& claim, std::int64_t now) {
   auto member = members_.find(claim.member);
   if (claim.member.empty() && claim.instance) {
     member = find_instance(*claim.instance);
-    if (member == members_.end()) return std::unexpected(Denial::kUnknownMember);
+    if (member == members_.end()) return std::unexpected(CoordinatorError::kUnknownMember);
   } else if (const auto known = find(claim); !known) {
     return std::unexpected(known.error());
   }
-  remove(member, Denial::kUnknownMember);
+  remove(member, CoordinatorError::kUnknownMember);
   begin_rebalance(now);
   return {};
 }
 
-Decision<void> Membership::check_commit(const Claim& claim, std::int64_t now) {
+CoordinatorResult<void> ConsumerMembership::check_commit(const MemberIdentity& claim,
+                                                         std::int64_t now) {
   if (claim.generation < 0 && members_.empty()) return {};
-  if (const auto member = hear(claim, now); !member) return std::unexpected(member.error());
+  if (const auto member = renew_session(claim, now); !member)
+    return std::unexpected(member.error());
   // It knows the new generation, but not yet which shards it owns.
-  if (phase_ == Phase::kAssigning) return std::unexpected(Denial::kRebalancing);
+  if (phase_ == Phase::kAssigning) return std::unexpected(CoordinatorError::kRebalancing);
   return {};
 }
 
-void Membership::on_timer(std::int64_t now) {
+void ConsumerMembership::on_timer(std::int64_t now) {
   const bool unassigned = phase_ == Phase::kAssigning && !assigned_ && now >= phase_end_;
   const std::size_t before = members_.size();
   for (auto each = members_.begin(); each != members_.end();) {
     const auto expiry = each->second.expiry();
     const bool late = expiry && (unassigned || now >= *expiry);
-    each = late ? remove(each, Denial::kUnknownMember) : std::next(each);
+    each = late ? remove(each, CoordinatorError::kUnknownMember) : std::next(each);
   }
   if (members_.size() < before || phase_ == Phase::kJoining) begin_rebalance(now);
 }
 
-std::optional<std::int64_t> Membership::deadline() const {
+std::optional<std::int64_t> ConsumerMembership::deadline() const {
   std::optional<std::int64_t> first;
   const auto consider = [&first](std::optional<std::int64_t> time) {
     if (time && (!first || *time < *first)) first = time;
@@ -375,11 +386,11 @@ std::optional<std::int64_t> Membership::deadline() const {
   return first;
 }
 
-void Membership::resign() {
-  while (!members_.empty()) remove(members_.begin(), Denial::kNotCoordinator);
+void ConsumerMembership::resign() {
+  while (!members_.empty()) remove(members_.begin(), CoordinatorError::kNotCoordinator);
 }
 
-schema::ConsumerMembers Membership::record() const {
+schema::ConsumerMembers ConsumerMembership::record() const {
   schema::ConsumerMembers record;
   record.set_generation(generation_);
   record.set_protocol_type(protocol_type_);

@@ -18,7 +18,7 @@
 namespace lignum::server {
 
 // Why a request of a consumer is refused.
-enum class Denial : std::uint8_t {
+enum class CoordinatorError : std::uint8_t {
   kNotCoordinator,    // ask the leader of the shard
   kUnavailable,       // retry; a commit may have happened
   kUnknownMember,     // join as a new member
@@ -33,13 +33,13 @@ enum class Denial : std::uint8_t {
 };
 
 template <class T>
-using Decision = std::expected<T, Denial>;
+using CoordinatorResult = std::expected<T, CoordinatorError>;
 // Called exactly once, on the group's lane. Must not call into the object that calls it.
 template <class T>
-using Tell = std::move_only_function<void(Decision<T>)>;
+using CoordinatorCallback = std::move_only_function<void(CoordinatorResult<T>)>;
 
 // Who a consumer says it is.
-struct Claim {
+struct MemberIdentity {
   // Empty: not a member.
   std::string member{};
   // A name that stays the same over restarts (KIP-345).
@@ -49,7 +49,7 @@ struct Claim {
   std::string user{};
 };
 
-struct JoinWish {
+struct JoinParams {
   // With an empty id for a new member; without an assignment.
   schema::ConsumerMember member;
   // All members must name the same one: "consumer", "connect".
@@ -96,7 +96,7 @@ struct Assignment {
 //
 // Owned by a Coordinator. Pure: times are monotonic microseconds from the caller. After each call
 // the owner looks at take_unsaved() and deadline().
-class Membership {
+class ConsumerMembership {
  public:
   enum class Phase : std::uint8_t { kEmpty, kJoining, kAssigning, kStable };
 
@@ -104,28 +104,29 @@ class Membership {
   static constexpr int kProtocolsMax = 32;
   // Limit for what all members have sent when they joined.
   static constexpr std::size_t kBytesMax = std::size_t{2} << 20;
-  static constexpr std::int32_t kSessionLeastMs = 1000;
-  static constexpr std::int32_t kSessionMostMs = 3'600'000;
+  static constexpr std::int32_t kSessionMinMs = 1000;
+  static constexpr std::int32_t kSessionMaxMs = 3'600'000;
   // Members that start together share the first rebalance.
   static constexpr std::int64_t kFirstJoinUs = 300'000;
   static constexpr std::int64_t kSaveRetryUs = 1'000'000;
 
-  Membership() = default;
+  ConsumerMembership() = default;
   // Continues a stored generation. All sessions begin again.
-  Membership(const schema::ConsumerMembers& stored, std::int64_t now);
+  ConsumerMembership(const schema::ConsumerMembers& stored, std::int64_t now);
 
   // A new member gets `new_id`, which no member has ever had. Replies when the rebalance is
   // complete.
-  void join(JoinWish wish, std::string new_id, std::int64_t now, Tell<Generation> tell);
+  void join(JoinParams params, std::string new_id, std::int64_t now,
+            CoordinatorCallback<Generation> callback);
   // Replies with the member's assignment. Only the leader's `assignments` count.
-  void sync(const Claim& claim, std::vector<Assignment> assignments, std::int64_t now,
-            Tell<std::string> tell);
-  [[nodiscard]] Decision<void> heartbeat(const Claim& claim, std::int64_t now);
+  void sync(const MemberIdentity& claim, std::vector<Assignment> assignments, std::int64_t now,
+            CoordinatorCallback<std::string> callback);
+  [[nodiscard]] CoordinatorResult<void> heartbeat(const MemberIdentity& claim, std::int64_t now);
   // The claim needs an id or an instance; its generation does not matter.
-  [[nodiscard]] Decision<void> leave(const Claim& claim, std::int64_t now);
+  [[nodiscard]] CoordinatorResult<void> leave(const MemberIdentity& claim, std::int64_t now);
   // Whether offsets may be committed: by a member of this generation, or by anybody while there are
   // no members.
-  [[nodiscard]] Decision<void> check_commit(const Claim& claim, std::int64_t now);
+  [[nodiscard]] CoordinatorResult<void> check_commit(const MemberIdentity& claim, std::int64_t now);
 
   // Removes silent members and ends phases that are due.
   void on_timer(std::int64_t now);
@@ -137,7 +138,7 @@ class Membership {
   // Returns the members if they have to be stored, as StoredConsumers::members. The owner reports
   // the outcome by saved(); until then nothing else is returned.
   [[nodiscard]] std::optional<std::string> take_unsaved(std::int64_t now);
-  void saved(Decision<void> outcome, std::int64_t now);
+  void saved(CoordinatorResult<void> outcome, std::int64_t now);
   // No members, and nothing to store.
   [[nodiscard]] bool is_over() const { return members_.empty() && !unsaved_ && !saving_; }
 
@@ -155,9 +156,9 @@ class Membership {
     schema::ConsumerMember record;
     std::size_t bytes = 0;
     // Its session does not end while it waits for a reply.
-    std::int64_t heard_at = 0;
-    Tell<Generation> joining = nullptr;
-    Tell<std::string> syncing = nullptr;
+    std::int64_t last_seen_at = 0;
+    CoordinatorCallback<Generation> joining = nullptr;
+    CoordinatorCallback<std::string> syncing = nullptr;
     // Set while it has not been told its id.
     std::shared_ptr<const std::atomic<bool>> closed{};
     // It was stored by an earlier coordinator, and this one has not heard of it yet.
@@ -168,13 +169,14 @@ class Membership {
 
   [[nodiscard]] Members::iterator find_instance(std::string_view instance);
   // Returns the member that the claim names, whatever its generation.
-  [[nodiscard]] Decision<Member*> find(const Claim& claim);
+  [[nodiscard]] CoordinatorResult<Member*> find(const MemberIdentity& claim);
   // The same if the generation is right. Renews its session.
-  [[nodiscard]] Decision<Member*> hear(const Claim& claim, std::int64_t now);
+  [[nodiscard]] CoordinatorResult<Member*> renew_session(const MemberIdentity& claim,
+                                                         std::int64_t now);
   // `former` is the member whose place the wish takes, or null.
-  [[nodiscard]] Decision<void> admit(const JoinWish& wish, const Member* former) const;
+  [[nodiscard]] CoordinatorResult<void> admit(const JoinParams& params, const Member* former) const;
   // Tells the member `why` if it waits.
-  Members::iterator remove(Members::iterator member, Denial why);
+  Members::iterator remove(Members::iterator member, CoordinatorError why);
   void begin_rebalance(std::int64_t now);
   void complete_join_if_due(std::int64_t now);
   void assign(std::vector<Assignment> assignments);

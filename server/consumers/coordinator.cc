@@ -37,25 +37,27 @@ namespace {
 // All consumer groups are looked at together, at most so often.
 constexpr std::int64_t kSweepEveryUs = 50'000;
 // Commands that one round of tidying proposes.
-constexpr std::size_t kTidyCommandsMax = 256;
+constexpr std::size_t kCleanupCommandsMax = 256;
 // Of the client's name in the id of a member.
 constexpr std::size_t kClientInIdBytesMax = 128;
 
 }  // namespace
 
-std::optional<ConsumersHome> find_home(const net::RoutingTable& table, const std::string& name) {
+std::optional<ConsumerGroupLocation> find_home(const net::RoutingTable& table,
+                                               const std::string& name) {
   const net::StreamRoute* const stream = table.find(kConsumersStream);
   if (stream == nullptr) return std::nullopt;
   const ShardNumber shard = net::shard_of_key(std::as_bytes(std::span(name)),
                                               static_cast<std::uint32_t>(stream->shards.size()));
-  return ConsumersHome{.key = {.home = {.stream = stream->id, .shard = shard}, .name = name},
-                       .group = stream->shards[shard.value()]};
+  return ConsumerGroupLocation{
+      .key = {.home = {.stream = stream->id, .shard = shard}, .name = name},
+      .group = stream->shards[shard.value()]};
 }
 
-Coordinator::Coordinator(Replica& replica, Ports& ports, const ShardState& state, Hooks hooks,
+Coordinator::Coordinator(Replica& replica, Env& env, const ShardState& state, Hooks hooks,
                          ConsumerLimits limits)
     : replica_(replica),
-      ports_(ports),
+      env_(env),
       state_(state),
       hooks_(std::move(hooks)),
       limits_(std::move(limits)) {
@@ -74,34 +76,34 @@ void Coordinator::charge_memory() {
 
 void Coordinator::begin() {
   end();
-  tidy_at_ = now_us() + kTidyEveryUs;
+  cleanup_at_ = now_us() + kCleanupIntervalUs;
   for (const auto& [key, stored] : state_.consumers().groups()) {
     schema::ConsumerMembers members;
     if (stored.members.empty() || !members.ParseFromString(stored.members)) continue;
-    settle(
-        lives_
-            .emplace(key, Live{.members = Membership(members, now_us()), .creator = stored.creator})
-            .first);
+    settle(active_groups_
+               .emplace(key, ActiveGroup{.members = ConsumerMembership(members, now_us()),
+                                         .creator = stored.creator})
+               .first);
   }
 }
 
 void Coordinator::end() {
-  ++reign_;
-  for (auto& [key, live] : lives_) live.members.resign();
-  lives_.clear();
+  ++leadership_epoch_;
+  for (auto& [key, live] : active_groups_) live.members.resign();
+  active_groups_.clear();
   member_bytes_ = 0;
   creator_bytes_.clear();
   due_at_.reset();
 }
 
-Decision<void> Coordinator::check_serving(ShardKey home) const {
-  if (!replica_.admitting()) return std::unexpected(Denial::kNotCoordinator);
-  if (state_.find(home) == nullptr) return std::unexpected(Denial::kUnavailable);
+CoordinatorResult<void> Coordinator::check_serving(ShardKey home) const {
+  if (!replica_.admitting()) return std::unexpected(CoordinatorError::kNotCoordinator);
+  if (state_.find(home) == nullptr) return std::unexpected(CoordinatorError::kUnavailable);
   return {};
 }
 
-void Coordinator::settle(Lives::iterator live) {
-  Membership& members = live->second.members;
+void Coordinator::settle(ActiveGroups::iterator live) {
+  ConsumerMembership& members = live->second.members;
   const std::string& creator = live->second.creator;
   // Unsigned arithmetic wraps around, so this also subtracts.
   const std::size_t added = members.bytes() - std::exchange(live->second.counted, members.bytes());
@@ -115,16 +117,17 @@ void Coordinator::settle(Lives::iterator live) {
     // The outcome may come at once, and settles it again.
     return propose(
         live->first.home, encode_set_members(live->first, *unsaved, creator, limits_.shard_bytes),
-        EntryUse::kTakesSpace, [this, live, empty, reign = reign_](Decision<void> outcome) {
-          if (reign != reign_) return;
+        EntryUse::kTakesSpace,
+        [this, live, empty, leadership_epoch = leadership_epoch_](CoordinatorResult<void> outcome) {
+          if (leadership_epoch != leadership_epoch_) return;
           // It is smaller than any members, so none are stored that it must replace.
-          if (empty && !outcome && outcome.error() == Denial::kFull) outcome = {};
+          if (empty && !outcome && outcome.error() == CoordinatorError::kFull) outcome = {};
           live->second.members.saved(outcome, now_us());
           settle(live);
         });
   }
   if (members.is_over()) {
-    lives_.erase(live);
+    active_groups_.erase(live);
   } else if (const auto deadline = members.deadline()) {
     due_at_ = std::min(due_at_.value_or(*deadline), *deadline);
     replica_.wake_by(*due_at_);
@@ -153,28 +156,33 @@ std::string Coordinator::encode_empty(const ConsumerKey& key, const std::string&
   return empty.SerializeAsString();
 }
 
-void Coordinator::propose(ShardKey home, Payload command, EntryUse use, Tell<void> tell) {
-  if (command.size() > ConsumerTable::kPartBytesMax) return tell(std::unexpected(Denial::kFull));
+void Coordinator::propose(ShardKey home, Payload command, EntryUse use,
+                          CoordinatorCallback<void> callback) {
+  if (command.size() > ConsumerTable::kPartBytesMax)
+    return callback(std::unexpected(CoordinatorError::kFull));
   const Result<LogId> id = hooks_.propose(std::move(command), use);
   if (!id) {
     const bool leads = replica_.admitting() && id.error().code() != Errc::kNotLeader;
-    return tell(std::unexpected(leads ? Denial::kUnavailable : Denial::kNotCoordinator));
+    return callback(std::unexpected(leads ? CoordinatorError::kUnavailable
+                                          : CoordinatorError::kNotCoordinator));
   }
-  const auto waits = replica_.wait_for(*id, now_us() + kDeadlineUs,
-                                       [this, home, tell = std::move(tell)](Fate fate) mutable {
-                                         if (fate != Fate::kApplied)
-                                           return tell(std::unexpected(Denial::kNotCoordinator));
-                                         if (state_.find(home) == nullptr)
-                                           return tell(std::unexpected(Denial::kNotCoordinator));
-                                         if (!state_.consumers().last_fitted())
-                                           return tell(std::unexpected(Denial::kFull));
-                                         tell({});
-                                       });
+  const auto waits =
+      replica_.wait_for(*id, now_us() + kDeadlineUs,
+                        [this, home, callback = std::move(callback)](ProposalOutcome fate) mutable {
+                          if (fate != ProposalOutcome::kApplied)
+                            return callback(std::unexpected(CoordinatorError::kNotCoordinator));
+                          if (state_.find(home) == nullptr)
+                            return callback(std::unexpected(CoordinatorError::kNotCoordinator));
+                          if (!state_.consumers().last_fitted())
+                            return callback(std::unexpected(CoordinatorError::kFull));
+                          callback({});
+                        });
   CHECK(waits.has_value());
 }
 
-bool Coordinator::has_room(const Live& live, const schema::ConsumerMember& member) const {
-  const std::size_t bytes = Membership::bytes_of(member);
+bool Coordinator::has_capacity(const ActiveGroup& live,
+                               const schema::ConsumerMember& member) const {
+  const std::size_t bytes = ConsumerMembership::bytes_of(member);
   // Members that join again have a higher limit, so that new ones cannot block a rebalance.
   const std::size_t factor = member.id().empty() ? 1 : 2;
   if (live.creator.empty()) return member_bytes_ + bytes <= factor * limits_.member_bytes;
@@ -187,113 +195,120 @@ bool Coordinator::has_room(const Live& live, const schema::ConsumerMember& membe
   return added + (held == creator_bytes_.end() ? 0 : held->second) <= factor * free;
 }
 
-void Coordinator::join(const ConsumerKey& key, JoinWish wish, Tell<Generation> tell) {
+void Coordinator::join(const ConsumerKey& key, JoinParams params,
+                       CoordinatorCallback<Generation> callback) {
   if (const auto serving = check_serving(key.home); !serving) {
-    return tell(std::unexpected(serving.error()));
+    return callback(std::unexpected(serving.error()));
   }
-  const auto [live, fresh] = lives_.try_emplace(key);
+  const auto [live, fresh] = active_groups_.try_emplace(key);
   if (fresh) {
     const StoredConsumers* const stored = state_.consumers().find(key);
     live->second.creator =
-        stored == nullptr || stored->creator.empty() ? wish.user : stored->creator;
+        stored == nullptr || stored->creator.empty() ? params.user : stored->creator;
   }
-  if (!has_room(live->second, wish.member)) {
-    if (fresh) lives_.erase(live);
-    return tell(std::unexpected(Denial::kFull));
+  if (!has_capacity(live->second, params.member)) {
+    if (fresh) active_groups_.erase(live);
+    return callback(std::unexpected(CoordinatorError::kFull));
   }
   // The time tells it from the ids of other leaders, and of the cluster before a restore.
-  std::string id = fmt::format("{}-{:x}-{:x}", wish.member.client().substr(0, kClientInIdBytesMax),
-                               ports_.now().wall_us, ++members_made_);
-  live->second.members.join(std::move(wish), std::move(id), now_us(), std::move(tell));
+  std::string id =
+      fmt::format("{}-{:x}-{:x}", params.member.client().substr(0, kClientInIdBytesMax),
+                  env_.now().wall_us, ++members_created_);
+  live->second.members.join(std::move(params), std::move(id), now_us(), std::move(callback));
   settle(live);
 }
 
-void Coordinator::sync(const ConsumerKey& key, const Claim& claim,
-                       std::vector<Assignment> assignments, Tell<std::string> tell) {
+void Coordinator::sync(const ConsumerKey& key, const MemberIdentity& claim,
+                       std::vector<Assignment> assignments,
+                       CoordinatorCallback<std::string> callback) {
   if (const auto serving = check_serving(key.home); !serving) {
-    return tell(std::unexpected(serving.error()));
+    return callback(std::unexpected(serving.error()));
   }
-  const auto live = lives_.find(key);
-  if (live == lives_.end()) return tell(std::unexpected(Denial::kUnknownMember));
-  live->second.members.sync(claim, std::move(assignments), now_us(), std::move(tell));
+  const auto live = active_groups_.find(key);
+  if (live == active_groups_.end())
+    return callback(std::unexpected(CoordinatorError::kUnknownMember));
+  live->second.members.sync(claim, std::move(assignments), now_us(), std::move(callback));
   settle(live);
 }
 
-Decision<void> Coordinator::heartbeat(const ConsumerKey& key, const Claim& claim) {
+CoordinatorResult<void> Coordinator::heartbeat(const ConsumerKey& key,
+                                               const MemberIdentity& claim) {
   TRY(check_serving(key.home));
-  const auto live = lives_.find(key);
-  if (live == lives_.end()) return std::unexpected(Denial::kUnknownMember);
+  const auto live = active_groups_.find(key);
+  if (live == active_groups_.end()) return std::unexpected(CoordinatorError::kUnknownMember);
   // It only moves a deadline further away, so there is nothing to settle.
   return live->second.members.heartbeat(claim, now_us());
 }
 
-Decision<void> Coordinator::leave(const ConsumerKey& key, const Claim& claim) {
+CoordinatorResult<void> Coordinator::leave(const ConsumerKey& key, const MemberIdentity& claim) {
   TRY(check_serving(key.home));
-  const auto live = lives_.find(key);
-  if (live == lives_.end()) return std::unexpected(Denial::kUnknownMember);
-  const Decision<void> left = live->second.members.leave(claim, now_us());
+  const auto live = active_groups_.find(key);
+  if (live == active_groups_.end()) return std::unexpected(CoordinatorError::kUnknownMember);
+  const CoordinatorResult<void> left = live->second.members.leave(claim, now_us());
   settle(live);
   return left;
 }
 
-void Coordinator::commit(const ConsumerKey& key, const Claim& claim,
-                         const CommittedOffsets& offsets, Tell<void> tell) {
-  Decision<void> allowed = check_serving(key.home);
+void Coordinator::commit(const ConsumerKey& key, const MemberIdentity& claim,
+                         const CommittedOffsets& offsets, CoordinatorCallback<void> callback) {
+  CoordinatorResult<void> allowed = check_serving(key.home);
   if (allowed) {
-    const auto live = lives_.find(key);
-    allowed = live == lives_.end() ? Membership().check_commit(claim, now_us())
-                                   : live->second.members.check_commit(claim, now_us());
+    const auto live = active_groups_.find(key);
+    allowed = live == active_groups_.end() ? ConsumerMembership().check_commit(claim, now_us())
+                                           : live->second.members.check_commit(claim, now_us());
   }
-  if (!allowed || offsets.empty()) return tell(allowed);
+  if (!allowed || offsets.empty()) return callback(allowed);
   propose(key.home, encode_commit_offsets(key, offsets, claim.user, limits_.shard_bytes),
-          EntryUse::kTakesSpace, std::move(tell));
+          EntryUse::kTakesSpace, std::move(callback));
 }
 
-void Coordinator::forget(const ConsumerKey& key, Tell<void> tell) {
-  when_current([this, key, tell = std::move(tell)](Decision<void> current) mutable {
-    if (!current) return tell(current);
-    // A session that has just ended must not wait for the next sweep.
-    if (const auto due = lives_.find(key); due != lives_.end()) {
-      due->second.members.on_timer(now_us());
-      settle(due);
-    }
-    const auto live = lives_.find(key);
-    if (live != lives_.end() && live->second.members.phase() != Membership::Phase::kEmpty) {
-      return tell(std::unexpected(Denial::kHasMembers));
-    }
-    // The departure of the last member may still be on its way into the state.
-    if (live == lives_.end() && state_.consumers().find(key) == nullptr) {
-      return tell(std::unexpected(Denial::kNotFound));
-    }
-    propose(key.home, encode_forget_consumers(key, std::nullopt), EntryUse::kGivesSpaceBack,
-            std::move(tell));
-  });
+void Coordinator::forget(const ConsumerKey& key, CoordinatorCallback<void> callback) {
+  when_current(
+      [this, key, callback = std::move(callback)](CoordinatorResult<void> current) mutable {
+        if (!current) return callback(current);
+        // A session that has just ended must not wait for the next sweep.
+        if (const auto due = active_groups_.find(key); due != active_groups_.end()) {
+          due->second.members.on_timer(now_us());
+          settle(due);
+        }
+        const auto live = active_groups_.find(key);
+        if (live != active_groups_.end() &&
+            live->second.members.phase() != ConsumerMembership::Phase::kEmpty) {
+          return callback(std::unexpected(CoordinatorError::kHasMembers));
+        }
+        // The departure of the last member may still be on its way into the state.
+        if (live == active_groups_.end() && state_.consumers().find(key) == nullptr) {
+          return callback(std::unexpected(CoordinatorError::kNotFound));
+        }
+        propose(key.home, encode_forget_consumers(key, std::nullopt), EntryUse::kFreesSpace,
+                std::move(callback));
+      });
 }
 
 void Coordinator::forget_offsets(const ConsumerKey& key, const std::set<ShardKey>& shards,
-                                 Tell<void> tell) {
-  const Decision<void> serving = check_serving(key.home);
-  if (!serving || shards.empty()) return tell(serving);
-  propose(key.home, encode_forget_shards(key, shards), EntryUse::kGivesSpaceBack, std::move(tell));
+                                 CoordinatorCallback<void> callback) {
+  const CoordinatorResult<void> serving = check_serving(key.home);
+  if (!serving || shards.empty()) return callback(serving);
+  propose(key.home, encode_forget_shards(key, shards), EntryUse::kFreesSpace, std::move(callback));
 }
 
-void Coordinator::when_current(Tell<void> tell) {
-  if (!replica_.admitting()) return tell(std::unexpected(Denial::kNotCoordinator));
-  if (replica_.leads_alone()) return tell({});
-  replica_.confirm_read(now_us() + kDeadlineUs,
-                        [this, tell = std::move(tell)](const Result<void>& confirmed) mutable {
-                          if (confirmed && replica_.admitting()) return tell({});
-                          tell(std::unexpected(Denial::kNotCoordinator));
-                        });
+void Coordinator::when_current(CoordinatorCallback<void> callback) {
+  if (!replica_.admitting()) return callback(std::unexpected(CoordinatorError::kNotCoordinator));
+  if (replica_.leads_alone()) return callback({});
+  replica_.confirm_read(now_us() + kDeadlineUs, [this, callback = std::move(callback)](
+                                                    const Result<void>& confirmed) mutable {
+    if (confirmed && replica_.admitting()) return callback({});
+    callback(std::unexpected(CoordinatorError::kNotCoordinator));
+  });
 }
 
-std::optional<ConsumersView> Coordinator::view(const ConsumerKey& key) const {
-  const auto live = lives_.find(key);
+std::optional<ConsumerGroupView> Coordinator::view(const ConsumerKey& key) const {
+  const auto live = active_groups_.find(key);
   const StoredConsumers* const stored = state_.consumers().find(key);
-  if (live == lives_.end() && stored == nullptr) return std::nullopt;
-  ConsumersView view;
+  if (live == active_groups_.end() && stored == nullptr) return std::nullopt;
+  ConsumerGroupView view;
   view.phase = phase(key);
-  view.members = live == lives_.end() ? stored_members(key) : live->second.members.record();
+  view.members = live == active_groups_.end() ? stored_members(key) : live->second.members.record();
   if (stored != nullptr) {
     view.offsets = stored->offsets;
     view.active = stored->active;
@@ -301,15 +316,16 @@ std::optional<ConsumersView> Coordinator::view(const ConsumerKey& key) const {
   return view;
 }
 
-Membership::Phase Coordinator::phase(const ConsumerKey& key) const {
-  const auto live = lives_.find(key);
-  return live == lives_.end() ? Membership::Phase::kEmpty : live->second.members.phase();
+ConsumerMembership::Phase Coordinator::phase(const ConsumerKey& key) const {
+  const auto live = active_groups_.find(key);
+  return live == active_groups_.end() ? ConsumerMembership::Phase::kEmpty
+                                      : live->second.members.phase();
 }
 
 std::string Coordinator::protocol_type(const ConsumerKey& key) const {
-  const auto live = lives_.find(key);
-  return live == lives_.end() ? stored_members(key).protocol_type()
-                              : live->second.members.protocol_type();
+  const auto live = active_groups_.find(key);
+  return live == active_groups_.end() ? stored_members(key).protocol_type()
+                                      : live->second.members.protocol_type();
 }
 
 std::vector<std::string> Coordinator::names(ShardKey home) const {
@@ -320,7 +336,7 @@ std::vector<std::string> Coordinator::names(ShardKey home) const {
       names.insert(each->first.name);
     }
   };
-  collect(lives_);
+  collect(active_groups_);
   collect(state_.consumers().groups());
   return {names.begin(), names.end()};
 }
@@ -330,15 +346,16 @@ std::optional<std::int64_t> Coordinator::on_timer(const Now& now) {
   charge_memory();
   if (!replica_.admitting()) {
     // A replica that halts does not report that it has lost the leadership.
-    if (!lives_.empty()) end();
+    if (!active_groups_.empty()) end();
     return std::nullopt;
   }
-  if (now.monotonic_us >= tidy_at_) {
-    tidy_at_ = now.monotonic_us + (tidy() ? kTidyEveryUs : Membership::kSaveRetryUs);
+  if (now.monotonic_us >= cleanup_at_) {
+    cleanup_at_ =
+        now.monotonic_us + (cleanup() ? kCleanupIntervalUs : ConsumerMembership::kSaveRetryUs);
   }
   if (!due_at_ || now.monotonic_us < *due_at_) return due_at_;
   due_at_.reset();
-  for (auto each = lives_.begin(); each != lives_.end();) {
+  for (auto each = active_groups_.begin(); each != active_groups_.end();) {
     const auto live = each++;
     live->second.members.on_timer(now.monotonic_us);
     settle(live);
@@ -347,16 +364,16 @@ std::optional<std::int64_t> Coordinator::on_timer(const Now& now) {
   return due_at_;
 }
 
-bool Coordinator::tidy() {
+bool Coordinator::cleanup() {
   if (state_.consumers().groups().empty()) return true;
-  const std::optional<TimeUs> with_offsets = hooks_.stamped_before(kKeptMs);
-  const std::optional<TimeUs> without_offsets = hooks_.stamped_before(kEmptyKeptMs);
+  const std::optional<TimeUs> with_offsets = hooks_.appended_before(kOffsetRetentionMs);
+  const std::optional<TimeUs> without_offsets = hooks_.appended_before(kEmptyRetentionMs);
   std::vector<std::pair<ShardKey, Payload>> commands;
   for (const auto& [key, stored] : state_.consumers().groups()) {
-    if (commands.size() == kTidyCommandsMax) break;
+    if (commands.size() == kCleanupCommandsMax) break;
     const std::optional<TimeUs> idle_since =
         stored.offsets.empty() ? without_offsets : with_offsets;
-    if (idle_since && stored.active <= *idle_since && !lives_.contains(key)) {
+    if (idle_since && stored.active <= *idle_since && !active_groups_.contains(key)) {
       commands.emplace_back(key.home, encode_forget_consumers(key, idle_since));
       continue;
     }
@@ -370,9 +387,10 @@ bool Coordinator::tidy() {
   }
   for (auto& [home, command] : commands) {
     // The next round finds again what fails.
-    propose(home, std::move(command), EntryUse::kGivesSpaceBack, [](Decision<void> /*outcome*/) {});
+    propose(home, std::move(command), EntryUse::kFreesSpace,
+            [](CoordinatorResult<void> /*outcome*/) {});
   }
-  return commands.size() < kTidyCommandsMax;
+  return commands.size() < kCleanupCommandsMax;
 }
 
 }  // namespace lignum::server

@@ -26,20 +26,20 @@
 namespace lignum::server {
 
 // Limit for the name of a consumer group. It may contain any bytes, but must not be empty.
-inline constexpr std::size_t kConsumersNameBytesMax = 1024;
+inline constexpr std::size_t kConsumerGroupNameBytesMax = 1024;
 
 // Where a consumer group lives: the shard that its name selects as a key, and that shard's group.
-struct ConsumersHome {
+struct ConsumerGroupLocation {
   ConsumerKey key;
   GroupId group;
 };
 // Empty if `table` does not have kConsumersStream.
-[[nodiscard]] std::optional<ConsumersHome> find_home(const net::RoutingTable& table,
-                                                     const std::string& name);
+[[nodiscard]] std::optional<ConsumerGroupLocation> find_home(const net::RoutingTable& table,
+                                                             const std::string& name);
 
 // Everything that is known of a consumer group.
-struct ConsumersView {
-  Membership::Phase phase = Membership::Phase::kEmpty;
+struct ConsumerGroupView {
+  ConsumerMembership::Phase phase = ConsumerMembership::Phase::kEmpty;
   schema::ConsumerMembers members;
   CommittedOffsets offsets;
   // Time of the last commit or rebalance.
@@ -67,23 +67,23 @@ struct ConsumerLimits {
 class Coordinator {
  public:
   // Offsets are forgotten after so long without members and commits.
-  static constexpr std::int64_t kKeptMs = std::int64_t{7} * 24 * 3'600'000;
+  static constexpr std::int64_t kOffsetRetentionMs = std::int64_t{7} * 24 * 3'600'000;
   // A consumer group without members and offsets is forgotten after so long, as in Kafka.
-  static constexpr std::int64_t kEmptyKeptMs = 600'000;
+  static constexpr std::int64_t kEmptyRetentionMs = 600'000;
   // Time limit of a commit, and of a confirmation.
   static constexpr std::int64_t kDeadlineUs = 5'000'000;
-  static constexpr std::int64_t kTidyEveryUs = 60'000'000;
+  static constexpr std::int64_t kCleanupIntervalUs = 60'000'000;
 
   struct Hooks {
     std::function<Result<LogId>(Payload, EntryUse)> propose;
     // True if it is certain that the stream was deleted.
     std::function<bool(StreamId)> is_deleted;
-    // As AgeKeeper::appended_before(): by confirmed time, so a wrong clock forgets nothing.
-    std::function<std::optional<TimeUs>(std::int64_t age_ms)> stamped_before;
+    // As AgeTracker::appended_before(): by confirmed time, so a wrong clock forgets nothing.
+    std::function<std::optional<TimeUs>(std::int64_t age_ms)> appended_before;
   };
 
   // The references must outlive it.
-  Coordinator(Replica& replica, Ports& ports, const ShardState& state, Hooks hooks,
+  Coordinator(Replica& replica, Env& env, const ShardState& state, Hooks hooks,
               ConsumerLimits limits);
 
   // This replica begins to admit, or does not any more.
@@ -96,72 +96,75 @@ class Coordinator {
   void charge_memory();
 
   // See Membership.
-  void join(const ConsumerKey& key, JoinWish wish, Tell<Generation> tell);
-  void sync(const ConsumerKey& key, const Claim& claim, std::vector<Assignment> assignments,
-            Tell<std::string> tell);
-  [[nodiscard]] Decision<void> heartbeat(const ConsumerKey& key, const Claim& claim);
-  [[nodiscard]] Decision<void> leave(const ConsumerKey& key, const Claim& claim);
+  void join(const ConsumerKey& key, JoinParams params, CoordinatorCallback<Generation> callback);
+  void sync(const ConsumerKey& key, const MemberIdentity& claim,
+            std::vector<Assignment> assignments, CoordinatorCallback<std::string> callback);
+  [[nodiscard]] CoordinatorResult<void> heartbeat(const ConsumerKey& key,
+                                                  const MemberIdentity& claim);
+  [[nodiscard]] CoordinatorResult<void> leave(const ConsumerKey& key, const MemberIdentity& claim);
 
   // Replies when the offsets are on a majority of disks.
-  void commit(const ConsumerKey& key, const Claim& claim, const CommittedOffsets& offsets,
-              Tell<void> tell);
+  void commit(const ConsumerKey& key, const MemberIdentity& claim, const CommittedOffsets& offsets,
+              CoordinatorCallback<void> callback);
   // Deletes a consumer group without members.
-  void forget(const ConsumerKey& key, Tell<void> tell);
+  void forget(const ConsumerKey& key, CoordinatorCallback<void> callback);
   // Deletes its offsets in these shards. Replies when that is on a majority of disks.
-  void forget_offsets(const ConsumerKey& key, const std::set<ShardKey>& shards, Tell<void> tell);
+  void forget_offsets(const ConsumerKey& key, const std::set<ShardKey>& shards,
+                      CoordinatorCallback<void> callback);
 
   // Calls `tell` when this replica has confirmed that it still leads. Only then are view() and
   // names() current: a leader that is cut off would send consumers back to old offsets.
-  void when_current(Tell<void> tell);
+  void when_current(CoordinatorCallback<void> callback);
   // Empty if the consumer group does not exist.
-  [[nodiscard]] std::optional<ConsumersView> view(const ConsumerKey& key) const;
+  [[nodiscard]] std::optional<ConsumerGroupView> view(const ConsumerKey& key) const;
   // As in view(), but cheaper. The protocol type is empty if it has never had members.
-  [[nodiscard]] Membership::Phase phase(const ConsumerKey& key) const;
+  [[nodiscard]] ConsumerMembership::Phase phase(const ConsumerKey& key) const;
   [[nodiscard]] std::string protocol_type(const ConsumerKey& key) const;
   // The consumer groups in a shard, ascending.
   [[nodiscard]] std::vector<std::string> names(ShardKey home) const;
 
  private:
-  struct Live {
-    Membership members;
+  struct ActiveGroup {
+    ConsumerMembership members;
     // Its part of member_bytes_.
     std::size_t counted = 0;
     // As in StoredConsumers.
     std::string creator{};
   };
-  using Lives = std::map<ConsumerKey, Live>;
+  using ActiveGroups = std::map<ConsumerKey, ActiveGroup>;
 
-  [[nodiscard]] Decision<void> check_serving(ShardKey home) const;
+  [[nodiscard]] CoordinatorResult<void> check_serving(ShardKey home) const;
   // True if the memory for members allows `member` to join.
-  [[nodiscard]] bool has_room(const Live& live, const schema::ConsumerMember& member) const;
+  [[nodiscard]] bool has_capacity(const ActiveGroup& live,
+                                  const schema::ConsumerMember& member) const;
   // Called after each change of a membership: stores it, counts it, and sets the timer. Removes it
   // if it is over.
-  void settle(Lives::iterator live);
+  void settle(ActiveGroups::iterator live);
   // Returns the members of a consumer group as they are stored.
   [[nodiscard]] schema::ConsumerMembers stored_members(const ConsumerKey& key) const;
   // Returns what to store in their place when the last member has left.
   [[nodiscard]] std::string encode_empty(const ConsumerKey& key, const std::string& type) const;
-  void propose(ShardKey home, Payload command, EntryUse use, Tell<void> tell);
+  void propose(ShardKey home, Payload command, EntryUse use, CoordinatorCallback<void> callback);
   // Forgets idle consumer groups, and the offsets of deleted streams. False if some are left.
-  [[nodiscard]] bool tidy();
-  [[nodiscard]] std::int64_t now_us() const { return ports_.now().monotonic_us; }
+  [[nodiscard]] bool cleanup();
+  [[nodiscard]] std::int64_t now_us() const { return env_.now().monotonic_us; }
 
   Replica& replica_;
-  Ports& ports_;
+  Env& env_;
   const ShardState& state_;
   const Hooks hooks_;
   const ConsumerLimits limits_;
   net::Grant memory_;
   // The consumer groups with members.
-  Lives lives_;
+  ActiveGroups active_groups_;
   std::size_t member_bytes_ = 0;
   // The same by creator. Without entries of 0.
   std::map<std::string, std::size_t> creator_bytes_;
   // Rises with each end(), so that outcomes from an earlier leadership are ignored.
-  std::uint64_t reign_ = 0;
-  std::uint64_t members_made_ = 0;
+  std::uint64_t leadership_epoch_ = 0;
+  std::uint64_t members_created_ = 0;
   std::optional<std::int64_t> due_at_;
-  std::int64_t tidy_at_ = 0;
+  std::int64_t cleanup_at_ = 0;
 };
 
 }  // namespace lignum::server

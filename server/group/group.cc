@@ -19,13 +19,13 @@
 
 namespace lignum::server {
 
-Group::Group(ReplicaParts parts, const AppliedMark& applied, std::unique_ptr<StateMachine> machine,
-             Ports& ports, std::function<void()> damaged)
-    : ports_(ports),
-      damaged_(std::move(damaged)),
+Group::Group(ReplicaDeps deps, const AppliedPosition& applied,
+             std::unique_ptr<StateMachine> machine, Env& env, std::function<void()> on_corruption)
+    : env_(env),
+      corrupt_(std::move(on_corruption)),
       machine_(std::move(machine)),
-      replica_(std::move(parts), applied, *machine_, ports, *this),
-      reader_of_all_(replica_, ports, *machine_) {}
+      replica_(std::move(deps), applied, *machine_, env, *this),
+      group_reader_(replica_, env, *machine_) {}
 
 void Group::start(Task settled) {
   settled_ = std::move(settled);
@@ -41,20 +41,20 @@ Refusal Group::not_admitting() const {
   return {.error = replica_.refusal(), .leader = replica_.other_leader()};
 }
 
-Result<LogId> Group::propose_entry(Payload command, TimeUs stamp_least) {
+Result<LogId> Group::propose_entry(Payload command, TimeUs min_append_time) {
   Entry entry;
   entry.header.kind = EntryKind::kCommand;
   entry.header.payload_bytes = static_cast<std::uint32_t>(command.size());
   entry.header.payload_crc = crc32c(command.bytes());
   entry.payload = std::move(command);
-  return replica_.propose_at_least(stamp_least, std::move(entry));
+  return replica_.propose_at_least(min_append_time, std::move(entry));
 }
 
 void Group::on_halted() {
   settle();
   // It hears of no new leader from now on.
   leader_.set(std::nullopt);
-  if (replica_.log_damaged()) damaged_();
+  if (replica_.log_corrupt()) corrupt_();
 }
 
 }  // namespace lignum::server

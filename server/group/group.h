@@ -63,19 +63,19 @@ class Group : public ReplicaOwner {
   void gone(NodeId node) { replica_.gone(node); }
   [[nodiscard]] ReplicaStatus status() const { return replica_.status(); }
 
-  [[nodiscard]] virtual OpenWork open_work() const = 0;
+  [[nodiscard]] virtual PendingCounts pending_counts() const = 0;
   // For observers such as the simulator. They change nothing.
   [[nodiscard]] Replica& replica() { return replica_; }
   // Reads the whole group, for backups.
-  [[nodiscard]] GroupReader& reader_of_all() { return reader_of_all_; }
+  [[nodiscard]] GroupReader& group_reader() { return group_reader_; }
   // The leader, as far as this node knows. From any thread.
   [[nodiscard]] std::optional<NodeId> leader() const { return leader_.get(); }
 
  protected:
   // `machine` contains all entries up to `applied`. `damaged` is called when the replica was halted
   // because its log cannot be read.
-  Group(ReplicaParts parts, const AppliedMark& applied, std::unique_ptr<StateMachine> machine,
-        Ports& ports, std::function<void()> damaged);
+  Group(ReplicaDeps deps, const AppliedPosition& applied, std::unique_ptr<StateMachine> machine,
+        Env& env, std::function<void()> on_corruption);
 
   [[nodiscard]] StateMachine& machine() { return *machine_; }
   // Calls the callback that start() was given, unless it was called already.
@@ -83,15 +83,15 @@ class Group : public ReplicaOwner {
   // The refusal for requests while the replica does not admit.
   [[nodiscard]] Refusal not_admitting() const;
   // The caller has checked that there is room. Fails like Replica::propose.
-  Result<LogId> propose_entry(Payload command, TimeUs stamp_least = 0);
+  Result<LogId> propose_entry(Payload command, TimeUs min_append_time = 0);
 
-  Ports& ports_;
+  Env& env_;
 
  private:
   void on_leader(std::optional<ReplicaId> leader) override { leader_.set(leader); }
   void on_halted() override;
 
-  const std::function<void()> damaged_;
+  const std::function<void()> corrupt_;
   LeaderHint leader_;
   Task settled_;
   const std::unique_ptr<StateMachine> machine_;
@@ -100,7 +100,7 @@ class Group : public ReplicaOwner {
   Replica replica_;
 
  private:
-  GroupReader reader_of_all_;
+  GroupReader group_reader_;
 };
 
 }  // namespace lignum::server

@@ -45,7 +45,7 @@ void add_shard(const ShardState& shards, ShardKey key, schema::GroupState& state
   end.set_start(shard->start.value());
   end.set_next(shard->next.value());
   end.set_last_append_us(shard->last_append);
-  end.set_event_lead_us(shard->event_lead);
+  end.set_event_lead_us(shard->event_time_lead);
   end.set_chain_low(shard->chain.low);
   end.set_chain_high(shard->chain.high);
 }
@@ -74,9 +74,9 @@ std::optional<std::string> backup_value(std::string_view key, std::string_view v
   return std::string(value);
 }
 
-GroupReader::GroupReader(Replica& replica, Ports& ports, const StateMachine& machine)
+GroupReader::GroupReader(Replica& replica, Env& env, const StateMachine& machine)
     : replica_(replica),
-      ports_(ports),
+      env_(env),
       machine_(machine),
       shards_(dynamic_cast<const ShardState*>(&machine)) {}
 
@@ -105,18 +105,18 @@ GroupStatePage GroupReader::page_after(const std::string& after_key) const {
   std::size_t bytes = 0;
   machine_.for_each([&](std::string_view key, std::string_view value) {
     if (page.more || key <= after_key) return;
-    auto kept = backup_value(key, value);
-    if (!kept) return;
-    if (bytes > 0 && bytes + key.size() + kept->size() > kBytesMax) {
+    auto retained = backup_value(key, value);
+    if (!retained) return;
+    if (bytes > 0 && bytes + key.size() + retained->size() > kBytesMax) {
       page.more = true;
       return;
     }
     // With the framing of the pair, and the ShardEnd that may come with it.
     constexpr std::size_t kBesidePair = 80;
-    bytes += key.size() + kept->size() + kBesidePair;
+    bytes += key.size() + retained->size() + kBesidePair;
     schema::StatePair& pair = *page.state.add_pairs();
     pair.set_key(std::string(key));
-    pair.set_value(*std::move(kept));
+    pair.set_value(*std::move(retained));
     if (shards_ == nullptr) return;
     if (const auto parsed = parse_state_key(key)) add_shard(*shards_, parsed->shard, page.state);
   });
@@ -135,30 +135,30 @@ void GroupReader::close(const GroupBatchesRequest& request, Reply<GroupBatches> 
     return reply(
         std::unexpected(Refusal{.error = replica_.refusal(), .leader = replica_.other_leader()}));
   }
-  if (request.until > latest_close(replica_, ports_.now())) {
+  if (request.until > latest_close(replica_, env_.now())) {
     return reply(refuse(Errc::kSkew, "a backup asks for a time that is later than every clock"));
   }
   // A full disk is when a backup is needed most.
-  switch (replica_.room(0, EntryUse::kGivesSpaceBack)) {
-    case storage::Room::kReady:
+  switch (replica_.space(0, EntryUse::kFreesSpace)) {
+    case storage::SpaceStatus::kReady:
       break;
-    case storage::Room::kPreparing:
+    case storage::SpaceStatus::kPreparing:
       return reply(refuse(Errc::kOverloaded, "a segment is being prepared; retry"));
-    case storage::Room::kNoSpace:
-    case storage::Room::kFailed:
-      return reply(refuse(replica_.room_error()));
+    case storage::SpaceStatus::kNoSpace:
+    case storage::SpaceStatus::kFailed:
+      return reply(refuse(replica_.space_error()));
   }
   if (!replica_.can_wait()) {
     return reply(refuse(Errc::kOverloaded, "too many requests wait; retry"));
   }
-  Entry mark;
-  mark.header.kind = EntryKind::kNoOp;
-  const auto id = replica_.propose_at_least(request.until, std::move(mark));
+  Entry closed_time_entry;
+  closed_time_entry.header.kind = EntryKind::kNoOp;
+  const auto id = replica_.propose_at_least(request.until, std::move(closed_time_entry));
   if (!id) return reply(refuse(id.error()));
   const auto waits = replica_.wait_for(
       *id, request.deadline_monotonic_us,
-      [this, request, reply = std::move(reply)](Fate fate) mutable {
-        if (fate == Fate::kApplied) return fetch(request, std::move(reply));
+      [this, request, reply = std::move(reply)](ProposalOutcome outcome) mutable {
+        if (outcome == ProposalOutcome::kApplied) return fetch(request, std::move(reply));
         reply(refuse(Errc::kUnavailable, "the group could not close its time; retry"));
       });
   CHECK(waits.has_value());
@@ -168,10 +168,10 @@ void GroupReader::fetch(const GroupBatchesRequest& request, Reply<GroupBatches> 
   const Index first = replica_.log().index_at(request.after);
   const Index to = replica_.applied().index;
   if (first > to) return finish(request, {}, to, std::move(reply));
-  auto items = std::make_shared<Result<std::vector<storage::KeptItem>>>();
-  ports_.run(
+  auto items = std::make_shared<Result<std::vector<storage::RetainedItem>>>();
+  env_.run(
       Pool::kRead,
-      [read = replica_.log().read_kept(Index(first.value() - 1), to, kBytesMax),
+      [read = replica_.log().read_retained(Index(first.value() - 1), to, kBytesMax),
        items]() mutable -> Result<void> {
         *items = read();
         return {};
@@ -184,13 +184,13 @@ void GroupReader::fetch(const GroupBatchesRequest& request, Reply<GroupBatches> 
       });
 }
 
-bool GroupReader::is_kept(const EntryHeader& batch) const {
+bool GroupReader::is_retained(const EntryHeader& batch) const {
   const Shard* const shard = shards_ == nullptr ? nullptr : shards_->find(batch.shard);
   return shard != nullptr && batch.base_offset + batch.record_count > shard->start;
 }
 
 void GroupReader::finish(const GroupBatchesRequest& request,
-                         Result<std::vector<storage::KeptItem>> items, Index to,
+                         Result<std::vector<storage::RetainedItem>> items, Index to,
                          Reply<GroupBatches> reply) {
   if (!items) {
     // Another replica may have what is damaged here.
@@ -201,7 +201,7 @@ void GroupReader::finish(const GroupBatchesRequest& request,
       .batches = {}, .next_after = request.until, .closed_time = replica_.closed_time()};
   TimeUs last = request.after;
   Index reached;
-  for (storage::KeptItem& item : *items) {
+  for (storage::RetainedItem& item : *items) {
     if (found.batches.size() == kBatchesMax) break;
     const EntryHeader& header = item.entry.header;
     const TimeUs time = item.skip_to ? item.skip_to->append_time : header.append_time;
@@ -212,7 +212,7 @@ void GroupReader::finish(const GroupBatchesRequest& request,
     }
     last = std::max(last, time);
     const bool wanted = !item.skip_to && header.kind == EntryKind::kBatch && time > request.after;
-    if (wanted && is_kept(header)) found.batches.push_back(std::move(item.entry));
+    if (wanted && is_retained(header)) found.batches.push_back(std::move(item.entry));
   }
   if (!items->empty() && reached < to) found.next_after = last;
   reply(std::move(found));

@@ -53,10 +53,10 @@ class GroupReader {
   static constexpr std::size_t kBytesMax = std::size_t{4} << 20;
   static constexpr std::size_t kBatchesMax = 2048;
 
-  GroupReader(Replica& replica, Ports& ports, const StateMachine& machine);
+  GroupReader(Replica& replica, Env& env, const StateMachine& machine);
 
   // The node's wall clock.
-  [[nodiscard]] TimeUs now() const { return ports_.now().wall_us; }
+  [[nodiscard]] TimeUs now() const { return env_.now().wall_us; }
   // Replies with the closed time, after everything that was committed before this call was applied.
   void closed_time(std::int64_t deadline_monotonic_us, Reply<TimeUs> reply);
   // The same with the pairs whose keys are greater than `after_key`, as far as they belong into a
@@ -71,13 +71,13 @@ class GroupReader {
  private:
   void close(const GroupBatchesRequest& request, Reply<GroupBatches> reply);
   void fetch(const GroupBatchesRequest& request, Reply<GroupBatches> reply);
-  void finish(const GroupBatchesRequest& request, Result<std::vector<storage::KeptItem>> items,
+  void finish(const GroupBatchesRequest& request, Result<std::vector<storage::RetainedItem>> items,
               Index to, Reply<GroupBatches> reply);
-  [[nodiscard]] bool is_kept(const EntryHeader& batch) const;
+  [[nodiscard]] bool is_retained(const EntryHeader& batch) const;
   [[nodiscard]] GroupStatePage page_after(const std::string& after_key) const;
 
   Replica& replica_;
-  Ports& ports_;
+  Env& env_;
   const StateMachine& machine_;
   // The same machine, if it has shards. Group 0 has none.
   const ShardState* const shards_;

@@ -35,14 +35,14 @@ bool ready(std::span<const raft::PeerStatus> peers, const ReplicaId& replica, In
 }
 
 // False while too few nodes are available. The group then keeps the voters that it has.
-bool changes_voters(const WantedMembers& wanted) {
+bool changes_voters(const DesiredMembers& wanted) {
   return wanted.single_voter || wanted.voters.size() >= kVotersMin;
 }
 
 }  // namespace
 
-WantedMembers keep_members(WantedMembers wanted, const raft::Membership& now,
-                           std::span<const raft::PeerStatus> peers) {
+DesiredMembers keep_members(DesiredMembers wanted, const raft::Membership& now,
+                            std::span<const raft::PeerStatus> peers) {
   std::vector<ReplicaId> members = now.members();
   std::erase_if(members, [&](const ReplicaId& member) {
     const auto peer = std::ranges::find(peers, member, &raft::PeerStatus::replica);
@@ -58,10 +58,10 @@ WantedMembers keep_members(WantedMembers wanted, const raft::Membership& now,
 }
 
 std::vector<raft::MemberChange> next_member_changes(const raft::Membership& now,
-                                                    const WantedMembers& catalogue,
+                                                    const DesiredMembers& metadata,
                                                     std::span<const raft::PeerStatus> peers,
                                                     Index last, std::uint64_t lag_max) {
-  const WantedMembers wanted = keep_members(catalogue, now, peers);
+  const DesiredMembers wanted = keep_members(metadata, now, peers);
   std::vector<raft::MemberChange> changes;
   for (const auto* const list : {&wanted.voters, &wanted.learners}) {
     for (const ReplicaId& replica : *list) {
@@ -92,8 +92,8 @@ std::vector<raft::MemberChange> next_member_changes(const raft::Membership& now,
   return changes;
 }
 
-WantedMembers wanted_members(const net::RoutingTable* table, GroupId group) {
-  WantedMembers wanted;
+DesiredMembers desired_members(const net::RoutingTable* table, GroupId group) {
+  DesiredMembers wanted;
   if (table == nullptr) return wanted;
   const auto route = table->group_routes().find(group);
   if (route == table->group_routes().end()) return wanted;
@@ -115,9 +115,9 @@ WantedMembers wanted_members(const net::RoutingTable* table, GroupId group) {
   return wanted;
 }
 
-bool MemberKeeper::complete() const {
+bool MembershipReconciler::complete() const {
   const raft::Membership& members = replica_.core().membership();
-  const WantedMembers wanted = keep_members(catalogue_.wanted(), members, replica_.core().peers());
+  const DesiredMembers wanted = keep_members(metadata_.wanted(), members, replica_.core().peers());
   const auto contained = [&](const ReplicaId& replica) { return members.contains(replica); };
   if (!std::ranges::all_of(wanted.voters, contained)) return false;
   if (!std::ranges::all_of(wanted.learners, contained)) return false;
@@ -126,29 +126,29 @@ bool MemberKeeper::complete() const {
          members.learners.size() == wanted.learners.size();
 }
 
-std::optional<std::int64_t> MemberKeeper::on_timer(const Now& now) {
+std::optional<std::int64_t> MembershipReconciler::on_timer(const Now& now) {
   if (!replica_.admitting() || complete()) return std::nullopt;
   if (next_tick_ <= now.monotonic_us) {
     next_tick_ = now.monotonic_us + kTickUs;
     // An old copy of the catalogue must not take away who has just joined.
-    catalogue_.when_current([this, alive = lifetime_.flag()] {
+    metadata_.when_current([this, alive = lifetime_.flag()] {
       if (*alive) step();
     });
   }
   return next_tick_;
 }
 
-void MemberKeeper::step() {
+void MembershipReconciler::step() {
   const raft::Core& core = replica_.core();
   if (!replica_.admitting() || core.membership().joint()) return;
   report_stalled();
   std::vector<raft::MemberChange> changes = next_member_changes(
-      core.membership(), catalogue_.wanted(), core.peers(), core.last().index, kLagMax);
+      core.membership(), metadata_.wanted(), core.peers(), core.last().index, kLagMax);
   const auto removes_self = [&](const raft::MemberChange& change) {
     return change.replica == core.self() && change.role != raft::MemberRole::kVoter;
   };
   if (std::ranges::any_of(changes, removes_self)) {
-    if (hand_over()) return;
+    if (move_leadership()) return;
     // Nobody else votes yet that should lead. It stays until somebody does.
     std::erase_if(changes, removes_self);
   }
@@ -156,24 +156,24 @@ void MemberKeeper::step() {
   if (!changes.empty()) static_cast<void>(replica_.change_membership(changes));
 }
 
-void MemberKeeper::report_stalled() const {
+void MembershipReconciler::report_stalled() const {
   const raft::Core& core = replica_.core();
   const std::vector<raft::PeerStatus> peers = core.peers();
-  const WantedMembers wanted = keep_members(catalogue_.wanted(), core.membership(), peers);
+  const DesiredMembers wanted = keep_members(metadata_.wanted(), core.membership(), peers);
   for (const raft::PeerStatus& peer : peers) {
     // A replica that moved away and back is not late while its predecessor still votes.
     const bool votes =
         std::ranges::count(core.membership().voters, peer.replica.node, &ReplicaId::node) > 0;
     if (!peer.recently_active && !votes && holds(wanted.voters, peer.replica)) {
-      catalogue_.stalled(peer.replica.node);
+      metadata_.stalled(peer.replica.node);
     }
   }
 }
 
-bool MemberKeeper::hand_over() {
+bool MembershipReconciler::move_leadership() {
   const raft::Core& core = replica_.core();
   const std::vector<raft::PeerStatus> peers = core.peers();
-  const WantedMembers wanted = keep_members(catalogue_.wanted(), core.membership(), peers);
+  const DesiredMembers wanted = keep_members(metadata_.wanted(), core.membership(), peers);
   for (const ReplicaId& replica : wanted.voters) {
     if (replica == core.self() || !core.membership().is_voter(replica)) continue;
     if (!ready(peers, replica, core.last().index, kLagMax)) continue;
@@ -188,16 +188,16 @@ ReplicaId preferred_leader(GroupId group, const raft::Membership& members) {
   return members.voters.at(group.value() % members.voters.size());
 }
 
-bool LeaderSpread::successor_ready(ReplicaId preferred) const {
+bool LeaderBalancer::successor_ready(ReplicaId preferred) const {
   const raft::Core& core = replica_.core();
   if (!replica_.admitting() || core.membership().joint() || preferred == core.self()) return false;
   return std::ranges::any_of(core.peers(), [&](const raft::PeerStatus& peer) {
     return peer.replica == preferred && peer.recently_active &&
-           peer.match + MemberKeeper::kLagMax >= core.last().index;
+           peer.match + MembershipReconciler::kLagMax >= core.last().index;
   });
 }
 
-ReplicaId LeaderSpread::preferred() const {
+ReplicaId LeaderBalancer::preferred() const {
   const raft::Membership& members = replica_.core().membership();
   const std::vector<ReplicaId> wanted = wanted_();
   if (!wanted.empty()) {
@@ -207,10 +207,10 @@ ReplicaId LeaderSpread::preferred() const {
   return preferred_leader(replica_.group(), members);
 }
 
-void LeaderSpread::on_tick(const Now& now) {
+void LeaderBalancer::on_tick(const Now& now) {
   if (!replica_.admitting()) return ready_since_us_.reset();
-  if (now.monotonic_us < next_look_us_) return;
-  next_look_us_ = now.monotonic_us + kLookUs;
+  if (now.monotonic_us < next_check_us_) return;
+  next_check_us_ = now.monotonic_us + kCheckIntervalUs;
   const ReplicaId preferred = this->preferred();
   if (!successor_ready(preferred)) {
     if (now.monotonic_us - ready_at_us_ > kSilenceUs) ready_since_us_.reset();
@@ -220,7 +220,7 @@ void LeaderSpread::on_tick(const Now& now) {
   if (!ready_since_us_) ready_since_us_ = now.monotonic_us;
   if (now.monotonic_us - *ready_since_us_ < pause_us_) return;
   ready_since_us_.reset();
-  pause_us_ = std::min(2 * pause_us_, kPauseMostUs);
+  pause_us_ = std::min(2 * pause_us_, kPauseMaxUs);
   // What is refused now is tried again after the next pause.
   static_cast<void>(replica_.transfer_leadership(preferred));
 }

@@ -20,7 +20,7 @@
 namespace lignum::server {
 
 // Who should belong to a group.
-struct WantedMembers {
+struct DesiredMembers {
   std::vector<ReplicaId> voters;
   std::vector<ReplicaId> learners;
   // All other nodes are drained or removed, so the single entry of `voters` must vote alone.
@@ -33,12 +33,12 @@ struct WantedMembers {
 // lack no more than `lag_max` entries of `last`: in one change, so that a group of one grows to
 // three at once. A group shrinks only to `single_voter`, and only while that replica answers.
 [[nodiscard]] std::vector<raft::MemberChange> next_member_changes(
-    const raft::Membership& now, const WantedMembers& catalogue,
+    const raft::Membership& now, const DesiredMembers& metadata,
     std::span<const raft::PeerStatus> peers, Index last, std::uint64_t lag_max);
 
 // Returns the members that the catalogue wants for `group`, without those whose address is not
 // known yet. Every node has group 0: those that should not vote are learners. None without a table.
-[[nodiscard]] WantedMembers wanted_members(const net::RoutingTable* table, GroupId group);
+[[nodiscard]] DesiredMembers desired_members(const net::RoutingTable* table, GroupId group);
 
 // Returns `wanted` with the replicas that are members already in the place of others on the same
 // nodes.
@@ -46,8 +46,8 @@ struct WantedMembers {
 // A group may be moved away from a node and back before it has followed. The catalogue then wants a
 // new replica there, but the node can make it only when the group has removed the old one. That one
 // is as good, if it answers. `peers` are those of a leader.
-[[nodiscard]] WantedMembers keep_members(WantedMembers wanted, const raft::Membership& now,
-                                         std::span<const raft::PeerStatus> peers);
+[[nodiscard]] DesiredMembers keep_members(DesiredMembers wanted, const raft::Membership& now,
+                                          std::span<const raft::PeerStatus> peers);
 
 // Gives a group the members that the catalogue wants: each new node becomes a learner first and
 // votes once it has caught up.
@@ -55,15 +55,15 @@ struct WantedMembers {
 // Owned by a group, called on its lane; only a leader acts. One step at a time, tried again every
 // kTickUs while something is missing. A member that the catalogue has no more stays until
 // its successor votes: the two change places in one joint change.
-class MemberKeeper {
+class MembershipReconciler {
  public:
   static constexpr std::int64_t kTickUs = 1'000'000;
   // Entries that a learner may lack when it becomes a voter; commits wait for it then.
   static constexpr std::uint64_t kLagMax = 1000;
 
-  struct Catalogue {
+  struct ClusterMetadata {
     // Who should belong to the group, as far as is known here; nobody while nothing is.
-    std::function<WantedMembers()> wanted = [] { return WantedMembers(); };
+    std::function<DesiredMembers()> wanted = [] { return DesiredMembers(); };
     // Calls back on this lane when `wanted` holds everything that was committed before. Never, if
     // that cannot be confirmed.
     std::function<void(Task)> when_current = [](const Task& /*task*/) {};
@@ -71,8 +71,8 @@ class MemberKeeper {
     std::function<void(NodeId)> stalled = [](NodeId /*node*/) {};
   };
 
-  MemberKeeper(Replica& replica, Catalogue catalogue)
-      : replica_(replica), catalogue_(std::move(catalogue)) {}
+  MembershipReconciler(Replica& replica, ClusterMetadata metadata)
+      : replica_(replica), metadata_(std::move(metadata)) {}
 
   // The members are those that are wanted.
   [[nodiscard]] bool complete() const;
@@ -86,11 +86,11 @@ class MemberKeeper {
   // Gives the leadership to a voter that stays in the group. Returns false if no such voter is
   // ready. A leader never removes itself: it could be the only replica with the entry that removes
   // it. Then it would not vote for the others, who lack the entry, and could not be elected itself.
-  [[nodiscard]] bool hand_over();
-  [[nodiscard]] WantedMembers wanted() const;
+  [[nodiscard]] bool move_leadership();
+  [[nodiscard]] DesiredMembers wanted() const;
 
   Replica& replica_;
-  const Catalogue catalogue_;
+  const ClusterMetadata metadata_;
   std::int64_t next_tick_ = 0;
   Lifetime lifetime_;
 };
@@ -107,17 +107,17 @@ class MemberKeeper {
 // clock) is asked less and less.
 //
 // Owned by a group, called on its lane.
-class LeaderSpread {
+class LeaderBalancer {
  public:
-  static constexpr std::int64_t kLookUs = 1'000'000;
+  static constexpr std::int64_t kCheckIntervalUs = 1'000'000;
   static constexpr std::int64_t kPauseUs = 30'000'000;
-  static constexpr std::int64_t kPauseMostUs = 3'600'000'000;
+  static constexpr std::int64_t kPauseMaxUs = 3'600'000'000;
   // The preferred leader may seem inactive for this long, because a leader forgets at every
   // election timeout which members have replied.
   static constexpr std::int64_t kSilenceUs = 2'000'000;
 
   // `wanted` returns the replicas that the catalogue wants, the preferred leader first.
-  LeaderSpread(Replica& replica, std::function<std::vector<ReplicaId>()> wanted)
+  LeaderBalancer(Replica& replica, std::function<std::vector<ReplicaId>()> wanted)
       : replica_(replica), wanted_(std::move(wanted)) {}
 
   // Call this at least once a second.
@@ -131,7 +131,7 @@ class LeaderSpread {
 
   Replica& replica_;
   const std::function<std::vector<ReplicaId>()> wanted_;
-  std::int64_t next_look_us_ = 0;
+  std::int64_t next_check_us_ = 0;
   // Monotonic times.
   std::optional<std::int64_t> ready_since_us_;
   std::int64_t ready_at_us_ = 0;

@@ -47,7 +47,7 @@ struct ShardBounds {
   // Set if they are those of a sealed section.
   std::optional<net::Section> successor = std::nullopt;
   // As in Shard.
-  TimeUs event_lead = 0;
+  TimeUs event_time_lead = 0;
 
   // The closed time of the shard, given that of its group.
   [[nodiscard]] TimeUs closed_time(TimeUs of_group) const {
@@ -87,9 +87,9 @@ struct AppendRequest {
   BatchSummary summary;
   std::optional<Offset> expected_offset;
   std::int64_t deadline_monotonic_us = 0;
-  Comeback comeback = Comeback::kNewId;
+  EvictionRecovery eviction_recovery = EvictionRecovery::kNewId;
   // As in AdmissionRequest.
-  Offset kept_from{};
+  Offset retained_from{};
   // For clients without sequence numbers, whose batches a refusal would reorder. The append waits
   // for a shard that is being opened or sealed and for a change of leadership, and follows a moved
   // shard to its next group on this node.
@@ -132,7 +132,7 @@ struct ReadRequest {
   // The reply has no batches. Its bounds show whether there are any.
   bool bounds_only = false;
   // Once this is true, the read does not wait any more; see DataGroup::wake_reads(). May be null.
-  std::shared_ptr<const std::atomic<bool>> called_off = {};
+  std::shared_ptr<const std::atomic<bool>> canceled = {};
   // Grown for the batches of the reply, on the group's lane. If memory is short, the reply has
   // fewer batches, or is kOverloaded. May be null.
   std::shared_ptr<net::Grant> memory = {};

@@ -79,9 +79,9 @@ net::Section Router::newest_section(const net::StreamRoute& stream, ShardNumber 
   return has_learned_ ? sections(stream, shard).back() : stream.newest(shard);
 }
 
-void Router::ask(net::Call call, std::int64_t limit_us) const {
+void Router::send_request(net::Call call, std::int64_t limit_us) const {
   call.request.set_acts_for(Caller::kNode);
-  if (inner_client_) return inner_client_(std::move(call), limit_us);
+  if (internal_client_) return internal_client_(std::move(call), limit_us);
   net::CallResult result;
   result.error = Error(Errc::kUnavailable, "this node cannot ask others");
   call.done(std::move(result));
@@ -111,30 +111,30 @@ bool Router::knows_users_within(std::int64_t age_us) const {
   return knows_users() && now().monotonic_us - users_confirmed_us_.load() <= age_us;
 }
 
-void Router::note_users_known(std::int64_t asked_us) const {
-  users_confirmed_us_.store(std::max(asked_us, users_confirmed_us_.load()));
+void Router::note_users_known(std::int64_t requested_us) const {
+  users_confirmed_us_.store(std::max(requested_us, users_confirmed_us_.load()));
 }
 
 bool Router::may_note_key(std::int64_t monotonic_us) const {
-  constexpr std::int64_t kEveryUs = 50'000;
+  constexpr std::int64_t kIntervalUs = 50'000;
   std::int64_t next = next_key_note_us_.load();
   return monotonic_us >= next &&
-         next_key_note_us_.compare_exchange_strong(next, monotonic_us + kEveryUs);
+         next_key_note_us_.compare_exchange_strong(next, monotonic_us + kIntervalUs);
 }
 
-Router::SeatsPtr Router::seats() const {
+Router::HostedGroupsPtr Router::hosted_groups() const {
   const MutexLock lock(mutex_);
-  return seats_;
+  return hosted_groups_;
 }
 
-void Router::set_seats(SeatsPtr seats) {
+void Router::set_hosted_groups(HostedGroupsPtr hosted_groups) {
   const MutexLock lock(mutex_);
-  seats_ = std::move(seats);
+  hosted_groups_ = std::move(hosted_groups);
 }
 
-GroupSeat* Router::seat(GroupId group) const {
+HostedGroup* Router::hosted_group(GroupId group) const {
   if (group == kMetaGroup) return meta_;
-  const SeatsPtr all = seats();
+  const HostedGroupsPtr all = hosted_groups();
   const auto found = all->find(group);
   return found == all->end() ? nullptr : found->second;
 }
@@ -144,9 +144,9 @@ std::optional<NodeId> Router::meta_leader() const {
   return meta == nullptr ? std::nullopt : meta->leader();
 }
 
-Now Router::now() const { return meta_->ports().now(); }
+Now Router::now() const { return meta_->env().now(); }
 
-std::optional<NodeId> Router::other_holder(GroupId group) const {
+std::optional<NodeId> Router::other_replica_node(GroupId group) const {
   const TablePtr known = table();
   if (known == nullptr) return std::nullopt;
   const auto route = known->group_routes().find(group);
@@ -156,24 +156,24 @@ std::optional<NodeId> Router::other_holder(GroupId group) const {
     if (replica.node != node_) others.push_back(replica.node);
   }
   if (others.empty()) return std::nullopt;
-  return others[next_holder_++ % others.size()];
+  return others[next_replica_node_++ % others.size()];
 }
 
 std::expected<void, Refusal> Router::on_group(GroupId group,
                                               std::move_only_function<void(DataGroup&)> use) const {
-  GroupSeat* const there = group == kMetaGroup ? nullptr : seat(group);
+  HostedGroup* const there = group == kMetaGroup ? nullptr : hosted_group(group);
   if (there == nullptr) {
     return std::unexpected(
         Refusal{.error = Error(Errc::kNotLeader, fmt::format("node {} has no replica of group {}",
                                                              node_.value(), group.value())),
-                .leader = other_holder(group)});
+                .leader = other_replica_node(group)});
   }
   if (there->group() == nullptr) {
-    return refuse(
-        halted_error({.node = node_, .group = group, .damage = there->damage(), .alone = alone_}));
+    return refuse(halted_error(
+        {.node = node_, .group = group, .corruption = there->corruption(), .alone = alone_}));
   }
   // Whoever sits there when the lane comes to it.
-  there->ports().post([there, use = std::move(use)]() mutable {
+  there->env().post([there, use = std::move(use)]() mutable {
     // The caller is too late by much more than any thread is delayed, and runs into its deadline.
     if (!there->released()) use(*there->data());
   });
@@ -182,7 +182,7 @@ std::expected<void, Refusal> Router::on_group(GroupId group,
 
 void Router::on_meta(std::move_only_function<void(MetaGroup&)> use) const {
   if (meta_->group() == nullptr) return;
-  meta_->ports().post([this, use = std::move(use)]() mutable { use(*meta_->meta()); });
+  meta_->env().post([this, use = std::move(use)]() mutable { use(*meta_->meta()); });
 }
 
 }  // namespace lignum::server

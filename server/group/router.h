@@ -25,7 +25,7 @@
 namespace lignum::server {
 
 class DataGroup;
-class GroupSeat;
+class HostedGroup;
 class MetaGroup;
 
 // Finds the group of a request and runs code on that group's lane. May be called from any thread.
@@ -38,11 +38,11 @@ class Router {
  public:
   using TablePtr = std::shared_ptr<const net::RoutingTable>;
   // The seats of the data groups.
-  using Seats = std::map<GroupId, GroupSeat*>;
-  using SeatsPtr = std::shared_ptr<const Seats>;
+  using HostedGroups = std::map<GroupId, HostedGroup*>;
+  using HostedGroupsPtr = std::shared_ptr<const HostedGroups>;
 
   // Called before any request. The seat must outlive the router.
-  void set_meta(GroupSeat* seat) { meta_ = seat; }
+  void set_meta(HostedGroup* hosted_group) { meta_ = hosted_group; }
   // Sets the id of this node, and whether the cluster started with this node alone.
   void set_node(NodeId node, bool alone) {
     node_ = node;
@@ -89,7 +89,7 @@ class Router {
   [[nodiscard]] bool knows_users_within(std::int64_t age_us) const;
   // Group 0 has answered a request for confirmation that was made at this monotonic time. Called
   // on the meta group's lane.
-  void note_users_known(std::int64_t asked_us) const;
+  void note_users_known(std::int64_t requested_us) const;
   // True at most 20 times a second: then the caller may tell group 0 that a key was used. From any
   // thread.
   [[nodiscard]] bool may_note_key(std::int64_t monotonic_us) const;
@@ -105,10 +105,10 @@ class Router {
 
   // Sends a request of this node through its inner client, which finds leaders and retries. It
   // ends within `limit_us`, and `call.done` runs on any thread. From any thread.
-  void ask(net::Call call, std::int64_t limit_us) const;
+  void send_request(net::Call call, std::int64_t limit_us) const;
   // Called before the groups start. Without a client, ask() fails with kUnavailable.
-  using InnerClient = std::function<void(net::Call, std::int64_t limit_us)>;
-  void set_inner_client(InnerClient client) { inner_client_ = std::move(client); }
+  using InternalClient = std::function<void(net::Call, std::int64_t limit_us)>;
+  void set_internal_client(InternalClient client) { internal_client_ = std::move(client); }
 
   // Runs `use` on the lane of `group`. If this node has no replica of it the refusal is kNotLeader
   // and names a node that should have one. kHalted for a group that could not be opened, kNotFound
@@ -121,16 +121,16 @@ class Router {
 
   // The newest table of seats; never null. A seat stays valid after it was removed from the table.
   // May be called from any thread.
-  [[nodiscard]] SeatsPtr seats() const EXCLUDES(mutex_);
+  [[nodiscard]] HostedGroupsPtr hosted_groups() const EXCLUDES(mutex_);
   // May be called from any thread.
-  void set_seats(SeatsPtr seats) EXCLUDES(mutex_);
+  void set_hosted_groups(HostedGroupsPtr hosted_groups) EXCLUDES(mutex_);
   // The seat of a group, including the meta group. Null if this node has none.
-  [[nodiscard]] GroupSeat* seat(GroupId group) const EXCLUDES(mutex_);
+  [[nodiscard]] HostedGroup* hosted_group(GroupId group) const EXCLUDES(mutex_);
   // The leader of the meta group, if this node knows it. May be called from any thread.
   [[nodiscard]] std::optional<NodeId> meta_leader() const;
   // Another node that should have a replica of `group`: each call names the next one. From any
   // thread.
-  [[nodiscard]] std::optional<NodeId> other_holder(GroupId group) const;
+  [[nodiscard]] std::optional<NodeId> other_replica_node(GroupId group) const;
   [[nodiscard]] AppendCounters& appended() { return appended_; }
   [[nodiscard]] const AppendCounters& appended() const { return appended_; }
   [[nodiscard]] Now now() const;
@@ -139,12 +139,12 @@ class Router {
   [[nodiscard]] std::optional<net::Section> learned(ShardKey shard, std::uint32_t section) const
       EXCLUDES(mutex_);
 
-  InnerClient inner_client_;
-  GroupSeat* meta_ = nullptr;
+  InternalClient internal_client_;
+  HostedGroup* meta_ = nullptr;
   NodeId node_;
   std::atomic<bool> alone_ = true;
   std::atomic<std::int64_t> producers_end_ = 0;
-  mutable std::atomic<std::size_t> next_holder_ = 0;
+  mutable std::atomic<std::size_t> next_replica_node_ = 0;
   mutable std::atomic<std::int64_t> next_key_note_us_ = 0;
   static constexpr std::int64_t kUnconfirmed = INT64_MIN;
   mutable std::atomic<std::int64_t> users_confirmed_us_ = kUnconfirmed;
@@ -158,7 +158,7 @@ class Router {
   std::atomic<bool> has_learned_ = false;
   std::string cluster_token_ GUARDED_BY(mutex_);
   UsersPtr users_ GUARDED_BY(mutex_) = std::make_shared<const AccessTable>();
-  SeatsPtr seats_ GUARDED_BY(mutex_) = std::make_shared<const Seats>();
+  HostedGroupsPtr hosted_groups_ GUARDED_BY(mutex_) = std::make_shared<const HostedGroups>();
 };
 
 }  // namespace lignum::server

@@ -32,7 +32,7 @@ class StreamSizes {
   [[nodiscard]] TimeUs cut(ShardKey shard, std::uint64_t limit) const EXCLUDES(mutex_);
   // Returns how many of the newest bytes of the shard will certainly stay: its part of the stream
   // if only records of this shard were deleted.
-  [[nodiscard]] std::uint64_t kept(ShardKey shard, std::uint64_t limit) const EXCLUDES(mutex_);
+  [[nodiscard]] std::uint64_t retained(ShardKey shard, std::uint64_t limit) const EXCLUDES(mutex_);
   // Reports a shard of a stream with this limit. Its size does not count the records up to its cut,
   // which its leader deletes.
   void report(const net::SizeReport::Shard& shard, std::uint64_t limit, std::int64_t now_us)
@@ -42,22 +42,24 @@ class StreamSizes {
 
   // Returns the shards to report to the leader of group 0: those that have changed since the last
   // call, and all others every kRepeatUs.
-  [[nodiscard]] std::vector<net::SizeReport::Shard> take_news(std::int64_t now_us) EXCLUDES(mutex_);
+  [[nodiscard]] std::vector<net::SizeReport::Shard> take_updates(std::int64_t now_us)
+      EXCLUDES(mutex_);
   // Another node leads group 0 now: it has to learn everything.
-  void repeat_all() EXCLUDES(mutex_);
+  void resend_all() EXCLUDES(mutex_);
   // Stores the decisions of the leader of group 0.
-  void obey(std::span<const net::StreamExcess> streams, std::int64_t now_us) EXCLUDES(mutex_);
+  void apply_decisions(std::span<const net::StreamExcess> streams, std::int64_t now_us)
+      EXCLUDES(mutex_);
 
  private:
   struct Entry {
-    net::SizeReport::Shard said;
+    net::SizeReport::Shard report_data;
     std::uint64_t limit = 0;
     std::int64_t reported_us = 0;
     std::optional<std::int64_t> sent_us;
   };
   struct Excess {
-    net::StreamExcess said;
-    std::int64_t heard_us = 0;
+    net::StreamExcess report_data;
+    std::int64_t received_us = 0;
   };
 
   mutable Mutex mutex_;

@@ -67,7 +67,7 @@ Result<void> check_proxy(const Request& request) {
               "NAME --admin");
 }
 
-bool asks_for_status(const Request& request) {
+bool is_status_request(const Request& request) {
   using Path = std::vector<std::string>;
   return request.path == Path{"metrics"} || request.path == Path{"readyz"} ||
          request.path == Path{"v1", "cluster"};
@@ -93,8 +93,8 @@ std::optional<std::string> decode(std::string_view text) {
 }
 
 bool is_word(std::string_view text, std::string_view word) {
-  return std::ranges::equal(text, word, [](unsigned char left, unsigned char right) {
-    return std::tolower(left) == std::tolower(right);
+  return std::ranges::equal(text, word, [](unsigned char left, unsigned char permission) {
+    return std::tolower(left) == std::tolower(permission);
   });
 }
 
@@ -122,20 +122,21 @@ Result<std::shared_ptr<const net::Login>> login_of(std::string_view authorizatio
                     std::string_view(text).substr(colon + 1));
 }
 
-Result<void> Gate::admit(Exchange& exchange, Right right) const {
-  Result<void> admitted = check_head(exchange, right);
+Result<void> Authenticator::admit(Exchange& exchange, Permission permission) const {
+  Result<void> admitted = check_head(exchange, permission);
   const Caller& caller = exchange.caller();
   // The first test covers a change of the users since the check.
-  const bool has_account = (admitted && right != Right::kNothing) || !requires_login() ||
+  const bool has_account = (admitted && permission != Permission::kNothing) || !requires_login() ||
                            acting_user(*node_.router.users(), caller) != nullptr;
   using Direction = net::Account::Direction;
   exchange.set_account(
       {.name = has_account ? account_name(node_.router, caller) : "",
-       .direction = right == Right::kWrite ? Direction::kWrite : Direction::kRead});
+       .direction = permission == Permission::kWrite ? Direction::kWrite : Direction::kRead});
   return admitted;
 }
 
-void Gate::confirm(const Caller& caller, Error refusal, Decided confirmed) const {
+void Authenticator::confirm(const Caller& caller, Error refusal,
+                            AuthorizationCallback confirmed) const {
   // Shorter than the login deadline, so that the client still gets the reply.
   constexpr std::int64_t kWithinUs = net::kLoginDeadline - net::kSecond;
   confirm_refusal(
@@ -143,37 +144,39 @@ void Gate::confirm(const Caller& caller, Error refusal, Decided confirmed) const
       [] { return Result<void>(); }, std::move(confirmed));
 }
 
-bool Gate::requires_login() const {
-  return !check_access(*node_.router.users(), node_.access, Caller(), Right::kLogin, {});
+bool Authenticator::requires_login() const {
+  return !check_access(*node_.router.users(), node_.access, Caller(), Permission::kLogin, {});
 }
 
-Result<void> Gate::check_head(Exchange& exchange, Right right) const {
+Result<void> Authenticator::check_head(Exchange& exchange, Permission permission) const {
   const Request& request = exchange.request();
   auto login = login_of(request.header("authorization"));
   if (login) exchange.set_login(*login);
   // Strangers do not fill the node's memory, wherever they send a body to.
-  const bool is_public = right == Right::kNothing && !has_body(request);
+  const bool is_public = permission == Permission::kNothing && !has_body(request);
   if (!is_public) {
     if (!login) return std::unexpected(login.error());
-    const Need need{.right = Right::kLogin, .status_only = asks_for_status(request)};
+    const Requirement requirement{.permission = Permission::kLogin,
+                                  .status_only = is_status_request(request)};
     // First, because a node that has just started learns here that there are users.
-    TRY(check(exchange.caller(), need, Rules::kKnown));
+    TRY(check(exchange.caller(), requirement, Freshness::kCached));
   }
   const auto users = node_.router.users();
   if (!is_public && users->empty() && !node_.access.insecure) TRY(check_proxy(request));
   // A browser keeps logins by host name, so a rebinding page has none.
   const bool serves_anybody = users->empty() || node_.access.insecure;
   // Load balancers send probes under any name, and neither a probe nor the page has data.
-  if (serves_anybody && (!is_public || exchange.terms().loopback) &&
+  if (serves_anybody && (!is_public || exchange.options().loopback) &&
       acting_user(*users, exchange.caller()) == nullptr) {
     TRY(check_host(request));
   }
   // Before the request takes memory for its body, or the thread of a live tail.
-  if (right == Right::kWrite) return check_writer(request, exchange.caller());
-  return right == Right::kRead ? check_any_stream(exchange.caller(), right) : Result<void>();
+  if (permission == Permission::kWrite) return check_writer(request, exchange.caller());
+  return permission == Permission::kRead ? check_any_stream(exchange.caller(), permission)
+                                         : Result<void>();
 }
 
-Result<void> Gate::check_host(const Request& request) const {
+Result<void> Authenticator::check_host(const Request& request) const {
   const std::string_view host = request.header("host");
   const std::string name(host.substr(0, host.find(':')));
   const bool is_address =
@@ -192,40 +195,42 @@ Result<void> Gate::check_host(const Request& request) const {
                           name.substr(0, kHostNameMax)));
 }
 
-Result<void> Gate::check_writer(const Request& request, const Caller& caller) const {
+Result<void> Authenticator::check_writer(const Request& request, const Caller& caller) const {
   constexpr std::size_t kNameAt = 2;
   const bool names_stream = request.path.size() > kNameAt + 1 && request.path[1] == "streams";
   if (names_stream) {
-    return check(caller, {.right = Right::kWrite, .name = request.path[kNameAt]}, Rules::kKnown);
+    return check(caller, {.permission = Permission::kWrite, .name = request.path[kNameAt]},
+                 Freshness::kCached);
   }
   // The body names the streams.
-  return check_any_stream(caller, Right::kWrite);
+  return check_any_stream(caller, Permission::kWrite);
 }
 
-Result<void> Gate::check_any_stream(const Caller& caller, Right right) const {
+Result<void> Authenticator::check_any_stream(const Caller& caller, Permission permission) const {
   const auto users = node_.router.users();
   const User* const user = acting_user(*users, caller);
-  const auto grants = [right](const Rule& rule) {
-    return rule.right == right || rule.right == Right::kAdmin;
+  const auto grants = [permission](const Rule& rule) {
+    return rule.permission == permission || rule.permission == Permission::kAdmin;
   };
   if (user == nullptr || std::ranges::any_of(user->rules, grants)) return {};
-  return fail(
-      Errc::kPermissionDenied,
-      fmt::format("user '{0}' may not {1} any stream; an administrator can allow it "
-                  "with: logctl users set {0} --{2} NAME",
-                  user->name, right == Right::kWrite ? "write to" : "read", right_name(right)));
+  return fail(Errc::kPermissionDenied,
+              fmt::format("user '{0}' may not {1} any stream; an administrator can allow it "
+                          "with: logctl users set {0} --{2} NAME",
+                          user->name, permission == Permission::kWrite ? "write to" : "read",
+                          permission_name(permission)));
 }
 
-Result<void> Gate::check(const Caller& caller, const Need& need, Rules rules) const {
+Result<void> Authenticator::check(const Caller& caller, const Requirement& requirement,
+                                  Freshness rules) const {
   const Router& router = node_.router;
-  Result<void> checked = check_need(router, node_.access, caller, need);
-  if (!checked && rules == Rules::kNewest) {
+  Result<void> checked = check_requirement(router, node_.access, caller, requirement);
+  if (!checked && rules == Freshness::kNewest) {
     // Shared: the answer may come after the wait was given up.
-    const auto answer = std::make_shared<std::promise<Result<void>>>();
-    auto future = answer->get_future();
-    authorize(router, node_.access, caller, need,
+    const auto reply = std::make_shared<std::promise<Result<void>>>();
+    auto future = reply->get_future();
+    authorize(router, node_.access, caller, requirement,
               router.now().monotonic_us + kConfirmWithin.count(),
-              [answer](Result<void> decided) { answer->set_value(std::move(decided)); });
+              [reply](Result<void> decided) { reply->set_value(std::move(decided)); });
     if (future.wait_for(2 * kConfirmWithin) != std::future_status::ready) {
       return fail(Errc::kUnavailable, "the rules of access cannot be looked up now");
     }
@@ -235,38 +240,39 @@ Result<void> Gate::check(const Caller& caller, const Need& need, Rules rules) co
       return fail(Errc::kUnavailable, "this node does not know who may use it yet");
     }
   }
-  const bool stranger = !checked && checked.error().code() == Errc::kUnauthenticated &&
-                        caller.login == nullptr && !router.users()->empty();
-  if (stranger) return fail(Errc::kUnauthenticated, kLoginWanted);
+  const bool unauthenticated = !checked && checked.error().code() == Errc::kUnauthenticated &&
+                               caller.login == nullptr && !router.users()->empty();
+  if (unauthenticated) return fail(Errc::kUnauthenticated, kLoginWanted);
   return checked;
 }
 
-std::string Gate::user_of(const Caller& caller) const {
+std::string Authenticator::user_of(const Caller& caller) const {
   return name_to_act_for(*node_.router.users(), caller);
 }
 
-Strangers::Visit::Visit(Strangers& strangers, std::string_view address)
-    : strangers_(strangers), host_(address.substr(0, address.rfind(':'))) {
+UnauthenticatedClients::ActiveRequest::ActiveRequest(UnauthenticatedClients& unauthenticated,
+                                                     std::string_view address)
+    : unauthenticated_(unauthenticated), host_(address.substr(0, address.rfind(':'))) {
   if (host_.empty()) return;
-  const MutexLock lock(strangers_.mutex_);
-  auto& known = strangers_.by_host_;
-  if (known.size() < kMax || known.contains(host_)) ++known[host_].visits;
+  const MutexLock lock(unauthenticated_.mutex_);
+  auto& known = unauthenticated_.by_host_;
+  if (known.size() < kMax || known.contains(host_)) ++known[host_].active_requests;
 }
 
-Strangers::Visit::~Visit() {
+UnauthenticatedClients::ActiveRequest::~ActiveRequest() {
   if (host_.empty()) return;
-  const MutexLock lock(strangers_.mutex_);
-  const auto found = strangers_.by_host_.find(host_);
-  if (found == strangers_.by_host_.end() || found->second.visits == 0) return;
-  --found->second.visits;
+  const MutexLock lock(unauthenticated_.mutex_);
+  const auto found = unauthenticated_.by_host_.find(host_);
+  if (found == unauthenticated_.by_host_.end() || found->second.active_requests == 0) return;
+  --found->second.active_requests;
   found->second.seen = Clock::now();
 }
 
-std::uint32_t Strangers::count() {
+std::uint32_t UnauthenticatedClients::count() {
   const auto since = Clock::now() - kRemembered;
   const MutexLock lock(mutex_);
   std::erase_if(by_host_, [since](const auto& known) {
-    return known.second.visits == 0 && known.second.seen < since;
+    return known.second.active_requests == 0 && known.second.seen < since;
   });
   return static_cast<std::uint32_t>(by_host_.size());
 }

@@ -30,7 +30,7 @@ Result<std::string> ClusterState::json(Client& client, const NodeStat& own) {
   const auto now = std::chrono::steady_clock::now();
   if (!seen_.empty() && now - seen_at_ < kFreshFor) return seen_;
   TRY_ASSIGN(members, client.members());
-  const std::vector<NodeView> nodes = ask_all(members, clients_.options());
+  const std::vector<NodeView> nodes = query_all_nodes(members, clients_.options());
   boost::json::object out = json_cluster(nodes, groups_of(nodes));
   out["cluster"] = own.cluster_id;
   out["node"] = own.node.value();
@@ -47,13 +47,14 @@ ConsumerLags::Groups ConsumerLags::groups() {
   if (std::chrono::steady_clock::now() < fresh_until_) return seen_;
   seen_ = nullptr;
   ClientOptions options = clients_.options();
-  options.request_timeout = kPatience;
-  net::ClientShell client(std::move(options));
+  options.request_timeout = kTimeout;
+  net::AsioClient client(std::move(options));
   if (client.start()) {
     // The list takes several rounds of requests, and each has its own time limit.
-    auto asked = std::async(std::launch::async, [&client] { return client.list_consumers({}); });
-    if (asked.wait_for(kPatience) != std::future_status::ready) client.cancel();
-    if (auto listed = asked.get(); listed && !listed->missing) {
+    auto requested =
+        std::async(std::launch::async, [&client] { return client.list_consumers({}); });
+    if (requested.wait_for(kTimeout) != std::future_status::ready) client.cancel();
+    if (auto listed = requested.get(); listed && !listed->missing) {
       seen_ = std::make_shared<const std::vector<ConsumerGroup>>(std::move(listed->groups));
     }
   }
@@ -89,19 +90,19 @@ void KnownStreams::forget(const std::string& name) {
   streams_.erase(name);
 }
 
-std::optional<RecentLines::Place> RecentLines::find(StreamId stream, std::uint64_t print) {
+std::optional<RecentLines::Position> RecentLines::find(StreamId stream, std::uint64_t fingerprint) {
   const MutexLock lock(mutex_);
   for (const Lines* const lines : {&newer_, &older_}) {
-    const auto found = lines->find({stream, print});
+    const auto found = lines->find({stream, fingerprint});
     if (found != lines->end()) return found->second;
   }
   return std::nullopt;
 }
 
-void RecentLines::add(std::uint64_t print, const Place& place) {
+void RecentLines::add(std::uint64_t fingerprint, const Position& position) {
   const MutexLock lock(mutex_);
   if (newer_.size() >= kLinesMax) older_ = std::exchange(newer_, {});
-  newer_.insert_or_assign({place.stream, print}, place);
+  newer_.insert_or_assign({position.stream, fingerprint}, position);
 }
 
 }  // namespace lignum::server::http

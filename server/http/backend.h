@@ -36,7 +36,7 @@ namespace lignum::server::http {
 class ClusterState {
  public:
   // The clients outlive it.
-  explicit ClusterState(const InnerClients& clients) : clients_(clients) {}
+  explicit ClusterState(const InternalClients& clients) : clients_(clients) {}
 
   // Blocks for up to two seconds for each node that does not answer. `client` belongs to whoever
   // asks.
@@ -45,7 +45,7 @@ class ClusterState {
  private:
   static constexpr std::chrono::seconds kFreshFor{1};
 
-  const InnerClients& clients_;
+  const InternalClients& clients_;
   Mutex mutex_;
   std::string seen_ GUARDED_BY(mutex_);
   std::chrono::steady_clock::time_point seen_at_ GUARDED_BY(mutex_);
@@ -58,21 +58,21 @@ class ConsumerLags {
   using Groups = std::shared_ptr<const std::vector<ConsumerGroup>>;
 
   // Router and clients outlive it.
-  ConsumerLags(const Router& router, const InnerClients& clients)
+  ConsumerLags(const Router& router, const InternalClients& clients)
       : router_(router), clients_(clients) {}
 
   // False until the cluster has had a consumer group. Asks no other node.
   [[nodiscard]] bool in_use() const;
-  // Blocks for kPatience at most. Null if the consumer groups cannot be listed in that time. It
+  // Blocks for kTimeout at most. Null if the consumer groups cannot be listed in that time. It
   // checks no rights.
   [[nodiscard]] Groups groups() EXCLUDES(mutex_);
 
  private:
   static constexpr std::chrono::seconds kFreshFor{5};
-  static constexpr std::chrono::seconds kPatience{2};
+  static constexpr std::chrono::seconds kTimeout{2};
 
   const Router& router_;
-  const InnerClients& clients_;
+  const InternalClients& clients_;
   Mutex mutex_;
   Groups seen_ GUARDED_BY(mutex_);
   std::chrono::steady_clock::time_point fresh_until_ GUARDED_BY(mutex_);
@@ -115,7 +115,7 @@ class KnownStreams {
 // Any thread may use it.
 class RecentLines {
  public:
-  struct Place {
+  struct Position {
     StreamId stream;
     ShardNumber shard;
     // Of the batch that has the line.
@@ -127,11 +127,12 @@ class RecentLines {
 
   // `print` is a hash of the line, with its labels and time. A writer can make a line for any hash,
   // so the lines of one stream must never stand for those of another one.
-  [[nodiscard]] std::optional<Place> find(StreamId stream, std::uint64_t print) EXCLUDES(mutex_);
-  void add(std::uint64_t print, const Place& place) EXCLUDES(mutex_);
+  [[nodiscard]] std::optional<Position> find(StreamId stream, std::uint64_t fingerprint)
+      EXCLUDES(mutex_);
+  void add(std::uint64_t fingerprint, const Position& position) EXCLUDES(mutex_);
 
  private:
-  using Lines = std::map<std::pair<StreamId, std::uint64_t>, Place>;
+  using Lines = std::map<std::pair<StreamId, std::uint64_t>, Position>;
 
   Mutex mutex_;
   Lines newer_ GUARDED_BY(mutex_);
@@ -158,8 +159,8 @@ struct Backend {
   ClusterState& cluster;
   ConsumerLags& consumers;
   // Asks this node itself for the caller, or for kNode; blocks for a moment.
-  std::function<wire::Response(const Caller&, wire::Request)> ask_node;
-  const Gate& gate;
+  std::function<wire::Response(const Caller&, wire::Request)> call_node;
+  const Authenticator& authenticator;
   const Latencies& latencies;
   // Logs what HTTP clients change: the services only see the client above.
   AccessLog& log;
@@ -194,7 +195,7 @@ struct Backend {
   [[nodiscard]] wire::StatReply stat(const Caller& caller) const {
     wire::Request request;
     request.mutable_stat();
-    return ask_node(caller, std::move(request)).stat();
+    return call_node(caller, std::move(request)).stat();
   }
 };
 

@@ -170,7 +170,7 @@ asio::awaitable<void> Connection::close(Clock::duration linger) {
   const Clock::time_point deadline = Clock::now() + linger;
   for (bool open = linger > Clock::duration::zero(); open;) {
     input_.clear();
-    open = co_await receive(Transport::kPieceBytes, deadline);
+    open = co_await receive(Transport::kChunkBytes, deadline);
   }
 }
 

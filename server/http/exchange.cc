@@ -134,11 +134,11 @@ bool Exchange::send(std::string_view bytes, bool more) {
       waited_ms = 0;
       continue;
     }
-    broken_ =
-        sent.status == Transport::Status::kClosed || waited_ms >= kSilenceMaxMs || stopping_.load();
+    broken_ = sent.status == Transport::Status::kClosed || waited_ms >= kIdleTimeoutMs ||
+              stopping_.load();
     if (broken_) break;
     pollfd wait{.fd = transport_.socket(), .events = POLLOUT, .revents = 0};
-    if (::poll(&wait, 1, kLookEveryMs) == 0) waited_ms += kLookEveryMs;
+    if (::poll(&wait, 1, kPollIntervalMs) == 0) waited_ms += kPollIntervalMs;
   }
   return !broken_;
 }
@@ -150,12 +150,12 @@ std::string Exchange::head_of(const Reply& reply) const {
   if (bytes > 0) head += fmt::format("Content-Type: {}\r\n", reply.type);
   if (reply.status != 204) head += fmt::format("Content-Length: {}\r\n", bytes);
   for (const auto& [name, value] : reply.headers) head += fmt::format("{}: {}\r\n", name, value);
-  if (!terms_.keep_alive) head += "Connection: close\r\n";
+  if (!options_.keep_alive) head += "Connection: close\r\n";
   return head + "\r\n";
 }
 
 void Exchange::reply(const Reply& reply) {
-  begun_ = true;
+  started_ = true;
   const std::string_view body = reply.body.empty() ? reply.static_body : reply.body;
   const bool has_body = !body.empty() && request_.method != "HEAD";
   send(head_of(reply), has_body);
@@ -164,39 +164,40 @@ void Exchange::reply(const Reply& reply) {
 }
 
 void Exchange::begin(std::string_view type) {
-  begun_ = true;
+  started_ = true;
   // A client that knows no chunks reads until the connection ends.
-  if (!terms_.chunks) terms_.keep_alive = false;
+  if (!options_.chunks) options_.keep_alive = false;
   // Without X-Accel-Buffering, nginx holds followed records back until its buffer is full.
   send(fmt::format("HTTP/1.1 200 OK\r\n{}Content-Type: {}\r\nCache-Control: no-store\r\n"
                    "X-Accel-Buffering: no\r\n{}{}\r\n",
-                   date_header(), type, terms_.chunks ? "Transfer-Encoding: chunked\r\n" : "",
-                   terms_.keep_alive ? "" : "Connection: close\r\n"),
+                   date_header(), type, options_.chunks ? "Transfer-Encoding: chunked\r\n" : "",
+                   options_.keep_alive ? "" : "Connection: close\r\n"),
        false);
 }
 
 bool Exchange::write(std::string_view data) {
   if (data.empty()) return is_open();
-  if (!terms_.chunks) return send(data, false);
+  if (!options_.chunks) return send(data, false);
   return send(fmt::format("{:x}\r\n", data.size()), true) && send(data, true) &&
          send("\r\n", false);
 }
 
 void Exchange::end() {
-  if (terms_.chunks) send("0\r\n\r\n", false);
+  if (options_.chunks) send("0\r\n\r\n", false);
   ended_ = true;
 }
 
 Transport& Exchange::hand_over() {
-  begun_ = true;
-  terms_.keep_alive = false;
+  started_ = true;
+  options_.keep_alive = false;
   return transport_;
 }
 
 bool Exchange::is_open() {
   if (broken_ || stopping_.load()) return false;
-  pollfd look{.fd = transport_.socket(), .events = POLLRDHUP, .revents = 0};
-  if (::poll(&look, 1, 0) > 0 && (look.revents & (POLLRDHUP | POLLHUP | POLLERR)) != 0) {
+  pollfd descriptor{.fd = transport_.socket(), .events = POLLRDHUP, .revents = 0};
+  if (::poll(&descriptor, 1, 0) > 0 &&
+      (descriptor.revents & (POLLRDHUP | POLLHUP | POLLERR)) != 0) {
     broken_ = true;
   }
   return !broken_;

@@ -38,10 +38,10 @@ struct Reply {
 class Exchange {
  public:
   // Bounds one wait for the socket; a stopping server is noticed after this.
-  static constexpr int kLookEveryMs = 100;
-  static constexpr int kSilenceMaxMs = 60'000;
+  static constexpr int kPollIntervalMs = 100;
+  static constexpr int kIdleTimeoutMs = 60'000;
 
-  struct Terms {
+  struct Options {
     // HTTP/1.1: a reply may come in chunks.
     bool chunks = true;
     bool keep_alive = true;
@@ -52,18 +52,18 @@ class Exchange {
     Caller caller = {};
   };
   // `socket` is connected and does not block. `stopping` outlives the exchange.
-  Exchange(int socket, Request request, const Terms& terms, const std::atomic<bool>& stopping)
-      : transport_(socket, terms.tls),
+  Exchange(int socket, Request request, const Options& options, const std::atomic<bool>& stopping)
+      : transport_(socket, options.tls),
         request_(std::move(request)),
-        terms_(terms),
+        options_(options),
         stopping_(stopping) {}
 
   [[nodiscard]] Request& request() { return request_; }
-  [[nodiscard]] const Terms& terms() const { return terms_; }
-  [[nodiscard]] const Caller& caller() const { return terms_.caller; }
+  [[nodiscard]] const Options& options() const { return options_; }
+  [[nodiscard]] const Caller& caller() const { return options_.caller; }
   // Whoever has sent the request has shown this login.
   void set_login(std::shared_ptr<const net::Login> login) {
-    terms_.caller.login = std::move(login);
+    options_.caller.login = std::move(login);
   }
 
   // The account that pays for this request. Set by Gate::admit(); its name is empty if the caller
@@ -93,9 +93,9 @@ class Exchange {
   [[nodiscard]] bool is_stopping() const { return stopping_.load(); }
   // False if nobody waits for the reply any more.
   [[nodiscard]] bool is_open();
-  [[nodiscard]] bool has_begun() const { return begun_; }
+  [[nodiscard]] bool has_started() const { return started_; }
   // The connection can serve another request.
-  [[nodiscard]] bool is_reusable() const { return !broken_ && ended_ && terms_.keep_alive; }
+  [[nodiscard]] bool is_reusable() const { return !broken_ && ended_ && options_.keep_alive; }
 
  private:
   bool send(std::string_view bytes, bool more);
@@ -105,9 +105,9 @@ class Exchange {
   // Declared before the request, so that it is released after the body is freed.
   net::Grant memory_;
   Request request_;
-  Terms terms_;
+  Options options_;
   const std::atomic<bool>& stopping_;
-  bool begun_ = false;
+  bool started_ = false;
   bool ended_ = false;
   bool broken_ = false;
 };

@@ -66,7 +66,7 @@ constexpr std::chrono::seconds kCheckClientEvery{1};
 constexpr std::chrono::seconds kConfirmMax{10};
 constexpr std::size_t kCallerNameMax = 100;
 // A head is read in small pieces, so that little of the body arrives before it has memory.
-constexpr std::size_t kHeadPieceBytes = 2048;
+constexpr std::size_t kHeadChunkBytes = 2048;
 // Thousands of tiny headers would take milliseconds of the I/O thread for each request.
 constexpr std::ptrdiff_t kHeadLinesMax = 256;
 // The memory of a parsed header, parameter or path segment, besides its text.
@@ -137,7 +137,7 @@ Result<void> parse(Parser& parser, std::string& input) {
   if (!error || error == beast::http::error::need_more) return {};
   if (error == beast::http::error::body_limit) {
     return fail(Errc::kTooLarge, fmt::format("the body is larger than {} bytes; send it in parts",
-                                             HttpDoor::kBodyBytesMax));
+                                             HttpServer::kBodyBytesMax));
   }
   return fail(Errc::kInvalidArgument, fmt::format("this is no valid HTTP: {}", error.message()));
 }
@@ -155,7 +155,7 @@ Result<void> take_head(Parser& parser, Request& request) {
 
 // Makes room for `more` bytes of a chunked body, whose capacity `memory` covers.
 Result<void> extend_body(std::string& body, std::size_t more, net::Grant& memory) {
-  const std::size_t needed = std::min(body.size() + more, HttpDoor::kBodyBytesMax);
+  const std::size_t needed = std::min(body.size() + more, HttpServer::kBodyBytesMax);
   if (needed <= body.capacity()) return {};
   const std::size_t capacity = std::max(2 * body.capacity(), needed);
   // Both buffers exist while the bytes are copied.
@@ -171,14 +171,14 @@ std::unexpected<Error> connection_lost() {
 
 // What the connections of a server share.
 struct ServerState {
-  const HttpDoorOptions options;
+  const HttpServerOptions options;
   const net::Budgets budgets;
   Application& application;
   const bool loopback = is_loopback(options.host);
   std::shared_ptr<TaskQueue> tasks{};
   std::atomic<bool> stopping = false;
   std::atomic<std::size_t> connections = 0;
-  Workers workers{budgets.workers.options().units + budgets.follows.options().units};
+  WorkerPool workers{budgets.workers.options().units + budgets.follows.options().units};
 };
 
 // Serves the requests of one connection, one after the other, on the I/O thread.
@@ -201,8 +201,8 @@ class HttpSession {
     }
     // True while the connection can serve another request.
     Result<bool> open = co_await self->choose_protocol();
-    for (auto patience = kFirstRequestMax; open && *open; patience = kIdleMax) {
-      open = co_await self->serve_request(Clock::now() + patience);
+    for (auto timeout = kFirstRequestMax; open && *open; timeout = kIdleMax) {
+      open = co_await self->serve_request(Clock::now() + timeout);
       self->parser_.reset();
       self->exchange_.reset();
     }
@@ -219,7 +219,7 @@ class HttpSession {
   // The first byte tells whether the client encrypts.
   asio::awaitable<Result<bool>> choose_protocol() {
     constexpr char kTlsHandshake = 0x16;
-    const HttpDoorOptions& options = server_.options;
+    const HttpServerOptions& options = server_.options;
     if (options.tls == nullptr) co_return true;
     const std::optional<char> first = co_await connection_->peek(Clock::now() + kFirstRequestMax);
     if (!first) co_return false;
@@ -257,8 +257,8 @@ class HttpSession {
 
   asio::awaitable<Result<void>> read_head(Clock::time_point deadline) {
     parser_ = std::make_unique<Parser>();
-    parser_->header_limit(HttpDoor::kHeaderBytesMax);
-    parser_->body_limit(HttpDoor::kBodyBytesMax);
+    parser_->header_limit(HttpServer::kHeaderBytesMax);
+    parser_->body_limit(HttpServer::kBodyBytesMax);
     std::string& input = connection_->input();
     head_bytes_ = 0;
     std::ptrdiff_t lines = 0;
@@ -275,28 +275,28 @@ class HttpSession {
             fmt::format("the request has too many headers; the limit is {} lines", kHeadLinesMax));
       }
       // Older versions of Beast apply their limit to each call.
-      if (step && head_bytes_ > HttpDoor::kHeaderBytesMax) {
+      if (step && head_bytes_ > HttpServer::kHeaderBytesMax) {
         step = fail(Errc::kInvalidArgument, "this is no valid HTTP: header limit exceeded");
       }
       if (!step || parser_->is_header_done()) co_return step;
       step = charge_head();
       if (!step) co_return step;
       // The parser scans an incomplete head again for each piece.
-      const std::size_t piece = std::max(kHeadPieceBytes, input.size());
-      const bool received = co_await connection_->receive(piece, deadline);
+      const std::size_t chunk = std::max(kHeadChunkBytes, input.size());
+      const bool received = co_await connection_->receive(chunk, deadline);
       if (!received) co_return connection_lost();
     }
   }
 
-  void begin_exchange(Exchange::Terms terms) {
-    terms.loopback = server_.loopback;
-    terms.tls = connection_->tls();
-    terms.caller = caller_;
+  void begin_exchange(Exchange::Options options) {
+    options.loopback = server_.loopback;
+    options.tls = connection_->tls();
+    options.caller = caller_;
     if (parser_) {
-      terms.caller.name = view_of(parser_->get()["User-Agent"]).substr(0, kCallerNameMax);
+      options.caller.name = view_of(parser_->get()["User-Agent"]).substr(0, kCallerNameMax);
     }
     exchange_ =
-        std::make_unique<Exchange>(connection_->socket(), Request(), terms, server_.stopping);
+        std::make_unique<Exchange>(connection_->socket(), Request(), options, server_.stopping);
   }
 
   // A connection belongs to the account of its latest request.
@@ -324,27 +324,27 @@ class HttpSession {
     const Result<void> charged = charge_head();
     if (!charged) co_return charged;
     // The users that this node knows may be out of date, so the request gets a second chance.
-    const auto answer = std::make_shared<std::optional<Result<void>>>();
+    const auto result = std::make_shared<std::optional<Result<void>>>();
     application.confirm(
         *exchange_, admitted.error(),
-        [answer, tasks = server_.tasks, wake = connection_->waker()](Result<void> current) {
-          tasks->post([answer, current = std::move(current)] { *answer = current; });
+        [result, tasks = server_.tasks, wake = connection_->waker()](Result<void> current) {
+          tasks->post([result, current = std::move(current)] { *result = current; });
           wake();
         });
-    co_await connection_->wait_until([&answer] { return answer->has_value(); },
+    co_await connection_->wait_until([&result] { return result->has_value(); },
                                      Clock::now() + kConfirmMax);
     admitted =
-        answer->value_or(fail(Errc::kUnavailable, "the rules of access cannot be looked up now"));
+        result->value_or(fail(Errc::kUnavailable, "the rules of access cannot be looked up now"));
     if (admitted) admitted = application.admit(*exchange_);
     if (!admitted) application.on_refusal(*exchange_, admitted.error());
     co_return admitted;
   }
 
   asio::awaitable<Result<void>> read_body_and_serve() {
-    const Clock::time_point begun = Clock::now();
-    Result<void> step = co_await acquire_body_memory(begun + HttpDoor::kWaitMax);
+    const Clock::time_point started = Clock::now();
+    Result<void> step = co_await acquire_body_memory(started + HttpServer::kWaitMax);
     // The time for sending the body does not count.
-    Clock::duration wait_max = HttpDoor::kWaitMax - (Clock::now() - begun);
+    Clock::duration wait_max = HttpServer::kWaitMax - (Clock::now() - started);
     if (step) step = co_await read_body();
     if (!step) co_return step;
     if (parser_->chunked()) settle_chunked_body();
@@ -416,7 +416,7 @@ class HttpSession {
       const Result<void> parsed = parse_body();
       if (!parsed || parser_->is_done()) co_return parsed;
       const bool received =
-          co_await connection_->receive(Transport::kPieceBytes, Clock::now() + kSilenceMax);
+          co_await connection_->receive(Transport::kChunkBytes, Clock::now() + kSilenceMax);
       if (!received) co_return connection_lost();
     }
   }
@@ -428,7 +428,7 @@ class HttpSession {
     }
     TRY(parse(*parser_, input));
     // The parser consumes a chunk header or the trailer only when it is complete.
-    if (input.size() > HttpDoor::kHeaderBytesMax) {
+    if (input.size() > HttpServer::kHeaderBytesMax) {
       return fail(Errc::kInvalidArgument, "this is no valid HTTP: a chunk header is too long");
     }
     return charge_head();
@@ -437,12 +437,12 @@ class HttpSession {
   // The socket belongs to the worker until it has replied.
   asio::awaitable<Result<void>> run_handler() {
     std::atomic<bool> done = false;
-    Workers::Task task = [this, &done, wake = connection_->waker()] {
+    WorkerPool::Task task = [this, &done, wake = connection_->waker()] {
       try {
         server_.application.serve(*exchange_);
       } catch (const std::exception& error) {
         const Error failed(Errc::kInternal, fmt::format("the request failed: {}", error.what()));
-        if (!exchange_->has_begun()) exchange_->reply(reply_to(failed));
+        if (!exchange_->has_started()) exchange_->reply(reply_to(failed));
       }
       done = true;
       wake();
@@ -465,7 +465,7 @@ class HttpSession {
     if (has_body) head += reply.body;
     bool sent = co_await connection_->send(head, deadline);
     if (sent && has_body) sent = co_await connection_->send(reply.static_body, deadline);
-    co_return sent && exchange_->terms().keep_alive;
+    co_return sent && exchange_->options().keep_alive;
   }
 
   ServerState& server_;
@@ -479,9 +479,9 @@ class HttpSession {
 
 }  // namespace
 
-class HttpDoor::Impl {
+class HttpServer::Impl {
  public:
-  Impl(HttpDoorOptions options, net::Budgets budgets, Application& application)
+  Impl(HttpServerOptions options, net::Budgets budgets, Application& application)
       : server_{.options = std::move(options),
                 .budgets = std::move(budgets),
                 .application = application} {
@@ -489,7 +489,7 @@ class HttpDoor::Impl {
   }
 
   Result<void> start() {
-    const HttpDoorOptions& options = server_.options;
+    const HttpServerOptions& options = server_.options;
     boost::system::error_code error;
     const auto found =
         tcp::resolver(io_).resolve(options.host == "localhost" ? "127.0.0.1" : options.host,
@@ -562,13 +562,13 @@ class HttpDoor::Impl {
   std::thread thread_;
 };
 
-HttpDoor::HttpDoor(HttpDoorOptions options, net::Budgets budgets, Application& application)
+HttpServer::HttpServer(HttpServerOptions options, net::Budgets budgets, Application& application)
     : impl_(std::make_unique<Impl>(std::move(options), std::move(budgets), application)) {}
-HttpDoor::~HttpDoor() { stop(); }
-Result<void> HttpDoor::start() { return impl_->start(); }
-std::uint16_t HttpDoor::port() const { return impl_->port(); }
-void HttpDoor::begin_stop() { impl_->begin_stop(); }
-void HttpDoor::stop() { impl_->stop(); }
-std::size_t HttpDoor::connections() const { return impl_->connections(); }
+HttpServer::~HttpServer() { stop(); }
+Result<void> HttpServer::start() { return impl_->start(); }
+std::uint16_t HttpServer::port() const { return impl_->port(); }
+void HttpServer::begin_stop() { impl_->begin_stop(); }
+void HttpServer::stop() { impl_->stop(); }
+std::size_t HttpServer::connections() const { return impl_->connections(); }
 
 }  // namespace lignum::server::http

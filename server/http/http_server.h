@@ -19,7 +19,7 @@
 
 namespace lignum::server::http {
 
-struct HttpDoorOptions {
+struct HttpServerOptions {
   std::string host = "127.0.0.1";
   std::uint16_t port = 7402;  // 0: any free one
   // For HTTPS on the same port; outlives the door. Null: none.
@@ -61,7 +61,7 @@ class Application {
 // Only the last step occupies a thread. Everything that a request holds belongs to its account, so
 // slow or greedy clients use up only their own share. Requests that a web page of another site
 // sends are refused, because any page can reach the local machine.
-class HttpDoor {
+class HttpServer {
  public:
   static constexpr std::size_t kHeaderBytesMax = std::size_t{64} << 10;
   static constexpr std::size_t kBodyBytesMax = std::size_t{64} << 20;
@@ -69,11 +69,11 @@ class HttpDoor {
   static constexpr std::chrono::seconds kWaitMax{30};
 
   // `application` outlives the door.
-  HttpDoor(HttpDoorOptions options, net::Budgets budgets, Application& application);
+  HttpServer(HttpServerOptions options, net::Budgets budgets, Application& application);
   // Calls stop().
-  ~HttpDoor();
-  HttpDoor(const HttpDoor&) = delete;
-  HttpDoor& operator=(const HttpDoor&) = delete;
+  ~HttpServer();
+  HttpServer(const HttpServer&) = delete;
+  HttpServer& operator=(const HttpServer&) = delete;
 
   // kUnavailable names the address and the problem.
   [[nodiscard]] Result<void> start();

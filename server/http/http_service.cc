@@ -41,16 +41,16 @@ namespace lignum::server::http {
 namespace {
 
 // A group that hangs is not waited for: the reply lacks what it would say.
-constexpr std::chrono::seconds kNodeAnswersWithin{5};
+constexpr std::chrono::seconds kNodeTimeout{5};
 // How often a waiting request checks whether the node stops.
-constexpr std::chrono::milliseconds kLookEvery{100};
+constexpr std::chrono::milliseconds kPollInterval{100};
 
-wire::Response ask(const ServiceContext& node, const Caller& caller, wire::Request request) {
-  const auto answer = std::make_shared<std::promise<wire::Response>>();
-  auto future = answer->get_future();
+wire::Response call_local(const ServiceContext& node, const Caller& caller, wire::Request request) {
+  const auto result = std::make_shared<std::promise<wire::Response>>();
+  auto future = result->get_future();
   dispatch(node, {.request = std::move(request), .payload = {}, .caller = caller},
-           [answer](Answer replied) { answer->set_value(std::move(replied.response)); });
-  if (future.wait_for(kNodeAnswersWithin) != std::future_status::ready) return {};
+           [result](ServiceReply replied) { result->set_value(std::move(replied.response)); });
+  if (future.wait_for(kNodeTimeout) != std::future_status::ready) return {};
   return future.get();
 }
 
@@ -92,7 +92,7 @@ Result<void> wait_for_memory(const net::Budget& pool, Exchange& exchange, net::M
   {
     const MutexLock lock(signal->mutex);
     while (!grant.ready() && exchange.is_open() && std::chrono::steady_clock::now() < deadline) {
-      signal->changed.wait_until(signal->mutex, std::chrono::steady_clock::now() + kLookEvery);
+      signal->changed.wait_until(signal->mutex, std::chrono::steady_clock::now() + kPollInterval);
     }
   }
   if (!grant.ready()) return std::unexpected(pool.exhausted());
@@ -104,38 +104,38 @@ Result<void> wait_for_memory(const net::Budget& pool, Exchange& exchange, net::M
 
 class HttpService::Impl final : public Application {
  public:
-  explicit Impl(Parts parts)
-      : parts_(std::move(parts)), door_(parts_.door, parts_.node.budgets, *this) {}
+  explicit Impl(Deps deps)
+      : deps_(std::move(deps)), server_(deps_.server, deps_.node.budgets, *this) {}
 
   Result<void> start() {
     // Connects, and learns the node's state, before the first request comes.
     on_tick();
-    refreshed_.wait_for(kNodeAnswersWithin);
-    TRY(door_.start());
+    refreshed_.wait_for(kNodeTimeout);
+    TRY(server_.start());
     started_ = true;
     return {};
   }
   void stop() {
     // Requests that wait for other nodes end, too.
-    door_.begin_stop();
+    server_.begin_stop();
     if (started_) clients_.cancel();
-    door_.stop();
+    server_.stop();
   }
-  [[nodiscard]] std::uint16_t port() const { return door_.port(); }
+  [[nodiscard]] std::uint16_t port() const { return server_.port(); }
   void on_tick() {
     static_cast<void>(clients_.now());
     refresh_readiness();
   }
 
-  [[nodiscard]] bool requires_login() const override { return gate_.requires_login(); }
+  [[nodiscard]] bool requires_login() const override { return authenticator_.requires_login(); }
   Result<void> admit(Exchange& exchange) override {
-    return gate_.admit(exchange, right_for(exchange.request()));
+    return authenticator_.admit(exchange, required_permission(exchange.request()));
   }
   void confirm(const Exchange& exchange, Error refusal, Confirmed confirmed) override {
-    gate_.confirm(exchange.caller(), std::move(refusal), std::move(confirmed));
+    authenticator_.confirm(exchange.caller(), std::move(refusal), std::move(confirmed));
   }
   void on_refusal(Exchange& exchange, const Error& refusal) override {
-    parts_.log.note_refusal(exchange.caller(), action_of(exchange.request()), refusal);
+    deps_.log.note_refusal(exchange.caller(), action_of(exchange.request()), refusal);
   }
   std::optional<Reply> serve_inline(Exchange& exchange) override {
     return serve_public(exchange.request(), *readiness_, !exchange.account().name.empty());
@@ -150,24 +150,24 @@ class HttpService::Impl final : public Application {
         refreshed_.wait_for(std::chrono::seconds(0)) != std::future_status::ready) {
       return;
     }
-    const auto asked = Readiness::Clock::now();
+    const auto requested = Readiness::Clock::now();
     wire::Request request;
     request.mutable_routing();
-    const wire::Response routing = ask(parts_.node, Caller::node(), request);
+    const wire::Response routing = call_local(deps_.node, Caller::node(), request);
     request.mutable_stat();
     std::promise<void> done;
     refreshed_ = done.get_future();
-    dispatch(parts_.node, {.request = std::move(request), .payload = {}, .caller = Caller::node()},
-             [readiness = readiness_, routing, asked,
-              done = std::move(done)](const Answer& answer) mutable {
-               const wire::Response& response = answer.response;
+    dispatch(deps_.node, {.request = std::move(request), .payload = {}, .caller = Caller::node()},
+             [readiness = readiness_, routing, requested,
+              done = std::move(done)](const ServiceReply& result) mutable {
+               const wire::Response& response = result.response;
                if (response.has_stat())
-                 readiness->update(routing.routing(), response.stat(), asked);
+                 readiness->update(routing.routing(), response.stat(), requested);
                done.set_value();
              });
   }
 
-  Reply refuse_by_rate(RateLimits::Flow flow, std::int64_t wait_us) {
+  Reply enforce_rate_quota(RateLimits::Flow flow, std::int64_t wait_us) {
     if (flow == RateLimits::Flow::kWrite) ++rejections_.rate_limited_requests;
     const std::int64_t seconds = (wait_us + 999'999) / 1'000'000;
     Reply reply =
@@ -180,55 +180,56 @@ class HttpService::Impl final : public Application {
   // Counts nothing: admit_write() counts writes, and reads are counted where they are read.
   [[nodiscard]] bool is_within_rate(Exchange& exchange) {
     using Flow = RateLimits::Flow;
-    const bool writes = right_for(exchange.request()) == Right::kWrite;
+    const bool writes = required_permission(exchange.request()) == Permission::kWrite;
     const Flow flow = writes ? Flow::kWrite : Flow::kRead;
-    const std::int64_t wait_us = admit_bytes(parts_.node, exchange.caller(), flow, 0);
+    const std::int64_t wait_us = admit_bytes(deps_.node, exchange.caller(), flow, 0);
     if (wait_us <= (writes ? kWriteDelayMaxUs : 0)) return true;
-    exchange.reply(refuse_by_rate(flow, wait_us));
+    exchange.reply(enforce_rate_quota(flow, wait_us));
     return false;
   }
 
   // See Backend::admit_write. A write is admitted as a whole, so the rate never splits it.
   [[nodiscard]] std::optional<Reply> admit_write(Exchange& exchange, std::uint64_t bytes) {
-    const std::int64_t wait_us = admit_bytes(parts_.node, exchange.caller(),
+    const std::int64_t wait_us = admit_bytes(deps_.node, exchange.caller(),
                                              RateLimits::Flow::kWrite, bytes, kWriteDelayMaxUs);
-    if (wait_us > kWriteDelayMaxUs) return refuse_by_rate(RateLimits::Flow::kWrite, wait_us);
+    if (wait_us > kWriteDelayMaxUs) return enforce_rate_quota(RateLimits::Flow::kWrite, wait_us);
     std::chrono::milliseconds left((wait_us + 999) / 1000);
-    for (; left.count() > 0; left -= kLookEvery) {
+    for (; left.count() > 0; left -= kPollInterval) {
       if (exchange.is_stopping()) {
         return reply_to(Error(Errc::kShuttingDown, "the node is stopping; use another node"));
       }
-      pause_for(std::min(left, kLookEvery));
+      interruptible_sleep(std::min(left, kPollInterval));
     }
     return std::nullopt;
   }
 
   void serve_caller(Exchange& exchange) {
-    const Router& router = parts_.node.router;
+    const Router& router = deps_.node.router;
     const auto& login = exchange.caller().login;
     if (login) note_key_use(router, *router.users(), *login);
-    const Strangers::Visit visit(parts_.strangers, login ? "" : exchange.caller().address);
+    const UnauthenticatedClients::ActiveRequest visit(deps_.unauthenticated,
+                                                      login ? "" : exchange.caller().address);
     if (!is_within_rate(exchange)) return;
-    const net::Budget& pool = parts_.node.budgets.memory;
+    const net::Budget& pool = deps_.node.budgets.memory;
     net::MemoryMeter memory(exchange.memory(), {.used = received_bytes(exchange.request()),
                                                 .limit = rounded_limit(pool)});
-    const auto deadline = std::chrono::steady_clock::now() + HttpDoor::kWaitMax;
-    QueryWatch watch(parts_.node, exchange, parts_.query_time);
-    UserClient client(clients_.now(), gate_, exchange.caller(), memory, watch);
+    const auto deadline = std::chrono::steady_clock::now() + HttpServer::kWaitMax;
+    QueryWatchdog watchdog(deps_.node, exchange, deps_.query_time);
+    UserClient client(clients_.now(), authenticator_, exchange.caller(), memory, watchdog);
     http::serve(
         {.client = client,
          .streams = streams_,
          .recent_lines = recent_lines_,
          .cluster = cluster_,
          .consumers = consumers_,
-         .ask_node =
+         .call_node =
              [this](const Caller& caller, wire::Request request) {
-               return ask(parts_.node, caller, std::move(request));
+               return call_local(deps_.node, caller, std::move(request));
              },
-         .gate = gate_,
-         .latencies = parts_.latencies,
-         .log = parts_.log,
-         .connections = [this] { return door_.connections(); },
+         .authenticator = authenticator_,
+         .latencies = deps_.latencies,
+         .log = deps_.log,
+         .connections = [this] { return server_.connections(); },
          .memory = memory,
          .wait_for_memory = [&] { return wait_for_memory(pool, exchange, memory, deadline); },
          .admit_write = [&](std::uint64_t bytes) { return admit_write(exchange, bytes); },
@@ -236,23 +237,23 @@ class HttpService::Impl final : public Application {
         exchange);
   }
 
-  const Parts parts_;
-  InnerClients& clients_{parts_.clients};
-  const Gate gate_{parts_.node, parts_.host_names};
-  KnownStreams streams_{parts_.log};
+  const Deps deps_;
+  InternalClients& clients_{deps_.clients};
+  const Authenticator authenticator_{deps_.node, deps_.host_names};
+  KnownStreams streams_{deps_.log};
   RecentLines recent_lines_;
   Rejections rejections_;
   ClusterState cluster_{clients_};
-  ConsumerLags consumers_{parts_.node.router, clients_};
+  ConsumerLags consumers_{deps_.node.router, clients_};
   // Shared with the request that refreshes it, which may outlive the service.
   const std::shared_ptr<Readiness> readiness_ = std::make_shared<Readiness>();
   std::future<void> refreshed_;
-  HttpDoor door_;
+  HttpServer server_;
   // The node continues without HTTP if it cannot start, and then still needs the clients.
   bool started_ = false;
 };
 
-HttpService::HttpService(Parts parts) : impl_(std::make_unique<Impl>(std::move(parts))) {}
+HttpService::HttpService(Deps deps) : impl_(std::make_unique<Impl>(std::move(deps))) {}
 HttpService::~HttpService() { stop(); }
 Result<void> HttpService::start() { return impl_->start(); }
 std::uint16_t HttpService::port() const { return impl_->port(); }

@@ -22,21 +22,21 @@ namespace lignum::server::http {
 // the one way to the records (docs/design/0014-http.md).
 class HttpService {
  public:
-  struct Parts {
-    HttpDoorOptions door;
+  struct Deps {
+    HttpServerOptions server;
     // These outlive the service. After a start, stop() cancels the clients.
-    InnerClients& clients;
+    InternalClients& clients;
     const ServiceContext& node;
     const Latencies& latencies;
-    Strangers& strangers;
+    UnauthenticatedClients& unauthenticated;
     AccessLog& log;
     // The names of this node; see Gate.
     std::vector<std::string> host_names;
-    // The setting limits.query_time; see QueryWatch.
+    // The setting limits.query_time; see QueryWatchdog.
     std::chrono::milliseconds query_time;
   };
 
-  explicit HttpService(Parts parts);
+  explicit HttpService(Deps deps);
   // Calls stop().
   ~HttpService();
   HttpService(const HttpService&) = delete;

@@ -127,12 +127,12 @@ PartList part_list(const json::value& object, std::string_view where,
   constexpr std::size_t kShownBytesMax = 256;
   const json::object* const members = object.if_object();
   if (members == nullptr) {
-    return {.trouble = fmt::format("a part of '{}' is not an object", where), .lost = 1};
+    return {.error_message = fmt::format("a part of '{}' is not an object", where), .lost = 1};
   }
   const json::value* const list = find_member(object, names);
   const bool has_list = list != nullptr && list->is_array();
   if (list != nullptr && !has_list && !list->is_null()) {
-    return {.trouble = fmt::format("'{}' is not a list", *names.begin()), .lost = 1};
+    return {.error_message = fmt::format("'{}' is not a list", *names.begin()), .lost = 1};
   }
   PartList found;
   if (has_list) found.parts = list->get_array();
@@ -142,11 +142,11 @@ PartList part_list(const json::value& object, std::string_view where,
     const bool known = &member.value() == list || std::ranges::find(others, name) != others.end();
     if (known || (has_list && more == nullptr)) continue;
     found.lost += more == nullptr ? 1 : more->size();
-    if (!found.trouble.empty()) continue;
-    const std::string place = where.empty() ? "" : fmt::format(" in '{}'", where);
-    found.trouble =
+    if (!found.error_message.empty()) continue;
+    const std::string location = where.empty() ? "" : fmt::format(" in '{}'", where);
+    found.error_message =
         fmt::format("'{}'{} is unknown; records are expected in '{}'",
-                    name.substr(0, utf8_boundary(name, kShownBytesMax)), place, *names.begin());
+                    name.substr(0, utf8_boundary(name, kShownBytesMax)), location, *names.begin());
   }
   return found;
 }
@@ -186,13 +186,13 @@ std::optional<std::int64_t> integer_of(const json::value* value) {
   return error == std::errc{} && rest == end ? std::optional(number) : std::nullopt;
 }
 
-SentTime time_of(const json::value* value) {
+PushTime time_of(const json::value* value) {
   if (value == nullptr || value->is_null()) return {};
   const auto number = integer_of(value);
   if (number == 0) return {};
   // A double, which numbers of any unit are read as, has not enough digits.
-  constexpr std::int64_t kLeastNs = 100'000'000'000'000'000;
-  if (number >= kLeastNs) return {.ns = number};
+  constexpr std::int64_t kMinNs = 100'000'000'000'000'000;
+  if (number >= kMinNs) return {.ns = number};
   std::string text = number ? std::to_string(*number) : text_of(*value);
   // Only dates without a year depend on the current time.
   const auto time = storage::read_time(text, 0);

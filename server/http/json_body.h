@@ -47,7 +47,7 @@ struct PartList {
   // Empty if the object does not have it.
   std::span<const boost::json::value> parts = {};
   // Describes members of the object that are not understood and may hold records. Empty if none.
-  std::string trouble = {};
+  std::string error_message = {};
   // How many records they may hold.
   std::uint64_t lost = 0;
 };
@@ -70,11 +70,11 @@ struct PartList {
 
 // A time that should be nanoseconds since 1970. Other units and dates are understood, too, because
 // people write them. 0 and null are no time.
-struct SentTime {
+struct PushTime {
   std::optional<std::int64_t> ns = std::nullopt;
   // What was sent, if it is not understood.
   std::string unknown = {};
 };
-[[nodiscard]] SentTime time_of(const boost::json::value* value);
+[[nodiscard]] PushTime time_of(const boost::json::value* value);
 
 }  // namespace lignum::server::http

@@ -113,23 +113,23 @@ int clamped(std::size_t size) {
 
 }  // namespace
 
-WireReader::WireReader(std::string_view message)
+ProtoReader::ProtoReader(std::string_view message)
     : in_(reinterpret_cast<const std::uint8_t*>(message.data()), clamped(message.size())) {}
 
-bool WireReader::next() {
+bool ProtoReader::next() {
   const std::uint32_t tag = in_.ReadTag();
   if (tag == 0) {
-    damaged_ = damaged_ || !in_.ConsumedEntireMessage();
+    corrupt_ = corrupt_ || !in_.ConsumedEntireMessage();
     return false;
   }
   number_ = 0;
   bytes_ = {};
   field_ = static_cast<int>(tag >> 3U);
-  damaged_ = field_ == 0 || !read_value(tag & 7U);
-  return !damaged_;
+  corrupt_ = field_ == 0 || !read_value(tag & 7U);
+  return !corrupt_;
 }
 
-bool WireReader::read_value(std::uint32_t wire_type) {
+bool ProtoReader::read_value(std::uint32_t wire_type) {
   if (wire_type == kVarint) return in_.ReadVarint64(&number_);
   if (wire_type == kFixed64) return in_.ReadLittleEndian64(&number_);
   std::uint32_t small = 0;

@@ -23,19 +23,19 @@ void append_json(std::string_view text, std::string& out);
 // Generated classes would need a hundred times the memory of a body that consists of empty
 // messages, and refuse a whole request because one attribute is damaged.
 
-//     WireReader in(message);
+//     ProtoReader in(message);
 //     while (in.next()) {
 //       if (in.field() == 5) body = in.bytes();
 //     }
-class WireReader {
+class ProtoReader {
  public:
   // `message` must outlive the reader.
-  explicit WireReader(std::string_view message);
+  explicit ProtoReader(std::string_view message);
 
   // Moves to the next field. False at the end, and at the first byte that is not protobuf.
   [[nodiscard]] bool next();
   // True if next() stopped before the end.
-  [[nodiscard]] bool damaged() const { return damaged_; }
+  [[nodiscard]] bool corrupt() const { return corrupt_; }
 
   [[nodiscard]] int field() const { return field_; }
   // The bits of a number; 0 for strings and messages.
@@ -50,7 +50,7 @@ class WireReader {
   int field_ = 0;
   std::uint64_t number_ = 0;
   std::string_view bytes_;
-  bool damaged_ = false;
+  bool corrupt_ = false;
 };
 
 }  // namespace lignum::server::http

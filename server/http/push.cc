@@ -63,13 +63,13 @@ class ContentAppend {
 
   // All records are added before the first batch is sent. Those over the size limit are stored in
   // parts.
-  void add(SentRecord record);
+  void add(PushRecord record);
   // Leaves out the lines that were appended before and still exist. `name` is that of the stream.
   [[nodiscard]] Result<void> skip_known(Client& client, const std::string& name);
 
   // Sends the next batch; returns false if there is none. The one before it has its outcome.
   // Batches that only have skipped lines are not sent.
-  [[nodiscard]] Result<bool> send(net::AskingClient& client);
+  [[nodiscard]] Result<bool> send(net::AdminClient& client);
   // Blocks until the batch has its outcome.
   [[nodiscard]] Result<void> wait();
   // The number of records that are known to be in the log.
@@ -82,7 +82,7 @@ class ContentAppend {
   struct Line {
     Record record;
     // A hash of the record as it was sent.
-    std::uint64_t print = 0;
+    std::uint64_t fingerprint = 0;
     bool skipped = false;
   };
 
@@ -99,7 +99,7 @@ class ContentAppend {
 };
 
 // Equal only for records with the same time, level, text and fields.
-std::uint64_t print_of(StreamId stream, const SentRecord& sent) {
+std::uint64_t fingerprint_of(StreamId stream, const PushRecord& sent) {
   std::string all;
   const auto add = [&all](std::string_view part) {
     all += fmt::format("{}:", part.size());
@@ -116,12 +116,13 @@ std::uint64_t print_of(StreamId stream, const SentRecord& sent) {
   return XXH3_64bits(all.data(), all.size());
 }
 
-void ContentAppend::add(SentRecord record) {
-  std::uint64_t print = print_of(stream_.id, record);
-  if (lines_.empty()) shard_ = ShardNumber(static_cast<std::uint32_t>(print % stream_.shards));
-  ingest::RecordParts parts(fmt::format("{:x}", print));
+void ContentAppend::add(PushRecord record) {
+  std::uint64_t fingerprint = fingerprint_of(stream_.id, record);
+  if (lines_.empty())
+    shard_ = ShardNumber(static_cast<std::uint32_t>(fingerprint % stream_.shards));
+  ingest::RecordSplitter parts(fmt::format("{:x}", fingerprint));
   for (Record& part : parts.cut(std::move(record.record), {})) {
-    lines_.push_back({.record = std::move(part), .print = print++});
+    lines_.push_back({.record = std::move(part), .fingerprint = fingerprint++});
   }
 }
 
@@ -129,47 +130,47 @@ Result<void> ContentAppend::skip_known(Client& client, const std::string& name) 
   if (recent_ == nullptr) return {};
   std::optional<StreamDescription> stream;
   for (Line& line : lines_) {
-    const auto place = recent_->find(stream_.id, line.print);
-    if (!place) continue;
+    const auto position = recent_->find(stream_.id, line.fingerprint);
+    if (!position) continue;
     if (!stream) {
       TRY_ASSIGN(described, client.describe_stream(name));
       stream = std::move(described);
     }
     // Retention or a trim may have deleted it, or the whole stream is a new one.
-    line.skipped =
-        stream->id == stream_.id &&
-        std::ranges::any_of(stream->shards, [&place](const auto& shard) {
-          return shard.number == place->shard && !shard.unavailable && shard.start <= place->offset;
-        });
+    line.skipped = stream->id == stream_.id &&
+                   std::ranges::any_of(stream->shards, [&position](const auto& shard) {
+                     return shard.number == position->shard && !shard.unavailable &&
+                            shard.start <= position->offset;
+                   });
   }
   return {};
 }
 
-Result<bool> ContentAppend::send(net::AskingClient& client) {
+Result<bool> ContentAppend::send(net::AdminClient& client) {
   BatchBuilder builder;
-  std::vector<std::uint64_t> prints;
+  std::vector<std::uint64_t> fingerprints;
   while (builder.empty() && end_ < lines_.size()) {
-    prints.clear();
+    fingerprints.clear();
     begin_ = end_;
     // The same lines as in the first attempt, whatever is skipped.
     for (std::size_t bytes = 0; end_ < lines_.size() && bytes < kBatchBytes; ++end_) {
       const Line& line = lines_[end_];
       if (!line.skipped) TRY(add_record(builder, line.record));
-      prints.push_back(line.print);
+      fingerprints.push_back(line.fingerprint);
       bytes += bytes_of(line.record);
     }
   }
   if (builder.empty()) return false;
-  const std::uint64_t hash =
-      XXH3_64bits_withSeed(prints.data(), prints.size() * sizeof(std::uint64_t), begin_);
+  const std::uint64_t hash = XXH3_64bits_withSeed(
+      fingerprints.data(), fingerprints.size() * sizeof(std::uint64_t), begin_);
   const ProducerId id(kContentIds.value() | static_cast<std::int64_t>(hash >> 2U));
-  TRY_ASSIGN(batch, builder.build(ProducerStamp{.id = id}, Codec::kNone));
+  TRY_ASSIGN(batch, builder.build(ProducerInfo{.id = id}, Codec::kNone));
   const ShardKey shard{.stream = stream_.id, .shard = shard_};
   wire::Request request;
   request.mutable_append()->set_stream(shard.stream.value());
   request.mutable_append()->set_shard(shard.shard.value());
-  reply_ = client.begin_to_ask(std::move(request), shard, net::Retry::kIdempotent,
-                               Payload(std::move(batch)));
+  reply_ = client.send_request_async(std::move(request), shard, net::Retry::kIdempotent,
+                                     Payload(std::move(batch)));
   return true;
 }
 
@@ -177,17 +178,17 @@ Result<void> ContentAppend::wait() {
   const net::CallResult reply = reply_.get();
   if (reply.error) return std::unexpected(*reply.error);
   appended_ = end_;
-  const RecentLines::Place place{.stream = stream_.id,
-                                 .shard = shard_,
-                                 .offset = Offset(reply.response.append().base_offset())};
+  const RecentLines::Position position{.stream = stream_.id,
+                                       .shard = shard_,
+                                       .offset = Offset(reply.response.append().base_offset())};
   for (std::size_t i = begin_; recent_ != nullptr && i < end_; ++i) {
-    if (!lines_[i].skipped) recent_->add(lines_[i].print, place);
+    if (!lines_[i].skipped) recent_->add(lines_[i].fingerprint, position);
   }
   return {};
 }
 
 // Puts the tenant, and the part of the time that is finer than a millisecond, before the fields.
-void stamp(const std::optional<std::string>& tenant, SentRecord& sent) {
+void tag_tenant(const std::optional<std::string>& tenant, PushRecord& sent) {
   constexpr std::int64_t kPerMs = 1'000'000;
   if (tenant) set_tenant(*tenant, sent.record);
   if (!sent.time_ns || *sent.time_ns < 0) return;
@@ -200,28 +201,28 @@ void stamp(const std::optional<std::string>& tenant, SentRecord& sent) {
 
 // Fields that leave no room for the message become a part of it, which may be stored in parts.
 // Those of stamp() stay.
-void make_room(Record& record) {
-  if (ingest::RecordParts::check(record)) return;
-  std::size_t kept = 0;
+void reserve_capacity(Record& record) {
+  if (ingest::RecordSplitter::check(record)) return;
+  std::size_t retained = 0;
   for (const std::string_view name : {kNanosHeader, kTenantField}) {
-    const bool stamped = kept < record.fields.size() && record.fields[kept].name == name &&
-                         record.fields[kept].value.size() <= kTenantBytesMax;
-    if (stamped) ++kept;
+    const bool tagged = retained < record.fields.size() && record.fields[retained].name == name &&
+                        record.fields[retained].value.size() <= kTenantBytesMax;
+    if (tagged) ++retained;
   }
-  for (const Field& field : std::span(record.fields).subspan(kept)) {
+  for (const Field& field : std::span(record.fields).subspan(retained)) {
     const std::string line = "\n" + field.name + "=" + field.value;
     const std::vector<std::byte> bytes = to_bytes(line);
     record.value.insert(record.value.end(), bytes.begin(), bytes.end());
   }
-  record.fields.resize(kept);
+  record.fields.resize(retained);
 }
 
 using Streams = std::map<std::string, KnownStream, std::less<>>;
 
-AppendRun::Outcome append_new(const Backend& backend, std::vector<SentRecord> records) {
+AppendRun::Outcome append_new(const Backend& backend, std::vector<PushRecord> records) {
   AppendRun run(backend.client);
-  ingest::RecordParts parts(writer_name());
-  for (SentRecord& sent : records) {
+  ingest::RecordSplitter parts(writer_name());
+  for (PushRecord& sent : records) {
     for (const Record& part : parts.cut(std::move(sent.record), {})) run.add(sent.stream, part);
   }
   return run.wait();
@@ -248,7 +249,7 @@ Result<void> append_together(UserClient& client, std::span<ContentAppend> stream
 }
 
 AppendRun::Outcome append_repeatable(const Backend& backend, const Streams& streams,
-                                     std::vector<SentRecord> records, RecentLines* recent) {
+                                     std::vector<PushRecord> records, RecentLines* recent) {
   constexpr std::size_t kTogetherMax = 16;
   std::vector<ContentAppend> appends;
   std::map<std::string, std::size_t, std::less<>> numbers;
@@ -256,10 +257,10 @@ AppendRun::Outcome append_repeatable(const Backend& backend, const Streams& stre
     numbers.emplace(name, appends.size());
     appends.emplace_back(stream, recent);
   }
-  for (SentRecord& sent : records) appends[numbers.at(sent.stream)].add(std::move(sent));
+  for (PushRecord& sent : records) appends[numbers.at(sent.stream)].add(std::move(sent));
   for (const auto& [name, number] : numbers) {
     const auto skipped = appends[number].skip_known(backend.client, name);
-    if (!skipped) return {.places = {}, .error = skipped.error()};
+    if (!skipped) return {.positions = {}, .error = skipped.error()};
   }
   AppendRun::Outcome outcome;
   for (std::size_t i = 0; i < appends.size() && !outcome.error; i += kTogetherMax) {
@@ -274,9 +275,9 @@ AppendRun::Outcome append_repeatable(const Backend& backend, const Streams& stre
 // Appends the records of a request to their streams. Records over the size limit are stored in
 // parts. A repeatable batch is appended once, however often it is sent; with `recent`, so is each
 // of its lines, as far as this node remembers them.
-AppendRun::Outcome append_sent(const Backend& backend, const Streams& streams, SentBatch batch,
+AppendRun::Outcome append_sent(const Backend& backend, const Streams& streams, PushBatch batch,
                                RecentLines* recent) {
-  for (SentRecord& sent : batch.records) make_room(sent.record);
+  for (PushRecord& sent : batch.records) reserve_capacity(sent.record);
   AppendRun::Outcome outcome =
       batch.repeatable ? append_repeatable(backend, streams, std::move(batch.records), recent)
                        : append_new(backend, std::move(batch.records));
@@ -309,10 +310,10 @@ std::string describe_rejected(const RejectedStreams& rejected) {
 // would be rejected again on a retry are removed from the batch and counted in `batch.refused`:
 // agents drop a request after a 4xx status, and with it the records of all its other streams.
 // Fails if a retry may help, or if no record is left.
-Result<Streams> resolve_streams(const Backend& backend, Exchange& exchange, SentBatch& batch) {
+Result<Streams> resolve_streams(const Backend& backend, Exchange& exchange, PushBatch& batch) {
   Streams streams;
   RejectedStreams rejected;
-  for (const SentRecord& sent : batch.records) {
+  for (const PushRecord& sent : batch.records) {
     if (streams.contains(sent.stream) || rejected.contains(sent.stream)) continue;
     const auto stream = backend.streams.find(sent.stream, true, backend.client);
     if (stream) {
@@ -327,15 +328,15 @@ Result<Streams> resolve_streams(const Backend& backend, Exchange& exchange, Sent
     rejected.emplace(sent.stream, stream.error());
   }
   if (rejected.empty()) return streams;
-  batch.refused += std::erase_if(batch.records, [&](const SentRecord& sent) {
+  batch.refused += std::erase_if(batch.records, [&](const PushRecord& sent) {
     const auto found = rejected.find(sent.stream);
     if (found == rejected.end()) return false;
     const bool forbidden = found->second.code() == Errc::kPermissionDenied;
     ++(forbidden ? backend.rejections.forbidden_records : backend.rejections.invalid_records);
     return true;
   });
-  batch.trouble += (batch.trouble.empty() ? "" : "; ") + describe_rejected(rejected);
-  if (streams.empty()) return fail(rejected.begin()->second.code(), batch.trouble);
+  batch.error_message += (batch.error_message.empty() ? "" : "; ") + describe_rejected(rejected);
+  if (streams.empty()) return fail(rejected.begin()->second.code(), batch.error_message);
   return streams;
 }
 
@@ -361,23 +362,23 @@ Result<std::optional<std::string>> chosen_stream(const Request& request) {
   return name;
 }
 
-using ReadBody = Result<SentBatch> (*)(std::string_view body, Encoding encoding,
+using ReadBody = Result<PushBatch> (*)(std::string_view body, Encoding encoding,
                                        std::optional<std::string_view> stream,
                                        net::MemoryMeter& memory);
 
-Result<SentBatch> read_request(const Request& request, Encoding encoding, ReadBody read,
+Result<PushBatch> read_request(const Request& request, Encoding encoding, ReadBody read,
                                net::MemoryMeter& memory) {
   TRY(request.check_parameters({}));
   TRY_ASSIGN(stream, chosen_stream(request));
   TRY_ASSIGN(tenant, writing_tenant(request));
   Content content(memory);
-  TRY_ASSIGN(body, content.decode(request, HttpDoor::kBodyBytesMax));
+  TRY_ASSIGN(body, content.decode(request, HttpServer::kBodyBytesMax));
   auto batch = read(body, encoding, stream, memory);
   if (batch) {
     // For the two fields of stamp().
-    const std::size_t stamp_bytes = 2 * (sizeof(Field) + tenant.value_or("").size());
-    TRY(memory.add(batch->records.size() * stamp_bytes));
-    for (SentRecord& sent : batch->records) stamp(tenant, sent);
+    const std::size_t tenant_tag_bytes = 2 * (sizeof(Field) + tenant.value_or("").size());
+    TRY(memory.add(batch->records.size() * tenant_tag_bytes));
+    for (PushRecord& sent : batch->records) tag_tenant(tenant, sent);
   }
   if (batch || encoding == Encoding::kJson || !body.starts_with('{')) return batch;
   return fail(batch.error().code(),
@@ -390,7 +391,7 @@ struct PushOutcome {
   std::uint64_t appended = 0;
   // Otherwise all records are appended, except for these. `trouble` says why.
   std::uint64_t rejected = 0;
-  std::string trouble{};
+  std::string error_message{};
   // Set if the user is above its write rate. Nothing was appended.
   std::optional<Reply> refusal{};
 };
@@ -404,9 +405,9 @@ PushOutcome append_push(const Backend& backend, Exchange& exchange, Encoding enc
   const auto streams = resolve_streams(backend, exchange, *batch);
   if (!streams) return {.error = streams.error()};
   std::uint64_t bytes = 0;
-  for (const SentRecord& sent : batch->records) bytes += quota_bytes_of(sent.record);
+  for (const PushRecord& sent : batch->records) bytes += quota_bytes_of(sent.record);
   if (auto refusal = backend.admit_write(bytes)) return {.refusal = std::move(refusal)};
-  PushOutcome outcome{.rejected = batch->refused, .trouble = batch->trouble};
+  PushOutcome outcome{.rejected = batch->refused, .error_message = batch->error_message};
   const AppendRun::Outcome appended = append_sent(backend, *streams, *std::move(batch), recent);
   outcome.error = appended.error;
   outcome.appended = appended.appended;
@@ -415,7 +416,7 @@ PushOutcome append_push(const Backend& backend, Exchange& exchange, Encoding enc
 
 }  // namespace
 
-Replied take_otlp_logs(const Backend& backend, Exchange& exchange) {
+HandlerResult ingest_otlp_logs(const Backend& backend, Exchange& exchange) {
   TRY_ASSIGN(encoding, otlp_encoding(exchange.request()));
   const PushOutcome outcome = append_push(backend, exchange, encoding, read_otlp_logs, nullptr);
   if (outcome.refusal) return outcome.refusal;
@@ -428,13 +429,13 @@ Replied take_otlp_logs(const Backend& backend, Exchange& exchange) {
     reply.body =
         otlp_failure(encoding, Error(outcome.error->code(), outcome.error->message() + partial));
   } else {
-    reply.body = otlp_success(encoding, outcome.rejected, outcome.trouble);
+    reply.body = otlp_success(encoding, outcome.rejected, outcome.error_message);
   }
   reply.type = encoding == Encoding::kJson ? "application/json" : "application/x-protobuf";
   return reply;
 }
 
-Replied take_loki_push(const Backend& backend, Exchange& exchange) {
+HandlerResult ingest_loki_push(const Backend& backend, Exchange& exchange) {
   Request& request = exchange.request();
   // Loki takes every other type for protobuf.
   const Encoding encoding =
@@ -450,9 +451,10 @@ Replied take_loki_push(const Backend& backend, Exchange& exchange) {
   if (outcome.error) return failed_append(*outcome.error, outcome.appended);
   if (outcome.rejected == 0) return Reply{.status = 204};
   // As Loki does: what is valid is stored, the rest is refused.
-  return failed_append(Error(Errc::kInvalidArgument,
-                             outcome.trouble + "; the other records of the request are appended"),
-                       outcome.appended);
+  return failed_append(
+      Error(Errc::kInvalidArgument,
+            outcome.error_message + "; the other records of the request are appended"),
+      outcome.appended);
 }
 
 }  // namespace lignum::server::http

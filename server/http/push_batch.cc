@@ -26,24 +26,25 @@ std::size_t memory_of(const Record& record) {
   const bool has_large_fields = bytes - record.value.size() > kRecordBytesMax / 8;
   const std::size_t copies = bytes < kRecordBytesMax / 2 ? 2 : has_large_fields ? 9 : 3;
   // A vector that grows has room for twice as many elements.
-  return 2 * sizeof(SentRecord) + record.fields.capacity() * sizeof(Field) + copies * bytes;
+  return 2 * sizeof(PushRecord) + record.fields.capacity() * sizeof(Field) + copies * bytes;
 }
 
-void SentRecords::add_field(std::string_view name, std::string value, std::vector<Field>& fields) {
+void PushBatchBuilder::add_field(std::string_view name, std::string value,
+                                 std::vector<Field>& fields) {
   const std::size_t bytes = 2 * sizeof(Field) + name.size() + value.size();
   if (full() || !charge_.add(bytes)) return;
   field_bytes_ += bytes;
   fields.push_back({.name = std::string(name), .value = std::move(value)});
 }
 
-void SentRecords::add_fields(std::span<const Field> more, std::vector<Field>& fields) {
+void PushBatchBuilder::add_fields(std::span<const Field> more, std::vector<Field>& fields) {
   for (const Field& field : more) {
     if (full()) return;
     add_field(field.name, field.value, fields);
   }
 }
 
-void SentRecords::add(SentRecord record) {
+void PushBatchBuilder::add(PushRecord record) {
   // Its fields are charged already, and so are those of its stream or resource.
   const std::size_t bytes = record.stream.size() + memory_of(record.record);
   const std::size_t charged = std::min(bytes, std::exchange(field_bytes_, 0));
@@ -55,20 +56,20 @@ void SentRecords::add(SentRecord record) {
   batch_.records.push_back(std::move(record));
 }
 
-void SentRecords::refuse(std::string why, std::uint64_t records) {
+void PushBatchBuilder::refuse(std::string why, std::uint64_t records) {
   batch_.refused += records;
-  if (batch_.trouble.empty()) batch_.trouble = std::move(why);
+  if (batch_.error_message.empty()) batch_.error_message = std::move(why);
 }
 
-std::optional<Level> SentRecords::level_in(std::string_view line) {
+std::optional<Level> PushBatchBuilder::level_in(std::string_view line) {
   if (!memory().scratch(storage::parser_bytes(line))) return std::nullopt;
   return storage::read_line(line, {}).level;
 }
 
-Result<SentBatch> SentRecords::take() && {
+Result<PushBatch> PushBatchBuilder::take() && {
   TRY(memory().check());
-  const bool nothing = batch_.records.empty() && !batch_.trouble.empty();
-  if (nothing) return fail(Errc::kInvalidArgument, batch_.trouble);
+  const bool nothing = batch_.records.empty() && !batch_.error_message.empty();
+  if (nothing) return fail(Errc::kInvalidArgument, batch_.error_message);
   charge_.keep();
   return std::move(batch_);
 }

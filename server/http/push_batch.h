@@ -20,7 +20,7 @@ namespace lignum::server::http {
 // How the body of a request is written. The reply uses the same encoding.
 enum class Encoding : std::uint8_t { kProtobuf, kJson };
 
-struct SentRecord {
+struct PushRecord {
   std::string stream;
   Record record;
   // The time as exactly as the sender wrote it, in nanoseconds since 1970.
@@ -28,14 +28,14 @@ struct SentRecord {
 };
 
 // What a request had.
-struct SentBatch {
-  std::vector<SentRecord> records;
+struct PushBatch {
+  std::vector<PushRecord> records;
   // An equal request is this one, sent again: every record says when it happened.
   bool repeatable = true;
   // Number of things that may have been records, but were not understood.
   std::uint64_t refused = 0;
   // Names the first part of the request that was not understood. Empty if all of it was.
-  std::string trouble;
+  std::string error_message;
 };
 
 // The memory of a record until it is appended: the record, its parts if it is too large for one,
@@ -44,16 +44,16 @@ struct SentBatch {
 
 // Collects the records of one request, and charges the memory that they take. A small body can
 // stand for many records: each of them has the attributes that the body has once.
-class SentRecords {
+class PushBatchBuilder {
  public:
   // `memory` outlives this object.
-  explicit SentRecords(net::MemoryMeter& memory) : charge_(memory) {}
+  explicit PushBatchBuilder(net::MemoryMeter& memory) : charge_(memory) {}
 
   // Adds to the fields of a record that is not complete yet.
   void add_field(std::string_view name, std::string value, std::vector<Field>& fields);
   void add_fields(std::span<const Field> more, std::vector<Field>& fields);
   // A field named "level" becomes "level_", because records have no such field.
-  void add(SentRecord record);
+  void add(PushRecord record);
   // A part of the request was not understood. `records`: how many records it may have had.
   void refuse(std::string why, std::uint64_t records);
 
@@ -65,10 +65,10 @@ class SentRecords {
   [[nodiscard]] net::MemoryMeter& memory() const { return charge_.meter(); }
   // Fails as MemoryMeter::check(); kInvalidArgument if a part was refused and there is no record.
   // The records stay charged until the request ends.
-  [[nodiscard]] Result<SentBatch> take() &&;
+  [[nodiscard]] Result<PushBatch> take() &&;
 
  private:
-  SentBatch batch_;
+  PushBatch batch_;
   net::MemoryCharge charge_;
   // Of the fields that were added since the last record.
   std::size_t field_bytes_ = 0;

@@ -26,51 +26,51 @@ constexpr std::chrono::milliseconds kQueryPollEvery{100};
 
 }  // namespace
 
-QueryWatch::QueryWatch(const ServiceContext& node, Exchange& exchange,
-                       std::chrono::milliseconds time_limit)
+QueryWatchdog::QueryWatchdog(const ServiceContext& node, Exchange& exchange,
+                             std::chrono::milliseconds time_limit)
     : node_(node),
       exchange_(exchange),
       time_limit_(time_limit),
       guard_([this] { return check(); }) {}
 
 // NOLINTNEXTLINE(bugprone-exception-escape): only a failed allocation could throw here
-QueryWatch::~QueryWatch() {
+QueryWatchdog::~QueryWatchdog() {
   if (guard_.work() > work_) charge();
 }
 
-const Result<void>& QueryWatch::poll() {
+const Result<void>& QueryWatchdog::poll() {
   const Clock::time_point now = Clock::now();
   if (now < poll_at_) return guard_.status();
   poll_at_ = now + kQueryPollEvery;
   return guard_.poll();
 }
 
-std::int64_t QueryWatch::charge() {
+std::int64_t QueryWatchdog::charge() {
   const std::int64_t before_us = std::exchange(cpu_us_, node_.thread_cpu_us());
   if (std::exchange(work_, guard_.work()) == guard_.work()) return 0;
   return charge_search_cpu(node_, account(), cpu_us_ - before_us);
 }
 
-bool QueryWatch::release_slot() { return std::exchange(slot_, std::nullopt).has_value(); }
+bool QueryWatchdog::release_slot() { return std::exchange(slot_, std::nullopt).has_value(); }
 
-void QueryWatch::release_slot_if_sending() {
-  if (slot_ && exchange_.has_begun()) release_slot();
+void QueryWatchdog::release_slot_if_sending() {
+  if (slot_ && exchange_.has_started()) release_slot();
 }
 
-Result<void> QueryWatch::check_wanted() const {
+Result<void> QueryWatchdog::check_wanted() const {
   if (!exchange_.is_open()) {
     return fail(Errc::kShuttingDown,
                 "the node stopped before the answer was complete; ask another node");
   }
   const auto taken = std::chrono::floor<std::chrono::milliseconds>(Clock::now() - started_);
-  if (exchange_.has_begun() || taken < time_limit_) return {};
+  if (exchange_.has_started() || taken < time_limit_) return {};
   return fail(Errc::kTimeout,
               fmt::format("the query took longer than limits.query_time ({}); choose a shorter "
                           "time range or a simpler query",
                           exact_period(time_limit_)));
 }
 
-Result<void> QueryWatch::wait_for_slot() {
+Result<void> QueryWatchdog::wait_for_slot() {
   const auto granted = std::make_shared<std::promise<void>>();
   const std::future<void> ready = granted->get_future();
   TRY_ASSIGN(slot, node_.budgets.searches.acquire({.name = account()}, 1,
@@ -82,12 +82,12 @@ Result<void> QueryWatch::wait_for_slot() {
   return {};
 }
 
-Result<void> QueryWatch::check() {
+Result<void> QueryWatchdog::check() {
   release_slot();
   const Clock::time_point resume_at = Clock::now() + std::chrono::microseconds(charge());
   TRY(check_wanted());
   for (Clock::time_point now = Clock::now(); now < resume_at; now = Clock::now()) {
-    pause_for(
+    interruptible_sleep(
         std::min(kQueryPollEvery, std::chrono::ceil<std::chrono::milliseconds>(resume_at - now)));
     TRY(check_wanted());
   }

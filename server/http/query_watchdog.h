@@ -21,14 +21,15 @@
 namespace lignum::server::http {
 
 // Created, used and destroyed by the thread of one handler.
-class QueryWatch {
+class QueryWatchdog {
  public:
   // `time_limit` is limits.query_time. It applies until the reply begins, so not to records that
   // are sent as they are found. Node and exchange must outlive the watch.
-  QueryWatch(const ServiceContext& node, Exchange& exchange, std::chrono::milliseconds time_limit);
-  ~QueryWatch();
-  QueryWatch(const QueryWatch&) = delete;
-  QueryWatch& operator=(const QueryWatch&) = delete;
+  QueryWatchdog(const ServiceContext& node, Exchange& exchange,
+                std::chrono::milliseconds time_limit);
+  ~QueryWatchdog();
+  QueryWatchdog(const QueryWatchdog&) = delete;
+  QueryWatchdog& operator=(const QueryWatchdog&) = delete;
 
   // The name of the account that pays for the request.
   [[nodiscard]] const std::string& account() const { return exchange_.account().name; }

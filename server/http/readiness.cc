@@ -15,7 +15,7 @@
 namespace lignum::server::http {
 
 void Readiness::update(const wire::RoutingReply& routing, const wire::StatReply& stat,
-                       Clock::time_point asked) {
+                       Clock::time_point requested) {
   std::set<std::uint32_t> led;
   for (const wire::GroupRoute& route : routing.groups()) {
     if (route.has_leader()) led.insert(route.group());
@@ -26,18 +26,18 @@ void Readiness::update(const wire::RoutingReply& routing, const wire::StatReply&
   failures_.clear();
   for (const wire::GroupStatus& group : stat.groups()) {
     std::string state = "ok";
-    if (!group.damage().empty()) {
-      state = "damaged: " + group.damage();
+    if (!group.corruption().empty()) {
+      state = "damaged: " + group.corruption();
     } else if (!led.contains(group.group())) {
       state = "has no leader";
-    } else if (!group.trouble().empty()) {
-      state = group.trouble();
+    } else if (!group.error().empty()) {
+      state = group.error();
     }
     const std::string line = fmt::format("group {}: {}\n", group.group(), state);
     all_ += line;
     if (state != "ok") failures_ += line;
   }
-  expires_ = asked + kAgeMax;
+  expires_ = requested + kAgeMax;
 }
 
 Reply Readiness::report(Detail detail, Clock::time_point now) const {

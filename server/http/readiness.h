@@ -27,7 +27,7 @@ class Readiness {
 
   // Stores the state of the groups. `asked` is the time at which both replies were requested.
   void update(const wire::RoutingReply& routing, const wire::StatReply& stat,
-              Clock::time_point asked) EXCLUDES(mutex_);
+              Clock::time_point requested) EXCLUDES(mutex_);
   // 200 if every group is in order and the state is younger than kAgeMax; otherwise 503.
   [[nodiscard]] Reply report(Detail detail, Clock::time_point now) const EXCLUDES(mutex_);
 

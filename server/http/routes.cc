@@ -25,55 +25,55 @@ namespace lignum::server::http {
 
 namespace {
 
-constexpr Route route(std::string_view method, std::string_view path, Right right,
-                      Replied (*handler)(const Backend&, Exchange&)) {
-  return {.method = method, .path = path, .right = right, .handler = handler};
+constexpr Route route(std::string_view method, std::string_view path, Permission permission,
+                      HandlerResult (*handler)(const Backend&, Exchange&)) {
+  return {.method = method, .path = path, .permission = permission, .handler = handler};
 }
 
 constexpr std::array kRoutes = {
-    route("GET", "/", Right::kNothing, nullptr),
-    route("POST", "/v1/streams/*/records", Right::kWrite, append_records),
-    route("GET", "/v1/streams/*/records", Right::kLogin, read_records),
-    route("GET", "/v1/streams/*/counts", Right::kLogin, count_records),
-    route("GET", "/v1/streams/*/hint", Right::kLogin, give_search_hint),
-    route("GET", "/v1/streams", Right::kLogin, list_streams),
-    route("GET", "/v1/streams/*", Right::kLogin, describe_stream),
-    route("PUT", "/v1/streams/*", Right::kLogin, create_stream),
-    route("POST", "/v1/producers", Right::kLogin, new_producer),
-    route("POST", "/v1/logs", Right::kWrite, take_otlp_logs),
-    route("POST", "/otlp/v1/logs", Right::kWrite, take_otlp_logs),
-    route("POST", "/loki/api/v1/push", Right::kWrite, take_loki_push),
-    route("POST", "/api/prom/push", Right::kWrite, take_loki_push),
-    route("GET", "/loki/api/v1/query", Right::kLogin, answer_loki_query),
-    route("POST", "/loki/api/v1/query", Right::kLogin, answer_loki_query),
-    route("GET", "/loki/api/v1/query_range", Right::kLogin, answer_loki_query),
-    route("POST", "/loki/api/v1/query_range", Right::kLogin, answer_loki_query),
-    route("GET", "/loki/api/v1/tail", Right::kLogin, follow_loki_lines),
-    route("GET", "/loki/api/v1/labels", Right::kLogin, answer_loki_index),
-    route("POST", "/loki/api/v1/labels", Right::kLogin, answer_loki_index),
-    route("GET", "/loki/api/v1/label", Right::kLogin, answer_loki_index),
-    route("GET", "/loki/api/v1/label/*/values", Right::kLogin, answer_loki_index),
-    route("POST", "/loki/api/v1/label/*/values", Right::kLogin, answer_loki_index),
-    route("GET", "/loki/api/v1/series", Right::kLogin, answer_loki_index),
-    route("POST", "/loki/api/v1/series", Right::kLogin, answer_loki_index),
-    route("GET", "/loki/api/v1/index/stats", Right::kLogin, answer_loki_index),
-    route("POST", "/loki/api/v1/index/stats", Right::kLogin, answer_loki_index),
-    route("GET", "/loki/api/v1/index/volume", Right::kLogin, answer_loki_index),
-    route("POST", "/loki/api/v1/index/volume", Right::kLogin, answer_loki_index),
-    route("GET", "/loki/api/v1/index/volume_range", Right::kLogin, answer_loki_index),
-    route("POST", "/loki/api/v1/index/volume_range", Right::kLogin, answer_loki_index),
-    route("GET", "/loki/api/v1/detected_labels", Right::kLogin, answer_loki_index),
-    route("POST", "/loki/api/v1/detected_labels", Right::kLogin, answer_loki_index),
-    route("GET", "/loki/api/v1/detected_fields", Right::kLogin, answer_loki_index),
-    route("POST", "/loki/api/v1/detected_fields", Right::kLogin, answer_loki_index),
-    route("GET", "/loki/api/v1/detected_field/*/values", Right::kLogin, answer_loki_index),
-    route("POST", "/loki/api/v1/detected_field/*/values", Right::kLogin, answer_loki_index),
-    route("GET", "/loki/api/v1/patterns", Right::kLogin, answer_loki_index),
-    route("GET", "/loki/api/v1/status/buildinfo", Right::kLogin, answer_loki_index),
-    route("GET", "/v1/cluster", Right::kLogin, show_cluster),
-    route("GET", "/livez", Right::kNothing, nullptr),
-    route("GET", "/readyz", Right::kNothing, nullptr),
-    route("GET", "/metrics", Right::kLogin, show_metrics),
+    route("GET", "/", Permission::kNothing, nullptr),
+    route("POST", "/v1/streams/*/records", Permission::kWrite, append_records),
+    route("GET", "/v1/streams/*/records", Permission::kLogin, read_records),
+    route("GET", "/v1/streams/*/counts", Permission::kLogin, count_records),
+    route("GET", "/v1/streams/*/hint", Permission::kLogin, serve_search_hint),
+    route("GET", "/v1/streams", Permission::kLogin, list_streams),
+    route("GET", "/v1/streams/*", Permission::kLogin, describe_stream),
+    route("PUT", "/v1/streams/*", Permission::kLogin, create_stream),
+    route("POST", "/v1/producers", Permission::kLogin, new_producer),
+    route("POST", "/v1/logs", Permission::kWrite, ingest_otlp_logs),
+    route("POST", "/otlp/v1/logs", Permission::kWrite, ingest_otlp_logs),
+    route("POST", "/loki/api/v1/push", Permission::kWrite, ingest_loki_push),
+    route("POST", "/api/prom/push", Permission::kWrite, ingest_loki_push),
+    route("GET", "/loki/api/v1/query", Permission::kLogin, serve_loki_query),
+    route("POST", "/loki/api/v1/query", Permission::kLogin, serve_loki_query),
+    route("GET", "/loki/api/v1/query_range", Permission::kLogin, serve_loki_query),
+    route("POST", "/loki/api/v1/query_range", Permission::kLogin, serve_loki_query),
+    route("GET", "/loki/api/v1/tail", Permission::kLogin, follow_loki_lines),
+    route("GET", "/loki/api/v1/labels", Permission::kLogin, serve_loki_index),
+    route("POST", "/loki/api/v1/labels", Permission::kLogin, serve_loki_index),
+    route("GET", "/loki/api/v1/label", Permission::kLogin, serve_loki_index),
+    route("GET", "/loki/api/v1/label/*/values", Permission::kLogin, serve_loki_index),
+    route("POST", "/loki/api/v1/label/*/values", Permission::kLogin, serve_loki_index),
+    route("GET", "/loki/api/v1/series", Permission::kLogin, serve_loki_index),
+    route("POST", "/loki/api/v1/series", Permission::kLogin, serve_loki_index),
+    route("GET", "/loki/api/v1/index/stats", Permission::kLogin, serve_loki_index),
+    route("POST", "/loki/api/v1/index/stats", Permission::kLogin, serve_loki_index),
+    route("GET", "/loki/api/v1/index/volume", Permission::kLogin, serve_loki_index),
+    route("POST", "/loki/api/v1/index/volume", Permission::kLogin, serve_loki_index),
+    route("GET", "/loki/api/v1/index/volume_range", Permission::kLogin, serve_loki_index),
+    route("POST", "/loki/api/v1/index/volume_range", Permission::kLogin, serve_loki_index),
+    route("GET", "/loki/api/v1/detected_labels", Permission::kLogin, serve_loki_index),
+    route("POST", "/loki/api/v1/detected_labels", Permission::kLogin, serve_loki_index),
+    route("GET", "/loki/api/v1/detected_fields", Permission::kLogin, serve_loki_index),
+    route("POST", "/loki/api/v1/detected_fields", Permission::kLogin, serve_loki_index),
+    route("GET", "/loki/api/v1/detected_field/*/values", Permission::kLogin, serve_loki_index),
+    route("POST", "/loki/api/v1/detected_field/*/values", Permission::kLogin, serve_loki_index),
+    route("GET", "/loki/api/v1/patterns", Permission::kLogin, serve_loki_index),
+    route("GET", "/loki/api/v1/status/buildinfo", Permission::kLogin, serve_loki_index),
+    route("GET", "/v1/cluster", Permission::kLogin, serve_cluster_state),
+    route("GET", "/livez", Permission::kNothing, nullptr),
+    route("GET", "/readyz", Permission::kNothing, nullptr),
+    route("GET", "/metrics", Permission::kLogin, serve_metrics),
 };
 
 bool matches(std::string_view pattern, const std::vector<std::string>& path) {
@@ -101,7 +101,7 @@ const Route* route_of(const Request& request) {
   return nullptr;
 }
 
-Result<Reply> show_ready(const Request& request, const Readiness& readiness, bool logged_in) {
+Result<Reply> serve_ready(const Request& request, const Readiness& readiness, bool logged_in) {
   using Detail = Readiness::Detail;
   TRY(request.check_parameters({"verbose"}));
   TRY_ASSIGN(verbose, request.flag("verbose"));
@@ -109,14 +109,14 @@ Result<Reply> show_ready(const Request& request, const Readiness& readiness, boo
   return readiness.report(logged_in ? detail : Detail::kNone, Readiness::Clock::now());
 }
 
-Replied run_handler(const Route& route, const Backend& backend, Exchange& exchange) {
-  Replied replied = route.handler(backend, exchange);
+HandlerResult run_handler(const Route& route, const Backend& backend, Exchange& exchange) {
+  HandlerResult replied = route.handler(backend, exchange);
   // A reply that was computed after an interruption would be wrong.
-  if (replied && *replied && (*replied)->status == 200) TRY(backend.client.watch().status());
+  if (replied && *replied && (*replied)->status == 200) TRY(backend.client.watchdog().status());
   return replied;
 }
 
-Replied handle(const Backend& backend, Exchange& exchange) {
+HandlerResult handle(const Backend& backend, Exchange& exchange) {
   const Request& request = exchange.request();
   TRY_ASSIGN(tenants, tenant_condition(request));
   backend.client.restrict_tails(std::move(tenants));
@@ -158,12 +158,13 @@ std::string action_of(const Request& request) {
   return found == nullptr ? "http" : fmt::format("{} {}", found->method, found->path);
 }
 
-Right right_for(const Request& request) {
+Permission required_permission(const Request& request) {
   const Route* const found = route_of(request);
   // Strangers do not learn what there is.
-  if (found == nullptr) return Right::kLogin;
-  if (found->path == "/readyz" && request.flag("verbose").value_or(false)) return Right::kLogin;
-  return is_follow(request) ? Right::kRead : found->right;
+  if (found == nullptr) return Permission::kLogin;
+  if (found->path == "/readyz" && request.flag("verbose").value_or(false))
+    return Permission::kLogin;
+  return is_follow(request) ? Permission::kRead : found->permission;
 }
 
 bool is_follow(const Request& request) {
@@ -178,18 +179,18 @@ std::optional<Reply> serve_public(const Request& request, const Readiness& readi
                                   bool logged_in) {
   const Route* const found = route_of(request);
   if (found == nullptr || found->handler != nullptr) return std::nullopt;
-  if (found->path == "/") return show_page();
+  if (found->path == "/") return serve_page();
   if (found->path == "/livez") return Reply{.type = "text/plain", .body = "ok\n"};
-  Result<Reply> reply = show_ready(request, readiness, logged_in);
+  Result<Reply> reply = serve_ready(request, readiness, logged_in);
   return reply ? *std::move(reply) : reply_to(reply.error());
 }
 
 void serve(const Backend& backend, Exchange& exchange) {
   const std::size_t used = backend.memory.used();
-  Replied replied = handle(backend, exchange);
+  HandlerResult replied = handle(backend, exchange);
   backend.client.forget_streams();
   // The outcome of a write must be reported, and is short.
-  if (replied && *replied && right_for(exchange.request()) != Right::kWrite) {
+  if (replied && *replied && required_permission(exchange.request()) != Permission::kWrite) {
     if (auto charged = charge_reply(**replied, used, backend.memory); !charged) {
       replied = std::unexpected(std::move(charged).error());
     }

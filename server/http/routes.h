@@ -21,41 +21,41 @@ namespace lignum::server::http {
 // A handler returns the reply; or nothing if it has replied in parts (Exchange::begin). Errors
 // become JSON (reply_to).
 
-using Replied = Result<std::optional<Reply>>;
+using HandlerResult = Result<std::optional<Reply>>;
 
 // POST /v1/streams/NAME/records
-[[nodiscard]] Replied append_records(const Backend& backend, Exchange& exchange);
+[[nodiscard]] HandlerResult append_records(const Backend& backend, Exchange& exchange);
 // POST /v1/producers
-[[nodiscard]] Replied new_producer(const Backend& backend, Exchange& exchange);
+[[nodiscard]] HandlerResult new_producer(const Backend& backend, Exchange& exchange);
 // GET /v1/streams/NAMES/records
-[[nodiscard]] Replied read_records(const Backend& backend, Exchange& exchange);
+[[nodiscard]] HandlerResult read_records(const Backend& backend, Exchange& exchange);
 // GET /v1/streams/NAMES/counts
-[[nodiscard]] Replied count_records(const Backend& backend, Exchange& exchange);
+[[nodiscard]] HandlerResult count_records(const Backend& backend, Exchange& exchange);
 // GET /v1/streams/NAMES/hint
-[[nodiscard]] Replied give_search_hint(const Backend& backend, Exchange& exchange);
+[[nodiscard]] HandlerResult serve_search_hint(const Backend& backend, Exchange& exchange);
 // GET /v1/streams
-[[nodiscard]] Replied list_streams(const Backend& backend, Exchange& exchange);
+[[nodiscard]] HandlerResult list_streams(const Backend& backend, Exchange& exchange);
 // GET /v1/streams/NAME
-[[nodiscard]] Replied describe_stream(const Backend& backend, Exchange& exchange);
+[[nodiscard]] HandlerResult describe_stream(const Backend& backend, Exchange& exchange);
 // PUT /v1/streams/NAME
-[[nodiscard]] Replied create_stream(const Backend& backend, Exchange& exchange);
+[[nodiscard]] HandlerResult create_stream(const Backend& backend, Exchange& exchange);
 // POST /v1/logs, and /otlp/v1/logs as in Loki
-[[nodiscard]] Replied take_otlp_logs(const Backend& backend, Exchange& exchange);
+[[nodiscard]] HandlerResult ingest_otlp_logs(const Backend& backend, Exchange& exchange);
 // POST /loki/api/v1/push
-[[nodiscard]] Replied take_loki_push(const Backend& backend, Exchange& exchange);
+[[nodiscard]] HandlerResult ingest_loki_push(const Backend& backend, Exchange& exchange);
 // GET or POST /loki/api/v1/query, /query_range
-[[nodiscard]] Replied answer_loki_query(const Backend& backend, Exchange& exchange);
+[[nodiscard]] HandlerResult serve_loki_query(const Backend& backend, Exchange& exchange);
 // GET /loki/api/v1/tail
-[[nodiscard]] Replied follow_loki_lines(const Backend& backend, Exchange& exchange);
+[[nodiscard]] HandlerResult follow_loki_lines(const Backend& backend, Exchange& exchange);
 // GET or POST /loki/api/v1/labels, /series and others
-[[nodiscard]] Replied answer_loki_index(const Backend& backend, Exchange& exchange);
+[[nodiscard]] HandlerResult serve_loki_index(const Backend& backend, Exchange& exchange);
 // GET /v1/cluster
-[[nodiscard]] Replied show_cluster(const Backend& backend, Exchange& exchange);
+[[nodiscard]] HandlerResult serve_cluster_state(const Backend& backend, Exchange& exchange);
 // GET /metrics
-[[nodiscard]] Replied show_metrics(const Backend& backend, Exchange& exchange);
+[[nodiscard]] HandlerResult serve_metrics(const Backend& backend, Exchange& exchange);
 
 // GET /. Runs on the I/O thread.
-[[nodiscard]] Reply show_page();
+[[nodiscard]] Reply serve_page();
 
 struct Route {
   std::string_view method;
@@ -63,9 +63,9 @@ struct Route {
   std::string_view path;
   // What its callers need before anything else. What the handler does for them may need rights on
   // streams, which are checked where it is done (UserClient).
-  Right right;
+  Permission permission;
   // Null if the I/O thread answers: see serve_public().
-  Replied (*handler)(const Backend&, Exchange&);
+  HandlerResult (*handler)(const Backend&, Exchange&);
 };
 
 // What a request asks for, without anything that the client has written: "GET
@@ -76,7 +76,7 @@ struct Route {
 [[nodiscard]] std::span<const Route> routes();
 
 // What a request needs, whoever sends it. A live tail needs kRead, for any stream.
-[[nodiscard]] Right right_for(const Request& request);
+[[nodiscard]] Permission required_permission(const Request& request);
 
 // True if the request is a live tail.
 [[nodiscard]] bool is_follow(const Request& request);

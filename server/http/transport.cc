@@ -31,29 +31,30 @@ Transport::Transfer send_to_socket(int socket, Bytes bytes, bool more) {
                      Transport::Status::kWantWrite);
 }
 
-Transport::Transfer receive_from_socket(int socket, std::span<std::byte> room,
+Transport::Transfer receive_from_socket(int socket, std::span<std::byte> buffer,
                                         std::size_t bytes_max) {
-  return transfer_of(::recv(socket, room.data(), std::min(room.size(), bytes_max), MSG_DONTWAIT),
-                     Transport::Status::kWantRead);
+  return transfer_of(
+      ::recv(socket, buffer.data(), std::min(buffer.size(), bytes_max), MSG_DONTWAIT),
+      Transport::Status::kWantRead);
 }
 
 }  // namespace
 
 Transport::Transfer Transport::read(std::string& input, std::size_t bytes_max) {
   if (tls_ == nullptr) {
-    std::array<char, kPieceBytes> piece;
+    std::array<char, kChunkBytes> chunk;
     const Transfer received =
-        receive_from_socket(socket_, std::as_writable_bytes(std::span(piece)), bytes_max);
-    input.append(piece.data(), received.bytes);
+        receive_from_socket(socket_, std::as_writable_bytes(std::span(chunk)), bytes_max);
+    input.append(chunk.data(), received.bytes);
     return received;
   }
-  if (tls_->ended() || tls_->trouble()) return {.status = Status::kClosed};
+  if (tls_->ended() || tls_->error()) return {.status = Status::kClosed};
   // Handshake messages that did not fit into the socket earlier.
   if (const Status flushed = unsent_ == 0 ? flush(false) : Status::kOk; flushed != Status::kOk) {
     return {.status = flushed};
   }
   Transfer received =
-      receive_from_socket(socket_, tls_->prepare(), std::min(bytes_max, kPieceBytes));
+      receive_from_socket(socket_, tls_->prepare(), std::min(bytes_max, kChunkBytes));
   tls_->commit(received.bytes);
   if (received.status == Status::kOk) received = decrypt(input);
   tls_->release_idle();
@@ -62,13 +63,13 @@ Transport::Transfer Transport::read(std::string& input, std::size_t bytes_max) {
 
 Transport::Transfer Transport::decrypt(std::string& input) {
   const std::size_t before = input.size();
-  while (tls_->shake_hands() && tls_->readable()) {
-    std::array<char, kPieceBytes> piece;
-    input.append(piece.data(), tls_->read(std::as_writable_bytes(std::span(piece))));
+  while (tls_->handshake() && tls_->readable()) {
+    std::array<char, kChunkBytes> chunk;
+    input.append(chunk.data(), tls_->read(std::as_writable_bytes(std::span(chunk))));
   }
   const Status flushed = unsent_ == 0 ? flush(false) : Status::kOk;
   if (input.size() > before) return {.bytes = input.size() - before};
-  if (tls_->ended() || tls_->trouble()) return {.status = Status::kClosed};
+  if (tls_->ended() || tls_->error()) return {.status = Status::kClosed};
   return {.status = flushed == Status::kOk ? Status::kWantRead : flushed};
 }
 
@@ -76,9 +77,9 @@ Transport::Transfer Transport::write(std::string_view bytes, bool more) {
   const Bytes all = std::as_bytes(std::span(bytes));
   if (tls_ == nullptr) return send_to_socket(socket_, all, more);
   if (unsent_ == 0) {
-    const Bytes piece = all.first(std::min(all.size(), kPieceBytes));
-    unsent_ = tls_->write(std::span(&piece, 1));
-    if (unsent_ == 0 || tls_->trouble()) return {.status = Status::kClosed};
+    const Bytes chunk = all.first(std::min(all.size(), kChunkBytes));
+    unsent_ = tls_->write(std::span(&chunk, 1));
+    if (unsent_ == 0 || tls_->error()) return {.status = Status::kClosed};
   }
   if (const Status flushed = flush(more); flushed != Status::kOk) return {.status = flushed};
   tls_->release_idle();

@@ -25,7 +25,7 @@ class Transport {
   };
 
   // The most that one call takes from the socket, or encrypts.
-  static constexpr std::size_t kPieceBytes = net::TlsEngine::kRecordBytes;
+  static constexpr std::size_t kChunkBytes = net::TlsEngine::kRecordBytes;
 
   // `tls` is null for plaintext.
   Transport(int socket, net::TlsEngine* tls) : socket_(socket), tls_(tls) {}

@@ -64,21 +64,22 @@ class UserTail final : public Tail {
  public:
   using Filter = std::function<bool(const ReadRecord&)>;
 
-  UserTail(const Gate& gate, const Caller& caller, net::MemoryCharge& listing, QueryWatch& watch)
-      : gate_(gate),
+  UserTail(const Authenticator& authenticator, const Caller& caller, net::MemoryCharge& listing,
+           QueryWatchdog& watchdog)
+      : authenticator_(authenticator),
         caller_(caller),
         charge_(std::make_shared<TailCharge>(listing.meter())),
         listing_(listing),
-        watch_(watch) {}
+        watchdog_(watchdog) {}
   ~UserTail() override {
     charge_->detach();
-    watch_.release_slot();
+    watchdog_.release_slot();
   }
   UserTail(const UserTail&) = delete;
   UserTail& operator=(const UserTail&) = delete;
 
   // Call it once, and nothing else unless it succeeds.
-  Result<void> open(net::ClientShell& shell, const std::string& user, TailOptions options) {
+  Result<void> open(net::AsioClient& client, const std::string& user, TailOptions options) {
     // The list from which the streams were chosen is not needed any more.
     listing_.clear();
     options.on_memory = [charge = charge_](std::size_t bytes) { return charge->set(bytes); };
@@ -88,9 +89,9 @@ class UserTail final : public Tail {
     filters_inside_ = filter_ && options.start.kind == TailStart::Kind::kLast;
     if (filters_inside_)
       options.filter = [this](const ReadRecord& record) { return passes(record); };
-    TRY_ASSIGN(tail, shell.tail_for(user, std::move(options), watch_.account(), [this] {
-      watch_.release_slot();
-      return memory_status_ ? watch_.poll() : memory_status_;
+    TRY_ASSIGN(tail, client.tail_for(user, std::move(options), watchdog_.account(), [this] {
+      watchdog_.release_slot();
+      return memory_status_ ? watchdog_.poll() : memory_status_;
     }));
     tail_ = std::move(tail);
     return {};
@@ -101,16 +102,16 @@ class UserTail final : public Tail {
     const auto now = std::chrono::steady_clock::now();
     if (now >= check_at_) {
       check_at_ = now + kCheckEvery;
-      TRY(gate_.check(caller_, {.right = Right::kLogin}, Rules::kKnown));
+      TRY(authenticator_.check(caller_, {.permission = Permission::kLogin}, Freshness::kCached));
       // A tail may run for days after a burst.
       listing_.clear();
       listing_.meter().trim();
     }
     while (true) {
-      TRY(watch_.poll());
+      TRY(watchdog_.poll());
       auto item = tail_->next(std::chrono::milliseconds(0));
       if (item && std::holds_alternative<Idle>(*item)) {
-        watch_.release_slot();
+        watchdog_.release_slot();
         const auto waited = std::chrono::steady_clock::now() - now;
         if (waited < wait)
           item = tail_->next(std::chrono::ceil<std::chrono::milliseconds>(wait - waited));
@@ -119,9 +120,9 @@ class UserTail final : public Tail {
           item && !filters_inside_ ? std::get_if<ReadRecord>(&*item) : nullptr;
       const bool wanted = record == nullptr || passes(*record);
       TRY(memory_status_);
-      TRY(watch_.status());
+      TRY(watchdog_.status());
       if (!wanted) continue;
-      watch_.release_slot_if_sending();
+      watchdog_.release_slot_if_sending();
       return item;
     }
   }
@@ -142,11 +143,11 @@ class UserTail final : public Tail {
            filter_(record);
   }
 
-  const Gate& gate_;
+  const Authenticator& authenticator_;
   const Caller& caller_;
   const std::shared_ptr<TailCharge> charge_;
   net::MemoryCharge& listing_;
-  QueryWatch& watch_;
+  QueryWatchdog& watchdog_;
   Filter filter_;
   bool filters_inside_ = false;
   // True if records are filtered or counted.
@@ -161,31 +162,32 @@ class UserTail final : public Tail {
 
 Result<void> UserClient::check_append(std::string_view stream) {
   if (!writable_.empty() && writable_ == stream) return {};
-  TRY(gate_.check(caller_, {.right = Right::kWrite, .name = std::string(stream)}, Rules::kNewest));
+  TRY(authenticator_.check(caller_, {.permission = Permission::kWrite, .name = std::string(stream)},
+                           Freshness::kNewest));
   writable_ = stream;
   return {};
 }
 
 Result<void> UserClient::append(std::string_view stream, Record record, AppendCallback done) {
   TRY(check_append(stream));
-  return shell_->append(stream, std::move(record), std::move(done));
+  return client_->append(stream, std::move(record), std::move(done));
 }
 
 Result<void> UserClient::append_view(std::string_view stream, const BorrowedRecord& record,
                                      AppendListener& listener, std::uint64_t tag) {
   TRY(check_append(stream));
-  return shell_->append_view(stream, record, listener, tag);
+  return client_->append_view(stream, record, listener, tag);
 }
 
 Result<AppendAck> UserClient::append_wait(std::string_view stream, Record record) {
   TRY(check_append(stream));
-  return shell_->append_wait(stream, std::move(record));
+  return client_->append_wait(stream, std::move(record));
 }
 
 Result<AppendAck> UserClient::append_expecting(std::string_view stream, ShardNumber shard,
                                                Offset expected, std::vector<Record> records) {
   TRY(check_append(stream));
-  return shell_->append_expecting(stream, shard, expected, std::move(records));
+  return client_->append_expecting(stream, shard, expected, std::move(records));
 }
 
 Result<std::vector<StreamDescription>> UserClient::visible_streams() {
@@ -203,11 +205,11 @@ Result<std::vector<StreamDescription>> UserClient::list_streams() {
   TRY_ASSIGN(streams, visible_streams());
   std::vector<StreamDescription> readable;
   for (StreamDescription& stream : streams) {
-    const Need need{.right = Right::kRead, .name = stream.name};
-    auto allowed = gate_.check(caller_, need, Rules::kKnown);
+    const Requirement requirement{.permission = Permission::kRead, .name = stream.name};
+    auto allowed = authenticator_.check(caller_, requirement, Freshness::kCached);
     // A node that has just started does not know whether there are users, and has to ask once.
     if (!allowed && allowed.error().code() != Errc::kPermissionDenied) {
-      allowed = gate_.check(caller_, need, Rules::kNewest);
+      allowed = authenticator_.check(caller_, requirement, Freshness::kNewest);
     }
     if (allowed) {
       readable.push_back(std::move(stream));
@@ -220,23 +222,24 @@ Result<std::vector<StreamDescription>> UserClient::list_streams() {
 
 Result<std::unique_ptr<Tail>> UserClient::tail(TailOptions options) {
   for (const std::string& stream : options.streams) {
-    TRY(gate_.check(caller_, {.right = Right::kRead, .name = stream}, Rules::kNewest));
+    TRY(authenticator_.check(caller_, {.permission = Permission::kRead, .name = stream},
+                             Freshness::kNewest));
   }
   TRY(restrict_to(tail_condition_, options));
   // Many readers share the pool, and few streams need little read-ahead.
   constexpr std::size_t kStreamBufferBytes = std::size_t{2} << 20;
   options.buffer_bytes_max = std::min({options.buffer_bytes_max, listing_.meter().limit() / 16,
                                        options.streams.size() * kStreamBufferBytes});
-  auto tail = std::make_unique<UserTail>(gate_, caller_, listing_, watch_);
-  TRY(tail->open(*shell_, user_, std::move(options)));
+  auto tail = std::make_unique<UserTail>(authenticator_, caller_, listing_, watchdog_);
+  TRY(tail->open(*client_, user_, std::move(options)));
   return tail;
 }
 
-std::future<net::CallResult> UserClient::begin_to_ask(wire::Request request,
-                                                      std::optional<ShardKey> shard,
-                                                      net::Retry retry, Payload payload) {
+std::future<net::CallResult> UserClient::send_request_async(wire::Request request,
+                                                            std::optional<ShardKey> shard,
+                                                            net::Retry retry, Payload payload) {
   request.set_acts_for(user_);
-  return shell_->begin_to_ask(std::move(request), shard, retry, std::move(payload));
+  return client_->send_request_async(std::move(request), shard, retry, std::move(payload));
 }
 
 }  // namespace lignum::server::http

@@ -31,21 +31,21 @@ namespace lignum::server::http {
 // records travel together with those of other callers, so the right to append is checked here.
 //
 // Used by one thread.
-class UserClient final : public net::AskingClient {
+class UserClient final : public net::AdminClient {
  public:
   // `memory` is charged for tails and lists of streams. Gate, caller, meter and watch outlive the
   // client, and the client outlives its tails.
-  UserClient(std::shared_ptr<net::ClientShell> shell, const Gate& gate, const Caller& caller,
-             net::MemoryMeter& memory, QueryWatch& watch)
-      : shell_(std::move(shell)),
-        gate_(gate),
+  UserClient(std::shared_ptr<net::AsioClient> client, const Authenticator& authenticator,
+             const Caller& caller, net::MemoryMeter& memory, QueryWatchdog& watchdog)
+      : client_(std::move(client)),
+        authenticator_(authenticator),
         caller_(caller),
-        user_(gate.user_of(caller)),
+        user_(authenticator.user_of(caller)),
         listing_(memory),
-        watch_(watch) {}
+        watchdog_(watchdog) {}
 
   [[nodiscard]] const Caller& caller() const { return caller_; }
-  [[nodiscard]] const QueryWatch& watch() const { return watch_; }
+  [[nodiscard]] const QueryWatchdog& watchdog() const { return watchdog_; }
   // kPermissionDenied if the caller may not append to the stream, whether that exists or not.
   [[nodiscard]] Result<void> check_append(std::string_view stream);
 
@@ -65,31 +65,29 @@ class UserClient final : public net::AskingClient {
   Result<AppendAck> append_wait(std::string_view stream, Record record) override;
   Result<AppendAck> append_expecting(std::string_view stream, ShardNumber shard, Offset expected,
                                      std::vector<Record> records) override;
-  void flush() override { shell_->flush(); }
-  bool flush_for(std::chrono::milliseconds patience) override {
-    return shell_->flush_for(patience);
-  }
-  std::optional<Error> append_trouble() override { return shell_->append_trouble(); }
+  void flush() override { client_->flush(); }
+  bool flush_for(std::chrono::milliseconds timeout) override { return client_->flush_for(timeout); }
+  std::optional<Error> append_error() override { return client_->append_error(); }
   // The node still needs the client.
   void close() override {}
   // kPermissionDenied if the caller may not read one of the streams. The tail ends when the login
   // becomes invalid, or with the error of the watch.
   Result<std::unique_ptr<Tail>> tail(TailOptions options) override;
-  [[nodiscard]] std::future<net::CallResult> begin_to_ask(wire::Request request,
-                                                          std::optional<ShardKey> shard,
-                                                          net::Retry retry,
-                                                          Payload payload) override;
+  [[nodiscard]] std::future<net::CallResult> send_request_async(wire::Request request,
+                                                                std::optional<ShardKey> shard,
+                                                                net::Retry retry,
+                                                                Payload payload) override;
 
  private:
   [[nodiscard]] bool reaches_other_nodes() const override { return true; }
 
-  const std::shared_ptr<net::ClientShell> shell_;
-  const Gate& gate_;
+  const std::shared_ptr<net::AsioClient> client_;
+  const Authenticator& authenticator_;
   const Caller& caller_;
   const std::string user_;
   // For the newest list of streams, until a tail is read.
   net::MemoryCharge listing_;
-  QueryWatch& watch_;
+  QueryWatchdog& watchdog_;
   std::string tail_condition_;
   // The stream that was checked last. The rules may change during a request, which is short.
   std::string writable_;

@@ -42,9 +42,9 @@ using Upgrade = beast::http::request<beast::http::empty_body>;
 
 constexpr std::chrono::seconds kSilenceMax{60};
 // A stopping server is noticed after this.
-constexpr std::chrono::milliseconds kLookEvery{100};
+constexpr std::chrono::milliseconds kPollInterval{100};
 // Texts of clients are dropped, and none that is larger is awaited.
-constexpr std::size_t kHeardBytesMax = std::size_t{64} << 10;
+constexpr std::size_t kReceivedBytesMax = std::size_t{64} << 10;
 constexpr std::size_t kReasonBytesMax = 100;
 
 beast::string_view view_of(std::string_view text) { return {text.data(), text.size()}; }
@@ -74,7 +74,7 @@ class TransportStream {
   void async_read_some(const Buffers& buffers, Handler handler) {
     const auto read = [this, buffers]() -> Transport::Transfer {
       if (input_.empty()) {
-        const Transport::Transfer received = transport_.read(input_, Transport::kPieceBytes);
+        const Transport::Transfer received = transport_.read(input_, Transport::kChunkBytes);
         if (received.status != Transport::Status::kOk) return received;
       }
       const std::size_t bytes = asio::buffer_copy(buffers, asio::buffer(input_));
@@ -87,10 +87,10 @@ class TransportStream {
   template <class Buffers, class Handler>
   void async_write_some(const Buffers& buffers, Handler handler) {
     const auto write = [this, buffers]() -> Transport::Transfer {
-      for (const asio::const_buffer piece : beast::buffers_range_ref(buffers)) {
-        if (piece.size() == 0) continue;
-        return transport_.write({static_cast<const char*>(piece.data()), piece.size()},
-                                piece.size() < asio::buffer_size(buffers));
+      for (const asio::const_buffer chunk : beast::buffers_range_ref(buffers)) {
+        if (chunk.size() == 0) continue;
+        return transport_.write({static_cast<const char*>(chunk.data()), chunk.size()},
+                                chunk.size() < asio::buffer_size(buffers));
       }
       return {};
     };
@@ -157,7 +157,7 @@ class WebSocket::Impl {
     limits.idle_timeout = kSilenceMax;
     limits.keep_alive_pings = true;
     stream_.set_option(limits);
-    stream_.read_message_max(kHeardBytesMax);
+    stream_.read_message_max(kReceivedBytesMax);
     stream_.text(true);
   }
 
@@ -199,16 +199,16 @@ class WebSocket::Impl {
     });
     while (!ended) {
       io_.restart();
-      io_.run_one_for(kLookEvery);
+      io_.run_one_for(kPollInterval);
       if (!ended && exchange_.is_stopping()) beast::get_lowest_layer(stream_).close();
     }
   }
 
   // Pings and the end of the connection are noticed by a read only.
   void listen() {
-    stream_.async_read(heard_, [this](error_code error, std::size_t) {
+    stream_.async_read(received_, [this](error_code error, std::size_t) {
       open_ = open_ && !error;
-      heard_.clear();
+      received_.clear();
       if (open_) listen();
     });
   }
@@ -216,7 +216,7 @@ class WebSocket::Impl {
   Exchange& exchange_;
   asio::io_context io_{1};
   beast::websocket::stream<TransportStream> stream_;
-  beast::flat_buffer heard_;
+  beast::flat_buffer received_;
   bool open_ = true;
 };
 

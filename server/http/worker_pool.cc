@@ -12,9 +12,9 @@
 
 namespace lignum::server::http {
 
-Workers::~Workers() { stop(); }
+WorkerPool::~WorkerPool() { stop(); }
 
-bool Workers::submit(Task& task) {
+bool WorkerPool::submit(Task& task) {
   const MutexLock lock(mutex_);
   if (stopping_) return false;
   if (idle_ <= tasks_.size() && threads_.size() < threads_max_) {
@@ -34,7 +34,7 @@ bool Workers::submit(Task& task) {
   return true;
 }
 
-void Workers::run() {
+void WorkerPool::run() {
   while (true) {
     Task task;
     {
@@ -50,7 +50,7 @@ void Workers::run() {
   }
 }
 
-void Workers::stop() {
+void WorkerPool::stop() {
   std::vector<std::thread> threads;
   {
     const MutexLock lock(mutex_);

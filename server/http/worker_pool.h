@@ -13,16 +13,16 @@ namespace lignum::server::http {
 // Threads that serve one request each, and may block while they do. They are started when they are
 // needed and then wait for more.
 //
-// Owned by HttpDoor. Any thread may submit.
-class Workers {
+// Owned by HttpServer. Any thread may submit.
+class WorkerPool {
  public:
   using Task = std::move_only_function<void()>;
 
-  explicit Workers(std::size_t threads_max) : threads_max_(threads_max) {}
+  explicit WorkerPool(std::size_t threads_max) : threads_max_(threads_max) {}
   // Calls stop().
-  ~Workers();
-  Workers(const Workers&) = delete;
-  Workers& operator=(const Workers&) = delete;
+  ~WorkerPool();
+  WorkerPool(const WorkerPool&) = delete;
+  WorkerPool& operator=(const WorkerPool&) = delete;
 
   // The caller limits the number of tasks; one that finds all threads busy is queued. Returns false
   // and leaves `task` unchanged after stop(), or if the system has no more threads.

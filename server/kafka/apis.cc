@@ -22,10 +22,10 @@ namespace lignum::server::kafka {
 namespace {
 
 template <class Request>
-std::shared_ptr<Exchange> decode(std::shared_ptr<Link> link, RequestHeader header, Right right,
-                                 Payload body) {
+std::shared_ptr<Exchange> decode(std::shared_ptr<ConnectionState> link, RequestHeader header,
+                                 Permission permission, Payload body) {
   Reader reader(std::move(body), header.version);
-  auto job = std::make_shared<Job<Request>>(std::move(link), std::move(header), right);
+  auto job = std::make_shared<Job<Request>>(std::move(link), std::move(header), permission);
   reader(job->request);
   job->elements = reader.elements();
   return reader.ok() ? std::move(job) : nullptr;
@@ -33,45 +33,45 @@ std::shared_ptr<Exchange> decode(std::shared_ptr<Link> link, RequestHeader heade
 
 template <class Request>
 constexpr Api api(std::int16_t key, std::string_view name, std::int16_t lowest,
-                  std::int16_t highest, Right right) {
+                  std::int16_t highest, Permission permission) {
   return {.key = key,
           .name = name,
           .lowest = lowest,
           .highest = highest,
-          .right = right,
+          .permission = permission,
           .decode = decode<Request>};
 }
 
 // Most end with the last version before the flexible encoding. librdkafka does not compress unless
 // Produce and FindCoordinator begin at 0, and does not log in unless SaslHandshake does.
 constexpr std::array kApis = {
-    api<Produce>(kProduceKey, "Produce", 0, 7, Right::kWrite),
-    api<Fetch>(kFetchKey, "Fetch", 4, 11, Right::kRead),
-    api<ListOffsets>(2, "ListOffsets", 1, 5, Right::kRead),
-    api<Metadata>(3, "Metadata", 0, 8, Right::kAnyRight),
-    api<OffsetCommit>(8, "OffsetCommit", 1, 7, Right::kRead),
-    api<OffsetFetch>(9, "OffsetFetch", 1, 5, Right::kAnyRight),
-    api<FindCoordinator>(10, "FindCoordinator", 0, 2, Right::kLogin),
-    api<JoinGroup>(11, "JoinGroup", 0, 5, Right::kLogin),
-    api<Heartbeat>(12, "Heartbeat", 0, 3, Right::kLogin),
-    api<LeaveGroup>(13, "LeaveGroup", 0, 3, Right::kLogin),
-    api<SyncGroup>(14, "SyncGroup", 0, 3, Right::kLogin),
-    api<DescribeGroups>(15, "DescribeGroups", 0, 4, Right::kLogin),
-    api<ListGroups>(16, "ListGroups", 0, 5, Right::kLogin),
-    api<SaslHandshake>(17, "SaslHandshake", 0, 1, Right::kNothing),
-    api<ApiVersions>(kApiVersionsKey, "ApiVersions", 0, 3, Right::kNothing),
-    api<CreateTopics>(19, "CreateTopics", 0, 4, Right::kManage),
-    api<DeleteTopics>(20, "DeleteTopics", 0, 3, Right::kManage),
-    api<DeleteRecords>(21, "DeleteRecords", 0, 1, Right::kManage),
-    api<InitProducerId>(22, "InitProducerId", 0, 1, Right::kLogin),
-    api<DescribeConfigs>(32, "DescribeConfigs", 0, 3, Right::kAnyRight),
-    api<AlterConfigs>(33, "AlterConfigs", 0, 1, Right::kManage),
-    api<DescribeLogDirs>(35, "DescribeLogDirs", 0, 1, Right::kAnyRight),
-    api<SaslAuthenticate>(kSaslAuthenticateKey, "SaslAuthenticate", 0, 1, Right::kNothing),
-    api<CreatePartitions>(37, "CreatePartitions", 0, 1, Right::kManage),
-    api<DeleteGroups>(42, "DeleteGroups", 0, 1, Right::kLogin),
-    api<IncrementalAlterConfigs>(44, "IncrementalAlterConfigs", 0, 0, Right::kManage),
-    api<OffsetDelete>(47, "OffsetDelete", 0, 0, Right::kRead),
+    api<Produce>(kProduceKey, "Produce", 0, 7, Permission::kWrite),
+    api<Fetch>(kFetchKey, "Fetch", 4, 11, Permission::kRead),
+    api<ListOffsets>(2, "ListOffsets", 1, 5, Permission::kRead),
+    api<Metadata>(3, "Metadata", 0, 8, Permission::kAnyPermission),
+    api<OffsetCommit>(8, "OffsetCommit", 1, 7, Permission::kRead),
+    api<OffsetFetch>(9, "OffsetFetch", 1, 5, Permission::kAnyPermission),
+    api<FindCoordinator>(10, "FindCoordinator", 0, 2, Permission::kLogin),
+    api<JoinGroup>(11, "JoinGroup", 0, 5, Permission::kLogin),
+    api<Heartbeat>(12, "Heartbeat", 0, 3, Permission::kLogin),
+    api<LeaveGroup>(13, "LeaveGroup", 0, 3, Permission::kLogin),
+    api<SyncGroup>(14, "SyncGroup", 0, 3, Permission::kLogin),
+    api<DescribeGroups>(15, "DescribeGroups", 0, 4, Permission::kLogin),
+    api<ListGroups>(16, "ListGroups", 0, 5, Permission::kLogin),
+    api<SaslHandshake>(17, "SaslHandshake", 0, 1, Permission::kNothing),
+    api<ApiVersions>(kApiVersionsKey, "ApiVersions", 0, 3, Permission::kNothing),
+    api<CreateTopics>(19, "CreateTopics", 0, 4, Permission::kManage),
+    api<DeleteTopics>(20, "DeleteTopics", 0, 3, Permission::kManage),
+    api<DeleteRecords>(21, "DeleteRecords", 0, 1, Permission::kManage),
+    api<InitProducerId>(22, "InitProducerId", 0, 1, Permission::kLogin),
+    api<DescribeConfigs>(32, "DescribeConfigs", 0, 3, Permission::kAnyPermission),
+    api<AlterConfigs>(33, "AlterConfigs", 0, 1, Permission::kManage),
+    api<DescribeLogDirs>(35, "DescribeLogDirs", 0, 1, Permission::kAnyPermission),
+    api<SaslAuthenticate>(kSaslAuthenticateKey, "SaslAuthenticate", 0, 1, Permission::kNothing),
+    api<CreatePartitions>(37, "CreatePartitions", 0, 1, Permission::kManage),
+    api<DeleteGroups>(42, "DeleteGroups", 0, 1, Permission::kLogin),
+    api<IncrementalAlterConfigs>(44, "IncrementalAlterConfigs", 0, 0, Permission::kManage),
+    api<OffsetDelete>(47, "OffsetDelete", 0, 0, Permission::kRead),
 };
 
 }  // namespace

@@ -26,10 +26,10 @@ struct Api {
   std::int16_t highest = 0;
   // Needed on the topics that a request names. A consumer group always needs Right::kGroup.
   // kNothing: the request is served before the login.
-  Right right = Right::kNothing;
+  Permission permission = Permission::kNothing;
   // Returns the exchange for a request, not started yet. Null if `body` is malformed.
-  std::shared_ptr<Exchange> (*decode)(std::shared_ptr<Link> link, RequestHeader header, Right right,
-                                      Payload body) = nullptr;
+  std::shared_ptr<Exchange> (*decode)(std::shared_ptr<ConnectionState> link, RequestHeader header,
+                                      Permission permission, Payload body) = nullptr;
 };
 
 // Exactly these are advertised, by ascending keys.

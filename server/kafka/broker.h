@@ -23,7 +23,7 @@
 namespace lignum::server::kafka {
 
 // The leaders of the groups that have no replica on this node. Thread-safe.
-class DistantLeaders {
+class RemoteLeaders {
  public:
   static constexpr std::int64_t kFreshUs = 1'000'000;
 
@@ -52,7 +52,7 @@ class Warnings {
  private:
   Mutex mutex_;
   std::int64_t minute_ GUARDED_BY(mutex_) = 0;
-  std::set<std::string> told_ GUARDED_BY(mutex_);
+  std::set<std::string> logged_ GUARDED_BY(mutex_);
 };
 
 // The node as a Kafka broker. Owned by App, and shared by all Kafka sessions. The functions are
@@ -64,7 +64,7 @@ struct Broker {
   // Serves a request of Lignum's own protocol on this node, and logs it as usual.
   std::function<void(Call, Respond)> serve;
   // Sends one to the node that can serve it, through the node's own client.
-  std::function<void(net::Call, net::Moment time_limit)> ask_cluster;
+  std::function<void(net::Call, net::Moment time_limit)> call_cluster;
   // False for a node that has been silent for some seconds.
   std::function<bool(NodeId)> is_alive;
   // Write to the node's log.
@@ -75,7 +75,7 @@ struct Broker {
   // As `logctl stat` shows it.
   std::string cluster_id;
 
-  DistantLeaders leaders{};
+  RemoteLeaders leaders{};
   Warnings warnings{};
 };
 

@@ -46,53 +46,54 @@ constexpr const char* kConsumerType = "consumer";
 constexpr const char* kClassicType = "classic";
 
 template <class T>
-using Told = std::expected<T, Code>;
+using CodeResult = std::expected<T, Code>;
 
-Code denial_code(Denial denial) {
+Code denial_code(CoordinatorError denial) {
   switch (denial) {
-    case Denial::kNotCoordinator:
+    case CoordinatorError::kNotCoordinator:
       return Code::kNotCoordinator;
-    case Denial::kUnavailable:
+    case CoordinatorError::kUnavailable:
       return Code::kCoordinatorNotAvailable;
-    case Denial::kUnknownMember:
+    case CoordinatorError::kUnknownMember:
       return Code::kUnknownMemberId;
-    case Denial::kOtherGeneration:
+    case CoordinatorError::kOtherGeneration:
       return Code::kIllegalGeneration;
-    case Denial::kRebalancing:
+    case CoordinatorError::kRebalancing:
       return Code::kRebalanceInProgress;
-    case Denial::kFenced:
+    case CoordinatorError::kFenced:
       return Code::kFencedInstanceId;
-    case Denial::kNoCommonProtocol:
+    case CoordinatorError::kNoCommonProtocol:
       return Code::kInconsistentGroupProtocol;
-    case Denial::kBadTimeout:
+    case CoordinatorError::kBadTimeout:
       return Code::kInvalidSessionTimeout;
-    case Denial::kFull:
+    case CoordinatorError::kFull:
       return Code::kGroupMaxSizeReached;
-    case Denial::kHasMembers:
+    case CoordinatorError::kHasMembers:
       return Code::kNonEmptyGroup;
-    case Denial::kNotFound:
+    case CoordinatorError::kNotFound:
       break;
   }
   return Code::kGroupIdNotFound;
 }
 
 template <class T>
-Code code_in(const Told<T>& told) {
-  return told ? Code::kNone : told.error();
+Code code_in(const CodeResult<T>& outcome) {
+  return outcome ? Code::kNone : outcome.error();
 }
 
 // Runs `use` on the lane of the consumer group's coordinator, and `then` on the connection's.
 template <class T>
-void with_coordinator(Exchange& exchange, const std::string& name,
-                      std::move_only_function<void(Coordinator&, const ConsumerKey&, Tell<T>)> use,
-                      std::move_only_function<void(Told<T>)> then) {
-  if (const auto allowed = check_consumers(exchange, name); !allowed) {
+void with_coordinator(
+    Exchange& exchange, const std::string& name,
+    std::move_only_function<void(Coordinator&, const ConsumerKey&, CoordinatorCallback<T>)> use,
+    std::move_only_function<void(CodeResult<T>)> then) {
+  if (const auto allowed = check_consumer_group(exchange, name); !allowed) {
     return then(std::unexpected(allowed.error().code));
   }
   const auto home = find_home(exchange.table(), name);
   if (!home) return then(std::unexpected(Code::kNotCoordinator));
-  auto back = exchange.back<Decision<T>>(
-      [then = std::move(then)](std::optional<Decision<T>> decision) mutable {
+  auto back = exchange.back<CoordinatorResult<T>>(
+      [then = std::move(then)](std::optional<CoordinatorResult<T>> decision) mutable {
         if (!decision) return then(std::unexpected(Code::kNotCoordinator));
         if (!*decision) return then(std::unexpected(denial_code(decision->error())));
         if constexpr (std::is_void_v<T>) {
@@ -111,25 +112,25 @@ void with_coordinator(Exchange& exchange, const std::string& name,
 
 // A rebalance may take minutes, in which the caller can lose its right.
 template <class T>
-void check_again(const Exchange& exchange, const std::string& name, Told<T>& told) {
-  if (!told) return;
-  if (const auto allowed = check_consumers(exchange, name); !allowed) {
-    told = std::unexpected(allowed.error().code);
+void check_again(const Exchange& exchange, const std::string& name, CodeResult<T>& outcome) {
+  if (!outcome) return;
+  if (const auto allowed = check_consumer_group(exchange, name); !allowed) {
+    outcome = std::unexpected(allowed.error().code);
   }
 }
 
 // `then` gets what is known of the consumer group at this moment; nothing if it does not exist.
 void with_view(Exchange& exchange, const std::string& name,
-               std::move_only_function<void(Told<std::optional<ConsumersView>>)> then) {
-  using View = std::optional<ConsumersView>;
+               std::move_only_function<void(CodeResult<std::optional<ConsumerGroupView>>)> then) {
+  using View = std::optional<ConsumerGroupView>;
   with_coordinator<View>(
       exchange, name,
-      [](Coordinator& coordinator, const ConsumerKey& key, Tell<View> tell) {
-        coordinator.when_current(
-            [&coordinator, key, tell = std::move(tell)](Decision<void> current) mutable {
-              if (!current) return tell(std::unexpected(current.error()));
-              tell(coordinator.view(key));
-            });
+      [](Coordinator& coordinator, const ConsumerKey& key, CoordinatorCallback<View> callback) {
+        coordinator.when_current([&coordinator, key, callback = std::move(callback)](
+                                     CoordinatorResult<void> current) mutable {
+          if (!current) return callback(std::unexpected(current.error()));
+          callback(coordinator.view(key));
+        });
       },
       std::move(then));
 }
@@ -140,7 +141,7 @@ std::optional<std::string> instance_in(const auto& request) {
 }
 
 template <class Request>
-Claim claim_in(const Request& request) {
+MemberIdentity claim_in(const Request& request) {
   return {
       .member = request.member, .instance = instance_in(request), .generation = request.generation};
 }
@@ -148,7 +149,7 @@ Claim claim_in(const Request& request) {
 // The shards in an assignment of the type "consumer", for `logctl consumers describe`. Adds at most
 // `room` of them, and none of a stream that is not `visible`: that would reveal that it exists.
 std::vector<ShardKey> shards_in(const std::string& assignment, const net::RoutingTable& table,
-                                const StreamFilter& visible, std::size_t& room) {
+                                const StreamFilter& visible, std::size_t& buffer) {
   ConsumerAssignment decoded;
   Reader reader(Payload::copy_of(std::as_bytes(std::span(assignment))), 0);
   reader(decoded);
@@ -157,9 +158,9 @@ std::vector<ShardKey> shards_in(const std::string& assignment, const net::Routin
     const net::StreamRoute* const stream =
         reader.ok() && visible(topic.name) ? table.find(topic.name) : nullptr;
     for (const std::int32_t partition : topic.partitions) {
-      if (stream == nullptr || room == 0) break;
+      if (stream == nullptr || buffer == 0) break;
       if (const auto shard = shard_of(stream, partition)) shards.push_back(*shard);
-      --room;
+      --buffer;
     }
   }
   return shards;
@@ -187,75 +188,77 @@ void fill_offsets(Job<OffsetFetch>& job, CommittedOffsets offsets) {
   if (!job.request.topics) return add_all_offsets(job, offsets, job.response);
   each_partition(
       job, *job.request.topics, job.response.topics,
-      [&](std::int32_t /*partition*/, OffsetFetch::Response::Partition& answer, ShardKey shard) {
+      [&](std::int32_t /*partition*/, OffsetFetch::Response::Partition& response, ShardKey shard) {
         const auto found = offsets.find(shard);
         if (found == offsets.end()) return;
-        answer.offset = found->second.offset;
-        answer.leader_epoch = found->second.leader_epoch;
+        response.offset = found->second.offset;
+        response.leader_epoch = found->second.leader_epoch;
         // Once: a request that repeats a partition must not multiply the text.
-        answer.text = std::exchange(found->second.text, {});
+        response.text = std::exchange(found->second.text, {});
       });
   for (auto& topic : job.response.topics) {
-    for (OffsetFetch::Response::Partition& answer : topic.partitions) {
+    for (OffsetFetch::Response::Partition& response : topic.partitions) {
       // As in Kafka, what does not exist has no offset.
-      if (answer.error == Code::kUnknownTopicOrPartition && job.is_sure())
-        answer.error = Code::kNone;
+      if (response.error == Code::kUnknownTopicOrPartition && job.is_current())
+        response.error = Code::kNone;
     }
   }
 }
 
-std::string state_of(Membership::Phase phase) {
+std::string state_of(ConsumerMembership::Phase phase) {
   switch (phase) {
-    case Membership::Phase::kEmpty:
+    case ConsumerMembership::Phase::kEmpty:
       return "Empty";
-    case Membership::Phase::kJoining:
+    case ConsumerMembership::Phase::kJoining:
       return "PreparingRebalance";
-    case Membership::Phase::kAssigning:
+    case ConsumerMembership::Phase::kAssigning:
       return "CompletingRebalance";
-    case Membership::Phase::kStable:
+    case ConsumerMembership::Phase::kStable:
       break;
   }
   return "Stable";
 }
 
-void describe_view(const ConsumersView& view, DescribeGroups::Response::Group& answer) {
-  const bool stable = view.phase == Membership::Phase::kStable;
-  answer.state = state_of(view.phase);
-  answer.protocol_type = view.members.protocol_type();
-  if (stable) answer.protocol = view.members.protocol();
+void describe_view(const ConsumerGroupView& view, DescribeGroups::Response::Group& response) {
+  const bool stable = view.phase == ConsumerMembership::Phase::kStable;
+  response.state = state_of(view.phase);
+  response.protocol_type = view.members.protocol_type();
+  if (stable) response.protocol = view.members.protocol();
   for (const schema::ConsumerMember& member : view.members.members()) {
     DescribeGroups::Response::Member out{
         .member = member.id(), .client = member.client(), .host = "/" + member.host()};
     if (member.has_instance()) out.instance = member.instance();
     for (const schema::ConsumerProtocol& protocol : member.protocols()) {
-      if (stable && protocol.name() == answer.protocol) out.data.bytes = protocol.data();
+      if (stable && protocol.name() == response.protocol) out.data.bytes = protocol.data();
     }
     if (stable) out.assignment.bytes = member.assignment();
-    answer.members.push_back(std::move(out));
+    response.members.push_back(std::move(out));
   }
 }
 
 using GroupList = std::vector<ListGroups::Response::Group>;
 
 // The consumer groups in these shards, if this replica leads them.
-void list_here(DataGroup& group, std::vector<ShardKey> shards, Tell<GroupList> tell) {
-  if (group.replica().other_leader()) return tell(GroupList());
+void list_here(DataGroup& group, std::vector<ShardKey> shards,
+               CoordinatorCallback<GroupList> callback) {
+  if (group.replica().other_leader()) return callback(GroupList());
   Coordinator& coordinator = group.coordinator();
-  coordinator.when_current([&coordinator, shards = std::move(shards),
-                            tell = std::move(tell)](Decision<void> current) mutable {
-    if (!current) return tell(std::unexpected(current.error()));
-    GroupList list;
-    for (const ShardKey shard : shards) {
-      for (std::string& name : coordinator.names(shard)) {
-        const ConsumerKey key{.home = shard, .name = name};
-        list.push_back({.name = std::move(name),
-                        .protocol_type = coordinator.protocol_type(key),
-                        .state = state_of(coordinator.phase(key)),
-                        .type = kClassicType});
-      }
-    }
-    tell(std::move(list));
-  });
+  coordinator.when_current(
+      [&coordinator, shards = std::move(shards),
+       callback = std::move(callback)](CoordinatorResult<void> current) mutable {
+        if (!current) return callback(std::unexpected(current.error()));
+        GroupList list;
+        for (const ShardKey shard : shards) {
+          for (std::string& name : coordinator.names(shard)) {
+            const ConsumerKey key{.home = shard, .name = name};
+            list.push_back({.name = std::move(name),
+                            .protocol_type = coordinator.protocol_type(key),
+                            .state = state_of(coordinator.phase(key)),
+                            .type = kClassicType});
+          }
+        }
+        callback(std::move(list));
+      });
 }
 
 // An empty filter passes everything. As in Kafka, case is ignored.
@@ -266,7 +269,8 @@ bool passes(const std::vector<std::string>& filter, const std::string& value) {
          });
 }
 
-void add_groups(Job<ListGroups>& job, const StreamFilter& visible, Decision<GroupList> list) {
+void add_groups(Job<ListGroups>& job, const StreamFilter& visible,
+                CoordinatorResult<GroupList> list) {
   // The group has no leader, so no node would list its consumer groups.
   if (!list) job.response.error = Code::kCoordinatorNotAvailable;
   // A long filter is compared with each state only once.
@@ -281,7 +285,7 @@ using ShardsByTopic = std::map<std::string, std::set<ShardKey>>;
 
 // The topics of `asked` that a member subscribes to. All of them if a subscription is malformed.
 std::set<std::string> subscribed_topics(const schema::ConsumerMembers& group,
-                                        const ShardsByTopic& asked) {
+                                        const ShardsByTopic& requested) {
   std::set<std::string> topics;
   for (const schema::ConsumerMember& member : group.members()) {
     for (const schema::ConsumerProtocol& protocol : member.protocols()) {
@@ -289,11 +293,11 @@ std::set<std::string> subscribed_topics(const schema::ConsumerMembers& group,
       Reader reader(Payload::copy_of(std::as_bytes(std::span(protocol.data()))), 0);
       reader(subscription);
       if (!reader.ok()) {
-        for (const auto& [topic, shards] : asked) topics.insert(topic);
+        for (const auto& [topic, shards] : requested) topics.insert(topic);
         return topics;
       }
       for (const std::string& topic : subscription.topics) {
-        if (asked.contains(topic)) topics.insert(topic);
+        if (requested.contains(topic)) topics.insert(topic);
       }
     }
   }
@@ -302,33 +306,35 @@ std::set<std::string> subscribed_topics(const schema::ConsumerMembers& group,
 
 // Deletes the offsets of `asked`, except in the topics that the group subscribes to (KIP-496), and
 // replies with those topics. Runs on the coordinator's lane, after a confirmation.
-void delete_offsets(Coordinator& coordinator, const ConsumerKey& key, const ShardsByTopic& asked,
-                    Tell<std::set<std::string>> tell) {
+void delete_offsets(Coordinator& coordinator, const ConsumerKey& key,
+                    const ShardsByTopic& requested,
+                    CoordinatorCallback<std::set<std::string>> callback) {
   const auto view = coordinator.view(key);
-  if (!view) return tell(std::unexpected(Denial::kNotFound));
+  if (!view) return callback(std::unexpected(CoordinatorError::kNotFound));
   if (!view->members.members().empty() && view->members.protocol_type() != kConsumerType) {
-    return tell(std::unexpected(Denial::kHasMembers));
+    return callback(std::unexpected(CoordinatorError::kHasMembers));
   }
-  std::set<std::string> kept = subscribed_topics(view->members, asked);
+  std::set<std::string> retained = subscribed_topics(view->members, requested);
   std::set<ShardKey> shards;
-  for (const auto& [topic, its_shards] : asked) {
-    if (!kept.contains(topic)) shards.insert(its_shards.begin(), its_shards.end());
+  for (const auto& [topic, its_shards] : requested) {
+    if (!retained.contains(topic)) shards.insert(its_shards.begin(), its_shards.end());
   }
-  coordinator.forget_offsets(
-      key, shards, [kept = std::move(kept), tell = std::move(tell)](Decision<void> done) mutable {
-        if (!done) return tell(std::unexpected(done.error()));
-        tell(std::move(kept));
-      });
+  coordinator.forget_offsets(key, shards,
+                             [retained = std::move(retained), callback = std::move(callback)](
+                                 CoordinatorResult<void> done) mutable {
+                               if (!done) return callback(std::unexpected(done.error()));
+                               callback(std::move(retained));
+                             });
 }
 
-void report_deletion(Job<OffsetDelete>& job, const Told<std::set<std::string>>& subscribed) {
+void report_deletion(Job<OffsetDelete>& job, const CodeResult<std::set<std::string>>& subscribed) {
   job.response.error = code_in(subscribed);
   if (!subscribed) return job.response.topics.clear();
   job.broker().note(job.link().caller, {.action = "delete offsets", .name = job.request.group});
   for (auto& topic : job.response.topics) {
     if (!subscribed->contains(topic.name)) continue;
-    for (OffsetDelete::Response::Partition& answer : topic.partitions) {
-      if (answer.error == Code::kNone) answer.error = Code::kGroupSubscribedToTopic;
+    for (OffsetDelete::Response::Partition& response : topic.partitions) {
+      if (response.error == Code::kNone) response.error = Code::kGroupSubscribedToTopic;
     }
   }
 }
@@ -340,22 +346,22 @@ void drop_repeated(std::vector<std::string>& names) {
 
 }  // namespace
 
-Checked<void> check_consumers(const Exchange& exchange, const std::string& name) {
-  if (name.empty() || name.size() > kConsumersNameBytesMax) {
-    return trouble(Code::kInvalidGroupId,
-                   fmt::format("group.id must have 1 to {} bytes", kConsumersNameBytesMax));
+Checked<void> check_consumer_group(const Exchange& exchange, const std::string& name) {
+  if (name.empty() || name.size() > kConsumerGroupNameBytesMax) {
+    return kafka_error(Code::kInvalidGroupId,
+                       fmt::format("group.id must have 1 to {} bytes", kConsumerGroupNameBytesMax));
   }
-  return exchange.check({.right = Right::kGroup, .name = name});
+  return exchange.check({.permission = Permission::kGroup, .name = name});
 }
 
 void serve(Job<JoinGroup>& job) {
   JoinGroup& request = job.request;
   const Caller& caller = job.link().caller;
-  JoinWish wish{.member = {},
-                .protocol_type = request.protocol_type,
-                .closed = job.link().closed,
-                .user = acting_user_name(*job.router().users(), caller)};
-  schema::ConsumerMember& member = wish.member;
+  JoinParams params{.member = {},
+                    .protocol_type = request.protocol_type,
+                    .closed = job.link().closed,
+                    .user = acting_user_name(*job.router().users(), caller)};
+  schema::ConsumerMember& member = params.member;
   member.set_id(request.member);
   if (const auto instance = instance_in(request)) member.set_instance(*instance);
   member.set_client(caller.name);
@@ -369,20 +375,20 @@ void serve(Job<JoinGroup>& job) {
   }
   with_coordinator<Generation>(
       job, request.group,
-      [wish = std::move(wish)](Coordinator& coordinator, const ConsumerKey& key,
-                               Tell<Generation> tell) mutable {
-        coordinator.join(key, std::move(wish), std::move(tell));
+      [params = std::move(params)](Coordinator& coordinator, const ConsumerKey& key,
+                                   CoordinatorCallback<Generation> callback) mutable {
+        coordinator.join(key, std::move(params), std::move(callback));
       },
-      [&job](Told<Generation> told) {
-        check_again(job, job.request.group, told);
+      [&job](CodeResult<Generation> outcome) {
+        check_again(job, job.request.group, outcome);
         JoinGroup::Response& response = job.response;
-        response.error = code_in(told);
-        response.member = told ? told->member : job.request.member;
-        if (!told) return;
-        response.generation = told->number;
-        response.protocol = std::move(told->protocol);
-        response.leader = std::move(told->leader);
-        for (Generation::Peer& peer : told->peers) {
+        response.error = code_in(outcome);
+        response.member = outcome ? outcome->member : job.request.member;
+        if (!outcome) return;
+        response.generation = outcome->number;
+        response.protocol = std::move(outcome->protocol);
+        response.leader = std::move(outcome->leader);
+        for (Generation::Peer& peer : outcome->peers) {
           response.members.push_back({.member = std::move(peer.id),
                                       .instance = std::move(peer.instance),
                                       .data = {std::move(peer.data)}});
@@ -392,11 +398,11 @@ void serve(Job<JoinGroup>& job) {
 
 void serve(Job<SyncGroup>& job) {
   std::vector<Assignment> assignments;
-  std::size_t room = Reader::kElementsMax;
+  std::size_t buffer = Reader::kElementsMax;
   const StreamFilter visible =
       visible_streams(job.router(), job.broker().node.access, job.link().caller);
   for (SyncGroup::Part& part : job.request.assignments) {
-    std::vector<ShardKey> shards = shards_in(part.assignment.bytes, job.table(), visible, room);
+    std::vector<ShardKey> shards = shards_in(part.assignment.bytes, job.table(), visible, buffer);
     assignments.push_back({.member = std::move(part.member),
                            .data = std::move(part.assignment.bytes),
                            .shards = std::move(shards)});
@@ -404,13 +410,14 @@ void serve(Job<SyncGroup>& job) {
   with_coordinator<std::string>(
       job, job.request.group,
       [claim = claim_in(job.request), assignments = std::move(assignments)](
-          Coordinator& coordinator, const ConsumerKey& key, Tell<std::string> tell) mutable {
-        coordinator.sync(key, claim, std::move(assignments), std::move(tell));
+          Coordinator& coordinator, const ConsumerKey& key,
+          CoordinatorCallback<std::string> callback) mutable {
+        coordinator.sync(key, claim, std::move(assignments), std::move(callback));
       },
-      [&job](Told<std::string> told) {
-        check_again(job, job.request.group, told);
-        job.response.error = code_in(told);
-        if (told) job.response.assignment.bytes = *std::move(told);
+      [&job](CodeResult<std::string> outcome) {
+        check_again(job, job.request.group, outcome);
+        job.response.error = code_in(outcome);
+        if (outcome) job.response.assignment.bytes = *std::move(outcome);
       });
 }
 
@@ -418,8 +425,10 @@ void serve(Job<Heartbeat>& job) {
   with_coordinator<void>(
       job, job.request.group,
       [claim = claim_in(job.request)](Coordinator& coordinator, const ConsumerKey& key,
-                                      Tell<void> tell) { tell(coordinator.heartbeat(key, claim)); },
-      [&job](const Told<void>& told) { job.response.error = code_in(told); });
+                                      CoordinatorCallback<void> callback) {
+        callback(coordinator.heartbeat(key, claim));
+      },
+      [&job](const CodeResult<void>& outcome) { job.response.error = code_in(outcome); });
 }
 
 void serve(Job<LeaveGroup>& job) {
@@ -429,82 +438,83 @@ void serve(Job<LeaveGroup>& job) {
   with_coordinator<Left>(
       job, job.request.group,
       [members = std::move(job.request.members)](Coordinator& coordinator, const ConsumerKey& key,
-                                                 Tell<Left> tell) {
+                                                 CoordinatorCallback<Left> callback) {
         Left left;
         for (const LeaveGroup::Member& each : members) {
           const auto done =
               coordinator.leave(key, {.member = each.member, .instance = instance_in(each)});
-          if (!done && done.error() <= Denial::kUnavailable)
-            return tell(std::unexpected(done.error()));
+          if (!done && done.error() <= CoordinatorError::kUnavailable)
+            return callback(std::unexpected(done.error()));
           left.push_back({.member = each.member,
                           .instance = each.instance,
                           .error = done ? Code::kNone : denial_code(done.error())});
         }
-        tell(std::move(left));
+        callback(std::move(left));
       },
-      [&job, lists](Told<Left> told) {
-        job.response.error = told && !lists ? told->front().error : code_in(told);
-        if (told) job.response.members = *std::move(told);
+      [&job, lists](CodeResult<Left> outcome) {
+        job.response.error = outcome && !lists ? outcome->front().error : code_in(outcome);
+        if (outcome) job.response.members = *std::move(outcome);
       });
 }
 
 void serve(Job<OffsetCommit>& job) {
-  using Answer = OffsetCommit::Response::Partition;
+  using PartitionResponse = OffsetCommit::Response::Partition;
   CommittedOffsets offsets;
-  each_partition(job, job.request.topics, job.response.topics,
-                 [&offsets](OffsetCommit::Partition& sent, Answer& answer, ShardKey shard) {
-                   if (sent.text.size() > kOffsetTextBytesMax) {
-                     answer.error = Code::kOffsetMetadataTooLarge;
-                   } else {
-                     offsets[shard] = {.offset = sent.offset,
-                                       .text = std::move(sent.text),
-                                       .leader_epoch = sent.leader_epoch};
-                   }
-                 });
-  Claim claim = claim_in(job.request);
+  each_partition(
+      job, job.request.topics, job.response.topics,
+      [&offsets](OffsetCommit::Partition& sent, PartitionResponse& response, ShardKey shard) {
+        if (sent.text.size() > kOffsetTextBytesMax) {
+          response.error = Code::kOffsetMetadataTooLarge;
+        } else {
+          offsets[shard] = {.offset = sent.offset,
+                            .text = std::move(sent.text),
+                            .leader_epoch = sent.leader_epoch};
+        }
+      });
+  MemberIdentity claim = claim_in(job.request);
   claim.user = acting_user_name(*job.router().users(), job.link().caller);
   with_coordinator<void>(
       job, job.request.group,
       [claim = std::move(claim), offsets = std::move(offsets)](
-          Coordinator& coordinator, const ConsumerKey& key, Tell<void> tell) {
-        coordinator.commit(key, claim, offsets, std::move(tell));
+          Coordinator& coordinator, const ConsumerKey& key, CoordinatorCallback<void> callback) {
+        coordinator.commit(key, claim, offsets, std::move(callback));
       },
-      [&job](const Told<void>& told) {
+      [&job](const CodeResult<void>& outcome) {
         // This is how tools reset offsets, but also how consumers with assign() commit.
-        if (told && job.request.generation < 0) {
+        if (outcome && job.request.generation < 0) {
           job.broker().note(
               job.link().caller,
               {.action = "seek consumers", .name = job.request.group, .frequent = true});
         }
-        if (told) return;
-        const bool full = told.error() == Code::kGroupMaxSizeReached;
+        if (outcome) return;
+        const bool full = outcome.error() == Code::kGroupMaxSizeReached;
         if (full) job.link().warn("there is no room for its offsets; see 'logctl consumers ls'");
         for (auto& topic : job.response.topics) {
-          for (Answer& answer : topic.partitions) {
-            answer.error = full ? Code::kInvalidCommitOffsetSize : told.error();
+          for (PartitionResponse& response : topic.partitions) {
+            response.error = full ? Code::kInvalidCommitOffsetSize : outcome.error();
           }
         }
       });
 }
 
 void serve(Job<OffsetFetch>& job) {
-  with_view(job, job.request.group, [&job](Told<std::optional<ConsumersView>> told) {
-    if (told) {
+  with_view(job, job.request.group, [&job](CodeResult<std::optional<ConsumerGroupView>> outcome) {
+    if (outcome) {
       // The list of all topics must not lack one that is newer than this node's catalogue.
       if (!job.request.topics) job.confirm();
-      return job.then(
-          [&job, offsets = *told ? std::move((*told)->offsets) : CommittedOffsets()]() mutable {
-            fill_offsets(job, std::move(offsets));
-          });
+      return job.then([&job, offsets = *outcome ? std::move((*outcome)->offsets)
+                                                : CommittedOffsets()]() mutable {
+        fill_offsets(job, std::move(offsets));
+      });
     }
-    job.response.error = told.error();
+    job.response.error = outcome.error();
     // Version 1 has errors only for partitions.
     if (job.header().version > 1 || !job.request.topics) return;
     for (const auto& topic : *job.request.topics) {
       job.response.topics.push_back({.name = topic.name});
       for (const std::int32_t partition : topic.partitions) {
         job.response.topics.back().partitions.push_back(
-            {.partition = partition, .error = told.error()});
+            {.partition = partition, .error = outcome.error()});
       }
     }
   });
@@ -512,26 +522,26 @@ void serve(Job<OffsetFetch>& job) {
 
 void serve(Job<OffsetDelete>& job) {
   using Topics = std::set<std::string>;
-  ShardsByTopic asked;
+  ShardsByTopic requested;
   each_partition(
       job, job.request.topics, job.response.topics,
       [&](std::int32_t /*partition*/, OffsetDelete::Response::Partition& /*answer*/,
-          ShardKey shard) { asked[job.table().find(shard.stream)->name].insert(shard); });
+          ShardKey shard) { requested[job.table().find(shard.stream)->name].insert(shard); });
   with_coordinator<Topics>(
       job, job.request.group,
-      [asked = std::move(asked)](Coordinator& coordinator, const ConsumerKey& key,
-                                 Tell<Topics> tell) {
-        coordinator.when_current(
-            [&coordinator, key, asked, tell = std::move(tell)](Decision<void> current) mutable {
-              if (!current) return tell(std::unexpected(current.error()));
-              delete_offsets(coordinator, key, asked, std::move(tell));
-            });
+      [requested = std::move(requested)](Coordinator& coordinator, const ConsumerKey& key,
+                                         CoordinatorCallback<Topics> callback) {
+        coordinator.when_current([&coordinator, key, requested, callback = std::move(callback)](
+                                     CoordinatorResult<void> current) mutable {
+          if (!current) return callback(std::unexpected(current.error()));
+          delete_offsets(coordinator, key, requested, std::move(callback));
+        });
       },
-      [&job](const Told<Topics>& subscribed) { report_deletion(job, subscribed); });
+      [&job](const CodeResult<Topics>& subscribed) { report_deletion(job, subscribed); });
 }
 
 void serve(Job<ListGroups>& job) {
-  if (const auto allowed = job.check({.right = Right::kLogin}); !allowed) {
+  if (const auto allowed = job.check({.permission = Permission::kLogin}); !allowed) {
     job.response.error = allowed.error().code;
     return;
   }
@@ -539,14 +549,14 @@ void serve(Job<ListGroups>& job) {
   const net::StreamRoute* const home = job.table().find(kConsumersStream);
   std::map<GroupId, std::vector<ShardKey>> shards;
   for (std::uint32_t number = 0; home != nullptr && number < home->shards.size(); ++number) {
-    if (job.router().seat(home->shards[number]) == nullptr) continue;
+    if (job.router().hosted_group(home->shards[number]) == nullptr) continue;
     shards[home->shards[number]].push_back({.stream = home->id, .shard = ShardNumber(number)});
   }
-  const StreamFilter visible =
-      visible_streams(job.router(), job.broker().node.access, job.link().caller, Right::kGroup);
+  const StreamFilter visible = visible_streams(job.router(), job.broker().node.access,
+                                               job.link().caller, Permission::kGroup);
   for (auto& [group, here] : shards) {
-    auto back =
-        job.back<Decision<GroupList>>([&job, visible](std::optional<Decision<GroupList>> list) {
+    auto back = job.back<CoordinatorResult<GroupList>>(
+        [&job, visible](std::optional<CoordinatorResult<GroupList>> list) {
           if (list) add_groups(job, visible, *std::move(list));
         });
     static_cast<void>(job.router().on_group(
@@ -560,13 +570,14 @@ void serve(Job<DescribeGroups>& job) {
   drop_repeated(job.request.groups);
   job.response.groups.resize(job.request.groups.size());
   for (std::size_t i = 0; i < job.request.groups.size(); ++i) {
-    DescribeGroups::Response::Group& answer = job.response.groups[i];
-    answer.name = job.request.groups[i];
-    with_view(job, answer.name, [&answer](const Told<std::optional<ConsumersView>>& told) {
-      answer.error = code_in(told);
-      if (told && *told) return describe_view(**told, answer);
-      if (told) answer.state = "Dead";
-    });
+    DescribeGroups::Response::Group& response = job.response.groups[i];
+    response.name = job.request.groups[i];
+    with_view(job, response.name,
+              [&response](const CodeResult<std::optional<ConsumerGroupView>>& outcome) {
+                response.error = code_in(outcome);
+                if (outcome && *outcome) return describe_view(**outcome, response);
+                if (outcome) response.state = "Dead";
+              });
   }
 }
 
@@ -574,18 +585,18 @@ void serve(Job<DeleteGroups>& job) {
   drop_repeated(job.request.groups);
   job.response.groups.resize(job.request.groups.size());
   for (std::size_t i = 0; i < job.request.groups.size(); ++i) {
-    DeleteGroups::Response::Group& answer = job.response.groups[i];
-    answer.name = job.request.groups[i];
+    DeleteGroups::Response::Group& response = job.response.groups[i];
+    response.name = job.request.groups[i];
     with_coordinator<void>(
-        job, answer.name,
-        [](Coordinator& coordinator, const ConsumerKey& key, Tell<void> tell) {
-          coordinator.forget(key, std::move(tell));
+        job, response.name,
+        [](Coordinator& coordinator, const ConsumerKey& key, CoordinatorCallback<void> callback) {
+          coordinator.forget(key, std::move(callback));
         },
-        [&job, &answer](const Told<void>& told) {
-          answer.error = code_in(told);
-          if (told)
+        [&job, &response](const CodeResult<void>& outcome) {
+          response.error = code_in(outcome);
+          if (outcome)
             job.broker().note(job.link().caller,
-                              {.action = "delete consumers", .name = answer.name});
+                              {.action = "delete consumers", .name = response.name});
         });
   }
 }

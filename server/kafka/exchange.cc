@@ -44,20 +44,20 @@ constexpr const char* kLogInFirst =
     "log in first: set security.protocol=SASL_SSL and sasl.mechanism=PLAIN, with the name and the "
     "key of a user";
 
-Code refusal_code(Right right) {
-  if (right == Right::kGroup) return Code::kGroupAuthorizationFailed;
-  return right == Right::kLogin ? Code::kClusterAuthorizationFailed
-                                : Code::kTopicAuthorizationFailed;
+Code refusal_code(Permission permission) {
+  if (permission == Permission::kGroup) return Code::kGroupAuthorizationFailed;
+  return permission == Permission::kLogin ? Code::kClusterAuthorizationFailed
+                                          : Code::kTopicAuthorizationFailed;
 }
 
-Code retry_code(Right right) {
-  const bool of_stream = right != Right::kGroup && right != Right::kLogin;
+Code retry_code(Permission permission) {
+  const bool of_stream = permission != Permission::kGroup && permission != Permission::kLogin;
   return of_stream ? Code::kLeaderNotAvailable : Code::kCoordinatorNotAvailable;
 }
 
 }  // namespace
 
-bool DistantLeaders::is_due(GroupId group, std::int64_t monotonic_us) {
+bool RemoteLeaders::is_due(GroupId group, std::int64_t monotonic_us) {
   const MutexLock lock(mutex_);
   Known& known = known_[group];
   if (monotonic_us < known.due_at) return false;
@@ -65,12 +65,12 @@ bool DistantLeaders::is_due(GroupId group, std::int64_t monotonic_us) {
   return true;
 }
 
-void DistantLeaders::set(GroupId group, std::optional<NodeId> leader) {
+void RemoteLeaders::set(GroupId group, std::optional<NodeId> leader) {
   const MutexLock lock(mutex_);
   known_[group].leader = leader;
 }
 
-std::optional<NodeId> DistantLeaders::get(GroupId group) {
+std::optional<NodeId> RemoteLeaders::get(GroupId group) {
   const MutexLock lock(mutex_);
   return known_[group].leader;
 }
@@ -78,11 +78,11 @@ std::optional<NodeId> DistantLeaders::get(GroupId group) {
 bool Warnings::is_new(const std::string& text, std::int64_t monotonic_us) {
   const std::int64_t minute = monotonic_us / (60 * net::kSecond);
   const MutexLock lock(mutex_);
-  if (std::exchange(minute_, minute) != minute) told_.clear();
-  return told_.size() < kPerMinuteMax && told_.insert(text).second;
+  if (std::exchange(minute_, minute) != minute) logged_.clear();
+  return logged_.size() < kPerMinuteMax && logged_.insert(text).second;
 }
 
-void Link::warn(std::string_view what) {
+void ConnectionState::warn(std::string_view what) {
   std::string name = caller.name;
   std::ranges::replace_if(name, [](char each) { return each < ' ' || each > '~'; }, '?');
   const std::string text = fmt::format("Kafka client '{}' at {}: {}", name,
@@ -92,14 +92,17 @@ void Link::warn(std::string_view what) {
 
 void Exchange::start() {
   table_ = router().table();
-  const auto is_doubtful = [this](const Need& need) {
-    const bool missing = need.right != Right::kGroup && need.right != Right::kLogin &&
-                         table_->find(need.name) == nullptr;
-    return missing || !check_need(router(), broker().node.access, link_->caller, need);
+  const auto may_be_stale = [this](const Requirement& requirement) {
+    const bool missing = requirement.permission != Permission::kGroup &&
+                         requirement.permission != Permission::kLogin &&
+                         table_->find(requirement.name) == nullptr;
+    return missing ||
+           !check_requirement(router(), broker().node.access, link_->caller, requirement);
   };
   ++open_;
-  if (right_ != Right::kNothing &&
-      (is_doubtful({.right = Right::kLogin}) || std::ranges::any_of(needs(right_), is_doubtful))) {
+  if (permission_ != Permission::kNothing &&
+      (may_be_stale({.permission = Permission::kLogin}) ||
+       std::ranges::any_of(needs(permission_), may_be_stale))) {
     confirm();
   }
   then([this] {
@@ -110,13 +113,13 @@ void Exchange::start() {
 }
 
 void Exchange::confirm() {
-  auto checked =
-      check_need(router(), broker().node.access, link_->caller, {.right = Right::kLogin});
+  auto checked = check_requirement(router(), broker().node.access, link_->caller,
+                                   {.permission = Permission::kLogin});
   confirm_refusal(
       router(), link_->caller, checked ? Error(Errc::kNotFound, {}) : std::move(checked).error(), 0,
       [] { return Result<void>(); },
       back<Result<void>>([this](const std::optional<Result<void>>& confirmed) {
-        sure_ = confirmed && (*confirmed || confirmed->error().code() != Errc::kUnavailable);
+        current_ = confirmed && (*confirmed || confirmed->error().code() != Errc::kUnavailable);
         table_ = router().table();
       }));
 }
@@ -145,96 +148,101 @@ void Exchange::yield(Task rest) {
   }));
 }
 
-void Exchange::hurry() {
+void Exchange::stop_waiting_now() {
   if (end_wait_) std::exchange(end_wait_, nullptr)();
 }
 
-Checked<void> Exchange::check(const Need& need) const {
+Checked<void> Exchange::check(const Requirement& requirement) const {
   const Caller& caller = link_->caller;
-  const auto checked = check_need(router(), broker().node.access, caller, need);
+  const auto checked = check_requirement(router(), broker().node.access, caller, requirement);
   if (checked) {
     if (caller.login) note_key_use(router(), *router().users(), *caller.login);
     return {};
   }
   const Error& error = checked.error();
-  if (!sure_ || error.code() == Errc::kUnavailable) {
-    return trouble(retry_code(need.right), "this node cannot say now who may use it; retry");
+  if (!current_ || error.code() == Errc::kUnavailable) {
+    return kafka_error(retry_code(requirement.permission),
+                       "this node cannot say now who may use it; retry");
   }
-  if (error.code() == Errc::kInvalidArgument) return trouble(Code::kInvalidTopic, error.message());
-  const bool stranger = caller.login == nullptr && !router().users()->empty();
-  std::string message = stranger ? kLogInFirst : error.message();
-  const std::string_view action = right_name(need.right);
+  if (error.code() == Errc::kInvalidArgument)
+    return kafka_error(Code::kInvalidTopic, error.message());
+  const bool unauthenticated = caller.login == nullptr && !router().users()->empty();
+  std::string message = unauthenticated ? kLogInFirst : error.message();
+  const std::string_view action = permission_name(requirement.permission);
   broker().note(caller, {.action = action.empty() ? "connect" : action,
-                         .name = need.name,
+                         .name = requirement.name,
                          .failure = message,
                          .refused = true,
                          .changes = false});
-  return trouble(refusal_code(need.right), std::move(message));
+  return kafka_error(refusal_code(requirement.permission), std::move(message));
 }
 
 Checked<const net::StreamRoute*> Exchange::find_stream(const std::string& name) const {
-  TRY(check({.right = right_, .name = name}));
+  TRY(check({.permission = permission_, .name = name}));
   if (const auto valid = check_stream_name(name); !valid) {
-    return trouble(Code::kInvalidTopic, valid.error().message());
+    return kafka_error(Code::kInvalidTopic, valid.error().message());
   }
   // It is listed, so tools ask for its offsets and patterns subscribe to it.
-  if (name == kConsumersStream && right_ != Right::kAnyRight && right_ != Right::kRead) {
-    return trouble(Code::kInvalidTopic,
-                   "this topic is internal and has no records; see 'logctl consumers'");
+  if (name == kConsumersStream && permission_ != Permission::kAnyPermission &&
+      permission_ != Permission::kRead) {
+    return kafka_error(Code::kInvalidTopic,
+                       "this topic is internal and has no records; see 'logctl consumers'");
   }
   if (const net::StreamRoute* const stream = table_->find(name)) return stream;
-  if (!sure_)
-    return trouble(Code::kLeaderNotAvailable, "this node cannot say now which topics exist; retry");
-  return trouble(Code::kUnknownTopicOrPartition, fmt::format("topic '{}' does not exist", name));
+  if (!current_)
+    return kafka_error(Code::kLeaderNotAvailable,
+                       "this node cannot say now which topics exist; retry");
+  return kafka_error(Code::kUnknownTopicOrPartition,
+                     fmt::format("topic '{}' does not exist", name));
 }
 
 std::int32_t Exchange::throttle_ms(RateLimits::Flow flow) const {
   // Longer than this, clients would take it for a failure. The node holds them back by itself.
-  constexpr std::int64_t kThrottleMostMs = 10'000;
+  constexpr std::int64_t kThrottleMaxMs = 10'000;
   const std::int64_t wait_us = admit_bytes(broker().node, link_->caller, flow, 0);
   return static_cast<std::int32_t>(
-      std::min((wait_us + net::kMillisecond - 1) / net::kMillisecond, kThrottleMostMs));
+      std::min((wait_us + net::kMillisecond - 1) / net::kMillisecond, kThrottleMaxMs));
 }
 
-void Exchange::ask_node(wire::Request request, Payload payload,
-                        std::move_only_function<void(const wire::Response&)> then,
-                        std::optional<net::Section> section) {
-  if (request.deadline_ms() == 0) request.set_deadline_ms(kAskWithin / net::kMillisecond);
+void Exchange::call_node(wire::Request request, Payload payload,
+                         std::move_only_function<void(const wire::Response&)> then,
+                         std::optional<net::Section> section) {
+  if (request.deadline_ms() == 0) request.set_deadline_ms(kCallTimeout / net::kMillisecond);
   // A compressed batch may become larger when it gets its timestamps, possibly on another lane.
   std::shared_ptr<net::Grant> growth;
-  if (link_->has_unpacked) {
+  if (link_->has_decompressed) {
     auto opened = link_->shared->options.budgets.memory.try_acquire(
         {.name = link_->account, .direction = net::Account::Direction::kWrite}, 0);
     if (opened) growth = std::make_shared<net::Grant>(*std::move(opened));
   }
-  broker().serve(
-      {.request = std::move(request),
-       .payload = std::move(payload),
-       .caller = link_->caller,
-       .closed = link_->closed,
-       .from_kafka = true,
-       .section = section,
-       .memory = growth},
-      back<Answer>([growth, then = std::move(then)](std::optional<Answer> answer) mutable {
-        if (!answer) answer = failure(Error(Errc::kUnknownOutcome, "no reply"));
-        then(answer->response);
-      }));
+  broker().serve({.request = std::move(request),
+                  .payload = std::move(payload),
+                  .caller = link_->caller,
+                  .closed = link_->closed,
+                  .from_kafka = true,
+                  .section = section,
+                  .memory = growth},
+                 back<ServiceReply>(
+                     [growth, then = std::move(then)](std::optional<ServiceReply> result) mutable {
+                       if (!result) result = failure(Error(Errc::kUnknownOutcome, "no reply"));
+                       then(result->response);
+                     }));
 }
 
-void Exchange::ask_cluster(net::Call call, net::Moment time_limit,
-                           std::move_only_function<void(Result<wire::Response>)> then) {
+void Exchange::call_cluster(net::Call call, net::Moment time_limit,
+                            std::move_only_function<void(Result<wire::Response>)> then) {
   if (call.request.acts_for().empty()) {
     call.request.set_acts_for(name_to_act_for(*router().users(), link_->caller));
   }
   using Result = net::CallResult;
-  call.done = [done = std::make_shared<Back<Result>>(
+  call.done = [done = std::make_shared<Completion<Result>>(
                    back<Result>([then = std::move(then)](std::optional<Result> result) mutable {
                      if (!result)
                        return then(fail(Errc::kShuttingDown, "the node is shutting down"));
                      if (result->error) return then(std::unexpected(*result->error));
                      then(std::move(result->response));
                    }))](Result result) { (*done)(std::move(result)); };
-  broker().ask_cluster(std::move(call), time_limit);
+  broker().call_cluster(std::move(call), time_limit);
 }
 
 std::expected<ShardKey, Code> shard_of(const Checked<const net::StreamRoute*>& stream,
@@ -259,8 +267,9 @@ Code code_of(Errc failure) {
   if (failure == Errc::kPermissionDenied || failure == Errc::kUnauthenticated) {
     return Code::kTopicAuthorizationFailed;
   }
-  const bool damage = failure == Errc::kCorrupt || failure == Errc::kIo || failure == Errc::kHalted;
-  return damage ? Code::kKafkaStorageError : Code::kNotLeaderOrFollower;
+  const bool corruption =
+      failure == Errc::kCorrupt || failure == Errc::kIo || failure == Errc::kHalted;
+  return corruption ? Code::kKafkaStorageError : Code::kNotLeaderOrFollower;
 }
 
 }  // namespace lignum::server::kafka

@@ -41,19 +41,19 @@
 namespace lignum::server::kafka {
 
 // An error for the client. Not every reply has room for the message.
-struct Trouble {
+struct KafkaError {
   Code code = Code::kNone;
   std::string message{};
 };
 template <class T>
-using Checked = std::expected<T, Trouble>;
+using Checked = std::expected<T, KafkaError>;
 
-[[nodiscard]] inline std::unexpected<Trouble> trouble(Code code, std::string message = {}) {
-  return std::unexpected(Trouble{.code = code, .message = std::move(message)});
+[[nodiscard]] inline std::unexpected<KafkaError> kafka_error(Code code, std::string message = {}) {
+  return std::unexpected(KafkaError{.code = code, .message = std::move(message)});
 }
 
 // What the requests of one connection share. It may outlive the session.
-struct Link {
+struct ConnectionState {
   enum class Login : std::uint8_t {
     kNone,
     kAwaitsRequest,  // after SaslHandshake 1
@@ -61,7 +61,7 @@ struct Link {
     kDone,
   };
   // A batch of an idempotent producer that was refused, and may be sent again.
-  struct Hole {
+  struct SequenceGap {
     std::int32_t sequence = 0;
     Code error = Code::kNone;
     // Later batches that may still be on their way.
@@ -78,26 +78,26 @@ struct Link {
   // Limits and memory of all connections.
   const std::shared_ptr<net::RpcSession::Shared> shared;
   Caller caller;
-  // See ConnectionFacts.
+  // See ConnectionInfo.
   const std::string reached_at;
   const std::shared_ptr<const std::atomic<bool>> closed;
   net::Inbox<Task> inbox;
 
   Login login = Login::kNone;
-  std::map<std::pair<ShardKey, ProducerId>, Hole> holes{};
+  std::map<std::pair<ShardKey, ProducerId>, SequenceGap> sequence_gaps{};
   std::map<ShardKey, Route> routes{};
   // A route is out of date. The next Produce waits for the running ones, which ends all routes.
   bool rerouting = false;
   // The name of the client's accounts.
   std::string account{};
   // A compressed batch was checked since the lane last served others.
-  bool has_unpacked = false;
+  bool has_decompressed = false;
   // After a reply that was empty for lack of memory: no fetch begins before this monotonic time.
   std::int64_t fetch_from_us = 0;
   // Nothing waits any more: the node stops, or the client has said goodbye.
   bool draining = false;
   // No further request is served. The connection is closed after the replies so far.
-  bool hanging_up = false;
+  bool closing = false;
 
   // Tells the operator what is wrong with this client.
   void warn(std::string_view what);
@@ -110,28 +110,28 @@ struct Link {
 class Exchange : public std::enable_shared_from_this<Exchange> {
  public:
   // Time limit of a request to another node, and of a confirmation.
-  static constexpr net::Moment kAskWithin = 5 * net::kSecond;
+  static constexpr net::Moment kCallTimeout = 5 * net::kSecond;
 
   // Hands one result from any thread to the connection's lane. If it is destroyed without a call,
   // the result is empty: the group is not on this node, or has just left.
   template <class T>
-  class Back {
+  class Completion {
    public:
     using Then = std::move_only_function<void(std::optional<T>)>;
-    Back(std::shared_ptr<Exchange> exchange, Then then)
+    Completion(std::shared_ptr<Exchange> exchange, Then then)
         : exchange_(std::move(exchange)), then_(std::move(then)) {}
-    Back(Back&&) noexcept = default;
-    Back& operator=(Back&&) = delete;
-    Back(const Back&) = delete;
-    Back& operator=(const Back&) = delete;
-    ~Back() {
+    Completion(Completion&&) noexcept = default;
+    Completion& operator=(Completion&&) = delete;
+    Completion(const Completion&) = delete;
+    Completion& operator=(const Completion&) = delete;
+    ~Completion() {
       if (exchange_) deliver(std::nullopt);
     }
     void operator()(T value) { deliver(std::move(value)); }
 
    private:
     void deliver(std::optional<T> value) {
-      const std::shared_ptr<Link> link = exchange_->link_;
+      const std::shared_ptr<ConnectionState> link = exchange_->link_;
       link->inbox.put([exchange = std::move(exchange_), then = std::move(then_),
                        value = std::move(value)]() mutable {
         then(std::move(value));
@@ -143,8 +143,8 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
   };
 
   // `right` is needed on the streams that the request names.
-  Exchange(std::shared_ptr<Link> link, RequestHeader header, Right right)
-      : link_(std::move(link)), header_(std::move(header)), right_(right) {}
+  Exchange(std::shared_ptr<ConnectionState> link, RequestHeader header, Permission permission)
+      : link_(std::move(link)), header_(std::move(header)), permission_(permission) {}
   virtual ~Exchange() = default;
   Exchange(const Exchange&) = delete;
   Exchange& operator=(const Exchange&) = delete;
@@ -155,11 +155,11 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
   // is asked first: the user or the stream may be new.
   void start();
   // True once the handler has passed on all that it was sent; a later request cannot overtake it.
-  [[nodiscard]] bool passed_on() const { return started_ && !yielded_; }
+  [[nodiscard]] bool is_dispatched() const { return started_ && !yielded_; }
   // Null until the request is answered. Empty if the client expects no reply.
   [[nodiscard]] std::vector<Payload>* reply() { return reply_ ? &*reply_ : nullptr; }
   // Ends a wait for records.
-  void hurry();
+  void stop_waiting_now();
 
   // Covers the request until it has ended, even if its connection closes. A handler grows it for a
   // large reply.
@@ -169,7 +169,7 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
 
   // ---- For handlers.
 
-  [[nodiscard]] Link& link() const { return *link_; }
+  [[nodiscard]] ConnectionState& link() const { return *link_; }
   [[nodiscard]] Broker& broker() const { return link_->broker; }
   [[nodiscard]] const Router& router() const { return link_->broker.node.router; }
   [[nodiscard]] const RequestHeader& header() const { return header_; }
@@ -178,10 +178,10 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
   [[nodiscard]] const net::RoutingTable& table() const { return *table_; }
 
   // False if table() or the users may be out of date, because group 0 has not answered.
-  [[nodiscard]] bool is_sure() const { return sure_; }
+  [[nodiscard]] bool is_current() const { return current_; }
   // Whether the client has what it needs. A refusal is logged. If it may be out of date, the code
   // is one that clients retry.
-  [[nodiscard]] Checked<void> check(const Need& need) const;
+  [[nodiscard]] Checked<void> check(const Requirement& requirement) const;
   // Returns the stream if the client has the right of this request on it.
   [[nodiscard]] Checked<const net::StreamRoute*> find_stream(const std::string& name) const;
   // The milliseconds for which the client should pause, because its user is above the rate.
@@ -189,43 +189,43 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
 
   // Returns where to send a result. `then` gets it on the lane.
   template <class T>
-  [[nodiscard]] Back<T> back(Back<T>::Then then) {
+  [[nodiscard]] Completion<T> back(Completion<T>::Then then) {
     ++open_;
-    return Back<T>(shared_from_this(), std::move(then));
+    return Completion<T>(shared_from_this(), std::move(then));
   }
   // Calls `next` when everything that was begun so far has ended, in place of the reply.
   void then(Task next) { next_ = std::move(next); }
   // Lets the lane serve others, and then calls `rest`. Later requests wait for it.
   void yield(Task rest);
   // hurry() calls this, at most once.
-  void on_hurry(Task end_wait) { end_wait_ = std::move(end_wait); }
+  void on_stop_waiting(Task end_wait) { end_wait_ = std::move(end_wait); }
   // Sets the reply, which is otherwise the handler's response.
-  void reply_with(std::vector<Payload> pieces) { own_reply_ = std::move(pieces); }
+  void reply_with(std::vector<Payload> buffers) { own_reply_ = std::move(buffers); }
 
   // Serves a request of Lignum's own protocol on this node, with the rights of the client.
   // `section` is that of Call.
-  void ask_node(wire::Request request, Payload payload,
-                std::move_only_function<void(const wire::Response&)> then,
-                std::optional<net::Section> section = std::nullopt);
+  void call_node(wire::Request request, Payload payload,
+                 std::move_only_function<void(const wire::Response&)> then,
+                 std::optional<net::Section> section = std::nullopt);
   // Sends one to the node that can serve it, and retries as `call` says. It is for the client's
   // user, unless it names Caller::kNode.
-  void ask_cluster(net::Call call, net::Moment time_limit,
-                   std::move_only_function<void(Result<wire::Response>)> then);
+  void call_cluster(net::Call call, net::Moment time_limit,
+                    std::move_only_function<void(Result<wire::Response>)> then);
   // Makes table() and the users current.
   void confirm();
 
  private:
   // The rights that the request needs.
-  [[nodiscard]] virtual std::vector<Need> needs(Right on_streams) const = 0;
+  [[nodiscard]] virtual std::vector<Requirement> needs(Permission on_streams) const = 0;
   virtual void handle() = 0;
   virtual void write_response(Writer& writer) = 0;
   void one_done();
 
-  const std::shared_ptr<Link> link_;
+  const std::shared_ptr<ConnectionState> link_;
   const RequestHeader header_;
-  const Right right_;
+  const Permission permission_;
   Router::TablePtr table_;
-  bool sure_ = true;
+  bool current_ = true;
   bool started_ = false;
   bool yielded_ = false;
   // What was begun and has not ended.
@@ -247,14 +247,14 @@ class Job final : public Exchange {
 
  private:
   // All requests use the same names for the fields that name streams and consumer groups.
-  [[nodiscard]] std::vector<Need> needs(Right on_streams) const override {
-    std::vector<Need> needs;
-    const auto add = [&needs](Right right, const auto& list) {
+  [[nodiscard]] std::vector<Requirement> needs(Permission on_streams) const override {
+    std::vector<Requirement> needs;
+    const auto add = [&needs](Permission permission, const auto& list) {
       for (const auto& each : list) {
         if constexpr (requires { each.name; }) {
-          needs.push_back({.right = right, .name = each.name});
+          needs.push_back({.permission = permission, .name = each.name});
         } else {
-          needs.push_back({.right = right, .name = each});
+          needs.push_back({.permission = permission, .name = each});
         }
       }
     };
@@ -264,9 +264,9 @@ class Job final : public Exchange {
       add(on_streams, request.topics);
     }
     if constexpr (requires { request.resources; }) add(on_streams, request.resources);
-    if constexpr (requires { request.groups; }) add(Right::kGroup, request.groups);
+    if constexpr (requires { request.groups; }) add(Permission::kGroup, request.groups);
     if constexpr (requires { request.group; }) {
-      needs.push_back({.right = Right::kGroup, .name = request.group});
+      needs.push_back({.permission = Permission::kGroup, .name = request.group});
     }
     return needs;
   }
@@ -285,25 +285,25 @@ class Job final : public Exchange {
 // Gives `response` the topics and partitions of `request`, in the same order, and calls
 // `visit(asked, answer, shard)` for each partition that exists and is allowed. The others get their
 // errors. The answers stay where they are.
-template <class Topics, class Answers, class Visit>
-void each_partition(Exchange& exchange, Topics& request, Answers& response, Visit visit) {
+template <class Topics, class Responses, class Visit>
+void each_partition(Exchange& exchange, Topics& request, Responses& response, Visit visit) {
   response.resize(request.size());
   for (std::size_t t = 0; t < request.size(); ++t) {
     const auto stream = exchange.find_stream(request[t].name);
     response[t].name = request[t].name;
     response[t].partitions.resize(request[t].partitions.size());
     for (std::size_t p = 0; p < request[t].partitions.size(); ++p) {
-      auto& asked = request[t].partitions[p];
-      auto& answer = response[t].partitions[p];
-      if constexpr (requires { asked.partition; }) {
-        answer.partition = asked.partition;
+      auto& requested = request[t].partitions[p];
+      auto& result = response[t].partitions[p];
+      if constexpr (requires { requested.partition; }) {
+        result.partition = requested.partition;
       } else {
-        answer.partition = asked;
+        result.partition = requested;
       }
-      if (const auto shard = shard_of(stream, answer.partition)) {
-        visit(asked, answer, *shard);
+      if (const auto shard = shard_of(stream, result.partition)) {
+        visit(requested, result, *shard);
       } else {
-        answer.error = shard.error();
+        result.error = shard.error();
       }
     }
   }

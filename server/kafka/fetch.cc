@@ -47,7 +47,7 @@ constexpr std::size_t kFetchBytesMax = std::size_t{8} << 20;
 constexpr std::int32_t kNoMemoryMs = 200;
 // Shards that are read together.
 constexpr std::size_t kReadsAtOnceMax = 8;
-constexpr std::int32_t kWaitMostMs = 60'000;
+constexpr std::int32_t kWaitMaxMs = 60'000;
 // A group looks at all its waiting reads at each of their deadlines, so these fall on a grid.
 constexpr net::Moment kDeadlineGrid = 50 * net::kMillisecond;
 
@@ -63,26 +63,26 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
   void begin() {
     std::set<ShardKey> seen;
     each_partition(job_, job_.request.topics, job_.response.topics,
-                   [&](const Fetch::Partition& asked, Fetched& answer, ShardKey shard) {
+                   [&](const Fetch::Partition& requested, Fetched& response, ShardKey shard) {
                      if (!seen.insert(shard).second) {
-                       answer.error = Code::kInvalidRequest;
-                     } else if (asked.offset < 0) {
-                       answer.error = Code::kOffsetOutOfRange;
+                       response.error = Code::kInvalidRequest;
+                     } else if (requested.offset < 0) {
+                       response.error = Code::kOffsetOutOfRange;
                      } else {
-                       add_part(asked, answer, shard);
+                       add_part(requested, response, shard);
                      }
                    });
     limit_ = std::min(size_from(job_.request.bytes_max), kFetchBytesMax);
-    const net::Moment wait = std::min(job_.request.wait_ms, kWaitMostMs) * net::kMillisecond;
-    std::size_t asked = 0;
-    for (const auto& topic : job_.request.topics) asked += topic.partitions.size();
+    const net::Moment wait = std::min(job_.request.wait_ms, kWaitMaxMs) * net::kMillisecond;
+    std::size_t requested = 0;
+    for (const auto& topic : job_.request.topics) requested += topic.partitions.size();
     // Errors are reported at once.
-    if (job_.request.bytes_min > 0 && parts_.size() == asked) deadline_ = job_.now_us() + wait;
+    if (job_.request.bytes_min > 0 && parts_.size() == requested) deadline_ = job_.now_us() + wait;
     if (deadline_ > 0 && wait >= 2 * kDeadlineGrid) deadline_ -= deadline_ % kDeadlineGrid;
-    job_.on_hurry([weak = weak_from_this()] {
+    job_.on_stop_waiting([weak = weak_from_this()] {
       if (const auto self = weak.lock()) self->stop_waiting();
     });
-    look();
+    poll();
   }
 
  private:
@@ -96,10 +96,10 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
     // The first offset that the reply does not have.
     Offset next;
     // What the client takes of it, less what the reply has.
-    std::size_t room = 0;
-    Fetched* answer = nullptr;
-    [[nodiscard]] bool has_news() const {
-      return answer->error == Code::kNone && std::cmp_greater(answer->watermark, next.value());
+    std::size_t capacity = 0;
+    Fetched* response = nullptr;
+    [[nodiscard]] bool has_new_records() const {
+      return response->error == Code::kNone && std::cmp_greater(response->watermark, next.value());
     }
   };
 
@@ -110,7 +110,7 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
     std::optional<Read> read{};
   };
 
-  void add_part(const Fetch::Partition& asked, Fetched& answer, ShardKey shard) {
+  void add_part(const Fetch::Partition& requested, Fetched& response, ShardKey shard) {
     const net::StreamRoute& stream = *job_.table().find(shard.stream);
     const net::Section newest = job_.router().newest_section(stream, shard.shard);
     by_group_[newest.group].push_back(parts_.size());
@@ -118,58 +118,58 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
                       .group = newest.group,
                       .first = newest.first,
                       .oldest = stream.oldest(shard.shard).first,
-                      .next = Offset(static_cast<std::uint64_t>(asked.offset)),
-                      .room = size_from(asked.bytes_max),
-                      .answer = &answer});
+                      .next = Offset(static_cast<std::uint64_t>(requested.offset)),
+                      .capacity = size_from(requested.bytes_max),
+                      .response = &response});
   }
 
   [[nodiscard]] ReadRequest request_for(const Part& part) const {
     return {.shard = part.shard,
             .from = std::max(part.next, part.first),
             .close = std::nullopt,
-            .confirm_by_monotonic_us = job_.now_us() + Exchange::kAskWithin};
+            .confirm_by_monotonic_us = job_.now_us() + Exchange::kCallTimeout};
   }
 
   // Notes the bounds of the shard, or the error.
   void note(const Part& part, const std::optional<Read>& read) {
-    Fetched& answer = *part.answer;
+    Fetched& response = *part.response;
     const auto bounds = !read ? std::nullopt : *read ? (*read)->bounds : read->error().bounds;
     if (bounds) {
-      answer.watermark = answer.stable_offset = static_cast<std::int64_t>(bounds->next.value());
+      response.watermark = response.stable_offset = static_cast<std::int64_t>(bounds->next.value());
       // An older section may know the start. A guess would do harm: after an error librdkafka
       // continues at this offset without asking, and would meet the same error for ever.
       const bool known = bounds->start > part.first || part.oldest >= part.first;
-      answer.start_offset = known ? static_cast<std::int64_t>(bounds->start.value()) : -1;
+      response.start_offset = known ? static_cast<std::int64_t>(bounds->start.value()) : -1;
     }
     if (read && *read) return;
     complete_ = true;
     // Records that are already in the reply count. The next request meets the error again.
-    if (!answer.records.pieces.empty()) return;
-    answer.error = read ? code_of(read->error().error.code()) : Code::kNotLeaderOrFollower;
+    if (!response.records.buffers.empty()) return;
+    response.error = read ? code_of(read->error().error.code()) : Code::kNotLeaderOrFollower;
     // Older clients do not know the code.
-    if (answer.error == Code::kKafkaStorageError && job_.header().version < 6) {
-      answer.error = Code::kNotLeaderOrFollower;
+    if (response.error == Code::kKafkaStorageError && job_.header().version < 6) {
+      response.error = Code::kNotLeaderOrFollower;
     }
   }
 
-  void look() {
+  void poll() {
     if (job_.link().draining) deadline_ = 0;
-    called_off_ = std::make_shared<std::atomic<bool>>(false);
-    looking_ = parts_.size();
+    wait_cancelled_ = std::make_shared<std::atomic<bool>>(false);
+    polling_ = parts_.size();
     for (const auto& [group, indexes] : by_group_) {
-      std::vector<std::pair<ReadRequest, Exchange::Back<Read>>> reads;
+      std::vector<std::pair<ReadRequest, Exchange::Completion<Read>>> reads;
       reads.reserve(indexes.size());
       for (const std::size_t index : indexes) {
         ReadRequest request = request_for(parts_[index]);
         // With records of an older section to read, there is nothing to wait for.
         if (request.from == parts_[index].next) request.deadline_monotonic_us = deadline_;
         request.bounds_only = true;
-        request.called_off = called_off_;
+        request.canceled = wait_cancelled_;
         reads.emplace_back(std::move(request),
                            job_.back<Read>([this, index](const std::optional<Read>& read) {
                              note(parts_[index], read);
-                             --looking_;
-                             call_off();
+                             --polling_;
+                             cancel_wait();
                            }));
       }
       // If the group is not here, each of them reports that.
@@ -180,14 +180,14 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
     }
     job_.then([self = shared_from_this()] {
       // The deadline has passed, or too many reads wait.
-      if (std::ranges::none_of(self->parts_, &Part::has_news)) self->complete_ = true;
+      if (std::ranges::none_of(self->parts_, &Part::has_new_records)) self->complete_ = true;
       self->read_from(0);
     });
   }
 
   // Frees the places of the reads that still wait: a group has only so many.
-  void call_off() {
-    if (looking_ == 0 || called_off_->exchange(true) || deadline_ == 0) return;
+  void cancel_wait() {
+    if (polling_ == 0 || wait_cancelled_->exchange(true) || deadline_ == 0) return;
     for (const auto& [group, indexes] : by_group_) {
       std::vector<ShardKey> shards;
       shards.reserve(indexes.size());
@@ -200,7 +200,7 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
   }
 
   void stop_waiting() {
-    call_off();
+    cancel_wait();
     deadline_ = 0;
   }
 
@@ -210,18 +210,18 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
     wave_.clear();
     for (; index < parts_.size() && !full_ && wave_.size() < kReadsAtOnceMax; ++index) {
       const Part& part = parts_[index];
-      if (!part.has_news()) continue;
+      if (!part.has_new_records()) continue;
       if (planned >= limit_ && planned > 0) break;
       ReadRequest request = request_for(part);
-      request.bytes_max = std::max<std::size_t>(1, std::min(part.room, limit_ - planned));
+      request.bytes_max = std::max<std::size_t>(1, std::min(part.capacity, limit_ - planned));
       planned += request.bytes_max;
       // A grant for each read, because the groups run on different lanes.
       auto memory =
           job_.link().shared->options.budgets.memory.try_acquire({.name = job_.link().account}, 0);
       if (!memory) break;
       request.memory = std::make_shared<net::Grant>(*std::move(memory));
-      auto back = job_.back<Read>([this, place = wave_.size()](std::optional<Read> read) {
-        wave_[place].read = std::move(read);
+      auto back = job_.back<Read>([this, slot = wave_.size()](std::optional<Read> read) {
+        wave_[slot].read = std::move(read);
       });
       wave_.push_back({.index = index, .memory = request.memory});
       if (part.next < part.first) {
@@ -237,10 +237,10 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
   }
 
   // The node's own service finds the older sections of a shard that has moved.
-  void read_older(const Part& part, const ReadRequest& request, Exchange::Back<Read> back) {
+  void read_older(const Part& part, const ReadRequest& request, Exchange::Completion<Read> back) {
     Call call{.request = {},
               .payload = {},
-              .deadline_monotonic_us = job_.now_us() + Exchange::kAskWithin,
+              .deadline_monotonic_us = job_.now_us() + Exchange::kCallTimeout,
               .memory = request.memory};
     wire::ReadRequest& wanted = *call.request.mutable_read();
     wanted.set_stream(part.shard.stream.value());
@@ -249,16 +249,16 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
     wanted.set_bytes_max(static_cast<std::uint32_t>(request.bytes_max));
     ReadOutcome outcome;
     outcome.bounds = {.start = part.first,
-                      .next = Offset(static_cast<std::uint64_t>(part.answer->watermark))};
+                      .next = Offset(static_cast<std::uint64_t>(part.response->watermark))};
     serve_in_sections(job_.router(), std::move(call),
-                      [outcome, back = std::move(back)](Answer answer) mutable {
-                        if (auto error = net::failure_of(answer.response))
+                      [outcome, back = std::move(back)](ServiceReply response) mutable {
+                        if (auto error = net::failure_of(response.response))
                           return back(Read(refuse(*std::move(error))));
-                        for (const wire::BatchInfo& info : answer.response.read().batches()) {
+                        for (const wire::BatchInfo& info : response.response.read().batches()) {
                           Entry batch;
                           batch.header.base_offset = Offset(info.base_offset());
                           batch.header.record_count = info.record_count();
-                          batch.payload = std::move(answer.payload[outcome.batches.size()]);
+                          batch.payload = std::move(response.payload[outcome.batches.size()]);
                           outcome.batches.push_back(std::move(batch));
                         }
                         back(Read(std::move(outcome)));
@@ -280,35 +280,35 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
       job_.memory.overdraw(bytes_ - before);
       memory.reset();
       // The reply cannot have all that there is.
-      if (part.has_news()) complete_ = true;
+      if (part.has_new_records()) complete_ = true;
     }
     full_ = full_ || was_short;
     complete_ = complete_ || full_;
     if (!wave_.empty()) return read_from(next_index);
     const bool enough = bytes_ >= std::min(size_from(job_.request.bytes_min), limit_);
     if (complete_ || enough || job_.now_us() >= deadline_) return finish();
-    look();
+    poll();
   }
 
   void take(Part& part, std::vector<Entry>& batches, net::Grant& memory) {
     std::size_t needed = 0;
-    std::vector<Payload>& taken = part.answer->records.pieces;
+    std::vector<Payload>& taken = part.response->records.buffers;
     for (Entry& batch : batches) {
       const std::size_t size = batch.payload.size();
       // The first batch of a partition may exceed its limit, and that of the reply all limits.
-      if (size > part.room && !taken.empty()) return;
+      if (size > part.capacity && !taken.empty()) return;
       needed += size;
       // The batches that another node has sent are not reserved yet.
       full_ = full_ || (bytes_ > 0 && bytes_ + size > limit_) ||
               (needed > memory.units() && !memory.grow(needed - memory.units()));
       if (full_) return;
       if (job_.header().version < 10 && is_zstd(batch)) {
-        if (taken.empty()) part.answer->error = Code::kUnsupportedCompressionType;
+        if (taken.empty()) part.response->error = Code::kUnsupportedCompressionType;
         complete_ = true;
         return;
       }
       bytes_ += size;
-      part.room -= std::min(part.room, size);
+      part.capacity -= std::min(part.capacity, size);
       part.next = batch.header.base_offset + batch.header.record_count;
       taken.push_back(std::move(batch.payload));
     }
@@ -321,14 +321,15 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
 
   void finish() {
     for (auto& topic : job_.response.topics) {
-      const bool has_records = std::ranges::any_of(
-          topic.partitions, [](const Fetched& answer) { return !answer.records.pieces.empty(); });
+      const bool has_records = std::ranges::any_of(topic.partitions, [](const Fetched& response) {
+        return !response.records.buffers.empty();
+      });
       if (!has_records) continue;
       // The right may have been taken away meanwhile.
-      const auto allowed = job_.check({.right = Right::kRead, .name = topic.name});
-      for (Fetched& answer : topic.partitions) {
-        if (!allowed) answer = {.partition = answer.partition, .error = allowed.error().code};
-        charge_read(job_.broker().node, job_.link().caller, answer.records.pieces);
+      const auto allowed = job_.check({.permission = Permission::kRead, .name = topic.name});
+      for (Fetched& response : topic.partitions) {
+        if (!allowed) response = {.partition = response.partition, .error = allowed.error().code};
+        charge_read(job_.broker().node, job_.link().caller, response.records.buffers);
       }
     }
     const bool starved = full_ && bytes_ == 0;
@@ -345,8 +346,8 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
   // 0: it does not wait.
   std::int64_t deadline_ = 0;
   // Of the present look(): the shards that have not replied, and what ends their wait.
-  std::size_t looking_ = 0;
-  std::shared_ptr<std::atomic<bool>> called_off_;
+  std::size_t polling_ = 0;
+  std::shared_ptr<std::atomic<bool>> wait_cancelled_;
   // The parts that are being read, and the results.
   std::vector<PartRead> wave_;
   std::size_t bytes_ = 0;

@@ -28,7 +28,7 @@ void serve(Job<Metadata>& job);
 void serve(Job<FindCoordinator>& job);
 // Creates a stream, and logs that. Calls `then` when its shards take records: a client that expects
 // no replies would lose its first ones otherwise.
-void create_stream(Exchange& exchange, wire::CreateStreamRequest wish,
+void create_stream(Exchange& exchange, wire::CreateStreamRequest params,
                    std::move_only_function<void(Result<wire::CreateStreamReply>)> then);
 
 // produce.cc
@@ -65,6 +65,6 @@ void serve(Job<ListGroups>& job);
 void serve(Job<DescribeGroups>& job);
 void serve(Job<DeleteGroups>& job);
 // Whether the name is valid, and the client may use this consumer group.
-[[nodiscard]] Checked<void> check_consumers(const Exchange& exchange, const std::string& name);
+[[nodiscard]] Checked<void> check_consumer_group(const Exchange& exchange, const std::string& name);
 
 }  // namespace lignum::server::kafka

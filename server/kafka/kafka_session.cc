@@ -62,18 +62,18 @@ Payload as_authenticate_body(const Payload& token) {
 }  // namespace
 
 KafkaSession::KafkaSession(Broker& broker, std::shared_ptr<net::RpcSession::Shared> shared,
-                           const net::ConnectionFacts& facts, std::move_only_function<void()> wake)
-    : link_(new Link{.broker = broker,
-                     .shared = std::move(shared),
-                     .caller = {.address = facts.peer,
-                                .name = {},
-                                .local = facts.local,
-                                .encrypted = facts.encrypted},
-                     .reached_at = facts.reached_at,
-                     .closed = facts.closed,
-                     .inbox = net::Inbox<Task>(std::move(wake))}),
+                           const net::ConnectionInfo& info, std::move_only_function<void()> wake)
+    : link_(new ConnectionState{.broker = broker,
+                                .shared = std::move(shared),
+                                .caller = {.address = info.peer,
+                                           .name = {},
+                                           .local = info.local,
+                                           .encrypted = info.encrypted},
+                                .reached_at = info.reached_at,
+                                .closed = info.closed,
+                                .inbox = net::Inbox<Task>(std::move(wake))}),
       account_(link_->shared->options.budgets, [link = link_] { link->inbox.put([] {}); }),
-      turn_is_over_(facts.turn_is_over),
+      turn_is_over_(info.turn_is_over),
       input_(kLengthBytes, kProduceBytesMax) {
   ++*link_->shared->without_login;
   update_identity();
@@ -81,7 +81,7 @@ KafkaSession::KafkaSession(Broker& broker, std::shared_ptr<net::RpcSession::Shar
 
 KafkaSession::~KafkaSession() {
   link_->inbox.close();
-  if (stranger_) --*link_->shared->without_login;
+  if (unauthenticated_) --*link_->shared->without_login;
 }
 
 bool KafkaSession::wants_read() const { return !account_.waiting() && is_below_limits(); }
@@ -90,19 +90,19 @@ bool KafkaSession::is_below_limits() const {
   // No grant covers the requests of such a client, so it has one at a time.
   if (account_.is(net::Identity::Kind::kUnauthenticated) && waiting_.size() + running_.size() > 0)
     return false;
-  if (link_->hanging_up || waiting_.size() + running_.size() >= kOpenMax ||
+  if (link_->closing || waiting_.size() + running_.size() >= kOpenMax ||
       open_bytes_ >= kOpenBytesMax || output_.bytes() >= kOutputBytesMax) {
     return false;
   }
   // A client that expects no replies may close at once. Its batches must be passed on before the
   // end of the connection is seen.
   const bool passing_on =
-      !running_.empty() && running_.back().produces && !running_.back().exchange->passed_on();
+      !running_.empty() && running_.back().produces && !running_.back().exchange->is_dispatched();
   return !passing_on && (waiting_.empty() || waiting_.back().header.key != kProduceKey);
 }
 
 std::size_t KafkaSession::buffer_bytes() const {
-  return sizeof(*this) + sizeof(Link) + input_.chunk_capacity() + output_.spare_bytes() +
+  return sizeof(*this) + sizeof(ConnectionState) + input_.chunk_capacity() + output_.spare_bytes() +
          account_.uncovered(output_.bytes());
 }
 
@@ -115,16 +115,16 @@ void KafkaSession::update_identity() {
     identity = {.name = account_name(node.router, link_->caller)};
   }
   if (const auto admitted = account_.set_identity(std::move(identity)); !admitted) {
-    return break_off(admitted.error().message());
+    return abort_session(admitted.error().message());
   }
   link_->account = account_.identity().name;
 }
 
 bool KafkaSession::advance() {
-  link_->has_unpacked = false;
+  link_->has_decompressed = false;
   for (Task& task : link_->inbox.collect()) task();
-  if (link_->login == Link::Login::kDone && !is_trusted()) update_identity();
-  if (link_->login == Link::Login::kDone && std::exchange(stranger_, false))
+  if (link_->login == ConnectionState::Login::kDone && !is_trusted()) update_identity();
+  if (link_->login == ConnectionState::Login::kDone && std::exchange(unauthenticated_, false))
     --*link_->shared->without_login;
   // Each request is started or stops the reading, so the others of the lane get their turn.
   send_replies();
@@ -144,7 +144,7 @@ bool KafkaSession::reserve(Bytes start, std::size_t bytes) {
                            2 * bytes + (produces ? std::min(bytes, kBatchBytesMax) : 0);
   using Direction = net::Account::Direction;
   const auto reserved = account_.reserve(produces ? Direction::kWrite : Direction::kRead, cost);
-  if (!reserved) break_off(reserved.error().message());
+  if (!reserved) abort_session(reserved.error().message());
   return reserved && *reserved;
 }
 
@@ -168,14 +168,14 @@ bool KafkaSession::receive() {
   input_.pop();
   ++received_;
   Waiting request;
-  if (link_->login == Link::Login::kAwaitsToken) {
+  if (link_->login == ConnectionState::Login::kAwaitsToken) {
     request = {.header = {.key = kSaslAuthenticateKey, .client = link_->caller.name},
                .body = as_authenticate_body(frame)};
   } else {
     Reader reader(frame, 0);
     reader(request.header);
     if (!reader.ok()) {
-      break_off("it has sent something that is not a request");
+      abort_session("it has sent something that is not a request");
       return false;
     }
     request.body = reader.rest();
@@ -191,7 +191,7 @@ bool KafkaSession::admit_size(Bytes start, std::int32_t size) {
   const Broker& broker = link_->broker;
   if (!broker.is_open()) {
     // Clients try another node.
-    link_->hanging_up = true;
+    link_->closing = true;
     return false;
   }
   if (size >= 0 && static_cast<std::size_t>(size) <= net::kUnauthenticatedBytesMax) return true;
@@ -199,20 +199,20 @@ bool KafkaSession::admit_size(Bytes start, std::int32_t size) {
       start.size() < sizeof(kProduceKey) || load_be<std::int16_t>(start) == kProduceKey;
   const std::size_t limit = produces ? kProduceBytesMax : kRequestBytesMax;
   if (size < 0 || static_cast<std::size_t>(size) > limit) {
-    break_off(fmt::format("it announces a request of {} bytes; the limit is {}", size, limit));
+    abort_session(fmt::format("it announces a request of {} bytes; the limit is {}", size, limit));
   } else if (account_.is(net::Identity::Kind::kUnauthenticated)) {
-    break_off(
+    abort_session(
         fmt::format("it sends more than {} bytes without a login", net::kUnauthenticatedBytesMax));
   }
   return !broken_;
 }
 
 bool KafkaSession::start_next() {
-  if (waiting_.empty() || link_->hanging_up || output_.bytes() >= kOutputBytesMax) return false;
+  if (waiting_.empty() || link_->closing || output_.bytes() >= kOutputBytesMax) return false;
   if (!running_.empty()) {
     const Running& last = running_.back();
     const bool overlaps = last.produces && waiting_.front().header.key == kProduceKey;
-    if (!overlaps || link_->rerouting || !last.exchange->passed_on()) return false;
+    if (!overlaps || link_->rerouting || !last.exchange->is_dispatched()) return false;
   }
   throttled_ = !is_within_rate(waiting_.front());
   if (throttled_) return false;
@@ -244,16 +244,16 @@ void KafkaSession::start(Waiting request) {
     open_bytes_ -= bytes;
     return refuse_unknown(header);
   }
-  auto exchange = api->decode(link_, header, api->right, std::move(request.body));
+  auto exchange = api->decode(link_, header, api->permission, std::move(request.body));
   if (exchange == nullptr) {
-    return break_off(
+    return abort_session(
         fmt::format("its request {} in version {} is malformed, or has more than {} parts",
                     api->name, header.version, Reader::kElementsMax));
   }
   exchange->memory = std::move(request.memory);
   if (exchange->elements > kOverdrawnElementsMax) {
     const auto grown = exchange->memory.grow(exchange->elements * kElementBytes);
-    if (!grown) return break_off(grown.error().message());
+    if (!grown) return abort_session(grown.error().message());
   } else if (exchange->elements > kPrepaidElements) {
     exchange->memory.overdraw(exchange->elements * kElementBytes);
   }
@@ -273,7 +273,7 @@ void KafkaSession::refuse_unknown(const RequestHeader& header) {
   Writer writer(0);
   writer(header.correlation);
   writer(Code::kUnsupportedVersion);
-  for (Payload& piece : writer.frame()) output_.add(std::move(piece));
+  for (Payload& buffer : writer.frame()) output_.add(std::move(buffer));
 }
 
 void KafkaSession::send_replies() {
@@ -282,9 +282,9 @@ void KafkaSession::send_replies() {
     if (reply == nullptr) return;
     const std::size_t before = output_.bytes();
     // The client must not take its login for a success if its user has too many connections.
-    const bool refused = broken_ && link_->login == Link::Login::kDone && !is_trusted();
+    const bool refused = broken_ && link_->login == ConnectionState::Login::kDone && !is_trusted();
     if (refused) reply->clear();
-    for (Payload& piece : *reply) output_.add(std::move(piece));
+    for (Payload& buffer : *reply) output_.add(std::move(buffer));
     if (const std::size_t bytes = output_.bytes() - before; bytes > kSmallReplyBytes) {
       auto memory = std::make_shared<net::Grant>(std::move(running_.front().exchange->memory));
       const std::size_t covered = std::min(memory->units(), bytes);
@@ -295,9 +295,9 @@ void KafkaSession::send_replies() {
   }
 }
 
-void KafkaSession::break_off(std::string_view why) {
+void KafkaSession::abort_session(std::string_view why) {
   link_->warn(fmt::format("the connection is closed: {}", why));
-  link_->hanging_up = broken_ = true;
+  link_->closing = broken_ = true;
 }
 
 void KafkaSession::sent(std::size_t bytes) {
@@ -318,30 +318,30 @@ bool KafkaSession::on_tick(net::Moment now) {
   const auto& login = link_->caller.login;
   if (revocation_.expired(now,
                           [&] { return login && is_revoked(link_->broker.node.router, *login); })) {
-    break_off("its key was revoked");
+    abort_session("its key was revoked");
     return true;
   }
   update_identity();
   account_.settle_buffers();
   if (throttled_ || broken_) link_->inbox.put([] {});
   const net::ServerSession::Options& options = link_->shared->options;
-  const net::Moment patience = options.stall_deadline;
-  if (account_.has_waited(now, patience)) {
-    break_off(account_.memory().exhausted().message());
+  const net::Moment timeout = options.stall_deadline;
+  if (account_.has_waited(now, timeout)) {
+    abort_session(account_.memory().exhausted().message());
     return true;
   }
   // A request that waits at one of our own limits is not the client's fault.
   if (input_.empty() || !wants_read()) {
     reading_.since.reset();
   } else if (reading_.stalled(received_, now,
-                              received_ == 0 ? options.handshake_deadline : patience)) {
+                              received_ == 0 ? options.handshake_deadline : timeout)) {
     broken_ = true;
     return true;
   }
   if (output_.bytes() == 0) {
     writing_.since.reset();
-  } else if (writing_.stalled(output_.bytes_sent(), now, patience)) {
-    break_off("it does not take its replies");
+  } else if (writing_.stalled(output_.bytes_sent(), now, timeout)) {
+    abort_session("it does not take its replies");
     return true;
   }
   return false;
@@ -349,12 +349,12 @@ bool KafkaSession::on_tick(net::Moment now) {
 
 void KafkaSession::drain() {
   link_->draining = true;
-  for (const Running& each : running_) each.exchange->hurry();
+  for (const Running& each : running_) each.exchange->stop_waiting_now();
 }
 
 bool KafkaSession::finished() const {
   const bool idle = running_.empty() && output_.bytes() == 0;
-  return idle && (link_->hanging_up || (link_->draining && waiting_.empty()));
+  return idle && (link_->closing || (link_->draining && waiting_.empty()));
 }
 
 void KafkaSession::close() {

@@ -46,7 +46,7 @@ class KafkaSession final : public net::Session {
 
   // `broker` must outlive all calls except that of the destructor.
   KafkaSession(Broker& broker, std::shared_ptr<net::RpcSession::Shared> shared,
-               const net::ConnectionFacts& facts, std::move_only_function<void()> wake);
+               const net::ConnectionInfo& info, std::move_only_function<void()> wake);
   ~KafkaSession() override;
 
   [[nodiscard]] bool wants_read() const override;
@@ -55,8 +55,8 @@ class KafkaSession final : public net::Session {
   [[nodiscard]] bool holds_buffer() const override { return input_.holds_buffer(); }
   void release_idle() override;
   [[nodiscard]] bool advance() override;
-  [[nodiscard]] std::size_t output(std::span<Bytes> pieces) const override {
-    return output_.output(pieces);
+  [[nodiscard]] std::size_t output(std::span<Bytes> buffers) const override {
+    return output_.output(buffers);
   }
   void sent(std::size_t bytes) override;
   [[nodiscard]] bool on_tick(net::Moment now) override;
@@ -68,7 +68,7 @@ class KafkaSession final : public net::Session {
     return account_.charge_buffers(bytes);
   }
   [[nodiscard]] std::string_view account() const override {
-    return account_.identity().lane_account();
+    return account_.identity().reactor_account();
   }
   [[nodiscard]] bool broken() const override { return broken_; }
   void close() override;
@@ -101,9 +101,9 @@ class KafkaSession final : public net::Session {
   void start(Waiting request);
   void refuse_unknown(const RequestHeader& header);
   void send_replies();
-  void break_off(std::string_view why);
+  void abort_session(std::string_view why);
 
-  const std::shared_ptr<Link> link_;
+  const std::shared_ptr<ConnectionState> link_;
   net::SessionAccount account_;
   const std::function<bool()> turn_is_over_;
   net::ReadBuffer input_;
@@ -117,7 +117,7 @@ class KafkaSession final : public net::Session {
   bool throttled_ = false;
   bool broken_ = false;
   // Counted among the connections without a login.
-  bool stranger_ = true;
+  bool unauthenticated_ = true;
   std::uint64_t received_ = 0;
   net::RevocationTimer revocation_;
   net::Progress reading_;

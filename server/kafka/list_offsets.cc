@@ -48,7 +48,7 @@ class TimeSearch : public std::enable_shared_from_this<TimeSearch> {
     std::int64_t time_ms = 0;
     // The offsets that are still to be searched: [from, end).
     std::uint64_t from = 0, end = 0;
-    Listed* answer = nullptr;
+    Listed* response = nullptr;
   };
 
   explicit TimeSearch(Exchange& exchange)
@@ -74,19 +74,20 @@ class TimeSearch : public std::enable_shared_from_this<TimeSearch> {
   }
 
   void begin_next() {
-    while (begun_ < parts_.size()) {
-      if (read_on(parts_[begun_++])) return;
+    while (started_ < parts_.size()) {
+      if (read_on(parts_[started_++])) return;
     }
   }
 
   // Starts the next step. Returns false if the part is done.
   bool read_on(Part& part) {
-    if (part.answer->error != Code::kNone || part.answer->offset >= 0 || part.from >= part.end) {
+    if (part.response->error != Code::kNone || part.response->offset >= 0 ||
+        part.from >= part.end) {
       return false;
     }
-    const Link& link = exchange_.link();
+    const ConnectionState& link = exchange_.link();
     if (exchange_.now_us() >= deadline_ || link.draining) {
-      part.answer->error = link.draining ? Code::kNotLeaderOrFollower : Code::kRequestTimedOut;
+      part.response->error = link.draining ? Code::kNotLeaderOrFollower : Code::kRequestTimedOut;
       return false;
     }
     Call call{.request = {},
@@ -101,33 +102,34 @@ class TimeSearch : public std::enable_shared_from_this<TimeSearch> {
     read.set_bytes_max(kStepBytes);
     read.set_query(query_from(part.time_ms));
     call.search = Search::of(exchange_.broker().node, call);
-    // Not through ask_node(): the client gets no records, so its read rate is not charged.
-    serve_in_sections(
-        exchange_.router(), std::move(call),
-        exchange_.back<Answer>([self = shared_from_this(), &part](std::optional<Answer> answer) {
-          take(part, answer ? *std::move(answer) : failure(Error(Errc::kNotLeader, "no reply")));
-          if (!self->read_on(part)) self->begin_next();
-        }));
+    // Not through call_node(): the client gets no records, so its read rate is not charged.
+    serve_in_sections(exchange_.router(), std::move(call),
+                      exchange_.back<ServiceReply>(
+                          [self = shared_from_this(), &part](std::optional<ServiceReply> response) {
+                            take(part, response ? *std::move(response)
+                                                : failure(Error(Errc::kNotLeader, "no reply")));
+                            if (!self->read_on(part)) self->begin_next();
+                          }));
     return true;
   }
 
-  static void take(Part& part, const Answer& answer) {
+  static void take(Part& part, const ServiceReply& response) {
     const std::uint64_t from = part.from;
-    const auto error = net::failure_of(answer.response);
+    const auto error = net::failure_of(response.response);
     if (error && error->code() != Errc::kTrimmed) {
       // Clients do not expect "out of range" here. It can only mean that this replica is behind.
       const Code code = code_of(error->code());
-      part.answer->error = code == Code::kOffsetOutOfRange ? Code::kNotLeaderOrFollower : code;
+      part.response->error = code == Code::kOffsetOutOfRange ? Code::kNotLeaderOrFollower : code;
       return;
     }
-    for (const Payload& batch : answer.payload) {
-      if (!find_record(part, batch.bytes())) part.answer->error = Code::kKafkaStorageError;
-      if (part.answer->error != Code::kNone || part.answer->offset >= 0) return;
+    for (const Payload& batch : response.payload) {
+      if (!find_record(part, batch.bytes())) part.response->error = Code::kKafkaStorageError;
+      if (part.response->error != Code::kNone || part.response->offset >= 0) return;
     }
     // Retention may have deleted records meanwhile.
     part.from =
-        error ? answer.response.failure().start_offset() : answer.response.read().next_offset();
-    if (part.from <= from) part.answer->error = Code::kNotLeaderOrFollower;
+        error ? response.response.failure().start_offset() : response.response.read().next_offset();
+    if (part.from <= from) part.response->error = Code::kNotLeaderOrFollower;
   }
 
   // Fills in the answer if the batch has a matching record. Fails if it cannot be decoded.
@@ -138,8 +140,8 @@ class TimeSearch : public std::enable_shared_from_this<TimeSearch> {
       if (record == nullptr) return {};
       // A trim may end inside a batch.
       if (record->timestamp < part.time_ms || std::cmp_less(offset, part.from)) continue;
-      part.answer->offset = offset;
-      part.answer->time_ms = record->timestamp;
+      part.response->offset = offset;
+      part.response->time_ms = record->timestamp;
       return {};
     }
   }
@@ -147,16 +149,16 @@ class TimeSearch : public std::enable_shared_from_this<TimeSearch> {
   Exchange& exchange_;
   const std::int64_t deadline_;
   std::vector<Part> parts_;
-  std::size_t begun_ = 0;
+  std::size_t started_ = 0;
 };
 
 void note_bounds(TimeSearch::Part part, const wire::Response& reply, TimeSearch& search) {
   const wire::OffsetsReply& bounds = reply.offsets();
   if (const auto error = net::failure_of(reply)) {
-    part.answer->error = code_of(error->code());
+    part.response->error = code_of(error->code());
   } else if (part.time_ms < 0) {
     const bool latest = part.time_ms == ListOffsets::kLatest;
-    part.answer->offset =
+    part.response->offset =
         static_cast<std::int64_t>(latest ? bounds.watermark() : bounds.start_offset());
   } else {
     part.from = bounds.start_offset();
@@ -170,24 +172,25 @@ void note_bounds(TimeSearch::Part part, const wire::Response& reply, TimeSearch&
 void serve(Job<ListOffsets>& job) {
   std::vector<TimeSearch::Part> parts;
   std::map<ShardKey, std::size_t> mentions;
-  each_partition(job, job.request.topics, job.response.topics,
-                 [&](const ListOffsets::Partition& asked, Listed& answer, ShardKey shard) {
-                   parts.push_back({.shard = shard, .time_ms = asked.time_ms, .answer = &answer});
-                   ++mentions[shard];
-                 });
+  each_partition(
+      job, job.request.topics, job.response.topics,
+      [&](const ListOffsets::Partition& requested, Listed& response, ShardKey shard) {
+        parts.push_back({.shard = shard, .time_ms = requested.time_ms, .response = &response});
+        ++mentions[shard];
+      });
   const auto search = std::make_shared<TimeSearch>(job);
   for (const TimeSearch::Part& part : parts) {
     // As in Kafka. It also limits the searches that one request can cause.
-    if (mentions[part.shard] > 1) part.answer->error = Code::kInvalidRequest;
-    if (part.time_ms < ListOffsets::kEarliest) part.answer->error = Code::kUnsupportedVersion;
-    if (part.answer->error != Code::kNone) continue;
+    if (mentions[part.shard] > 1) part.response->error = Code::kInvalidRequest;
+    if (part.time_ms < ListOffsets::kEarliest) part.response->error = Code::kUnsupportedVersion;
+    if (part.response->error != Code::kNone) continue;
     wire::Request request;
     wire::OffsetsRequest& offsets = *request.mutable_offsets();
     offsets.set_stream(part.shard.stream.value());
     offsets.set_shard(part.shard.shard.value());
     // A program that reads up to the end must not miss what was just acknowledged.
     offsets.set_linearizable(true);
-    job.ask_node(std::move(request), {}, [part, search](const wire::Response& reply) {
+    job.call_node(std::move(request), {}, [part, search](const wire::Response& reply) {
       note_bounds(part, reply, *search);
     });
   }

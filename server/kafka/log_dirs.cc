@@ -57,7 +57,7 @@ LocalShards requested_shards(const Job<DescribeLogDirs>& job) {
     if ((!all && partitions == named.end()) || !visible(stream.name)) return true;
     for (std::uint32_t number = 0; number < stream.shards.size(); ++number) {
       const bool wanted = all || partitions->second.contains(static_cast<std::int32_t>(number));
-      if (wanted && job.router().seat(stream.shards[number]) != nullptr) {
+      if (wanted && job.router().hosted_group(stream.shards[number]) != nullptr) {
         shards.push_back({.stream = &stream, .number = number});
       }
     }
@@ -69,7 +69,7 @@ LocalShards requested_shards(const Job<DescribeLogDirs>& job) {
 // The reply has no error for a partition. So a group that cannot give a size appears as a directory
 // of its own with an error, like a failed disk in Kafka.
 void report_sizes(Job<DescribeLogDirs>& job, const LocalShards& shards) {
-  const std::string& path = job.broker().node.facts.data_directory;
+  const std::string& path = job.broker().node.info.data_directory;
   DescribeLogDirs::Response::Directory directory{.path = path};
   std::set<GroupId> failed;
   for (const LocalShard& shard : shards) {
@@ -101,7 +101,7 @@ void measure_from(Job<DescribeLogDirs>& job, const std::shared_ptr<LocalShards>&
     request.mutable_offsets()->set_stream(shard.stream->id.value());
     request.mutable_offsets()->set_shard(shard.number);
     request.mutable_offsets()->set_with_bytes(true);
-    job.ask_node(std::move(request), {}, [&shard](const wire::Response& reply) {
+    job.call_node(std::move(request), {}, [&shard](const wire::Response& reply) {
       if (reply.has_offsets()) shard.bytes = reply.offsets().bytes();
     });
   }
@@ -111,7 +111,7 @@ void measure_from(Job<DescribeLogDirs>& job, const std::shared_ptr<LocalShards>&
 }  // namespace
 
 void serve(Job<DescribeLogDirs>& job) {
-  if (const auto allowed = job.check({.right = Right::kLogin}); !allowed) {
+  if (const auto allowed = job.check({.permission = Permission::kLogin}); !allowed) {
     job.response.directories.push_back({.error = allowed.error().code, .path = {}});
     return;
   }

@@ -36,12 +36,12 @@ std::shared_ptr<const net::Login> login_in(std::string_view token) {
 }
 
 void end_login(Job<SaslAuthenticate>& job, const Caller& caller, const Result<void>& checked) {
-  Link& link = job.link();
-  const bool without_header = link.login == Link::Login::kAwaitsToken;
+  ConnectionState& link = job.link();
+  const bool without_header = link.login == ConnectionState::Login::kAwaitsToken;
   // Each request is checked, too. Until then group 0 may have a leader.
   if (checked || checked.error().code() == Errc::kUnavailable) {
     link.caller = caller;
-    link.login = Link::Login::kDone;
+    link.login = ConnectionState::Login::kDone;
     job.broker().note(caller, {.action = "login", .changes = false});
     if (without_header) job.reply_with(Writer(0).frame());
     return;
@@ -51,7 +51,7 @@ void end_login(Job<SaslAuthenticate>& job, const Caller& caller, const Result<vo
                     {.action = "login", .failure = message, .refused = true, .changes = false});
   job.response.error = Code::kSaslAuthenticationFailed;
   job.response.message = message;
-  link.hanging_up = true;
+  link.closing = true;
   // That version has no way to say why.
   if (without_header) job.reply_with({});
 }
@@ -59,26 +59,27 @@ void end_login(Job<SaslAuthenticate>& job, const Caller& caller, const Result<vo
 }  // namespace
 
 void serve(Job<SaslHandshake>& job) {
-  Link& link = job.link();
+  ConnectionState& link = job.link();
   job.response.mechanisms = {kPlain};
   if (!link.caller.encrypted) {
     // So the client stops before it sends its key. It shows the list to its user.
     job.response.error = Code::kUnsupportedSaslMechanism;
     job.response.mechanisms = {"PLAIN_ONLY_WITH_SASL_SSL"};
     link.warn("it wants to log in without encryption; set security.protocol=SASL_SSL");
-  } else if (link.login != Link::Login::kNone) {
+  } else if (link.login != ConnectionState::Login::kNone) {
     job.response.error = Code::kIllegalSaslState;
   } else if (job.request.mechanism != kPlain) {
     job.response.error = Code::kUnsupportedSaslMechanism;
   } else {
-    link.login =
-        job.header().version == 0 ? Link::Login::kAwaitsToken : Link::Login::kAwaitsRequest;
+    link.login = job.header().version == 0 ? ConnectionState::Login::kAwaitsToken
+                                           : ConnectionState::Login::kAwaitsRequest;
   }
 }
 
 void serve(Job<SaslAuthenticate>& job) {
-  const Link& link = job.link();
-  if (link.login != Link::Login::kAwaitsRequest && link.login != Link::Login::kAwaitsToken) {
+  const ConnectionState& link = job.link();
+  if (link.login != ConnectionState::Login::kAwaitsRequest &&
+      link.login != ConnectionState::Login::kAwaitsToken) {
     job.response.error = Code::kIllegalSaslState;
     job.response.message = "a login begins with SaslHandshake, within TLS, and happens once";
     return;
@@ -90,7 +91,7 @@ void serve(Job<SaslAuthenticate>& job) {
         job, caller,
         fail(Errc::kUnauthenticated, "the login needs the name of a user and its key"));
   }
-  authorize(job.router(), job.broker().node.access, caller, {.right = Right::kLogin}, 0,
+  authorize(job.router(), job.broker().node.access, caller, {.permission = Permission::kLogin}, 0,
             job.back<Result<void>>([&job, caller](const std::optional<Result<void>>& checked) {
               end_login(job, caller, checked.value_or(fail(Errc::kUnavailable, {})));
             }));

@@ -62,27 +62,29 @@ std::optional<BrokerInfo> broker_info(const Exchange& exchange, NodeId node) {
 }
 
 // Asks for the leader of a group that has no replica here, unless that was done a moment ago.
-void look_for_leader(Exchange& exchange, GroupId group) {
-  DistantLeaders& leaders = exchange.broker().leaders;
-  if (exchange.router().seat(group) != nullptr || !leaders.is_due(group, exchange.now_us())) return;
+void discover_leader(Exchange& exchange, GroupId group) {
+  RemoteLeaders& leaders = exchange.broker().leaders;
+  if (exchange.router().hosted_group(group) != nullptr || !leaders.is_due(group, exchange.now_us()))
+    return;
   net::Call call;
   call.request.set_acts_for(Caller::kNode);
   call.request.mutable_read_group()->set_group(group.value());
-  exchange.ask_cluster(std::move(call), DistantLeaders::kFreshUs,
-                       [&leaders, group](const Result<wire::Response>& reply) {
-                         std::optional<NodeId> leader;
-                         if (reply && reply->read_group().has_leader_node()) {
-                           leader = NodeId(reply->read_group().leader_node());
-                         }
-                         leaders.set(group, leader);
-                       });
+  exchange.call_cluster(std::move(call), RemoteLeaders::kFreshUs,
+                        [&leaders, group](const Result<wire::Response>& reply) {
+                          std::optional<NodeId> leader;
+                          if (reply && reply->read_group().has_leader_node()) {
+                            leader = NodeId(reply->read_group().leader_node());
+                          }
+                          leaders.set(group, leader);
+                        });
 }
 
 std::optional<BrokerInfo> leader_info(const Exchange& exchange, GroupId group) {
   std::optional<NodeId> leader;
-  if (const GroupSeat* const seat = exchange.router().seat(group); seat == nullptr) {
+  if (const HostedGroup* const hosted_group = exchange.router().hosted_group(group);
+      hosted_group == nullptr) {
     leader = exchange.broker().leaders.get(group);
-  } else if (const Group* const seated = seat->group()) {
+  } else if (const Group* const seated = hosted_group->group()) {
     leader = seated->leader();
   }
   return leader ? broker_info(exchange, *leader) : std::nullopt;
@@ -105,7 +107,7 @@ void await_shards(Exchange& exchange, const wire::StreamInfo& stream,
     offsets.set_shard(shard);
     offsets.set_linearizable(true);
     // If it fails, the group is in trouble that the client will meet anyway.
-    exchange.ask_cluster(std::move(call), 2 * net::kSecond, [left](const Result<wire::Response>&) {
+    exchange.call_cluster(std::move(call), 2 * net::kSecond, [left](const Result<wire::Response>&) {
       if (--left->first == 0) left->second();
     });
   }
@@ -129,18 +131,18 @@ class Description {
 
   [[nodiscard]] bool creates() const { return created_ > 0; }
 
-  void look_for_leaders() {
+  void discover_leaders() {
     for (const TopicInfo& topic : job_.response.topics) {
       const net::StreamRoute* const stream = stream_of(topic);
       if (stream == nullptr) continue;
       for (const GroupId group : stream->shards) {
-        if (groups_.try_emplace(group).second) look_for_leader(job_, group);
+        if (groups_.try_emplace(group).second) discover_leader(job_, group);
       }
     }
   }
 
   void describe() {
-    const NodeId self(job_.broker().node.facts.node_id);
+    const NodeId self(job_.broker().node.info.node_id);
     for (const net::NodeRoute& node : job_.table().nodes()) {
       // Clients that ask every broker would wait for a dead one.
       if (logged_in_ && job_.broker().is_alive(node.replica.node)) add_broker(node.replica.node);
@@ -190,9 +192,10 @@ class Description {
     const auto stream = job_.find_stream(name);
     if (stream) return;
     topic.error = stream.error().code;
-    const bool may_create = job_.request.may_create &&
-                            check_need(job_.router(), job_.broker().node.access, job_.link().caller,
-                                       {.right = Right::kWrite, .name = name});
+    const bool may_create =
+        job_.request.may_create &&
+        check_requirement(job_.router(), job_.broker().node.access, job_.link().caller,
+                          {.permission = Permission::kWrite, .name = name});
     if (topic.error != Code::kUnknownTopicOrPartition || !may_create) return;
     if (const auto valid = check_new_stream_name(name); !valid) {
       // The client would retry until its timeout if the topic were only unknown.
@@ -202,9 +205,9 @@ class Description {
     topic.error = Code::kLeaderNotAvailable;
     if (created_ == kCreatedAtOnceMax) return;
     ++created_;
-    wire::CreateStreamRequest wish;
-    wish.set_name(name);
-    create_stream(job_, std::move(wish), [&link = job_.link(), &topic](const auto& made) {
+    wire::CreateStreamRequest params;
+    params.set_name(name);
+    create_stream(job_, std::move(params), [&link = job_.link(), &topic](const auto& made) {
       if (made) {
         topic.error = Code::kNone;
       } else {
@@ -255,20 +258,20 @@ class Description {
   }
 
   Job<Metadata>& job_;
-  const Checked<void> logged_in_ = job_.check({.right = Right::kLogin});
+  const Checked<void> logged_in_ = job_.check({.permission = Permission::kLogin});
   std::size_t created_ = 0;
   std::map<GroupId, Metadata::Response::Partition> groups_;
   std::map<std::int32_t, BrokerInfo> brokers_;
 };
 
-void refuse_coordinator(Job<FindCoordinator>& job, Trouble why) {
+void refuse_coordinator(Job<FindCoordinator>& job, KafkaError why) {
   job.response.error = why.code;
   job.response.message = std::move(why.message);
 }
 
 void name_coordinator(Job<FindCoordinator>& job) {
   const auto home = find_home(job.table(), job.request.group);
-  if (home) look_for_leader(job, home->group);
+  if (home) discover_leader(job, home->group);
   job.then([&job, home] {
     const auto leader = home ? leader_info(job, home->group) : std::nullopt;
     if (!leader) {
@@ -283,12 +286,12 @@ void name_coordinator(Job<FindCoordinator>& job) {
 
 }  // namespace
 
-void create_stream(Exchange& exchange, wire::CreateStreamRequest wish,
+void create_stream(Exchange& exchange, wire::CreateStreamRequest params,
                    std::move_only_function<void(Result<wire::CreateStreamReply>)> then) {
   net::Call call;
-  *call.request.mutable_create_stream() = std::move(wish);
-  exchange.ask_cluster(
-      std::move(call), Exchange::kAskWithin,
+  *call.request.mutable_create_stream() = std::move(params);
+  exchange.call_cluster(
+      std::move(call), Exchange::kCallTimeout,
       [&exchange, then = std::move(then)](const Result<wire::Response>& reply) mutable {
         if (!reply) return then(std::unexpected(reply.error()));
         const wire::CreateStreamReply& made = reply->create_stream();
@@ -307,7 +310,7 @@ void serve(Job<Metadata>& job) {
   job.then([&job, steps] {
     if (steps->creates()) job.confirm();
     job.then([&job, steps] {
-      steps->look_for_leaders();
+      steps->discover_leaders();
       job.then([steps] { steps->describe(); });
     });
   });
@@ -324,25 +327,25 @@ void serve(Job<FindCoordinator>& job) {
                                                        : Code::kInvalidRequest;
     return refuse_coordinator(job, {.code = code, .message = message});
   }
-  if (const auto allowed = check_consumers(job, job.request.group); !allowed) {
+  if (const auto allowed = check_consumer_group(job, job.request.group); !allowed) {
     return refuse_coordinator(job, allowed.error());
   }
   if (job.table().find(kConsumersStream) != nullptr) return name_coordinator(job);
   net::Call call;
   call.request.set_acts_for(Caller::kNode);
   call.request.mutable_consumers()->mutable_find()->set_create(true);
-  job.ask_cluster(std::move(call), Exchange::kAskWithin,
-                  [&job](const Result<wire::Response>& reply) {
-                    if (!reply) {
-                      const std::string message =
-                          "consumer groups cannot be used yet: " + reply.error().message();
-                      job.link().warn(message);
-                      return refuse_coordinator(
-                          job, {.code = Code::kCoordinatorNotAvailable, .message = message});
-                    }
-                    await_shards(job, reply->consumers().home(), [&job] { job.confirm(); });
-                    job.then([&job] { name_coordinator(job); });
-                  });
+  job.call_cluster(std::move(call), Exchange::kCallTimeout,
+                   [&job](const Result<wire::Response>& reply) {
+                     if (!reply) {
+                       const std::string message =
+                           "consumer groups cannot be used yet: " + reply.error().message();
+                       job.link().warn(message);
+                       return refuse_coordinator(
+                           job, {.code = Code::kCoordinatorNotAvailable, .message = message});
+                     }
+                     await_shards(job, reply->consumers().home(), [&job] { job.confirm(); });
+                     job.then([&job] { name_coordinator(job); });
+                   });
 }
 
 }  // namespace lignum::server::kafka

@@ -36,16 +36,16 @@ namespace {
 using Produced = Produce::Response::Partition;
 
 // Limit for the refused batches that a connection remembers.
-constexpr std::size_t kHolesMax = 4096;
+constexpr std::size_t kSequenceGapsMax = 4096;
 // Where all formats of Kafka have their version.
 constexpr std::size_t kMagicAt = 16;
 // A client with a shorter time limit would hear "unknown" for most batches.
-constexpr std::int32_t kTimeLimitLeastMs = 1000;
+constexpr std::int32_t kTimeLimitMinMs = 1000;
 
 struct Batch {
   ShardKey shard;
   Payload bytes;
-  Produced* answer = nullptr;
+  Produced* response = nullptr;
 };
 
 // Clients retry after the codes 2, 3, 6, 19 and 20.
@@ -79,21 +79,22 @@ bool is_retried(Code code) {
 
 // After a refused batch, the next ones of its producer are out of sequence through no fault of
 // theirs. librdkafka would take that for lost records and give up. So they get the same error.
-Code mind_holes(Link& link, ShardKey shard, const ProducerStamp& stamp, Code code) {
-  const std::pair key(shard, stamp.id);
-  const auto found = link.holes.find(key);
-  if (found == link.holes.end()) {
+Code track_sequence_gaps(ConnectionState& link, ShardKey shard, const ProducerInfo& producer,
+                         Code code) {
+  const std::pair key(shard, producer.id);
+  const auto found = link.sequence_gaps.find(key);
+  if (found == link.sequence_gaps.end()) {
     if (!is_retried(code)) return code;
-    if (link.holes.size() >= kHolesMax) link.holes.clear();
-    link.holes[key] = {.sequence = stamp.base_sequence,
-                       .error = code,
-                       .followers = ProducerSession::kBatchesMax - 1};
+    if (link.sequence_gaps.size() >= kSequenceGapsMax) link.sequence_gaps.clear();
+    link.sequence_gaps[key] = {.sequence = producer.base_sequence,
+                               .error = code,
+                               .followers = ProducerState::kBatchesMax - 1};
     return code;
   }
-  Link::Hole& hole = found->second;
-  const bool again = stamp.base_sequence == hole.sequence;
+  ConnectionState::SequenceGap& hole = found->second;
+  const bool again = producer.base_sequence == hole.sequence;
   if (is_retried(code)) {
-    if (again) hole.followers = ProducerSession::kBatchesMax - 1;
+    if (again) hole.followers = ProducerState::kBatchesMax - 1;
     return code;
   }
   const bool follows = code == Code::kOutOfOrderSequenceNumber || code == Code::kUnknownProducerId;
@@ -102,25 +103,25 @@ Code mind_holes(Link& link, ShardKey shard, const ProducerStamp& stamp, Code cod
     return hole.error;
   }
   // The success of an earlier batch may be reported after the refusal.
-  if (again || follows || stamp.base_sequence > hole.sequence) link.holes.erase(found);
+  if (again || follows || producer.base_sequence > hole.sequence) link.sequence_gaps.erase(found);
   return code;
 }
 
 void note_outcome(Job<Produce>& job, const Batch& batch, const wire::Response& reply) {
-  Produced& answer = *batch.answer;
+  Produced& response = *batch.response;
   const auto error = net::failure_of(reply);
   if (!error) {
-    answer.base_offset = static_cast<std::int64_t>(reply.append().base_offset());
+    response.base_offset = static_cast<std::int64_t>(reply.append().base_offset());
     if (reply.append().has_start_offset()) {
-      answer.start_offset = static_cast<std::int64_t>(reply.append().start_offset());
+      response.start_offset = static_cast<std::int64_t>(reply.append().start_offset());
     }
     return;
   }
-  answer.error = produce_code(error->code());
+  response.error = produce_code(error->code());
   // Without it, Java repeats the batch for ever after error 59.
-  answer.start_offset = static_cast<std::int64_t>(reply.failure().start_offset());
-  if (answer.error == Code::kInvalidRecord || answer.error == Code::kMessageTooLarge ||
-      answer.error == Code::kCorruptMessage || error->code() == Errc::kNoSpace) {
+  response.start_offset = static_cast<std::int64_t>(reply.failure().start_offset());
+  if (response.error == Code::kInvalidRecord || response.error == Code::kMessageTooLarge ||
+      response.error == Code::kCorruptMessage || error->code() == Errc::kNoSpace) {
     // These versions of the reply have no room for the reason.
     job.link().warn(fmt::format("a batch for '{}' was refused: {}",
                                 job.table().find(batch.shard.stream)->name, error->message()));
@@ -134,14 +135,14 @@ net::Section enter_route(Job<Produce>& job, ShardKey shard) {
   const net::StreamRoute* const current = table->find(shard.stream);
   const net::Section newest = job.router().newest_section(
       current != nullptr ? *current : *job.table().find(shard.stream), shard.shard);
-  Link::Route& route =
-      job.link().routes.try_emplace(shard, Link::Route{.section = newest}).first->second;
+  ConnectionState::Route& route =
+      job.link().routes.try_emplace(shard, ConnectionState::Route{.section = newest}).first->second;
   if (route.section.number != newest.number) job.link().rerouting = true;
   ++route.batches;
   return route.section;
 }
 
-void leave_route(Link& link, ShardKey shard) {
+void leave_route(ConnectionState& link, ShardKey shard) {
   if (--link.routes.at(shard).batches == 0) link.routes.erase(shard);
   if (link.routes.empty()) link.rerouting = false;
 }
@@ -149,35 +150,35 @@ void leave_route(Link& link, ShardKey shard) {
 void append(Job<Produce>& job, Batch batch) {
   const Bytes bytes = batch.bytes.bytes();
   if (job.header().version < 3 || (bytes.size() > kMagicAt && bytes[kMagicAt] != std::byte{2})) {
-    batch.answer->error = Code::kUnsupportedForMessageFormat;
+    batch.response->error = Code::kUnsupportedForMessageFormat;
     return job.link().warn("it writes a format from before Kafka 0.11; set it to a newer version");
   }
   const auto header = parse_batch_header(bytes);
   if (header) {
-    if (header->codec() != Codec::kNone) job.link().has_unpacked = true;
+    if (header->codec() != Codec::kNone) job.link().has_decompressed = true;
     clear_broker_fields(batch.bytes.unshare());
   }
   const net::StreamRoute& stream = *job.table().find(batch.shard.stream);
   const TimeMs now = job.router().now().wall_us / 1000;
   if (const auto allowed = check_topic_limits(stream, batch.bytes.bytes(), now); !allowed) {
-    batch.answer->error = allowed.error().code;
+    batch.response->error = allowed.error().code;
     return job.link().warn(
         fmt::format("a batch for '{}' was refused: {}", stream.name, allowed.error().message));
   }
   wire::Request request;
   request.set_deadline_ms(
-      static_cast<std::uint32_t>(std::max(job.request.timeout_ms, kTimeLimitLeastMs)));
+      static_cast<std::uint32_t>(std::max(job.request.timeout_ms, kTimeLimitMinMs)));
   request.mutable_append()->set_stream(batch.shard.stream.value());
   request.mutable_append()->set_shard(batch.shard.shard.value());
   Payload payload = std::exchange(batch.bytes, {});
-  job.ask_node(
+  job.call_node(
       std::move(request), std::move(payload),
       [&job, batch,
-       stamp = header ? header->producer() : std::nullopt](const wire::Response& reply) {
+       producer = header ? header->producer() : std::nullopt](const wire::Response& reply) {
         leave_route(job.link(), batch.shard);
         note_outcome(job, batch, reply);
-        Code& code = batch.answer->error;
-        if (stamp) code = mind_holes(job.link(), batch.shard, *stamp, code);
+        Code& code = batch.response->error;
+        if (producer) code = track_sequence_gaps(job.link(), batch.shard, *producer, code);
       },
       enter_route(job, batch.shard));
 }
@@ -185,7 +186,7 @@ void append(Job<Produce>& job, Batch batch) {
 void append_from(Job<Produce>& job, std::vector<Batch> batches, std::size_t first) {
   for (std::size_t next = first; next < batches.size(); ++next) {
     // A few kilobytes may unpack to megabytes, so others get their turn after each such batch.
-    if (job.link().has_unpacked) {
+    if (job.link().has_decompressed) {
       return job.yield([&job, rest = std::move(batches), next]() mutable {
         append_from(job, std::move(rest), next);
       });
@@ -199,13 +200,13 @@ void append_from(Job<Produce>& job, std::vector<Batch> batches, std::size_t firs
 void end_without_reply(Job<Produce>& job) {
   job.reply_with({});
   for (const auto& topic : job.response.topics) {
-    for (const Produced& answer : topic.partitions) {
-      if (answer.error == Code::kNone) continue;
-      job.link().hanging_up = true;
+    for (const Produced& response : topic.partitions) {
+      if (response.error == Code::kNone) continue;
+      job.link().closing = true;
       return job.link().warn(
           fmt::format("records were not stored (Kafka error {}), and with acks=0 it cannot be "
                       "told; set acks=all",
-                      std::to_underlying(answer.error)));
+                      std::to_underlying(response.error)));
     }
   }
 }
@@ -217,15 +218,15 @@ void serve(Job<Produce>& job) {
   std::vector<Batch> batches;
   each_partition(
       job, job.request.topics, job.response.topics,
-      [&](Produce::Partition& sent, Produced& answer, ShardKey shard) {
+      [&](Produce::Partition& sent, Produced& response, ShardKey shard) {
         if (acks < -1 || acks > 1) {
-          answer.error = Code::kInvalidRequiredAcks;
+          response.error = Code::kInvalidRequiredAcks;
           return;
         }
-        std::vector<Payload> pieces = std::move(sent.records.pieces);
+        std::vector<Payload> buffers = std::move(sent.records.buffers);
         batches.push_back({.shard = shard,
-                           .bytes = pieces.empty() ? Payload() : std::move(pieces.front()),
-                           .answer = &answer});
+                           .bytes = buffers.empty() ? Payload() : std::move(buffers.front()),
+                           .response = &response});
       });
   job.response.throttle_ms = job.throttle_ms(RateLimits::Flow::kWrite);
   append_from(job, std::move(batches), 0);
@@ -237,14 +238,14 @@ void serve(Job<InitProducerId>& job) {
     job.response.error = Code::kInvalidRequest;
     return job.link().warn("Lignum has no transactions; remove the setting transactional.id");
   }
-  if (const auto allowed = job.check({.right = Right::kLogin}); !allowed) {
+  if (const auto allowed = job.check({.permission = Permission::kLogin}); !allowed) {
     job.response.error = allowed.error().code;
     return;
   }
   net::Call call;
   call.request.mutable_init_producer();
-  job.ask_cluster(
-      std::move(call), Exchange::kAskWithin, [&job](const Result<wire::Response>& reply) {
+  job.call_cluster(
+      std::move(call), Exchange::kCallTimeout, [&job](const Result<wire::Response>& reply) {
         if (!reply) {
           job.response.error = Code::kCoordinatorNotAvailable;
           return;

@@ -33,16 +33,17 @@ Checked<std::string> edited_list(const IncrementalAlterConfigs::Change& change,
                                  const net::StreamRoute& stream) {
   const bool appends = change.operation == IncrementalAlterConfigs::kAppend;
   if (!appends && change.operation != IncrementalAlterConfigs::kSubtract) {
-    return trouble(Code::kInvalidRequest, fmt::format("unknown operation {} on a topic setting",
-                                                      static_cast<int>(change.operation)));
+    return kafka_error(Code::kInvalidRequest, fmt::format("unknown operation {} on a topic setting",
+                                                          static_cast<int>(change.operation)));
   }
   const auto def = find_config_def(change.name);
-  if (!def) return trouble(Code::kInvalidConfig, def.error().message());
+  if (!def) return kafka_error(Code::kInvalidConfig, def.error().message());
   if ((*def)->type != ConfigType::kList || !change.value) {
-    return trouble(Code::kInvalidConfig,
-                   fmt::format("cannot append to or subtract from {}: that needs a list setting "
-                               "and a value",
-                               change.name));
+    return kafka_error(
+        Code::kInvalidConfig,
+        fmt::format("cannot append to or subtract from {}: that needs a list setting "
+                    "and a value",
+                    change.name));
   }
   const auto stored = stream.config.find(change.name);
   std::vector<std::string_view> items = split_config_list(
@@ -104,9 +105,9 @@ Checked<void> check_timestamps(const net::StreamRoute& stream, Bytes batch, Time
     const bool too_old = timestamp < now - before.ms;
     if (!too_old && (timestamp <= now || timestamp - now <= after.ms)) continue;
     const TimestampLimit& limit = too_old ? before : after;
-    return trouble(Code::kInvalidTimestamp,
-                   fmt::format("a timestamp is too far in the {} ({} = {})",
-                               too_old ? "past" : "future", limit.name, limit.ms));
+    return kafka_error(Code::kInvalidTimestamp,
+                       fmt::format("a timestamp is too far in the {} ({} = {})",
+                                   too_old ? "past" : "future", limit.name, limit.ms));
   }
   return {};
 }
@@ -117,9 +118,9 @@ Checked<ConfigChanges> changes_in(const std::vector<Setting>& settings) {
   ConfigChanges changes;
   for (const Setting& setting : settings) {
     const auto def = find_config_def(setting.name);
-    if (!def) return trouble(Code::kInvalidConfig, def.error().message());
+    if (!def) return kafka_error(Code::kInvalidConfig, def.error().message());
     if (!changes.emplace(setting.name, setting.value).second) {
-      return trouble(Code::kInvalidRequest, fmt::format("{} is given twice", setting.name));
+      return kafka_error(Code::kInvalidRequest, fmt::format("{} is given twice", setting.name));
     }
   }
   return changes;
@@ -161,7 +162,7 @@ Checked<StreamUpdate> checked_update(const net::StreamRoute& stream, ConfigChang
   if (resets(kRetentionMs)) update.retention_ms = defaults.retention_ms;
   if (resets(kRetentionBytes)) update.retention_bytes = defaults.retention_bytes;
   const auto updated = update_stream(stream, update);
-  if (!updated) return trouble(Code::kInvalidConfig, updated.error().message());
+  if (!updated) return kafka_error(Code::kInvalidConfig, updated.error().message());
   return update;
 }
 
@@ -186,8 +187,8 @@ Checked<void> check_topic_limits(const net::StreamRoute& stream, Bytes batch, Ti
   if (stream.config.empty()) return {};
   const auto bytes_max = config_number(stream, kMaxMessageBytes);
   if (bytes_max && std::cmp_greater(batch.size(), *bytes_max)) {
-    return trouble(Code::kMessageTooLarge,
-                   fmt::format("it is too large ({} = {})", kMaxMessageBytes, *bytes_max));
+    return kafka_error(Code::kMessageTooLarge,
+                       fmt::format("it is too large ({} = {})", kMaxMessageBytes, *bytes_max));
   }
   return check_timestamps(stream, batch, now);
 }

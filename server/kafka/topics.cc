@@ -39,9 +39,9 @@ constexpr std::size_t kDescribedSettingsMax = 400'000;
 constexpr std::size_t kSettingBytes = 256;
 constexpr std::size_t kPrepaidSettings = 1000;
 
-Trouble trouble_of(const Error& error) {
+KafkaError kafka_error_of(const Error& error) {
   const auto with = [&error](Code code) {
-    return Trouble{.code = code, .message = error.message()};
+    return KafkaError{.code = code, .message = error.message()};
   };
   if (error.may_retry() || error.outcome_unknown()) return with(Code::kRequestTimedOut);
   if (error.code() == Errc::kAlreadyExists) return with(Code::kTopicAlreadyExists);
@@ -49,58 +49,60 @@ Trouble trouble_of(const Error& error) {
   return with(code == Code::kNotLeaderOrFollower ? Code::kPolicyViolation : code);
 }
 
-template <class Answer>
-void set_trouble(Answer& answer, const Trouble& why) {
-  answer.error = why.code;
-  if constexpr (requires { answer.message; }) answer.message = why.message;
+template <class TopicResponse>
+void set_error(TopicResponse& response, const KafkaError& why) {
+  response.error = why.code;
+  if constexpr (requires { response.message; }) response.message = why.message;
 }
 
-std::unexpected<Trouble> too_many() {
-  return trouble(Code::kPolicyViolation,
-                 fmt::format("one request may change {} topics; send several", kChangesMax));
+std::unexpected<KafkaError> too_many() {
+  return kafka_error(Code::kPolicyViolation,
+                     fmt::format("one request may change {} topics; send several", kChangesMax));
 }
 
-Checked<wire::CreateStreamRequest> wish_for(const Exchange& exchange,
-                                            const CreateTopics::Topic& topic) {
+Checked<wire::CreateStreamRequest> create_request_for(const Exchange& exchange,
+                                                      const CreateTopics::Topic& topic) {
   const auto found = exchange.find_stream(topic.name);
   if (found)
-    return trouble(Code::kTopicAlreadyExists, fmt::format("topic '{}' already exists", topic.name));
+    return kafka_error(Code::kTopicAlreadyExists,
+                       fmt::format("topic '{}' already exists", topic.name));
   if (found.error().code != Code::kUnknownTopicOrPartition) return std::unexpected(found.error());
   if (const auto valid = check_new_stream_name(topic.name); !valid) {
-    return trouble(Code::kInvalidTopic, valid.error().message());
+    return kafka_error(Code::kInvalidTopic, valid.error().message());
   }
   if (!topic.placements.empty()) {
-    return trouble(Code::kInvalidReplicaAssignment,
-                   "Lignum places the replicas itself; give only the number of partitions");
+    return kafka_error(Code::kInvalidReplicaAssignment,
+                       "Lignum places the replicas itself; give only the number of partitions");
   }
   const MetaDefaults& defaults = exchange.broker().defaults;
   const auto shards =
       topic.partitions == -1 ? defaults.shards : static_cast<std::uint32_t>(topic.partitions);
   if (!check_shard_count(shards)) {
-    return trouble(Code::kInvalidPartitions,
-                   fmt::format("a topic has 1 to {} partitions", kShardsPerStreamMax));
+    return kafka_error(Code::kInvalidPartitions,
+                       fmt::format("a topic has 1 to {} partitions", kShardsPerStreamMax));
   }
-  wire::CreateStreamRequest wish;
-  wish.set_name(topic.name);
-  wish.set_shards(shards);
+  wire::CreateStreamRequest params;
+  params.set_name(topic.name);
+  params.set_shards(shards);
   TRY_ASSIGN(changes, changes_in(topic.settings));
   TRY(checked_update({.id = {}, .name = topic.name, .shards = std::vector<GroupId>(shards)},
                      changes, defaults));
-  encode_config(changes, *wish.mutable_config());
-  return wish;
+  encode_config(changes, *params.mutable_config());
+  return params;
 }
 
 // Sends a change to the leader of group 0, and logs it.
-template <class Answer>
-void change_catalogue(Exchange& exchange, net::Call call, std::string_view action, Answer& answer) {
-  exchange.ask_cluster(std::move(call), Exchange::kAskWithin,
-                       [&exchange, action, &answer](const Result<wire::Response>& reply) {
-                         if (!reply) set_trouble(answer, trouble_of(reply.error()));
-                         exchange.broker().note(exchange.link().caller,
-                                                {.action = action,
-                                                 .name = answer.name,
-                                                 .failure = reply ? "" : reply.error().message()});
-                       });
+template <class TopicResponse>
+void change_metadata(Exchange& exchange, net::Call call, std::string_view action,
+                     TopicResponse& response) {
+  exchange.call_cluster(std::move(call), Exchange::kCallTimeout,
+                        [&exchange, action, &response](const Result<wire::Response>& reply) {
+                          if (!reply) set_error(response, kafka_error_of(reply.error()));
+                          exchange.broker().note(exchange.link().caller,
+                                                 {.action = action,
+                                                  .name = response.name,
+                                                  .failure = reply ? "" : reply.error().message()});
+                        });
 }
 
 // So that the client's next request to this node sees the change.
@@ -109,23 +111,23 @@ void confirm_afterwards(Exchange& exchange) {
 }
 
 template <class Resource>
-Checked<void> alter(Exchange& exchange, const Resource& resource, bool only_check,
-                    Altered::Resource& answer) {
-  if (answer.type != kTopicResource) {
-    return trouble(Code::kInvalidRequest,
-                   "only topics can be changed here; the settings of a node are those of logd");
+Checked<void> alter(Exchange& exchange, const Resource& resource, bool validate_only,
+                    Altered::Resource& response) {
+  if (response.type != kTopicResource) {
+    return kafka_error(Code::kInvalidRequest,
+                       "only topics can be changed here; the settings of a node are those of logd");
   }
-  TRY_ASSIGN(stream, exchange.find_stream(answer.name));
+  TRY_ASSIGN(stream, exchange.find_stream(response.name));
   TRY_ASSIGN(changes, changes_in(resource, *stream));
   TRY_ASSIGN(update, checked_update(*stream, std::move(changes), exchange.broker().defaults));
-  if (only_check || update.config.empty()) return {};
+  if (validate_only || update.config.empty()) return {};
   net::Call call;
-  wire::ChangeStreamRequest& wish = *call.request.mutable_change_stream();
-  wish.set_name(answer.name);
-  if (update.retention_ms) wish.set_retention_ms(*update.retention_ms);
-  if (update.retention_bytes) wish.set_retention_bytes(*update.retention_bytes);
-  encode_config(update.config, *wish.mutable_config());
-  change_catalogue(exchange, std::move(call), "change stream", answer);
+  wire::ChangeStreamRequest& params = *call.request.mutable_change_stream();
+  params.set_name(response.name);
+  if (update.retention_ms) params.set_retention_ms(*update.retention_ms);
+  if (update.retention_bytes) params.set_retention_bytes(*update.retention_bytes);
+  encode_config(update.config, *params.mutable_config());
+  change_metadata(exchange, std::move(call), "change stream", response);
   return {};
 }
 
@@ -134,11 +136,11 @@ void alter_all(Job<Request>& job) {
   job.response.resources.resize(job.request.resources.size());
   for (std::size_t i = 0; i < job.request.resources.size(); ++i) {
     const auto& resource = job.request.resources[i];
-    Altered::Resource& answer = job.response.resources[i];
-    answer = {.type = resource.type, .name = resource.name};
-    const auto begun =
-        i < kChangesMax ? alter(job, resource, job.request.only_check, answer) : too_many();
-    if (!begun) set_trouble(answer, begun.error());
+    Altered::Resource& response = job.response.resources[i];
+    response = {.type = resource.type, .name = resource.name};
+    const auto started =
+        i < kChangesMax ? alter(job, resource, job.request.validate_only, response) : too_many();
+    if (!started) set_error(response, started.error());
   }
   confirm_afterwards(job);
 }
@@ -165,13 +167,13 @@ Checked<Entries> settings_of(const Job<DescribeConfigs>& job,
                              const DescribeConfigs::Resource& resource) {
   Entries entries;
   if (resource.type == kBrokerResource) {
-    TRY(job.check({.right = Right::kLogin}));
+    TRY(job.check({.permission = Permission::kLogin}));
     entries = broker_settings(job.broker().defaults);
   } else if (resource.type == kTopicResource) {
     TRY_ASSIGN(stream, job.find_stream(resource.name));
     entries = describe_config(*stream, job.broker().defaults);
   } else {
-    return trouble(Code::kInvalidRequest, "only topics and brokers have settings");
+    return kafka_error(Code::kInvalidRequest, "only topics and brokers have settings");
   }
   if (const auto& wanted = resource.settings; wanted && !wanted->empty()) {
     std::erase_if(entries, [&wanted](const auto& entry) {
@@ -187,19 +189,19 @@ Checked<Entries> settings_of(const Job<DescribeConfigs>& job,
 }
 
 void trim_before(Exchange& exchange, ShardKey shard, std::uint64_t offset,
-                 DeleteRecords::Response::Partition& answer) {
+                 DeleteRecords::Response::Partition& response) {
   wire::Request request;
   wire::TrimRequest& trim = *request.mutable_trim();
   trim.set_stream(shard.stream.value());
   trim.set_shard(shard.shard.value());
   trim.set_before_offset(offset);
-  exchange.ask_node(std::move(request), {}, [&answer](const wire::Response& reply) {
+  exchange.call_node(std::move(request), {}, [&response](const wire::Response& reply) {
     if (const auto error = net::failure_of(reply)) {
       // The topic is compacted.
       const bool forbidden = error->code() == Errc::kInvalidArgument;
-      answer.error = forbidden ? Code::kPolicyViolation : code_of(error->code());
+      response.error = forbidden ? Code::kPolicyViolation : code_of(error->code());
     } else {
-      answer.start_offset = static_cast<std::int64_t>(reply.trim().start_offset());
+      response.start_offset = static_cast<std::int64_t>(reply.trim().start_offset());
     }
   });
 }
@@ -210,17 +212,18 @@ void serve(Job<CreateTopics>& job) {
   job.response.topics.resize(job.request.topics.size());
   for (std::size_t i = 0; i < job.request.topics.size(); ++i) {
     const CreateTopics::Topic& topic = job.request.topics[i];
-    CreateTopics::Response::Topic& answer = job.response.topics[i];
-    answer.name = topic.name;
-    auto wish = i < kChangesMax ? wish_for(job, topic) : too_many();
-    if (!wish) set_trouble(answer, wish.error());
-    if (!wish || job.request.only_check) continue;
-    create_stream(job, *std::move(wish), [&answer](const Result<wire::CreateStreamReply>& made) {
-      if (!made) return set_trouble(answer, trouble_of(made.error()));
-      if (!made->existed()) return;
-      set_trouble(answer, {.code = Code::kTopicAlreadyExists,
-                           .message = fmt::format("topic '{}' already exists", answer.name)});
-    });
+    CreateTopics::Response::Topic& response = job.response.topics[i];
+    response.name = topic.name;
+    auto params = i < kChangesMax ? create_request_for(job, topic) : too_many();
+    if (!params) set_error(response, params.error());
+    if (!params || job.request.validate_only) continue;
+    create_stream(
+        job, *std::move(params), [&response](const Result<wire::CreateStreamReply>& made) {
+          if (!made) return set_error(response, kafka_error_of(made.error()));
+          if (!made->existed()) return;
+          set_error(response, {.code = Code::kTopicAlreadyExists,
+                               .message = fmt::format("topic '{}' already exists", response.name)});
+        });
   }
   confirm_afterwards(job);
 }
@@ -228,18 +231,18 @@ void serve(Job<CreateTopics>& job) {
 void serve(Job<DeleteTopics>& job) {
   job.response.topics.resize(job.request.topics.size());
   for (std::size_t i = 0; i < job.request.topics.size(); ++i) {
-    DeleteTopics::Response::Topic& answer = job.response.topics[i];
-    answer.name = job.request.topics[i];
-    const auto stream = i < kChangesMax ? job.find_stream(answer.name) : too_many();
+    DeleteTopics::Response::Topic& response = job.response.topics[i];
+    response.name = job.request.topics[i];
+    const auto stream = i < kChangesMax ? job.find_stream(response.name) : too_many();
     if (!stream) {
-      set_trouble(answer, stream.error());
+      set_error(response, stream.error());
       continue;
     }
     net::Call call;
-    call.request.mutable_delete_stream()->set_name(answer.name);
+    call.request.mutable_delete_stream()->set_name(response.name);
     // A repetition could delete a new stream with the same name.
     call.retry = net::Retry::kUnlessStarted;
-    change_catalogue(job, std::move(call), "delete stream", answer);
+    change_metadata(job, std::move(call), "delete stream", response);
   }
   confirm_afterwards(job);
 }
@@ -248,58 +251,60 @@ void serve(Job<CreatePartitions>& job) {
   for (const CreatePartitions::Topic& topic : job.request.topics) {
     const auto stream = job.find_stream(topic.name);
     job.response.topics.push_back({.name = topic.name});
-    set_trouble(job.response.topics.back(),
-                !stream ? stream.error()
-                        : Trouble{.code = Code::kInvalidPartitions,
-                                  .message = "the number of partitions cannot change in Lignum; "
-                                             "create a new topic"});
+    set_error(job.response.topics.back(),
+              !stream ? stream.error()
+                      : KafkaError{.code = Code::kInvalidPartitions,
+                                   .message = "the number of partitions cannot change in Lignum; "
+                                              "create a new topic"});
   }
 }
 
 void serve(Job<DeleteRecords>& job) {
   each_partition(
       job, job.request.topics, job.response.topics,
-      [&job](const DeleteRecords::Partition& asked, DeleteRecords::Response::Partition& answer,
-             ShardKey shard) {
-        if (asked.offset >= 0)
-          return trim_before(job, shard, static_cast<std::uint64_t>(asked.offset), answer);
-        if (asked.offset != -1) {
-          answer.error = Code::kOffsetOutOfRange;
+      [&job](const DeleteRecords::Partition& requested,
+             DeleteRecords::Response::Partition& response, ShardKey shard) {
+        if (requested.offset >= 0)
+          return trim_before(job, shard, static_cast<std::uint64_t>(requested.offset), response);
+        if (requested.offset != -1) {
+          response.error = Code::kOffsetOutOfRange;
           return;
         }
         wire::Request request;
         request.mutable_offsets()->set_stream(shard.stream.value());
         request.mutable_offsets()->set_shard(shard.shard.value());
         request.mutable_offsets()->set_linearizable(true);
-        job.ask_node(std::move(request), {}, [&job, shard, &answer](const wire::Response& reply) {
-          const auto error = net::failure_of(reply);
-          if (!error) return trim_before(job, shard, reply.offsets().watermark(), answer);
-          answer.error = code_of(error->code());
-        });
+        job.call_node(std::move(request), {},
+                      [&job, shard, &response](const wire::Response& reply) {
+                        const auto error = net::failure_of(reply);
+                        if (!error)
+                          return trim_before(job, shard, reply.offsets().watermark(), response);
+                        response.error = code_of(error->code());
+                      });
       });
 }
 
 void serve(Job<DescribeConfigs>& job) {
   std::size_t described = 0;
   for (const DescribeConfigs::Resource& resource : job.request.resources) {
-    DescribeConfigs::Response::Resource answer{.type = resource.type, .name = resource.name};
+    DescribeConfigs::Response::Resource response{.type = resource.type, .name = resource.name};
     auto settings =
         described < kDescribedSettingsMax
             ? settings_of(job, resource)
-            : trouble(Code::kPolicyViolation,
-                      "too many settings in one request; describe fewer topics at once");
+            : kafka_error(Code::kPolicyViolation,
+                          "too many settings in one request; describe fewer topics at once");
     if (settings && described >= kPrepaidSettings) {
       const std::size_t copies = job.request.wants_synonyms ? 2 : 1;
       const auto grown = job.memory.grow(settings->size() * copies * kSettingBytes);
-      if (!grown) settings = trouble(Code::kPolicyViolation, grown.error().message());
+      if (!grown) settings = kafka_error(Code::kPolicyViolation, grown.error().message());
     }
     if (settings) {
       described += settings->size();
-      answer.settings = *std::move(settings);
+      response.settings = *std::move(settings);
     } else {
-      set_trouble(answer, settings.error());
+      set_error(response, settings.error());
     }
-    job.response.resources.push_back(std::move(answer));
+    job.response.resources.push_back(std::move(response));
   }
 }
 

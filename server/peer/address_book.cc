@@ -59,12 +59,12 @@ Result<void> AddressFile::store(NodeAddresses addresses) {
   return {};
 }
 
-bool AddressBook::learn(const net::KnownAddress& reported) {
+bool AddressTable::learn(const net::KnownAddress& reported) {
   const MutexLock lock(mutex_);
   return take(reported);
 }
 
-bool AddressBook::hear(const net::KnownAddress& reported) {
+bool AddressTable::observe(const net::KnownAddress& reported) {
   const MutexLock lock(mutex_);
   const bool moved = take(reported);
   // An older hello, delivered late, proves nothing.
@@ -73,7 +73,7 @@ bool AddressBook::hear(const net::KnownAddress& reported) {
   return moved;
 }
 
-bool AddressBook::take(const net::KnownAddress& reported) {
+bool AddressTable::take(const net::KnownAddress& reported) {
   if (reported.address.empty()) return false;
   const auto known = reported_.find(reported.node);
   const bool first = known == reported_.end();
@@ -86,35 +86,35 @@ bool AddressBook::take(const net::KnownAddress& reported) {
   return moved;
 }
 
-void AddressBook::guess(NodeId node, std::string address) {
+void AddressTable::guess(NodeId node, std::string address) {
   const MutexLock lock(mutex_);
   guesses_.insert_or_assign(node, std::move(address));
 }
 
-void AddressBook::set_meeting_point(std::string address) {
+void AddressTable::set_seed_address(std::string address) {
   const MutexLock lock(mutex_);
-  meeting_point_ = std::move(address);
+  seed_address_ = std::move(address);
 }
 
-void AddressBook::answered(const std::string& address) {
+void AddressTable::answered(const std::string& address) {
   const MutexLock lock(mutex_);
-  if (address == meeting_point_) meeting_point_.clear();
+  if (address == seed_address_) seed_address_.clear();
 }
 
-std::vector<std::string> AddressBook::places(NodeId node) const {
+std::vector<std::string> AddressTable::candidates(NodeId node) const {
   const MutexLock lock(mutex_);
-  std::vector<std::string> places;
-  const auto add = [&places](const std::string& address) {
-    if (!address.empty() && std::ranges::find(places, address) == places.end())
-      places.push_back(address);
+  std::vector<std::string> candidates;
+  const auto add = [&candidates](const std::string& address) {
+    if (!address.empty() && std::ranges::find(candidates, address) == candidates.end())
+      candidates.push_back(address);
   };
   if (const auto guess = guesses_.find(node); guess != guesses_.end()) add(guess->second);
   if (const auto known = reported_.find(node); known != reported_.end()) add(known->second.address);
-  add(meeting_point_);
-  return places;
+  add(seed_address_);
+  return candidates;
 }
 
-std::optional<std::string> AddressBook::find(NodeId node) const {
+std::optional<std::string> AddressTable::find(NodeId node) const {
   const MutexLock lock(mutex_);
   if (const auto guess = guesses_.find(node); guess != guesses_.end()) return guess->second;
   if (const auto known = reported_.find(node); known != reported_.end())
@@ -122,7 +122,7 @@ std::optional<std::string> AddressBook::find(NodeId node) const {
   return std::nullopt;
 }
 
-std::vector<net::KnownAddress> AddressBook::all() const {
+std::vector<net::KnownAddress> AddressTable::all() const {
   const MutexLock lock(mutex_);
   std::vector<net::KnownAddress> all;
   std::ranges::transform(reported_, std::back_inserter(all),
@@ -130,12 +130,12 @@ std::vector<net::KnownAddress> AddressBook::all() const {
   return all;
 }
 
-std::uint64_t AddressBook::hash() const {
+std::uint64_t AddressTable::hash() const {
   const MutexLock lock(mutex_);
   return hash_;
 }
 
-void AddressBook::update_hash() {
+void AddressTable::update_hash() {
   std::string text;
   for (const auto& [node, known] : reported_) {
     text += fmt::format("{} {} {}\n", node.value(), known.address, known.start);

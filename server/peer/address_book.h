@@ -1,6 +1,6 @@
 #pragma once
 
-// Where the other nodes are: AddressBook, and the file that keeps it over a restart.
+// Where the other nodes are: AddressTable, and the file that keeps it over a restart.
 
 #include <cstdint>
 #include <map>
@@ -48,24 +48,24 @@ class AddressFile {
 // one with the higher number is right, whoever passed it on. Nodes exchange what they know
 // (net/peer/peer_message.h): a node that reaches one member finds all others, also if every address
 // has changed. May be used from any thread.
-class AddressBook {
+class AddressTable {
  public:
   // Takes an address of a node from the catalogue or from another node. Returns true if the node
   // has moved: it was unknown, or at another address.
   bool learn(const net::KnownAddress& reported) EXCLUDES(mutex_);
   // The same for an address in the node's own hello, which also replaces a guess.
-  bool hear(const net::KnownAddress& reported) EXCLUDES(mutex_);
+  bool observe(const net::KnownAddress& reported) EXCLUDES(mutex_);
   // Adds an address that may be right: from the file that the operator may edit. It is preferred
   // until the node says hello, or is reported to have started again.
   void guess(NodeId node, std::string address) EXCLUDES(mutex_);
   // Any member may be at this address (--join). It is tried for every node that is not found, until
   // a member has answered there.
-  void set_meeting_point(std::string address) EXCLUDES(mutex_);
+  void set_seed_address(std::string address) EXCLUDES(mutex_);
   // A member of the cluster has answered at this address, maybe another one than expected.
   void answered(const std::string& address) EXCLUDES(mutex_);
 
   // Returns where to look for the node, as host:port, the best address first.
-  [[nodiscard]] std::vector<std::string> places(NodeId node) const EXCLUDES(mutex_);
+  [[nodiscard]] std::vector<std::string> candidates(NodeId node) const EXCLUDES(mutex_);
   // Returns the best address of the node, if any is known.
   [[nodiscard]] std::optional<std::string> find(NodeId node) const EXCLUDES(mutex_);
   // Returns the reported addresses, by node.
@@ -81,7 +81,7 @@ class AddressBook {
   std::map<NodeId, net::KnownAddress> reported_ GUARDED_BY(mutex_);
   std::uint64_t hash_ GUARDED_BY(mutex_) = 0;
   std::map<NodeId, std::string> guesses_ GUARDED_BY(mutex_);
-  std::string meeting_point_ GUARDED_BY(mutex_);
+  std::string seed_address_ GUARDED_BY(mutex_);
 };
 
 }  // namespace lignum::server

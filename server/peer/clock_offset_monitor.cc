@@ -20,7 +20,7 @@
 
 namespace lignum::server {
 
-net::ClockReading ClockWatch::reading_for(NodeId node, const Now& now) const {
+net::ClockReading ClockOffsetMonitor::reading_for(NodeId node, const Now& now) const {
   net::ClockReading reading{.wall_us = now.wall_us, .monotonic_us = now.monotonic_us};
   const MutexLock lock(mutex_);
   const auto peer = peers_.find(node);
@@ -30,13 +30,13 @@ net::ClockReading ClockWatch::reading_for(NodeId node, const Now& now) const {
   return reading;
 }
 
-std::optional<std::int64_t> ClockWatch::heard_at(NodeId node) const {
+std::optional<std::int64_t> ClockOffsetMonitor::last_reading_at(NodeId node) const {
   const MutexLock lock(mutex_);
   const auto peer = peers_.find(node);
   return peer == peers_.end() ? std::nullopt : std::optional(peer->second.received_us);
 }
 
-void ClockWatch::hear(NodeId from, const net::ClockReading& reading, const Now& now) {
+void ClockOffsetMonitor::observe(NodeId from, const net::ClockReading& reading, const Now& now) {
   const MutexLock lock(mutex_);
   Peer& peer = peers_[from];
   peer.echo_us = reading.monotonic_us;
@@ -51,7 +51,7 @@ void ClockWatch::hear(NodeId from, const net::ClockReading& reading, const Now& 
   peer.ahead_us = std::clamp<std::int64_t>(0, least, most);
 }
 
-ClockWatch::Comparison ClockWatch::compare(const Now& now) const {
+ClockOffsetMonitor::Comparison ClockOffsetMonitor::compare(const Now& now) const {
   Comparison clocks{.to_self = {{.node = self_}}};
   for (const auto& [node, peer] : peers_) {
     if (!peer.ahead_us || now.monotonic_us - peer.received_us > kFreshUs) continue;
@@ -69,34 +69,34 @@ ClockWatch::Comparison ClockWatch::compare(const Now& now) const {
     const std::int64_t to_low = clock.ahead_us - low;
     const std::int64_t to_high = clock.ahead_us - high;
     const std::int64_t ahead_us = std::abs(to_low) > std::abs(to_high) ? to_low : to_high;
-    clocks.to_right.push_back({.node = clock.node, .ahead_us = ahead_us});
+    clocks.to_consensus.push_back({.node = clock.node, .ahead_us = ahead_us});
     if (std::abs(ahead_us) < kWrongUs / 2) ++agreeing;
   }
   clocks.certain = 2 * agreeing > sorted.size();
   return clocks;
 }
 
-std::optional<std::int64_t> ClockWatch::own(const Now& now) const {
+std::optional<std::int64_t> ClockOffsetMonitor::own(const Now& now) const {
   const MutexLock lock(mutex_);
   const Comparison clocks = compare(now);
-  if (clocks.to_right.size() == 1) return std::nullopt;
-  return clocks.to_right.front().ahead_us;
+  if (clocks.to_consensus.size() == 1) return std::nullopt;
+  return clocks.to_consensus.front().ahead_us;
 }
 
-std::optional<std::int64_t> ClockWatch::own_error(const Now& now) const {
+std::optional<std::int64_t> ClockOffsetMonitor::own_error(const Now& now) const {
   const MutexLock lock(mutex_);
   const Comparison clocks = compare(now);
   if (!clocks.certain || !wrong_.contains(self_)) return std::nullopt;
-  return clocks.to_right.front().ahead_us;
+  return clocks.to_consensus.front().ahead_us;
 }
 
-std::vector<std::string> ClockWatch::changes(const Now& now) {
+std::vector<std::string> ClockOffsetMonitor::changes(const Now& now) {
   const MutexLock lock(mutex_);
   const Comparison clocks = compare(now);
   if (!clocks.certain) return differences(clocks);
   different_.clear();
   std::vector<std::string> lines;
-  for (const auto& [node, ahead_us] : clocks.to_right) {
+  for (const auto& [node, ahead_us] : clocks.to_consensus) {
     const std::string name = node == self_ ? "this node" : fmt::format("node {}", node.value());
     const bool was_wrong = wrong_.contains(node);
     if (!was_wrong && std::abs(ahead_us) >= kWrongUs) {
@@ -114,7 +114,7 @@ std::vector<std::string> ClockWatch::changes(const Now& now) {
   return lines;
 }
 
-std::vector<std::string> ClockWatch::differences(const Comparison& clocks) {
+std::vector<std::string> ClockOffsetMonitor::differences(const Comparison& clocks) {
   std::vector<std::string> lines;
   for (const auto& [node, ahead_us] : clocks.to_self) {
     if (std::abs(ahead_us) < kWrongUs || !different_.insert(node).second) continue;

@@ -28,21 +28,21 @@ struct ClockOffset {
 // a slow network never looks like a wrong clock. The right time is the median of all clocks, this
 // node's included. Without a majority near it nobody knows which clocks are wrong, and all that
 // differ count. May be used from any thread.
-class ClockWatch {
+class ClockOffsetMonitor {
  public:
   // A clock counts as wrong from here on, until it is off by less than half of it.
   static constexpr std::int64_t kWrongUs = 1'000'000;
   // Older readings say nothing any more.
   static constexpr std::int64_t kFreshUs = 30'000'000;
 
-  explicit ClockWatch(NodeId self) : self_(self) {}
+  explicit ClockOffsetMonitor(NodeId self) : self_(self) {}
 
   // Returns the reading to send to the node now.
   [[nodiscard]] net::ClockReading reading_for(NodeId node, const Now& now) const EXCLUDES(mutex_);
-  void hear(NodeId from, const net::ClockReading& reading, const Now& now) EXCLUDES(mutex_);
+  void observe(NodeId from, const net::ClockReading& reading, const Now& now) EXCLUDES(mutex_);
 
   // When the last reading of the node arrived, in monotonic microseconds; empty if none has.
-  [[nodiscard]] std::optional<std::int64_t> heard_at(NodeId node) const EXCLUDES(mutex_);
+  [[nodiscard]] std::optional<std::int64_t> last_reading_at(NodeId node) const EXCLUDES(mutex_);
 
   // Returns this node's own offset; empty if no other node was heard of lately.
   [[nodiscard]] std::optional<std::int64_t> own(const Now& now) const EXCLUDES(mutex_);
@@ -67,7 +67,7 @@ class ClockWatch {
     // Ahead of this node.
     std::vector<ClockOffset> to_self;
     // Ahead of the right time, in the same order.
-    std::vector<ClockOffset> to_right;
+    std::vector<ClockOffset> to_consensus;
     // A majority agrees on the right time.
     bool certain = false;
   };

@@ -44,68 +44,68 @@ net::KnownAddress address_of_route(const net::NodeRoute& route) {
 
 }  // namespace
 
-ClusterLinks::ClusterLinks(const Parts& parts)
-    : host_(parts.host),
+ClusterLinks::ClusterLinks(const Deps& deps)
+    : host_(deps.host),
       self_(
           {.replica = {.node = host_.identity().node, .incarnation = host_.identity().incarnation},
-           .address = parts.address,
-           .start = parts.start.number,
-           .start_mark = parts.start.mark,
+           .address = deps.address,
+           .start = deps.start.number,
+           .boot_id = deps.start.boot_id,
            .command_version = net::kCommandVersion,
-           .zone = parts.zone}),
-      access_(parts.access),
-      tls_(parts.tls),
-      report_(parts.report),
-      address_file_(parts.root),
-      clock_(parts.clock),
-      correct_clock_(parts.correct_clock),
+           .zone = deps.zone}),
+      access_(deps.access),
+      tls_(deps.tls),
+      report_(deps.report),
+      address_file_(deps.root),
+      clock_(deps.clock),
+      correct_clock_(deps.correct_clock),
       clocks_(self_.replica.node),
-      inlets_(std::make_shared<PeerInlet::Shared>()),
+      inbound_(std::make_shared<InboundSession::Shared>()),
       peers_({.hello = [this](NodeId to) { return hello(to); },
-              .places_of = [this](NodeId node) { return book_.places(node); },
-              .answered = [this](const std::string& address) { book_.answered(address); },
-              .news = [this](NodeId to) { return news(to); },
+              .addresses_of = [this](NodeId node) { return address_table_.candidates(node); },
+              .answered = [this](const std::string& address) { address_table_.answered(address); },
+              .gossip = [this](NodeId to) { return gossip(to); },
               .lost = [this](NodeId node) { host_.unreachable(node); },
               .gone = [this](NodeId node) { host_.gone(node); },
-              .outdated = parts.outdated,
-              .protection = [this](const DialledNode& to) { return protection(to); },
-              .report = parts.report},
-             parts.lanes) {
-  book_.learn(address_of_route(self_));
-  book_.set_meeting_point(parts.meeting_point);
+              .outdated = deps.outdated,
+              .protection = [this](const DialedNode& to) { return protection(to); },
+              .report = deps.report},
+             deps.reactors) {
+  address_table_.learn(address_of_route(self_));
+  address_table_.set_seed_address(deps.seed_address);
   const auto stored = address_file_.load();
   if (!stored) report_("the addresses of the other nodes: " + stored.error().describe());
   // One of the two is empty: a node joins once.
-  for (const auto& [node, address] : stored && !stored->empty() ? *stored : parts.addresses) {
-    book_.guess(node, address);
-    met_.push_back(node);
+  for (const auto& [node, address] : stored && !stored->empty() ? *stored : deps.addresses) {
+    address_table_.guess(node, address);
+    initial_peers_.push_back(node);
   }
-  inlets_->identity = host_.identity();
-  inlets_->hello = parts.hello;
-  inlets_->receive = [this](net::PeerMessage message) {
-    heard_anyone_ = true;
+  inbound_->identity = host_.identity();
+  inbound_->hello = deps.hello;
+  inbound_->receive = [this](net::PeerMessage message) {
+    received_any_ = true;
     host_.receive(std::move(message));
   };
-  inlets_->members = [this] { return members_of(host_); };
-  inlets_->admit = [this](const net::ConnectionFacts& facts, const wire::NodeHello& /*hello*/) {
-    return admit(facts);
+  inbound_->members = [this] { return members_of(host_); };
+  inbound_->admit = [this](const net::ConnectionInfo& info, const wire::NodeHello& /*hello*/) {
+    return admit(info);
   };
-  inlets_->news = [this](const net::NodeNews& news) { hear(news); };
-  inlets_->lost_its_way = [this](NodeId node) {
+  inbound_->gossip = [this](const net::NodeGossip& gossip) { observe(gossip); };
+  inbound_->misdirected = [this](NodeId node) {
     // This node itself, if it has the old address of another one.
     if (node != self_.replica.node) peers_.greet(node);
   };
-  inlets_->heard = [this](const net::NodeRoute& node) {
+  inbound_->greeted = [this](const net::NodeRoute& node) {
     if (node.replica.node == self_.replica.node) return;
     {
       // It may have been started again, and lack what it knew.
       const MutexLock lock(mutex_);
-      books_.erase(node.replica.node);
+      address_hashes_.erase(node.replica.node);
     }
-    if (book_.hear(address_of_route(node))) peers_.greet(node.replica.node);
+    if (address_table_.observe(address_of_route(node))) peers_.greet(node.replica.node);
     host_.router().on_meta([node](MetaGroup& meta) { meta.note_node(node); });
   };
-  inlets_->mistaken = [this, end = parts.outdated](NodeId expected) {
+  inbound_->wrong_cluster = [this, end = deps.outdated](NodeId expected) {
     const auto table = host_.router().table();
     const bool empty = table != nullptr && table->nodes().size() <= 1 && !table->has_streams();
     if (!empty) return;
@@ -116,7 +116,7 @@ ClusterLinks::ClusterLinks(const Parts& parts)
                     "directory and start it with --join HOST:PORT. Otherwise use another port",
                     expected.value())));
   };
-  inlets_->report = [this](const std::string& refusal) {
+  inbound_->report = [this](const std::string& refusal) {
     if (is_new(refusal)) report_(refusal);
   };
 }
@@ -152,7 +152,7 @@ void ClusterLinks::review_token() {
       "restart this node");
 }
 
-Result<std::shared_ptr<const net::TlsClient>> ClusterLinks::protection(const DialledNode& to) {
+Result<std::shared_ptr<const net::TlsClient>> ClusterLinks::protection(const DialedNode& to) {
   if (to.had_other_key) {
     {
       const MutexLock lock(mutex_);
@@ -170,52 +170,53 @@ Result<std::shared_ptr<const net::TlsClient>> ClusterLinks::protection(const Dia
   return tls_();
 }
 
-Result<void> ClusterLinks::admit(const net::ConnectionFacts& facts) const {
-  if (facts.has_token && !host_.router().rejects_token()) return {};
+Result<void> ClusterLinks::admit(const net::ConnectionInfo& info) const {
+  if (info.has_token && !host_.router().rejects_token()) return {};
   // A cluster on one machine, to try things out.
-  if (facts.local && !access_.reachable && host_.router().users()->empty()) return {};
+  if (info.local && !access_.reachable && host_.router().users()->empty()) return {};
   return fail(Errc::kUnauthenticated, "it does not prove that it has the cluster's current token");
 }
 
 net::SessionFactory ClusterLinks::sessions() const {
-  return [inlets = inlets_](const net::ConnectionFacts& facts,
-                            std::move_only_function<void()> /*wake*/) {
-    return std::make_unique<PeerInlet>(*inlets, facts);
+  return [inbound = inbound_](const net::ConnectionInfo& info,
+                              std::move_only_function<void()> /*wake*/) {
+    return std::make_unique<InboundSession>(*inbound, info);
   };
 }
 
 // A node that has moved is greeted at its new address and told about the others. So all nodes that
 // any chain of known addresses connects find each other.
 void ClusterLinks::learn(const net::KnownAddress& reported) {
-  if (book_.learn(reported)) peers_.greet(reported.node);
+  if (address_table_.learn(reported)) peers_.greet(reported.node);
 }
 
-net::PeerMessage ClusterLinks::news(NodeId to) {
-  net::NodeNews news{.from = self_.replica,
-                     .to = {.node = to},
-                     .clock = clocks_.reading_for(to, clock_()),
-                     .addresses_hash = book_.hash()};
+net::PeerMessage ClusterLinks::gossip(NodeId to) {
+  net::NodeGossip gossip{.from = self_.replica,
+                         .to = {.node = to},
+                         .clock = clocks_.reading_for(to, clock_()),
+                         .addresses_hash = address_table_.hash()};
   const MutexLock lock(mutex_);
   // News is sent only to a node that has accepted the hello.
   other_keys_.erase(to);
-  const auto theirs = books_.find(to);
-  if (theirs == books_.end() || theirs->second != news.addresses_hash) news.addresses = book_.all();
-  return {.group = kMetaGroup, .body = std::move(news)};
+  const auto theirs = address_hashes_.find(to);
+  if (theirs == address_hashes_.end() || theirs->second != gossip.addresses_hash)
+    gossip.addresses = address_table_.all();
+  return {.group = kMetaGroup, .body = std::move(gossip)};
 }
 
-void ClusterLinks::hear(const net::NodeNews& news) {
-  clocks_.hear(news.from.node, news.clock, clock_());
-  for (const net::KnownAddress& each : news.addresses) {
+void ClusterLinks::observe(const net::NodeGossip& gossip) {
+  clocks_.observe(gossip.from.node, gossip.clock, clock_());
+  for (const net::KnownAddress& each : gossip.addresses) {
     if (each.node != self_.replica.node) learn(each);
   }
   const MutexLock lock(mutex_);
-  books_.insert_or_assign(news.from.node, news.addresses_hash);
+  address_hashes_.insert_or_assign(gossip.from.node, gossip.addresses_hash);
 }
 
 bool ClusterLinks::is_alive(NodeId node) const {
-  constexpr std::int64_t kSilentUs = (2 * std::int64_t{kTicksPerNews} + 2) * 1'000'000;
+  constexpr std::int64_t kSilentUs = (2 * std::int64_t{kTicksPerGossip} + 2) * 1'000'000;
   return node == self_.replica.node ||
-         clock_().monotonic_us - clocks_.heard_at(node).value_or(made_at_us_) < kSilentUs;
+         clock_().monotonic_us - clocks_.last_reading_at(node).value_or(created_at_us_) < kSilentUs;
 }
 
 std::vector<NodeId> ClusterLinks::others() const {
@@ -226,19 +227,19 @@ std::vector<NodeId> ClusterLinks::others() const {
   // The catalogue of a node that has just joined is empty. That of a leader is current: the nodes
   // that it has met were removed.
   const bool leads = host_.router().meta_leader() == self_.replica.node;
-  return others.empty() && !leads ? met_ : others;
+  return others.empty() && !leads ? initial_peers_ : others;
 }
 
 void ClusterLinks::on_tick() {
   for (const net::NodeRoute& node : members_of(host_)) learn(address_of_route(node));
-  keep_addresses();
+  store_addresses();
   report_silence();
   review_token();
   if (++ticks_ % kTicksPerSilence == 0) {
     const MutexLock lock(mutex_);
     if (refusals_.size() >= kRefusalsMax) refusals_.clear();
   }
-  if (ticks_ > kTicksPerNews && ticks_ % kTicksPerNews != 0) return;
+  if (ticks_ > kTicksPerGossip && ticks_ % kTicksPerGossip != 0) return;
   for (const NodeId node : others()) peers_.greet(node);
   for (std::string& line : clocks_.changes(clock_())) report_(std::move(line));
   correct_clock_(clocks_.own_error(clock_()));
@@ -246,44 +247,44 @@ void ClusterLinks::on_tick() {
 
 void ClusterLinks::report_silence() {
   const std::vector<NodeId> nodes = others();
-  silent_ticks_ = nodes.empty() || heard_anyone_.exchange(false) ? 0 : silent_ticks_ + 1;
+  silent_ticks_ = nodes.empty() || received_any_.exchange(false) ? 0 : silent_ticks_ + 1;
   if (silent_ticks_ % kTicksPerSilence != kTicksToSilence) return;
-  std::string places;
+  std::string candidates;
   for (const NodeId node : nodes) {
-    places += fmt::format("{}node {} at {}", places.empty() ? "" : ", ", node.value(),
-                          book_.find(node).value_or("an unknown address"));
+    candidates += fmt::format("{}node {} at {}", candidates.empty() ? "" : ", ", node.value(),
+                              address_table_.find(node).value_or("an unknown address"));
   }
   report_(
       fmt::format("no other node of the cluster can be heard ({}). Start them; if they have new "
                   "addresses, start this node with --join and one of these",
-                  places));
+                  candidates));
 }
 
-void ClusterLinks::keep_addresses() {
+void ClusterLinks::store_addresses() {
   NodeAddresses addresses;
   for (const NodeId node : others()) {
-    if (auto address = book_.find(node)) addresses.emplace_back(node, *std::move(address));
+    if (auto address = address_table_.find(node)) addresses.emplace_back(node, *std::move(address));
   }
   const auto kept = address_file_.store(std::move(addresses));
-  const std::string trouble = kept ? std::string() : kept.error().message();
-  if (std::exchange(address_trouble_, trouble) != trouble && !trouble.empty()) {
-    report_("the addresses of the other nodes are not stored yet: " + trouble);
+  const std::string problem = kept ? std::string() : kept.error().message();
+  if (std::exchange(address_error_, problem) != problem && !problem.empty()) {
+    report_("the addresses of the other nodes are not stored yet: " + problem);
   }
 }
 
 void ClusterLinks::announce() {
-  keep_addresses();
+  store_addresses();
   host_.router().on_meta([self = self_](MetaGroup& meta) { meta.note_node(self); });
-  for (const NodeId node : met_) peers_.greet(node);
+  for (const NodeId node : initial_peers_) peers_.greet(node);
   for (const NodeId node : others()) peers_.greet(node);
 }
 
 std::optional<std::string> ClusterLinks::address_of(NodeId node) const {
-  return node == self_.replica.node ? self_.address : book_.find(node);
+  return node == self_.replica.node ? self_.address : address_table_.find(node);
 }
 
 void ClusterLinks::stop() {
-  inlets_->groups_stopped = true;
+  inbound_->groups_stopped = true;
   peers_.stop();
 }
 

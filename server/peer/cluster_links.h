@@ -38,10 +38,10 @@ namespace lignum::server {
 // Owned by App. Created after the groups are opened and before they start; stopped after them.
 class ClusterLinks {
  public:
-  struct Parts {
+  struct Deps {
     // Must outlive this object.
     GroupHost& host;
-    const std::vector<boost::asio::io_context*>& lanes;
+    const std::vector<boost::asio::io_context*>& reactors;
     // host:port at which other nodes reach this one.
     std::string address;
     // See net::NodeRoute.
@@ -52,7 +52,7 @@ class ClusterLinks {
     // Addresses of the members, if this node has just joined.
     std::vector<std::pair<NodeId, std::string>> addresses;
     // host:port where a member may be found if the addresses are out of date; may be empty.
-    std::string meeting_point;
+    std::string seed_address;
     // How far this node trusts those that do not encrypt.
     AccessPolicy access;
     // Protects connections to other nodes. Never returns null.
@@ -68,10 +68,10 @@ class ClusterLinks {
     std::function<void(const Error&)> outdated;
   };
 
-  explicit ClusterLinks(const Parts& parts);
+  explicit ClusterLinks(const Deps& deps);
 
   // Called on `lane`. See Ports::send.
-  void send(std::size_t lane, const net::PeerMessage& message) { peers_.send(lane, message); }
+  void send(std::size_t reactor, const net::PeerMessage& message) { peers_.send(reactor, message); }
   // Returns the factory of sessions for nodes that connect to this one. This object must outlive
   // the sessions.
   [[nodiscard]] net::SessionFactory sessions() const;
@@ -94,25 +94,25 @@ class ClusterLinks {
   GroupHost& host_;
   const net::NodeRoute self_;
   // After the first ones, in which each node learns which clocks are wrong.
-  static constexpr int kTicksPerNews = 5;
+  static constexpr int kTicksPerGossip = 5;
   static constexpr int kTicksToSilence = 10;
   static constexpr int kTicksPerSilence = 60;
   static constexpr std::size_t kRefusalsMax = 100;
 
   [[nodiscard]] wire::Request hello(NodeId to) const;
-  [[nodiscard]] net::PeerMessage news(NodeId to) EXCLUDES(mutex_);
-  void hear(const net::NodeNews& news) EXCLUDES(mutex_);
+  [[nodiscard]] net::PeerMessage gossip(NodeId to) EXCLUDES(mutex_);
+  void observe(const net::NodeGossip& gossip) EXCLUDES(mutex_);
   void learn(const net::KnownAddress& reported);
   // The members except this one, as far as they are known.
   [[nodiscard]] std::vector<NodeId> others() const;
-  void keep_addresses();
+  void store_addresses();
   // Tells the operator that this node is alone, after ten seconds and then every minute.
   void report_silence();
   [[nodiscard]] bool is_new(const std::string& refusal) EXCLUDES(mutex_);
-  // See PeerInlet::Shared.
-  [[nodiscard]] Result<void> admit(const net::ConnectionFacts& facts) const;
+  // See InboundSession::Shared.
+  [[nodiscard]] Result<void> admit(const net::ConnectionInfo& info) const;
   // See Peers::Options.
-  [[nodiscard]] Result<std::shared_ptr<const net::TlsClient>> protection(const DialledNode& to)
+  [[nodiscard]] Result<std::shared_ptr<const net::TlsClient>> protection(const DialedNode& to)
       EXCLUDES(mutex_);
   // Detects that this node has missed a rotation of the token: most members show another key, and
   // group 0 is out of reach. Nothing proves those keys, so the node only stops accepting its token,
@@ -124,27 +124,27 @@ class ClusterLinks {
   const std::function<void(std::string)> report_;
   AddressFile address_file_;
   // What was reported last.
-  std::string address_trouble_;
+  std::string address_error_;
   // The other members, as far as they were known at the start.
-  std::vector<NodeId> met_;
-  AddressBook book_;
+  std::vector<NodeId> initial_peers_;
+  AddressTable address_table_;
   const std::function<Now()> clock_;
   const std::function<void(std::optional<std::int64_t>)> correct_clock_;
-  ClockWatch clocks_;
-  const std::int64_t made_at_us_ = clock_().monotonic_us;
+  ClockOffsetMonitor clocks_;
+  const std::int64_t created_at_us_ = clock_().monotonic_us;
   int ticks_ = 0;
   // Since the last tick.
-  std::atomic<bool> heard_anyone_{false};
+  std::atomic<bool> received_any_{false};
   int silent_ticks_ = 0;
   mutable Mutex mutex_;
   // The nodes that have shown the key of another token, and have not accepted this node since.
   std::set<NodeId> other_keys_ GUARDED_BY(mutex_);
   // What the other nodes have in their address books, by its hash.
-  std::map<NodeId, std::uint64_t> books_ GUARDED_BY(mutex_);
+  std::map<NodeId, std::uint64_t> address_hashes_ GUARDED_BY(mutex_);
   // A refused node tries again several times a second. Each reason is reported once,
   // and at most kRefusalsMax of them in kTicksPerSilence.
   std::set<std::string> refusals_ GUARDED_BY(mutex_);
-  const std::shared_ptr<PeerInlet::Shared> inlets_;
+  const std::shared_ptr<InboundSession::Shared> inbound_;
   Peers peers_;
 };
 

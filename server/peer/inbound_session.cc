@@ -43,7 +43,7 @@ wire::Request peer_hello(const storage::ClusterId& cluster, const net::NodeRoute
   node.set_address(self.address);
   node.set_zone(self.zone);
   node.set_start(self.start);
-  node.set_start_mark(self.start_mark);
+  node.set_boot_id(self.boot_id);
   node.set_command_version(self.command_version);
   return request;
 }
@@ -71,17 +71,17 @@ Result<net::NodeRoute> check_peer_hello(const wire::Request& request,
                 fmt::format("node {} belongs to another cluster; this one is {}", node.node(),
                             self.cluster.text()));
   }
-  net::NodeRoute heard{
+  net::NodeRoute greeted{
       .replica = {.node = NodeId(node.node()), .incarnation = NodeIncarnation(node.incarnation())},
       .address = node.address(),
       .start = node.start(),
-      .start_mark = node.start_mark(),
+      .boot_id = node.boot_id(),
       .command_version = node.command_version(),
       .zone = node.zone()};
-  const auto known = std::ranges::find(members, heard.replica, &net::NodeRoute::replica);
+  const auto known = std::ranges::find(members, greeted.replica, &net::NodeRoute::replica);
   if (known != members.end()) {
-    const bool copied = heard.start == known->start && heard.start_mark != known->start_mark;
-    if (heard.start < known->start || copied) {
+    const bool copied = greeted.start == known->start && greeted.boot_id != known->boot_id;
+    if (greeted.start < known->start || copied) {
       return fail(
           Errc::kCorrupt,
           fmt::format(
@@ -89,48 +89,48 @@ Result<net::NodeRoute> check_peer_hello(const wire::Request& request,
               "Move it away, and start the node with an empty directory and --join",
               node.node()));
     }
-    if (known->address.empty()) TRY(check_newcomer(members, heard.command_version));
+    if (known->address.empty()) TRY(check_joining_node(members, greeted.command_version));
   }
-  return heard;
+  return greeted;
 }
 
-PeerInlet::PeerInlet(const Shared& shared, const net::ConnectionFacts& facts)
-    : shared_(shared), facts_(facts), reader_(net::MessageLimits::before_handshake()) {}
+InboundSession::InboundSession(const Shared& shared, const net::ConnectionInfo& info)
+    : shared_(shared), info_(info), reader_(net::MessageLimits::before_handshake()) {}
 
-void PeerInlet::release_idle() {
+void InboundSession::release_idle() {
   if (reader_.at_boundary()) reader_.release();
 }
 
-bool PeerInlet::advance() {
+bool InboundSession::advance() {
   for (std::size_t taken = 0; taken < kMessagesMax; ++taken) {
     if (broken_) return false;
     const auto next = reader_.next();
     if (!next) {
-      break_off(next.error());
+      abort_session(next.error());
       continue;
     }
     const std::optional<net::ReceivedMessage>& message = *next;
     if (!message) return false;
-    if (const auto done = take(*message); !done) break_off(done.error());
+    if (const auto done = take(*message); !done) abort_session(done.error());
   }
   return true;
 }
 
-Result<void> PeerInlet::take(const net::ReceivedMessage& message) {
-  if (!from_) return shake_hands(message.header);
+Result<void> InboundSession::take(const net::ReceivedMessage& message) {
+  if (!from_) return handshake(message.header);
   TRY_ASSIGN(decoded, net::decode_peer_message(message.header, message.payload));
   if (decoded.from().node != from_->node) {
     return fail(Errc::kProtocol, "a message in the name of another node");
   }
-  if (const auto* const news = std::get_if<net::NodeNews>(&decoded.body)) {
-    shared_.news(*news);
+  if (const auto* const gossip = std::get_if<net::NodeGossip>(&decoded.body)) {
+    shared_.gossip(*gossip);
   } else {
     shared_.receive(std::move(decoded));
   }
   return {};
 }
 
-Result<void> PeerInlet::shake_hands(Bytes header) {
+Result<void> InboundSession::handshake(Bytes header) {
   wire::Request request;
   if (!request.ParseFromArray(header.data(), static_cast<int>(header.size())) ||
       !request.has_hello() || !request.hello().has_node()) {
@@ -138,36 +138,36 @@ Result<void> PeerInlet::shake_hands(Bytes header) {
   }
   hello_ = request.hello().node();
   // Before anything else is done for a stranger.
-  TRY(shared_.admit(facts_, hello_));
+  TRY(shared_.admit(info_, hello_));
   const NodeId meant(hello_.to());
   const std::string own(reinterpret_cast<const char*>(shared_.identity.cluster.bytes.data()),
                         shared_.identity.cluster.bytes.size());
   const std::string& other = hello_.cluster_id();
   if (other.size() == own.size() && other != own && !net::replaces(own, other)) {
-    shared_.mistaken(meant);
+    shared_.wrong_cluster(meant);
   }
   const std::vector<net::NodeRoute> members = shared_.members();
-  TRY_ASSIGN(heard, check_peer_hello(request, shared_.identity, members));
-  shared_.heard(heard);
+  TRY_ASSIGN(greeted, check_peer_hello(request, shared_.identity, members));
+  shared_.greeted(greeted);
   if (meant != shared_.identity.node) {
-    shared_.lost_its_way(heard.replica.node);
+    shared_.misdirected(greeted.replica.node);
     return fail(Errc::kNotFound, fmt::format("this is node {}, not node {}",
                                              shared_.identity.node.value(), meant.value()));
   }
-  from_ = heard.replica;
+  from_ = greeted.replica;
   reader_.set_limits(net::kPeerLimits);
   wire::Response response;
   response.set_id(request.id());
   *response.mutable_hello() = shared_.hello;
-  response.mutable_hello()->set_takes_news(true);
+  response.mutable_hello()->set_accepts_gossip(true);
   reply_ = net::encode_message(response, {});
   return {};
 }
 
-void PeerInlet::break_off(const Error& why) {
+void InboundSession::abort_session(const Error& why) {
   broken_ = true;
   // The port is another one for each connection.
-  const std::string host = facts_.peer.substr(0, facts_.peer.rfind(':'));
+  const std::string host = info_.peer.substr(0, info_.peer.rfind(':'));
   const std::string who = from_ ? fmt::format("node {}", from_->node.value()) : "a node";
   // A node that lost its way is told where the others are.
   if (why.code() != Errc::kNotFound) {
@@ -181,18 +181,18 @@ void PeerInlet::break_off(const Error& why) {
   reply_ = net::encode_message(response, {});
 }
 
-std::size_t PeerInlet::output(std::span<Bytes> pieces) const {
-  if (sent_ == reply_.size() || pieces.empty()) return 0;
-  pieces[0] = Bytes(reply_).subspan(sent_);
+std::size_t InboundSession::output(std::span<Bytes> buffers) const {
+  if (sent_ == reply_.size() || buffers.empty()) return 0;
+  buffers[0] = Bytes(reply_).subspan(sent_);
   return 1;
 }
 
-void PeerInlet::sent(std::size_t bytes) { sent_ += bytes; }
+void InboundSession::sent(std::size_t bytes) { sent_ += bytes; }
 
 // The door has seen the hello, and a silent node is found by its groups. But a node that was let in
 // without proof has to come back with one when the cluster gets users.
-bool PeerInlet::on_tick(net::Moment /*now*/) {
-  return from_ && !shared_.admit(facts_, hello_).has_value();
+bool InboundSession::on_tick(net::Moment /*now*/) {
+  return from_ && !shared_.admit(info_, hello_).has_value();
 }
 
 }  // namespace lignum::server

@@ -42,7 +42,7 @@ namespace lignum::server {
 // The receiving end of a connection between nodes: checks the hello, then passes on every message.
 //
 // Created for a connection whose first message is a node's hello (protocol_detector.h).
-class PeerInlet final : public net::Session {
+class InboundSession final : public net::Session {
  public:
   // Shared by all inlets of a node. Must outlive them. The functions are called on the lanes of
   // connections.
@@ -54,21 +54,21 @@ class PeerInlet final : public net::Session {
     // Returns the members of the cluster that this node knows.
     std::function<std::vector<net::NodeRoute>()> members;
     // Decides from its connection and its hello whether the sender may play a node of the cluster.
-    std::function<Result<void>(const net::ConnectionFacts&, const wire::NodeHello&)> admit;
+    std::function<Result<void>(const net::ConnectionInfo&, const wire::NodeHello&)> admit;
     // A node has sent its hello.
-    std::function<void(const net::NodeRoute&)> heard;
+    std::function<void(const net::NodeRoute&)> greeted;
     // This node said hello to another one that had this address before.
-    std::function<void(NodeId)> lost_its_way;
-    std::function<void(const net::NodeNews&)> news;
+    std::function<void(NodeId)> misdirected;
+    std::function<void(const net::NodeGossip&)> gossip;
     // A node that is let in belongs to another cluster, and expects a member of it at this address.
-    std::function<void(NodeId)> mistaken;
+    std::function<void(NodeId)> wrong_cluster;
     // Tells the operator why a node was refused or its connection ended early.
     std::function<void(std::string)> report;
     // The groups have stopped, so drain() ends the connection.
     std::atomic<bool> groups_stopped{false};
   };
 
-  PeerInlet(const Shared& shared, const net::ConnectionFacts& facts);
+  InboundSession(const Shared& shared, const net::ConnectionInfo& info);
 
   [[nodiscard]] bool wants_read() const override { return !broken_; }
   [[nodiscard]] std::span<std::byte> prepare() override { return reader_.prepare(); }
@@ -76,14 +76,14 @@ class PeerInlet final : public net::Session {
   [[nodiscard]] bool holds_buffer() const override { return reader_.holds_buffer(); }
   void release_idle() override;
   [[nodiscard]] bool advance() override;
-  [[nodiscard]] std::size_t output(std::span<Bytes> pieces) const override;
+  [[nodiscard]] std::size_t output(std::span<Bytes> buffers) const override;
   void sent(std::size_t bytes) override;
   [[nodiscard]] bool on_tick(net::Moment now) override;
   // Messages are still received until the groups have stopped, because leadership is handed over
   // before.
-  void drain() override { over_ = shared_.groups_stopped.load(); }
+  void drain() override { finished_ = shared_.groups_stopped.load(); }
   [[nodiscard]] bool finished() const override {
-    return over_ || (broken_ && sent_ == reply_.size());
+    return finished_ || (broken_ && sent_ == reply_.size());
   }
   [[nodiscard]] bool is_trusted() const override { return from_.has_value(); }
   [[nodiscard]] bool broken() const override { return broken_; }
@@ -94,16 +94,16 @@ class PeerInlet final : public net::Session {
   static constexpr std::size_t kMessagesMax = 64;
 
   [[nodiscard]] Result<void> take(const net::ReceivedMessage& message);
-  [[nodiscard]] Result<void> shake_hands(Bytes header);
-  void break_off(const Error& why);
+  [[nodiscard]] Result<void> handshake(Bytes header);
+  void abort_session(const Error& why);
 
   const Shared& shared_;
-  const net::ConnectionFacts facts_;
+  const net::ConnectionInfo info_;
   net::MessageReader reader_;
   wire::NodeHello hello_;
   std::optional<ReplicaId> from_;
   bool broken_ = false;
-  bool over_ = false;
+  bool finished_ = false;
   std::vector<std::byte> reply_;
   std::size_t sent_ = 0;
 };

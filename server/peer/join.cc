@@ -39,7 +39,7 @@ constexpr std::chrono::seconds kReportEvery{10};
 constexpr std::chrono::milliseconds kPause{500};
 // Of one attempt.
 constexpr std::chrono::seconds kConnectWithin{5};
-constexpr std::chrono::seconds kAnswerWithin{10};
+constexpr std::chrono::seconds kReplyTimeout{10};
 constexpr const char* kJoiningTemporaryName = "joining.tmp";
 
 // The incarnation this node asks with: the one of an earlier attempt, if there was one.
@@ -62,23 +62,23 @@ Result<NodeIncarnation> keep_incarnation(storage::Directory& root, NodeIncarnati
   return fresh;
 }
 
-Result<wire::Response> ask_once(const JoinOptions& how, wire::Request request) {
-  net::ClientShell client({.endpoints = {how.endpoint},
-                           .token = how.token,
-                           .insecure = how.insecure,
-                           .name = "logd that joins",
-                           .connect_timeout = kConnectWithin,
-                           .request_timeout = kAnswerWithin});
+Result<wire::Response> request_once(const JoinOptions& how, wire::Request request) {
+  net::AsioClient client({.endpoints = {how.endpoint},
+                          .token = how.token,
+                          .insecure = how.insecure,
+                          .name = "logd that joins",
+                          .connect_timeout = kConnectWithin,
+                          .request_timeout = kReplyTimeout});
   TRY(client.start());
-  return client.ask(std::move(request), std::nullopt, net::Retry::kIdempotent);
+  return client.send_request(std::move(request), std::nullopt, net::Retry::kIdempotent);
 }
 
-Result<wire::Response> ask_until_answered(const JoinOptions& how, const wire::Request& request) {
+Result<wire::Response> request_with_retries(const JoinOptions& how, const wire::Request& request) {
   const Clock::time_point deadline = Clock::now() + kPatience;
   std::string reported;
   Clock::time_point report_at = Clock::now();
   while (true) {
-    auto response = ask_once(how, request);
+    auto response = request_once(how, request);
     if (response || !response.error().may_retry() || Clock::now() >= deadline) return response;
     const std::string& why = response.error().message();
     if (why != reported || Clock::now() >= report_at) {
@@ -86,7 +86,7 @@ Result<wire::Response> ask_until_answered(const JoinOptions& how, const wire::Re
       reported = why;
       report_at = Clock::now() + kReportEvery;
     }
-    pause_for(kPause);
+    interruptible_sleep(kPause);
   }
 }
 
@@ -113,7 +113,7 @@ Result<Joined> join_cluster(storage::Directory& root, const JoinOptions& how) {
   request.mutable_join()->set_incarnation(incarnation.value());
   request.mutable_join()->set_address(how.address);
   request.mutable_join()->set_command_version(net::kCommandVersion);
-  const auto response = ask_until_answered(how, request);
+  const auto response = request_with_retries(how, request);
   if (!response) return std::unexpected(explain(response.error(), how));
   const wire::JoinReply& reply = response->join();
   Joined joined;
@@ -168,7 +168,7 @@ Result<std::uint64_t> read_number(storage::Directory& root, const char* name) {
 
 }  // namespace
 
-Result<StartNumber> count_start(storage::Directory& root, std::uint64_t mark) {
+Result<StartNumber> count_start(storage::Directory& root, std::uint64_t boot_id) {
   TRY_ASSIGN(kept, read_number(root, storage::kStartsFileName));
   TRY_ASSIGN(copied, read_number(root, storage::kStartsCopyName));
   const std::uint64_t last = std::max(kept, copied);
@@ -177,7 +177,7 @@ Result<StartNumber> count_start(storage::Directory& root, std::uint64_t mark) {
   store_le<std::uint32_t>(bytes, kCrcAt, crc32c(Bytes(bytes).first(kCrcAt)));
   TRY(storage::replace_file(root, storage::kStartsFileName, bytes));
   TRY(storage::replace_file(root, storage::kStartsCopyName, bytes));
-  return StartNumber{.number = last + 1, .mark = mark};
+  return StartNumber{.number = last + 1, .boot_id = boot_id};
 }
 
 }  // namespace lignum::server

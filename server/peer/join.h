@@ -62,10 +62,10 @@ struct JoinOptions {
 struct StartNumber {
   std::uint64_t number = 0;
   // Random, because a copy and its original may reach the same number.
-  std::uint64_t mark = 0;
+  std::uint64_t boot_id = 0;
 };
 
 // Increases the stored number. `mark` is the random number of this start.
-[[nodiscard]] Result<StartNumber> count_start(storage::Directory& root, std::uint64_t mark);
+[[nodiscard]] Result<StartNumber> count_start(storage::Directory& root, std::uint64_t boot_id);
 
 }  // namespace lignum::server

@@ -32,10 +32,10 @@ bool is_bulk(const net::PeerMessage& message) {
     const auto* append = std::get_if<raft::AppendEntries>(&raft->body);
     return append != nullptr && !append->entries.empty();
   }
-  return std::holds_alternative<net::SnapshotLog>(message.body) ||
-         std::holds_alternative<net::SnapshotImage>(message.body) ||
+  return std::holds_alternative<net::SnapshotLogChunk>(message.body) ||
+         std::holds_alternative<net::SnapshotFileChunk>(message.body) ||
          std::holds_alternative<net::RepairReply>(message.body) ||
-         std::holds_alternative<net::RepairImage>(message.body);
+         std::holds_alternative<net::RepairSnapshotFile>(message.body);
 }
 
 }  // namespace
@@ -45,35 +45,35 @@ bool PeerQueue::push(const net::PeerMessage& message) {
   std::size_t bytes = encoded.head.size();
   for (const Payload& each : encoded.payload) bytes += each.size();
   const bool bulk = is_bulk(message);
-  Line& line = bulk ? bulk_ : urgent_;
+  MessageQueue& line = bulk ? bulk_ : urgent_;
   if (line.bytes + bytes > (bulk ? kBulkBytesMax : kUrgentBytesMax)) return false;
-  std::vector<Payload> pieces;
-  pieces.reserve(1 + encoded.payload.size());
-  pieces.emplace_back(std::move(encoded.head));
-  std::ranges::move(encoded.payload, std::back_inserter(pieces));
+  std::vector<Payload> buffers;
+  buffers.reserve(1 + encoded.payload.size());
+  buffers.emplace_back(std::move(encoded.head));
+  std::ranges::move(encoded.payload, std::back_inserter(buffers));
   line.bytes += bytes;
-  line.messages.push_back(std::move(pieces));
+  line.messages.push_back(std::move(buffers));
   refill();
   return true;
 }
 
 void PeerQueue::refill() {
   while (leaving_bytes_ < kLeavingBytes) {
-    Line& line = urgent_.messages.empty() ? bulk_ : urgent_;
+    MessageQueue& line = urgent_.messages.empty() ? bulk_ : urgent_;
     if (line.messages.empty()) return;
-    for (Payload& piece : line.messages.front()) {
-      leaving_bytes_ += piece.size();
-      line.bytes -= piece.size();
-      leaving_.push_back(std::move(piece));
+    for (Payload& buffer : line.messages.front()) {
+      leaving_bytes_ += buffer.size();
+      line.bytes -= buffer.size();
+      leaving_.push_back(std::move(buffer));
     }
     line.messages.pop_front();
   }
 }
 
-std::size_t PeerQueue::output(std::span<Bytes> pieces) const {
-  const std::size_t count = std::min(leaving_.size(), pieces.size());
-  for (std::size_t i = 0; i < count; ++i) pieces[i] = leaving_[i].bytes();
-  if (count > 0) pieces[0] = pieces[0].subspan(sent_);
+std::size_t PeerQueue::output(std::span<Bytes> buffers) const {
+  const std::size_t count = std::min(leaving_.size(), buffers.size());
+  for (std::size_t i = 0; i < count; ++i) buffers[i] = leaving_[i].bytes();
+  if (count > 0) buffers[0] = buffers[0].subspan(sent_);
   return count;
 }
 
@@ -88,17 +88,17 @@ void PeerQueue::sent(std::size_t bytes) {
   refill();
 }
 
-PeerOutlet::PeerOutlet(const wire::Request& hello, PeerQueue& queue, Answers answers)
+OutboundSession::OutboundSession(const wire::Request& hello, PeerQueue& queue, Callbacks callbacks)
     : queue_(&queue),
-      answers_(std::move(answers)),
+      callbacks_(std::move(callbacks)),
       hello_(net::encode_message(hello, {})),
       reader_(net::MessageLimits{}) {}
 
-void PeerOutlet::release_idle() {
+void OutboundSession::release_idle() {
   if (reader_.at_boundary()) reader_.release();
 }
 
-bool PeerOutlet::advance() {
+bool OutboundSession::advance() {
   while (!broken_) {
     const auto next = reader_.next();
     if (next && !*next) return false;
@@ -113,27 +113,27 @@ bool PeerOutlet::advance() {
     } else if (response.has_failure()) {
       refuse(Error(static_cast<Errc>(response.failure().code()), response.failure().message()));
     } else {
-      if (!std::exchange(welcome_, true)) answers_.welcome(response.hello());
+      if (!std::exchange(welcome_, true)) callbacks_.welcome(response.hello());
     }
   }
   return false;
 }
 
-void PeerOutlet::refuse(const Error& why) {
+void OutboundSession::refuse(const Error& why) {
   broken_ = true;
-  answers_.refused(why);
+  callbacks_.refused(why);
 }
 
-std::size_t PeerOutlet::output(std::span<Bytes> pieces) const {
+std::size_t OutboundSession::output(std::span<Bytes> buffers) const {
   if (sent_ < hello_.size()) {
-    if (pieces.empty()) return 0;
-    pieces[0] = Bytes(hello_).subspan(sent_);
+    if (buffers.empty()) return 0;
+    buffers[0] = Bytes(hello_).subspan(sent_);
     return 1;
   }
-  return welcome_ && queue_ != nullptr ? queue_->output(pieces) : 0;
+  return welcome_ && queue_ != nullptr ? queue_->output(buffers) : 0;
 }
 
-void PeerOutlet::sent(std::size_t bytes) {
+void OutboundSession::sent(std::size_t bytes) {
   if (sent_ < hello_.size()) {
     sent_ += bytes;
   } else {
@@ -141,7 +141,7 @@ void PeerOutlet::sent(std::size_t bytes) {
   }
 }
 
-bool PeerOutlet::on_tick(net::Moment now) {
+bool OutboundSession::on_tick(net::Moment now) {
   if (!opened_) opened_ = now;
   return !welcome_ && now - *opened_ >= kHelloDeadline;
 }

@@ -39,22 +39,22 @@ class PeerQueue {
   [[nodiscard]] bool push(const net::PeerMessage& message);
 
   // As Session::output() and Session::sent().
-  [[nodiscard]] std::size_t output(std::span<Bytes> pieces) const;
+  [[nodiscard]] std::size_t output(std::span<Bytes> buffers) const;
   void sent(std::size_t bytes);
 
   // Nothing waits, and no message was sent partly.
   [[nodiscard]] bool empty() const { return leaving_.empty(); }
 
  private:
-  struct Line {
+  struct MessageQueue {
     std::deque<std::vector<Payload>> messages;
     std::size_t bytes = 0;
   };
   // Moves the next messages to leaving_ if it has room.
   void refill();
 
-  Line urgent_;
-  Line bulk_;
+  MessageQueue urgent_;
+  MessageQueue bulk_;
   // The rest of the messages that leave next; nothing overtakes them.
   std::deque<Payload> leaving_;
   std::size_t leaving_bytes_ = 0;
@@ -64,18 +64,18 @@ class PeerQueue {
 
 // The sending end of a connection between nodes: sends the hello, waits for the reply, then sends
 // the messages in the queue. Owned by its connection; the PeerLink keeps the queue.
-class PeerOutlet final : public net::Session {
+class OutboundSession final : public net::Session {
  public:
   static constexpr net::Moment kHelloDeadline = 5 * net::kSecond;
 
   // One of the two is called, once.
-  struct Answers {
+  struct Callbacks {
     std::function<void(const wire::HelloReply&)> welcome;
     std::function<void(const Error&)> refused;
   };
 
   // `queue` must be valid until close().
-  PeerOutlet(const wire::Request& hello, PeerQueue& queue, Answers answers);
+  OutboundSession(const wire::Request& hello, PeerQueue& queue, Callbacks callbacks);
 
   [[nodiscard]] bool wants_read() const override { return !broken_; }
   [[nodiscard]] std::span<std::byte> prepare() override { return reader_.prepare(); }
@@ -83,7 +83,7 @@ class PeerOutlet final : public net::Session {
   [[nodiscard]] bool holds_buffer() const override { return reader_.holds_buffer(); }
   void release_idle() override;
   [[nodiscard]] bool advance() override;
-  [[nodiscard]] std::size_t output(std::span<Bytes> pieces) const override;
+  [[nodiscard]] std::size_t output(std::span<Bytes> buffers) const override;
   void sent(std::size_t bytes) override;
   [[nodiscard]] bool on_tick(net::Moment now) override;
   void drain() override {}
@@ -95,7 +95,7 @@ class PeerOutlet final : public net::Session {
   void refuse(const Error& why);
 
   PeerQueue* queue_;
-  Answers answers_;
+  Callbacks callbacks_;
   std::vector<std::byte> hello_;
   // Bytes of the hello that were sent.
   std::size_t sent_ = 0;

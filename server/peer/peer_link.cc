@@ -60,16 +60,16 @@ net::Moment read_clock() {
 
 }  // namespace
 
-PeerLink::PeerLink(const Parts& parts, NodeId to) : parts_(parts), to_(to), timer_(parts.lane) {}
+PeerLink::PeerLink(const Deps& deps, NodeId to) : deps_(deps), to_(to), timer_(deps.reactor) {}
 
 void PeerLink::send(const net::PeerMessage& message) {
   if (closed_) return;
-  if (!queue_.push(message)) return parts_.lost(to_);
+  if (!queue_.push(message)) return deps_.lost(to_);
   wake_up();
 }
 
 void PeerLink::greet() {
-  if (takes_news_) return send(parts_.news(to_));
+  if (supports_gossip_) return send(deps_.gossip(to_));
   greetings_ = kGreetingsMax;
   wake_up();
 }
@@ -78,7 +78,7 @@ void PeerLink::wake_up() {
   if (closed_) return;
   if (wake_) wake_();
   if (std::exchange(running_, true)) return;
-  asio::co_spawn(parts_.lane, run(shared_from_this()),
+  asio::co_spawn(deps_.reactor, run(shared_from_this()),
                  [](const std::exception_ptr& thrown) { CHECK(thrown == nullptr); });
 }
 
@@ -88,18 +88,18 @@ void PeerLink::close() {
   if (connection_) connection_->close();
 }
 
-void PeerLink::report_once(const std::string& trouble) {
-  if (reported_.insert(trouble).second) parts_.report(trouble);
+void PeerLink::report_once(const std::string& problem) {
+  if (reported_.insert(problem).second) deps_.report(problem);
 }
 
 void PeerLink::report_contact(const std::string& address) {
   if (std::exchange(reported_, {}).empty()) return;
-  parts_.report(fmt::format("node {} can be reached at {}", to_.value(), address));
+  deps_.report(fmt::format("node {} can be reached at {}", to_.value(), address));
 }
 
 void PeerLink::on_refusal(const std::string& address, const Error& why) {
   refused_ = true;
-  if (why.code() == Errc::kCorrupt) return parts_.outdated(why);
+  if (why.code() == Errc::kCorrupt) return deps_.outdated(why);
   // The next attempt encrypts.
   const bool wants_proof =
       plain_ && (why.code() == Errc::kUnauthenticated || why.code() == Errc::kPermissionDenied);
@@ -107,8 +107,8 @@ void PeerLink::on_refusal(const std::string& address, const Error& why) {
   const char* text = "node {} at {} refuses this node: {}";
   if (why.code() == Errc::kNotFound) {
     // Another member, which now knows this node and tells it where the others are.
-    parts_.answered(address);
-    const std::vector<std::string> places = parts_.places_of(to_);
+    deps_.answered(address);
+    const std::vector<std::string> places = deps_.addresses_of(to_);
     if (places.empty() || places.front() != address) return;
     text = "node {} cannot be reached at {}: {}";
   }
@@ -117,13 +117,13 @@ void PeerLink::on_refusal(const std::string& address, const Error& why) {
 
 Result<net::SessionFactory> PeerLink::protect(const tcp::socket& socket, const std::string& address,
                                               net::SessionFactory plain) {
-  if (!parts_.protection) return plain;
+  if (!deps_.protection) return plain;
   error_code error;
   const bool loopback = socket.remote_endpoint(error).address().is_loopback();
-  TRY_ASSIGN(tls, parts_.protection({.node = to_,
-                                     .loopback = !error && loopback,
-                                     .wants_proof = wants_proof_,
-                                     .had_other_key = std::exchange(had_other_key_, false)}));
+  TRY_ASSIGN(tls, deps_.protection({.node = to_,
+                                    .loopback = !error && loopback,
+                                    .wants_proof = wants_proof_,
+                                    .had_other_key = std::exchange(had_other_key_, false)}));
   plain_ = tls == nullptr;
   if (plain_) return plain;
   return tls->sessions(std::move(plain), [self = shared_from_this(), address](const Error& why) {
@@ -147,29 +147,29 @@ void PeerLink::on_unprotected(const std::string& address, const Error& why) {
 asio::awaitable<void> PeerLink::run(std::shared_ptr<PeerLink> self) {
   std::chrono::milliseconds pause{0};
   while (!self->closed_ &&
-         (self->greetings_ > 0 || !self->stood_at_.empty() || !self->queue_.empty())) {
+         (self->greetings_ > 0 || !self->disconnected_address_.empty() || !self->queue_.empty())) {
     self->timer_.expires_after(pause);
     co_await self->timer_.async_wait(kAwait);
-    const std::vector<std::string> places = self->parts_.places_of(self->to_);
+    const std::vector<std::string> places = self->deps_.addresses_of(self->to_);
     const std::string address = places.empty() ? "" : places[self->failures_ % places.size()];
     const End end = address.empty() ? End::kUnreachable : co_await run_connection(self, address);
     // A process that is killed may accept connections for another moment. The groups need to know
     // at once when it is gone.
-    const bool ending = end == End::kSilent && address == self->stood_at_;
-    if (end == End::kStood) {
+    const bool ending = end == End::kSilent && address == self->disconnected_address_;
+    if (end == End::kEstablished) {
       pause = std::chrono::milliseconds(0);
-      self->stood_at_ = address;
+      self->disconnected_address_ = address;
     } else {
       pause = std::clamp(2 * pause, ending ? kPauseEnding : kPauseMin, kPauseMax);
       self->greetings_ = std::max(self->greetings_ - 1, 0);
       if (!ending) {
         ++self->failures_;
-        self->stood_at_.clear();
+        self->disconnected_address_.clear();
       }
     }
     // Consensus sends again what was lost.
     self->queue_ = PeerQueue();
-    if (!self->closed_) self->parts_.lost(self->to_);
+    if (!self->closed_) self->deps_.lost(self->to_);
   }
   self->running_ = false;
 }
@@ -179,27 +179,28 @@ asio::awaitable<std::optional<tcp::socket>> PeerLink::dial(std::shared_ptr<PeerL
   const std::size_t colon = address.rfind(':');
   std::string host = address.substr(0, colon);
   if (host.starts_with('[') && host.ends_with(']')) host = host.substr(1, host.size() - 2);
-  tcp::resolver resolver(self->parts_.lane);
+  tcp::resolver resolver(self->deps_.reactor);
   auto [error, endpoints] =
       co_await resolver.async_resolve(host, address.substr(colon + 1), kAwait);
-  tcp::socket socket(self->parts_.lane);
+  tcp::socket socket(self->deps_.reactor);
   if (!error) {
     // A machine that is gone answers nothing: the kernel would try for minutes.
-    const auto dialling = std::make_shared<bool>(true);
+    const auto dialing = std::make_shared<bool>(true);
     self->timer_.expires_after(kSilenceMax);
-    self->timer_.async_wait([&socket, dialling](const error_code& /*cancelled*/) {
+    self->timer_.async_wait([&socket, dialing](const error_code& /*cancelled*/) {
       error_code ignored;
-      if (*dialling) socket.close(ignored);
+      if (*dialing) socket.close(ignored);
     });
     const auto [refused, endpoint] = co_await asio::async_connect(socket, endpoints, kAwait);
-    *dialling = false;
+    *dialing = false;
     self->timer_.cancel();
     error = refused;
   }
   self->reset_ = error == asio::error::connection_reset;
   if (!error) co_return socket;
-  const bool ended = error == asio::error::connection_refused && address == self->stood_at_;
-  if (ended) self->parts_.gone(self->to_);
+  const bool ended =
+      error == asio::error::connection_refused && address == self->disconnected_address_;
+  if (ended) self->deps_.gone(self->to_);
   self->report_once(fmt::format("node {} cannot be reached at {}: {}", self->to_.value(), address,
                                 error.message()));
   co_return std::nullopt;
@@ -215,20 +216,20 @@ asio::awaitable<PeerLink::End> PeerLink::run_connection(std::shared_ptr<PeerLink
   self->welcome_ = false;
   self->refused_ = false;
   self->open_ = true;
-  const net::SessionFactory plain = [self, address](const net::ConnectionFacts& /*facts*/,
+  const net::SessionFactory plain = [self, address](const net::ConnectionInfo& /*facts*/,
                                                     std::move_only_function<void()> wake) {
     self->wake_ = std::move(wake);
-    return std::make_unique<PeerOutlet>(
-        self->parts_.hello(self->to_), self->queue_,
-        PeerOutlet::Answers{
+    return std::make_unique<OutboundSession>(
+        self->deps_.hello(self->to_), self->queue_,
+        OutboundSession::Callbacks{
             .welcome =
                 [self, address](const wire::HelloReply& reply) {
                   self->welcome_ = true;
                   self->report_contact(address);
-                  self->parts_.answered(address);
+                  self->deps_.answered(address);
                   self->greetings_ = 0;
-                  self->takes_news_ = reply.takes_news();
-                  if (self->takes_news_) self->send(self->parts_.news(self->to_));
+                  self->supports_gossip_ = reply.accepts_gossip();
+                  if (self->supports_gossip_) self->send(self->deps_.gossip(self->to_));
                 },
             .refused = [self, address](const Error& why) { self->on_refusal(address, why); }});
   };
@@ -239,8 +240,8 @@ asio::awaitable<PeerLink::End> PeerLink::run_connection(std::shared_ptr<PeerLink
     co_return End::kRefused;
   }
   self->connection_ =
-      std::make_shared<net::Connection>(*std::move(socket), net::ConnectionFacts{.peer = address},
-                                        *make_session, self->parts_.counters, [self] {
+      std::make_shared<net::Connection>(*std::move(socket), net::ConnectionInfo{.peer = address},
+                                        *make_session, self->deps_.counters, [self] {
                                           self->open_ = false;
                                           self->timer_.cancel();
                                         });
@@ -256,60 +257,60 @@ asio::awaitable<PeerLink::End> PeerLink::run_connection(std::shared_ptr<PeerLink
     co_await self->timer_.async_wait(kAwait);
   }
   self->wake_ = nullptr;
-  self->takes_news_ = false;
+  self->supports_gossip_ = false;
   self->connection_.reset();
   if (self->refused_) co_return End::kRefused;
-  if (self->welcome_) co_return End::kStood;
-  if (!self->closed_ && address != self->stood_at_) {
+  if (self->welcome_) co_return End::kEstablished;
+  if (!self->closed_ && address != self->disconnected_address_) {
     self->report_once(
         fmt::format("node {} cannot be reached at {}: no answer", self->to_.value(), address));
   }
   co_return End::kSilent;
 }
 
-Peers::Peers(const Options& options, const std::vector<boost::asio::io_context*>& lanes)
-    : lanes_(lanes.size()) {
-  for (std::size_t i = 0; i < lanes.size(); ++i) {
-    lanes_[i].parts =
-        std::make_unique<PeerLink::Parts>(PeerLink::Parts{.lane = *lanes[i],
-                                                          .hello = options.hello,
-                                                          .places_of = options.places_of,
-                                                          .answered = options.answered,
-                                                          .news = options.news,
-                                                          .lost = options.lost,
-                                                          .gone = options.gone,
-                                                          .outdated = options.outdated,
-                                                          .protection = options.protection,
-                                                          .report = options.report,
-                                                          .counters = counters_});
+Peers::Peers(const Options& options, const std::vector<boost::asio::io_context*>& reactors)
+    : reactors_(reactors.size()) {
+  for (std::size_t i = 0; i < reactors.size(); ++i) {
+    reactors_[i].deps =
+        std::make_unique<PeerLink::Deps>(PeerLink::Deps{.reactor = *reactors[i],
+                                                        .hello = options.hello,
+                                                        .addresses_of = options.addresses_of,
+                                                        .answered = options.answered,
+                                                        .gossip = options.gossip,
+                                                        .lost = options.lost,
+                                                        .gone = options.gone,
+                                                        .outdated = options.outdated,
+                                                        .protection = options.protection,
+                                                        .report = options.report,
+                                                        .counters = counters_});
     // One report is enough, and the first lane greets every node.
-    if (i != 0) lanes_[i].parts->report = [](const std::string&) {};
+    if (i != 0) reactors_[i].deps->report = [](const std::string&) {};
   }
 }
 
-PeerLink* Peers::link_to(Lane& lane, NodeId node) {
-  if (lane.stopped) return nullptr;
-  std::shared_ptr<PeerLink>& link = lane.links[node];
-  if (!link) link = std::make_shared<PeerLink>(*lane.parts, node);
+PeerLink* Peers::link_to(ReactorLinks& reactor, NodeId node) {
+  if (reactor.stopped) return nullptr;
+  std::shared_ptr<PeerLink>& link = reactor.links[node];
+  if (!link) link = std::make_shared<PeerLink>(*reactor.deps, node);
   return link.get();
 }
 
-void Peers::send(std::size_t lane, const net::PeerMessage& message) {
-  if (PeerLink* const link = link_to(lanes_.at(lane), message.to().node)) link->send(message);
+void Peers::send(std::size_t reactor, const net::PeerMessage& message) {
+  if (PeerLink* const link = link_to(reactors_.at(reactor), message.to().node)) link->send(message);
 }
 
 void Peers::greet(NodeId node) {
-  Lane& first = lanes_.front();
-  boost::asio::post(first.parts->lane, [&first, node] {
+  ReactorLinks& first = reactors_.front();
+  boost::asio::post(first.deps->reactor, [&first, node] {
     if (PeerLink* const link = link_to(first, node)) link->greet();
   });
 }
 
 void Peers::stop() {
-  for (Lane& lane : lanes_) {
-    boost::asio::post(lane.parts->lane, [&lane] {
-      lane.stopped = true;
-      for (const auto& [node, link] : lane.links) link->close();
+  for (ReactorLinks& reactor : reactors_) {
+    boost::asio::post(reactor.deps->reactor, [&reactor] {
+      reactor.stopped = true;
+      for (const auto& [node, link] : reactor.links) link->close();
     });
   }
 }

@@ -29,7 +29,7 @@
 namespace lignum::server {
 
 // A node whose address accepts connections.
-struct DialledNode {
+struct DialedNode {
   NodeId node;
   // It is a loopback address.
   bool loopback = false;
@@ -55,25 +55,25 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   static constexpr int kGreetingsMax = 10;
 
   // Must outlive the link. The functions are called on the lane.
-  struct Parts {
-    boost::asio::io_context& lane;
+  struct Deps {
+    boost::asio::io_context& reactor;
     // The hello to a node.
     std::function<wire::Request(NodeId)> hello;
     // See Peers::Options.
-    std::function<std::vector<std::string>(NodeId)> places_of;
+    std::function<std::vector<std::string>(NodeId)> addresses_of;
     std::function<void(const std::string&)> answered;
-    std::function<net::PeerMessage(NodeId)> news;
+    std::function<net::PeerMessage(NodeId)> gossip;
     std::function<void(NodeId)> lost;
     std::function<void(NodeId)> gone;
     // The other nodes refuse this one permanently (kCorrupt), because it is an old copy.
     std::function<void(const Error&)> outdated;
     // See Peers::Options.
-    std::function<Result<std::shared_ptr<const net::TlsClient>>(const DialledNode&)> protection;
+    std::function<Result<std::shared_ptr<const net::TlsClient>>(const DialedNode&)> protection;
     std::function<void(std::string)> report;
     net::ConnectionCounters& counters;
   };
 
-  PeerLink(const Parts& parts, NodeId to);
+  PeerLink(const Deps& deps, NodeId to);
 
   void send(const net::PeerMessage& message);
   // See Peers::greet.
@@ -89,7 +89,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
     kUnreachable,
     kSilent,  // the connection was accepted or reset, and ended without a reply to the hello
     kRefused,
-    kStood,  // the other node was there, and the connection has ended since
+    kEstablished,  // the other node was there, and the connection has ended since
   };
   // Runs one connection from dialling to its end.
   static boost::asio::awaitable<std::optional<boost::asio::ip::tcp::socket>> dial(
@@ -103,11 +103,11 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   // The connection cannot be protected, so nothing was sent over it.
   void on_unprotected(const std::string& address, const Error& why);
   void on_refusal(const std::string& address, const Error& why);
-  void report_once(const std::string& trouble);
+  void report_once(const std::string& problem);
   // Ends the trouble that was reported, if any.
   void report_contact(const std::string& address);
 
-  const Parts& parts_;
+  const Deps& deps_;
   const NodeId to_;
   PeerQueue queue_;
   // Of the current connection.
@@ -119,7 +119,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   // Accepted by the other node, or refused.
   bool welcome_ = false;
   bool refused_ = false;
-  // See DialledNode.
+  // See DialedNode.
   bool had_other_key_ = false;
   bool wants_proof_ = false;
   // The current connection is not encrypted.
@@ -127,13 +127,13 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   boost::asio::steady_timer timer_;
   // Attempts that are left to greet the node.
   int greetings_ = 0;
-  // The other node understands NodeNews, over the current connection.
-  bool takes_news_ = false;
+  // The other node understands NodeGossip, over the current connection.
+  bool supports_gossip_ = false;
   // Chooses the place to dial next.
   std::size_t failures_ = 0;
   // A connection to this address has ended, and it is not known yet whether the other process has
   // ended, too. Otherwise empty.
-  std::string stood_at_;
+  std::string disconnected_address_;
   bool running_ = false;
   bool closed_ = false;
   // Trouble since the last connection that the other node accepted.
@@ -150,11 +150,11 @@ class Peers {
     // The hello to a node (inbound_session.h).
     std::function<wire::Request(NodeId)> hello;
     // Where a node may be, as host:port, the best place first (address_book.h).
-    std::function<std::vector<std::string>(NodeId)> places_of;
+    std::function<std::vector<std::string>(NodeId)> addresses_of;
     // A member of the cluster has answered at this host:port.
     std::function<void(const std::string&)> answered;
     // What to tell a node when it is greeted.
-    std::function<net::PeerMessage(NodeId)> news;
+    std::function<net::PeerMessage(NodeId)> gossip;
     // Messages to this node were lost.
     std::function<void(NodeId)> lost;
     // The process of this node has ended: its machine refuses connections.
@@ -163,16 +163,16 @@ class Peers {
     std::function<void(const Error&)> outdated;
     // Decides how to protect a connection. Null: plain text. An error is reported, and the node
     // counts as unreachable. Empty: always plain text.
-    std::function<Result<std::shared_ptr<const net::TlsClient>>(const DialledNode&)> protection;
+    std::function<Result<std::shared_ptr<const net::TlsClient>>(const DialedNode&)> protection;
     // Tells the operator, once for each new reason, why a node cannot be reached, and then that it
     // can. Called on the first lane, which greets every node.
     std::function<void(std::string)> report;
   };
 
-  Peers(const Options& options, const std::vector<boost::asio::io_context*>& lanes);
+  Peers(const Options& options, const std::vector<boost::asio::io_context*>& reactors);
 
   // Called on `lane`. The message is sent at once or lost; see Ports::send.
-  void send(std::size_t lane, const net::PeerMessage& message);
+  void send(std::size_t reactor, const net::PeerMessage& message);
   // Connects to the node if need be, and sends it the news. Given up after some attempts. May be
   // called from any thread.
   void greet(NodeId node);
@@ -180,16 +180,16 @@ class Peers {
   void stop();
 
  private:
-  struct Lane {
-    std::unique_ptr<PeerLink::Parts> parts;
+  struct ReactorLinks {
+    std::unique_ptr<PeerLink::Deps> deps;
     std::map<NodeId, std::shared_ptr<PeerLink>> links;
     bool stopped = false;
   };
   // On the lane; null once stopped.
-  [[nodiscard]] static PeerLink* link_to(Lane& lane, NodeId node);
+  [[nodiscard]] static PeerLink* link_to(ReactorLinks& reactor, NodeId node);
 
   net::ConnectionCounters counters_;
-  std::vector<Lane> lanes_;
+  std::vector<ReactorLinks> reactors_;
 };
 
 }  // namespace lignum::server

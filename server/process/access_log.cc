@@ -43,7 +43,7 @@ std::string value_of(std::string_view whole, std::size_t bytes_max = kAccessUser
 }
 
 // `from` is an address with or without the port.
-std::string access_line(const AccessLog::Holder& who, const Caller& caller, std::string_view from,
+std::string access_line(const AccessLog::KeyOwner& who, const Caller& caller, std::string_view from,
                         const AccessLog::Event& event) {
   std::string line = "access user=" + value_of(who.user);
   if (who.key > 0) line += fmt::format(" key={}", who.key);
@@ -76,8 +76,8 @@ void AccessLog::note_refusal(const Caller& caller, std::string_view action, cons
 }
 
 void AccessLog::note_at(std::int64_t now_us, const Caller& caller, const Event& event) {
-  Holder who{.user = "nobody"};
-  if (caller.login) who = find_holder_(*caller.login);
+  KeyOwner who{.user = "nobody"};
+  if (caller.login) who = find_key_owner_(*caller.login);
   // The token wins over a login, which nothing has checked then.
   if (caller.has_token) who = {.user = "token"};
   const bool identified = caller.has_token || who.key > 0;

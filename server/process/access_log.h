@@ -49,14 +49,14 @@ class AccessLog {
   };
 
   // Whose key a login has, and its number; 0 if nobody has such a key.
-  struct Holder {
+  struct KeyOwner {
     std::string user;
     std::uint32_t key = 0;
   };
-  using FindHolder = std::function<Holder(const net::Login&)>;
+  using FindKeyOwner = std::function<KeyOwner(const net::Login&)>;
   // `logging` must outlive it.
-  AccessLog(Logging& logging, FindHolder find_holder)
-      : logging_(logging), find_holder_(std::move(find_holder)) {}
+  AccessLog(Logging& logging, FindKeyOwner find_key_owner)
+      : logging_(logging), find_key_owner_(std::move(find_key_owner)) {}
 
   void note(const Caller& caller, const Event& event) EXCLUDES(mutex_);
   // Logs that the caller was refused, if `error` says so; other errors are not logged.
@@ -72,7 +72,7 @@ class AccessLog {
       EXCLUDES(mutex_);
 
   Logging& logging_;
-  const FindHolder find_holder_;
+  const FindKeyOwner find_key_owner_;
   Mutex mutex_;
   std::int64_t minute_ GUARDED_BY(mutex_) = -1;
   // Lines of this minute without the port, and how often each was repeated.

@@ -59,24 +59,24 @@ void NodeClock::correct(std::optional<std::int64_t> ahead_us) {
   corrected_us_ = ahead_us ? now.wall_us - *ahead_us - now.monotonic_us : 0;
 }
 
-LanePorts::LanePorts(boost::asio::io_context& lane, const Pools& pools, const NodeClock& clock,
-                     Logging& logging, std::function<void(const net::PeerMessage&)> send)
-    : lane_(lane),
+AsioEnv::AsioEnv(boost::asio::io_context& reactor, const Pools& pools, const NodeClock& clock,
+                 Logging& logging, std::function<void(const net::PeerMessage&)> send)
+    : reactor_(reactor),
       pools_(pools),
       clock_(clock),
       flushes_(*pools.flush),
       logging_(logging),
       send_(std::move(send)),
-      timer_(lane),
+      timer_(reactor),
       generation_(std::make_shared<std::uint64_t>(0)) {}
 
-LanePorts::~LanePorts() { ++*generation_; }
+AsioEnv::~AsioEnv() { ++*generation_; }
 
-Now LanePorts::now() const { return clock_.now(); }
+Now AsioEnv::now() const { return clock_.now(); }
 
-void LanePorts::post(Task task) { boost::asio::post(lane_, std::move(task)); }
+void AsioEnv::post(Task task) { boost::asio::post(reactor_, std::move(task)); }
 
-bool LanePorts::submit(Pool pool, WorkPool::Item& item) {
+bool AsioEnv::submit(Pool pool, WorkPool::Item& item) {
   switch (pool) {
     case Pool::kFlush:
       return flushes_.submit(item);
@@ -94,10 +94,10 @@ bool LanePorts::submit(Pool pool, WorkPool::Item& item) {
   return false;
 }
 
-void LanePorts::run(Pool pool, Work work, WorkDone done) {
+void AsioEnv::run(Pool pool, Work work, WorkDone done) {
   // Shared between the two ways on: run by a thread, or refused here.
   auto completion = std::make_shared<WorkDone>(std::move(done));
-  auto guard = boost::asio::make_work_guard(lane_);
+  auto guard = boost::asio::make_work_guard(reactor_);
   WorkPool::Item item = [this, work = std::move(work), completion, guard = std::move(guard),
                          pool]() mutable {
     const std::int64_t started = read_clocks().monotonic_us;
@@ -106,21 +106,21 @@ void LanePorts::run(Pool pool, Work work, WorkDone done) {
     work = nullptr;
     // On this thread already, so that nothing at all happens after a failed sync.
     if (!outcome && pool == Pool::kFlush) disk_failed(outcome.error().describe());
-    boost::asio::post(lane_,
+    boost::asio::post(reactor_,
                       [completion = std::move(completion), outcome = std::move(outcome)]() mutable {
                         (*completion)(std::move(outcome));
                       });
   };
   if (submit(pool, item)) return;
   CHECK(pool != Pool::kFlush);
-  boost::asio::post(lane_, [completion] {
+  boost::asio::post(reactor_, [completion] {
     (*completion)(fail(Errc::kOverloaded, "too much work waits for the disk"));
   });
 }
 
-void LanePorts::on_wake(std::function<void()> callback) { on_wake_ = std::move(callback); }
+void AsioEnv::on_wake(std::function<void()> callback) { on_wake_ = std::move(callback); }
 
-void LanePorts::wake_at(std::int64_t monotonic_us) {
+void AsioEnv::wake_at(std::int64_t monotonic_us) {
   const std::uint64_t generation = ++*generation_;
   timer_.expires_at(std::chrono::steady_clock::time_point(std::chrono::microseconds(monotonic_us)));
   timer_.async_wait(
@@ -131,13 +131,13 @@ void LanePorts::wake_at(std::int64_t monotonic_us) {
       });
 }
 
-void LanePorts::send(net::PeerMessage message) { send_(message); }
+void AsioEnv::send(net::PeerMessage message) { send_(message); }
 
-void LanePorts::disk_failed(std::string text) {
+void AsioEnv::disk_failed(std::string text) {
   logging_.write(Severity::kError, text);
   stop_for_failed_disk(text);
 }
 
-void LanePorts::report(Severity severity, std::string text) { logging_.write(severity, text); }
+void AsioEnv::report(Severity severity, std::string text) { logging_.write(severity, text); }
 
 }  // namespace lignum::server

@@ -17,7 +17,7 @@
 
 namespace lignum::server {
 
-// The thread pools of a node. Owned by App; must outlive every LanePorts.
+// The thread pools of a node. Owned by App; must outlive every AsioEnv.
 struct Pools {
   WorkPool* flush = nullptr;
   WorkPool* read = nullptr;
@@ -51,14 +51,14 @@ class NodeClock {
 //
 // One per group; created by App, used on the group's lane. Running work keeps the lane's io_context
 // alive until the completion has run.
-class LanePorts final : public Ports {
+class AsioEnv final : public Env {
  public:
   // `clock` must outlive this object. `send` passes messages to other nodes; see Ports::send.
-  LanePorts(boost::asio::io_context& lane, const Pools& pools, const NodeClock& clock,
-            Logging& logging, std::function<void(const net::PeerMessage&)> send);
-  ~LanePorts() override;
-  LanePorts(const LanePorts&) = delete;
-  LanePorts& operator=(const LanePorts&) = delete;
+  AsioEnv(boost::asio::io_context& reactor, const Pools& pools, const NodeClock& clock,
+          Logging& logging, std::function<void(const net::PeerMessage&)> send);
+  ~AsioEnv() override;
+  AsioEnv(const AsioEnv&) = delete;
+  AsioEnv& operator=(const AsioEnv&) = delete;
 
   [[nodiscard]] Now now() const override;
   void post(Task task) override;
@@ -72,10 +72,10 @@ class LanePorts final : public Ports {
  private:
   [[nodiscard]] bool submit(Pool pool, WorkPool::Item& item);
 
-  boost::asio::io_context& lane_;
+  boost::asio::io_context& reactor_;
   Pools pools_;
   const NodeClock& clock_;
-  WorkLine flushes_;
+  SerialQueue flushes_;
   Logging& logging_;
   std::function<void(const net::PeerMessage&)> send_;
   boost::asio::steady_timer timer_;

@@ -149,7 +149,7 @@ std::vector<std::string> names_of_node(const Options& options) {
   });
   if (usable) add(machine);
   for (const std::string& address : {options.listen, options.advertise, options.http}) {
-    if (const auto place = parse_host_port(address)) add(place->host);
+    if (const auto parsed = parse_host_port(address)) add(parsed->host);
   }
   for (const auto name : options.tls_names | std::views::split(',')) {
     add(std::string(name.begin(), name.end()));
@@ -183,36 +183,36 @@ std::string validity_warning(const net::ChainValidity& validity, TimeMs now) {
 
 }  // namespace
 
-CertificateKeeper::CertificateKeeper(const Options& options, net::TlsServer& server,
-                                     std::function<void(const std::string&)> report)
+CertificateManager::CertificateManager(const Options& options, net::TlsServer& server,
+                                       std::function<void(const std::string&)> report)
     : certificate_file_(options.tls_certificate),
       key_file_(options.tls_key),
       names_(names_of_node(options)),
       server_(server),
       report_(std::move(report)) {}
 
-Result<void> CertificateKeeper::start(const net::ClusterKeys* keys, TimeMs now) {
+Result<void> CertificateManager::start(const net::ClusterKeys* keys, TimeMs now) {
   TRY(refresh(keys, now));
   check_validity(now);
   return {};
 }
 
-Result<void> CertificateKeeper::refresh(const net::ClusterKeys* keys, TimeMs now) {
+Result<void> CertificateManager::refresh(const net::ClusterKeys* keys, TimeMs now) {
   return certificate_file_.empty() ? sign(keys, now) : read_files();
 }
 
-void CertificateKeeper::on_tick(const net::ClusterKeys* keys, TimeMs now) {
+void CertificateManager::on_tick(const net::ClusterKeys* keys, TimeMs now) {
   const Result<void> done = refresh(keys, now);
-  const std::string trouble = done ? "" : done.error().message();
-  if (trouble == trouble_ && trouble != reported_) {
-    if (!trouble.empty()) report_(trouble + "; the node keeps the certificate that it has");
-    reported_ = trouble;
+  const std::string error = done ? "" : done.error().message();
+  if (error == error_ && error != reported_) {
+    if (!error.empty()) report_(error + "; the node keeps the certificate that it has");
+    reported_ = error;
   }
-  trouble_ = trouble;
+  error_ = error;
   check_validity(now);
 }
 
-void CertificateKeeper::check_validity(TimeMs now) {
+void CertificateManager::check_validity(TimeMs now) {
   if (!validity_) return;
   const net::ChainValidity validity = *validity_;
   std::string warning = validity_warning(validity, now);
@@ -227,17 +227,17 @@ void CertificateKeeper::check_validity(TimeMs now) {
   wire::CertificateStatus status;
   status.set_remaining_ms(validity.not_after - now);
   status.set_valid(validity.not_before <= now && now <= validity.not_after);
-  status.set_trouble(warning + (warning.empty() || reported_.empty() ? "" : "; ") + reported_);
+  status.set_error(warning + (warning.empty() || reported_.empty() ? "" : "; ") + reported_);
   const MutexLock lock(mutex_);
   status_ = std::move(status);
 }
 
-std::optional<wire::CertificateStatus> CertificateKeeper::status() const {
+std::optional<wire::CertificateStatus> CertificateManager::status() const {
   const MutexLock lock(mutex_);
   return status_;
 }
 
-Result<void> CertificateKeeper::read_files() {
+Result<void> CertificateManager::read_files() {
   TRY_ASSIGN(chain, read_small_file(certificate_file_, "certificate"));
   TRY_ASSIGN(key, read_small_file(key_file_, "key of the certificate"));
   if (chain == used_.chain && key == used_.key) return {};
@@ -252,7 +252,7 @@ Result<void> CertificateKeeper::read_files() {
   return {};
 }
 
-Result<void> CertificateKeeper::sign(const net::ClusterKeys* keys, TimeMs now) {
+Result<void> CertificateManager::sign(const net::ClusterKeys* keys, TimeMs now) {
   // Also if the clock was set back: a certificate of the future is not valid yet.
   const bool fresh = signed_at_ != 0 && now >= signed_at_ && now - signed_at_ < kSignEvery;
   if (keys == nullptr || fresh) return {};

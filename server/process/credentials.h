@@ -91,11 +91,11 @@ class NodeKeys {
 // same.
 //
 // Owned by App; used by one thread at a time, except for status().
-class CertificateKeeper {
+class CertificateManager {
  public:
   // `server` outlives the keeper. `report` receives what the operator should know.
-  CertificateKeeper(const Options& options, net::TlsServer& server,
-                    std::function<void(const std::string&)> report);
+  CertificateManager(const Options& options, net::TlsServer& server,
+                     std::function<void(const std::string&)> report);
 
   // Sets the first certificate. kInvalidArgument if the files cannot be used. `keys` may be null:
   // the node then serves no foreign programs until it has them.
@@ -129,7 +129,7 @@ class CertificateKeeper {
   TimeMs signed_at_ = 0;
   // What was wrong at the last tick, and what was reported. Certificate and key are replaced one
   // after the other, so a single failure means nothing.
-  std::string trouble_;
+  std::string error_;
   std::string reported_;
   // Of the chain in use.
   std::optional<net::ChainValidity> validity_;

@@ -13,7 +13,7 @@
 
 namespace lignum::server {
 
-ClientOptions InnerClients::options() const {
+ClientOptions InternalClients::options() const {
   const bool serves_all = !node_.access.reachable || node_.access.insecure;
   const bool plain = serves_all && node_.router.users()->empty();
   const std::string token = plain ? "" : node_.router.cluster_token();
@@ -25,13 +25,13 @@ ClientOptions InnerClients::options() const {
           .connect_later = true};
 }
 
-std::shared_ptr<net::ClientShell> InnerClients::now() {
+std::shared_ptr<net::AsioClient> InternalClients::now() {
   ClientOptions wanted = options();
   const bool acts = !wanted.token.empty();
   const MutexLock lock(mutex_);
   if (client_ == nullptr || acts != acts_) {
     if (client_) former_.push_back(client_);
-    client_ = std::make_shared<net::ClientShell>(std::move(wanted), acts ? Caller::kNode : "");
+    client_ = std::make_shared<net::AsioClient>(std::move(wanted), acts ? Caller::kNode : "");
     acts_ = acts;
     // It does not wait for a node, and the token has been checked.
     CHECK(client_->start().has_value());
@@ -40,9 +40,9 @@ std::shared_ptr<net::ClientShell> InnerClients::now() {
   return client_;
 }
 
-void InnerClients::on_tick() {
+void InternalClients::on_tick() {
   // Closed after the lock is released: their last callbacks may call now().
-  std::vector<std::shared_ptr<net::ClientShell>> unused;
+  std::vector<std::shared_ptr<net::AsioClient>> unused;
   const MutexLock lock(mutex_);
   for (auto& former : former_) {
     if (former.use_count() == 1) unused.push_back(std::move(former));
@@ -50,7 +50,7 @@ void InnerClients::on_tick() {
   std::erase(former_, nullptr);
 }
 
-void InnerClients::cancel() {
+void InternalClients::cancel() {
   const MutexLock lock(mutex_);
   cancelled_ = true;
   if (client_) client_->cancel();

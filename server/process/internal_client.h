@@ -18,14 +18,14 @@ namespace lignum::server {
 // While the cluster has no users and serves everybody, nobody logs in:
 // it is a plain client then. As soon as there are users, one
 // with the cluster's token takes its place, which acts for them. Any thread may use it.
-class InnerClients {
+class InternalClients {
  public:
   // `endpoint`: host:port of this node. The node outlives this object.
-  InnerClients(const ServiceContext& node, std::string endpoint)
+  InternalClients(const ServiceContext& node, std::string endpoint)
       : node_(node), endpoint_(std::move(endpoint)) {}
 
   // The client for a request that arrives now.
-  [[nodiscard]] std::shared_ptr<net::ClientShell> now() EXCLUDES(mutex_);
+  [[nodiscard]] std::shared_ptr<net::AsioClient> now() EXCLUDES(mutex_);
   // How it gets to the nodes.
   [[nodiscard]] ClientOptions options() const;
   // Closes the former clients that no request uses any more. Not from the thread of a client.
@@ -37,10 +37,10 @@ class InnerClients {
   const ServiceContext& node_;
   const std::string endpoint_;
   Mutex mutex_;
-  std::shared_ptr<net::ClientShell> client_ GUARDED_BY(mutex_);
+  std::shared_ptr<net::AsioClient> client_ GUARDED_BY(mutex_);
   bool acts_ GUARDED_BY(mutex_) = false;
   // Those before it. now() may be called on their own threads, which must not destroy them.
-  std::vector<std::shared_ptr<net::ClientShell>> former_ GUARDED_BY(mutex_);
+  std::vector<std::shared_ptr<net::AsioClient>> former_ GUARDED_BY(mutex_);
   bool cancelled_ GUARDED_BY(mutex_) = false;
 };
 

@@ -29,19 +29,19 @@ using std::chrono::milliseconds;
 
 constexpr std::string_view kRedacted = "[redacted]";
 
-struct Look {
+struct SeverityStyle {
   std::string_view word;
-  std::string_view colour;
+  std::string_view color;
   // sd-daemon(3): the priority of a line on a journal stream.
   std::string_view priority;
 };
 
 // For the human format, in the order of Severity.
-constexpr std::array<Look, 4> kLooks = {
-    {{.word = "debug", .colour = "\x1B[36m", .priority = "<7>"},
-     {.word = "info ", .colour = "\x1B[32m", .priority = "<6>"},
-     {.word = "warning", .colour = "\x1B[33m\x1B[1m", .priority = "<4>"},
-     {.word = "error", .colour = "\x1B[31m\x1B[1m", .priority = "<3>"}}};
+constexpr std::array<SeverityStyle, 4> kSeverityStyles = {
+    {{.word = "debug", .color = "\x1B[36m", .priority = "<7>"},
+     {.word = "info ", .color = "\x1B[32m", .priority = "<6>"},
+     {.word = "warning", .color = "\x1B[33m\x1B[1m", .priority = "<4>"},
+     {.word = "error", .color = "\x1B[31m\x1B[1m", .priority = "<3>"}}};
 
 // No line has the first level, "trace".
 std::size_t level_of(Severity severity) { return static_cast<std::size_t>(severity) + 1; }
@@ -128,17 +128,17 @@ std::string Logging::line_of(Severity severity, std::string_view text) const {
                              message)
                : fmt::format("time={} level={} message={}\n", time, level, message);
   }
-  const Look& look = kLooks.at(static_cast<std::size_t>(severity));
-  if (options_.journald) return fmt::format("{}{}\n", look.priority, text);
+  const SeverityStyle& style = kSeverityStyles.at(static_cast<std::size_t>(severity));
+  if (options_.journald) return fmt::format("{}{}\n", style.priority, text);
   std::ranges::replace(time, 'T', ' ');
-  return fmt::format("{:.23} {}{}{} {}\n", time, options_.colour ? look.colour : "", look.word,
-                     options_.colour ? "\x1B[m" : "", text);
+  return fmt::format("{:.23} {}{}{} {}\n", time, options_.color ? style.color : "", style.word,
+                     options_.color ? "\x1B[m" : "", text);
 }
 
 void Logging::emit(Severity severity, std::string_view text) {
-  const auto put = [this](std::string_view line, milliseconds patience) REQUIRES(mutex_) {
+  const auto put = [this](std::string_view line, milliseconds timeout) REQUIRES(mutex_) {
     if (cut_ && !net::write_some(options_.fd, "\n", milliseconds(0)).empty()) return false;
-    const std::string_view left = net::write_some(options_.fd, line, patience);
+    const std::string_view left = net::write_some(options_.fd, line, timeout);
     cut_ = !left.empty() && left.size() < line.size();
     return left.empty();
   };
@@ -162,8 +162,8 @@ Result<std::string> Logging::set_level(std::string_view level) {
 
 std::string Logging::level() const { return std::string(kLogLevels.at(level_.load())); }
 
-void write_last_words(std::string_view text, milliseconds patience) {
-  static_cast<void>(net::write_some(STDERR_FILENO, text, patience));
+void write_fatal_message(std::string_view text, milliseconds timeout) {
+  static_cast<void>(net::write_some(STDERR_FILENO, text, timeout));
 }
 
 }  // namespace lignum::server

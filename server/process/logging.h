@@ -20,7 +20,7 @@ struct LoggingOptions {
   LogFormat format = LogFormat::kHuman;
   std::string level = "info";
   bool journald = false;
-  bool colour = false;
+  bool color = false;
   // Another file in tests; borrowed.
   int fd = STDERR_FILENO;
 };
@@ -90,6 +90,6 @@ class Logging {
 };
 
 // Writes the last message of a process to stderr. Gives up after `patience` if nobody reads it.
-void write_last_words(std::string_view text, std::chrono::milliseconds patience);
+void write_fatal_message(std::string_view text, std::chrono::milliseconds timeout);
 
 }  // namespace lignum::server

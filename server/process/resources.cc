@@ -95,8 +95,8 @@ FileLimit raise_file_limit() {
 
 std::size_t connections_within(std::uint64_t files, std::size_t wanted) {
   if (files == 0) return wanted;
-  const std::uint64_t kept = std::min<std::uint64_t>(kFilesBesideConnections, files / 2);
-  return std::min<std::uint64_t>(wanted, files - kept);
+  const std::uint64_t retained = std::min<std::uint64_t>(kReservedFiles, files / 2);
+  return std::min<std::uint64_t>(wanted, files - retained);
 }
 
 namespace {
@@ -115,8 +115,8 @@ constexpr std::uint64_t kScratchMin = std::uint64_t{16} << 20;
 constexpr int kArenasMax = 4;
 // Megabytes come and go with every read and every batch: getting them from the kernel each time
 // cost a read from the page cache 40 % of its rate. A small container cannot keep as much.
-constexpr std::uint64_t kKeptMin = std::uint64_t{256} << 10;
-constexpr std::uint64_t kKeptMax = std::uint64_t{8} << 20;
+constexpr std::uint64_t kMallocRetainedMin = std::uint64_t{256} << 10;
+constexpr std::uint64_t kMallocRetainedMax = std::uint64_t{8} << 20;
 constexpr std::uint64_t kNoLimit = std::numeric_limits<std::uint64_t>::max();
 
 // A file that holds one number; no limit where it is missing or says "max".
@@ -143,13 +143,13 @@ std::map<int, std::string> own_groups(const fs::path& root) {
 }
 
 // The lowest limit from the group at `path` up to the top of what is mounted at `place`.
-std::uint64_t lowest_limit(const fs::path& place, const fs::path& path) {
+std::uint64_t lowest_limit(const fs::path& mount_point, const fs::path& path) {
   constexpr std::array<std::string_view, 3> kFiles = {"memory.max", "memory.high",
                                                       "memory.limit_in_bytes"};
   std::uint64_t lowest = kNoLimit;
   for (fs::path at = path;; at = at.parent_path()) {
     for (const std::string_view file : kFiles) {
-      lowest = std::min(lowest, read_limit(place / at / file));
+      lowest = std::min(lowest, read_limit(mount_point / at / file));
     }
     if (at.empty()) return lowest;
   }
@@ -187,21 +187,21 @@ net::Budgets make_budgets(const MemoryPlan& plan, std::uint64_t files,
 
 }  // namespace
 
-MemoryPlan plan_memory(std::optional<std::uint64_t> asked, std::uint64_t limit,
+MemoryPlan plan_memory(std::optional<std::uint64_t> requested, std::uint64_t limit,
                        std::uint32_t groups) {
   MemoryPlan plan;
-  if (asked) {
-    plan.total = *asked;
+  if (requested) {
+    plan.total = *requested;
   } else if (limit != 0) {
     plan.total = std::min(MemoryPlan::kDefault, limit / 4 * 3);
   }
   const std::uint64_t caches = plan.total / 8;
   plan.cache = std::clamp<std::uint64_t>(caches / (groups + 1), kCacheMin, kCacheMax);
-  plan.finder = plan.total / 8;
+  plan.search_index = plan.total / 8;
   plan.logins = std::min<std::uint64_t>(plan.total / 16, net::LoginSlots::Options().bytes);
   const std::uint64_t scratch = std::max(plan.total / 16, kScratchMin);
   const std::uint64_t reserved =
-      MemoryPlan::kFixed + scratch + plan.cache * (groups + 1) + plan.finder + plan.logins;
+      MemoryPlan::kFixed + scratch + plan.cache * (groups + 1) + plan.search_index + plan.logins;
   const std::uint64_t rest = plan.total - std::min(plan.total, reserved);
   plan.internal = std::max(rest / 8, kInternalMin);
   plan.callers = std::max(rest - std::min<std::uint64_t>(rest, plan.internal), kCallersMin);
@@ -209,19 +209,20 @@ MemoryPlan plan_memory(std::optional<std::uint64_t> asked, std::uint64_t limit,
   // Each is an eighth of the total if this node has all shards.
   plan.consumer_shard = plan.total / 8 / kConsumersShards;
   plan.consumer_members = plan.total / 8 / std::clamp(groups, 1U, kConsumersShards);
-  plan.kept = std::clamp<std::uint64_t>(plan.total / 64, kKeptMin, kKeptMax);
+  plan.retained =
+      std::clamp<std::uint64_t>(plan.total / 64, kMallocRetainedMin, kMallocRetainedMax);
   return plan;
 }
 
 void tune_malloc(const MemoryPlan& plan) {
-  ::mallopt(M_MMAP_THRESHOLD, static_cast<int>(plan.kept));
-  ::mallopt(M_TRIM_THRESHOLD, static_cast<int>(plan.kept));
+  ::mallopt(M_MMAP_THRESHOLD, static_cast<int>(plan.retained));
+  ::mallopt(M_TRIM_THRESHOLD, static_cast<int>(plan.retained));
   ::mallopt(M_ARENA_MAX, kArenasMax);
 }
 
 void trim_malloc(const MemoryPlan& plan) {
   const std::size_t free = ::mallinfo2().fordblks;
-  if (free > static_cast<std::size_t>(kArenasMax) * plan.kept) ::malloc_trim(0);
+  if (free > static_cast<std::size_t>(kArenasMax) * plan.retained) ::malloc_trim(0);
 }
 
 std::uint64_t memory_limit(const std::filesystem::path& root) {
@@ -236,15 +237,16 @@ std::uint64_t memory_limit(const std::filesystem::path& root) {
     std::istringstream back(line.substr(dash + 3));
     std::string skipped;
     std::string top;
-    std::string place;
+    std::string mount_point;
     std::string type;
-    if (!(front >> skipped >> skipped >> skipped >> top >> place) || !(back >> type)) continue;
+    if (!(front >> skipped >> skipped >> skipped >> top >> mount_point) || !(back >> type))
+      continue;
     const auto own = groups.find(type == "cgroup2" ? 2 : type == "cgroup" ? 1 : 0);
     if (own == groups.end()) continue;
     // A container may see only its own part of the hierarchy, under its name outside.
     const fs::path below = fs::path(own->second).lexically_relative(top);
     const bool inside = !below.empty() && *below.begin() != "..";
-    lowest = std::min(lowest, lowest_limit(root / fs::path(place).relative_path(),
+    lowest = std::min(lowest, lowest_limit(root / fs::path(mount_point).relative_path(),
                                            inside && below != "." ? below : fs::path()));
   }
   return lowest == kNoLimit ? 0 : lowest;
@@ -255,7 +257,7 @@ Resources::Resources(const Options& options, Logging& logging)
       connections_(connections_within(files_, options.connections_max)),
       memory_(plan_memory(options.memory_max, memory_limit(), options.groups)),
       budgets_(make_budgets(memory_, files_, options.connections_max)) {
-  const std::size_t wanted = options.connections_max + kFilesBesideConnections;
+  const std::size_t wanted = options.connections_max + kReservedFiles;
   if (files_ < wanted) {
     logging.write(Severity::kWarn,
                   fmt::format("only {} files may be open, but {} connections and the log may need "
@@ -264,7 +266,7 @@ Resources::Resources(const Options& options, Logging& logging)
                               files_, options.connections_max, wanted, connections_));
   }
   const std::uint64_t limit = memory_limit();
-  const std::optional<std::uint64_t>& asked = options.memory_max;
+  const std::optional<std::uint64_t>& requested = options.memory_max;
   tune_malloc(memory_);
   if (memory_.planned > memory_.total) {
     logging.write(
@@ -273,16 +275,16 @@ Resources::Resources(const Options& options, Logging& logging)
             "limits.memory is {}, but under load this node may need {} MiB: raise limits.memory",
             exact_size(memory_.total), (memory_.planned >> 20) + 1));
   }
-  if (asked && limit != 0 && *asked > limit) {
+  if (requested && limit != 0 && *requested > limit) {
     logging.write(Severity::kWarn,
                   fmt::format("limits.memory is {}, but the machine or the container has only {}: "
                               "the kernel may kill this process",
-                              exact_size(*asked), exact_size(limit)));
+                              exact_size(*requested), exact_size(limit)));
   }
 }
 
-void Resources::give_back_memory(std::uint64_t traffic) {
-  const bool idle = traffic - std::exchange(traffic_, traffic) < memory_.kept;
+void Resources::release_memory(std::uint64_t traffic) {
+  const bool idle = traffic - std::exchange(traffic_, traffic) < memory_.retained;
   // Each arena keeps what its largest request has freed, and together they can exceed the limit.
   if (idle || resident_bytes() > memory_.total / 3 * 2) trim_malloc(memory_);
 }

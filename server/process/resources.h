@@ -43,7 +43,7 @@ FileLimit raise_file_limit();
 
 // Files that may be open beside connections: one for each segment of 64 MiB, two for each group,
 // some for the database.
-inline constexpr std::size_t kFilesBesideConnections = 4096;
+inline constexpr std::size_t kReservedFiles = 4096;
 
 // Returns how many of the `wanted` connections are allowed if the process may open `files` files
 // (0: unknown). 4096 files are reserved for storage, or half of them if there are few. Without a
@@ -73,19 +73,19 @@ struct MemoryPlan {
   std::size_t callers = 0;
   std::size_t internal = 0;
   std::size_t logins = 0;
-  std::size_t finder = 0;
+  std::size_t search_index = 0;
   // For each group.
   std::size_t cache = 0;
   // See ConsumerLimits: for each shard of consumer groups, and for each data group.
   std::size_t consumer_shard = 0;
   std::size_t consumer_members = 0;
   // How much freed memory malloc may keep, in one piece.
-  std::size_t kept = 0;
+  std::size_t retained = 0;
 };
 
 // Divides the memory. `asked` is the setting. If it is empty, the total is kDefault, but at most
 // three quarters of `limit`.
-[[nodiscard]] MemoryPlan plan_memory(std::optional<std::uint64_t> asked, std::uint64_t limit,
+[[nodiscard]] MemoryPlan plan_memory(std::optional<std::uint64_t> requested, std::uint64_t limit,
                                      std::uint32_t groups);
 
 // Configures malloc to keep no more than the plan allows. Called before any thread starts.
@@ -116,7 +116,7 @@ class Resources {
 
   // Returns memory that malloc keeps after a burst to the system. `traffic` counts the bytes that
   // were received and sent since the start. Called about once a second.
-  void give_back_memory(std::uint64_t traffic);
+  void release_memory(std::uint64_t traffic);
 
  private:
   std::uint64_t files_ = 0;

@@ -58,10 +58,10 @@ int take_signal(const sigset_t& signals, std::optional<Clock::time_point> deadli
   const auto left = deadline ? std::max(Clock::duration::zero(), *deadline - Clock::now())
                              : std::chrono::hours(1);
   const auto seconds = std::chrono::duration_cast<std::chrono::seconds>(left);
-  const timespec patience{
+  const timespec timeout{
       .tv_sec = seconds.count(),
       .tv_nsec = std::chrono::duration_cast<std::chrono::nanoseconds>(left - seconds).count()};
-  return sigtimedwait(&signals, nullptr, &patience);
+  return sigtimedwait(&signals, nullptr, &timeout);
 }
 
 }  // namespace
@@ -84,17 +84,17 @@ Signals::~Signals() {
 void Signals::run_watch() {
   const sigset_t signals = awaited_signals();
   std::optional<Clock::time_point> deadline;
-  Clock::time_point asked_at;
+  Clock::time_point requested_at;
   while (true) {
     const int signal = take_signal(signals, deadline);
-    const bool asks_to_stop = signal == SIGTERM || signal == SIGINT;
+    const bool is_stop_signal = signal == SIGTERM || signal == SIGINT;
     const MutexLock lock(mutex_);
     if (ended_) return;
     const auto now = Clock::now();
-    const bool again = asks_to_stop && now >= asked_at + kSameRequest;
+    const bool again = is_stop_signal && now >= requested_at + kSameRequest;
     if (deadline && (again || now >= *deadline)) std::_Exit(0);
-    if (asks_to_stop && !deadline) {
-      asked_at = now;
+    if (is_stop_signal && !deadline) {
+      requested_at = now;
       stop_ = true;
       deadline = now + stop_max_;
     } else if (signal == SIGHUP) {
@@ -104,8 +104,8 @@ void Signals::run_watch() {
   }
 }
 
-Signals::Event Signals::wait(std::chrono::milliseconds patience) {
-  const auto deadline = Clock::now() + patience;
+Signals::Event Signals::wait(std::chrono::milliseconds timeout) {
+  const auto deadline = Clock::now() + timeout;
   const MutexLock lock(mutex_);
   while (!stop_ && !reload_) {
     if (!changed_.wait_until(mutex_, deadline)) break;
@@ -138,14 +138,14 @@ int exit_code(const Error& error) {
   constexpr int kOther = 1;
   constexpr int kUsage = 2;
   constexpr int kUnservable = 5;
-  constexpr int kLocalTrouble = 7;
+  constexpr int kLocalError = 7;
   constexpr std::array kLocal = {Errc::kLocked,          Errc::kCorrupt,  Errc::kIo,
                                  Errc::kUnsupported,     Errc::kNotFound, Errc::kAlreadyExists,
                                  Errc::kPermissionDenied};
   if (error.code() == Errc::kInvalidArgument) return kUsage;
   // Another start may find more: a service manager goes on trying.
   if (error.code() == Errc::kUnavailable || is_shortage(error)) return kUnservable;
-  return std::ranges::find(kLocal, error.code()) != kLocal.end() ? kLocalTrouble : kOther;
+  return std::ranges::find(kLocal, error.code()) != kLocal.end() ? kLocalError : kOther;
 }
 
 namespace {
@@ -232,13 +232,13 @@ std::string print_address(const HostPort& address, std::uint16_t port) {
                                     : fmt::format("{}:{}", address.host, port);
 }
 
-std::string ready_line(const Options& options, const BootReport& report, const ReadyFacts& facts) {
+std::string ready_line(const Options& options, const BootReport& report, const ReadyInfo& info) {
   return fmt::format(
       "ready: listening on {}, HTTP {}, data directory {}{}, {} groups ({} halted), {} of log, "
       "started in {} ms, {} files may be open",
-      facts.listening, facts.http.empty() ? "is off (see --http)" : "on " + facts.http,
-      options.data, report.made ? " (new)" : "", report.groups, report.halted,
-      exact_size(report.log_bytes), facts.start_time.count(), facts.files_max);
+      info.listening, info.http.empty() ? "is off (see --http)" : "on " + info.http, options.data,
+      report.made ? " (new)" : "", report.groups, report.halted, exact_size(report.log_bytes),
+      info.start_time.count(), info.files_max);
 }
 
 std::string first_user_line(const Options& options, std::uint16_t port) {

@@ -40,7 +40,7 @@ class Signals {
   Signals(const Signals&) = delete;
   Signals& operator=(const Signals&) = delete;
 
-  [[nodiscard]] Event wait(std::chrono::milliseconds patience) EXCLUDES(mutex_);
+  [[nodiscard]] Event wait(std::chrono::milliseconds timeout) EXCLUDES(mutex_);
 
  private:
   void run_watch() EXCLUDES(mutex_);
@@ -91,7 +91,7 @@ class PortFile {
 
 // What a node tells its operator once it serves. Pure.
 
-struct ReadyFacts {
+struct ReadyInfo {
   // host:port
   std::string listening;
   // host:port; empty without HTTP.
@@ -105,7 +105,7 @@ struct ReadyFacts {
 
 // Returns the line that says that the node serves.
 [[nodiscard]] std::string ready_line(const Options& options, const BootReport& report,
-                                     const ReadyFacts& facts);
+                                     const ReadyInfo& info);
 
 // For a node that other machines can reach, and whose cluster has no users: says that it serves
 // nobody, and which command makes the first administrator. `port` is the bound one.

@@ -72,9 +72,9 @@ void WorkPool::run_thread() {
   }
 }
 
-WorkLine::WorkLine(WorkPool& pool) : state_(std::make_shared<State>(pool)) {}
+SerialQueue::SerialQueue(WorkPool& pool) : state_(std::make_shared<State>(pool)) {}
 
-bool WorkLine::submit(WorkPool::Item& item) {
+bool SerialQueue::submit(WorkPool::Item& item) {
   const MutexLock lock(state_->mutex);
   if (!state_->running) {
     if (!start(state_)) return false;
@@ -84,16 +84,16 @@ bool WorkLine::submit(WorkPool::Item& item) {
   return true;
 }
 
-bool WorkLine::start(const std::shared_ptr<State>& state) {
+bool SerialQueue::start(const std::shared_ptr<State>& state) {
   WorkPool::Item run = [state] { run_waiting(state); };
   return state->pool.submit(run);
 }
 
-void WorkLine::run_waiting(const std::shared_ptr<State>& state) {
-  for (int pieces = 0;; ++pieces) {
+void SerialQueue::run_waiting(const std::shared_ptr<State>& state) {
+  for (int items = 0;; ++items) {
     // To the end of the pool's queue, so that a line that never runs dry keeps no thread from
     // others.
-    if (pieces >= kPiecesAtOnce && start(state)) return;
+    if (items >= kItemsPerTurn && start(state)) return;
     WorkPool::Item item;
     {
       const MutexLock lock(state->mutex);

@@ -62,12 +62,12 @@ class WorkPool {
 // Runs the work of one owner in order, one piece at a time, on any free thread of the pool. The
 // next waiting piece starts without involving the owner. Any thread may submit. The pool must
 // outlive the line; submitted work runs even if the line is destroyed.
-class WorkLine {
+class SerialQueue {
  public:
   // After this many pieces other lines get their turn.
-  static constexpr int kPiecesAtOnce = 4;
+  static constexpr int kItemsPerTurn = 4;
 
-  explicit WorkLine(WorkPool& pool);
+  explicit SerialQueue(WorkPool& pool);
 
   // Returns false and leaves `item` unchanged if the pool's queue is full.
   [[nodiscard]] bool submit(WorkPool::Item& item);

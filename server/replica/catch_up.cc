@@ -88,8 +88,8 @@ void RecentEntries::pop_front() {
   items_.pop_front();
 }
 
-CatchUp::CatchUp(Ports& ports, storage::Log& log, const RecentEntries& recent, Supply supply)
-    : ports_(ports), log_(log), recent_(recent), supply_(std::move(supply)) {}
+CatchUp::CatchUp(Env& env, storage::Log& log, const RecentEntries& recent, Supply supply)
+    : env_(env), log_(log), recent_(recent), supply_(std::move(supply)) {}
 
 void CatchUp::fetch(const raft::Fetch& fetch) {
   if (buggify(Buggify::kServerFetchWaits)) {
@@ -117,7 +117,7 @@ void CatchUp::read(const raft::Fetch& fetch) {
   std::shared_ptr<storage::ReadPlan> plan = log_.read(fetch.first, to, fetch.bytes_max);
   auto entries = std::make_shared<Result<std::vector<Entry>>>(std::vector<Entry>{});
   ++reads_;
-  ports_.run(
+  env_.run(
       Pool::kRead,
       [plan = std::move(plan), entries]() -> Result<void> {
         *entries = plan->run();

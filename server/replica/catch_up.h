@@ -75,7 +75,7 @@ class CatchUp {
   using Supply = std::function<void(const raft::Fetch&, Result<std::vector<Entry>>)>;
 
   // References must outlive this object.
-  CatchUp(Ports& ports, storage::Log& log, const RecentEntries& recent, Supply supply);
+  CatchUp(Env& env, storage::Log& log, const RecentEntries& recent, Supply supply);
 
   void fetch(const raft::Fetch& fetch);
   // Tries the waiting fetches again.
@@ -86,7 +86,7 @@ class CatchUp {
  private:
   void read(const raft::Fetch& fetch);
 
-  Ports& ports_;
+  Env& env_;
   storage::Log& log_;
   const RecentEntries& recent_;
   Supply supply_;

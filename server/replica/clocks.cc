@@ -12,18 +12,18 @@
 
 namespace lignum::server {
 
-TimeUs AppendClock::stamp(const Now& now) {
+TimeUs AppendClock::timestamp(const Now& now) {
   last_ = std::max(now.wall_us, last_ + 1);
   return last_;
 }
 
-TimeUs AppendClock::stamp_at_least(const Now& now, TimeUs target) {
+TimeUs AppendClock::next_at_least(const Now& now, TimeUs target) {
   last_ = std::max({now.wall_us, target, last_ + 1});
   return last_;
 }
 
-void AppendClock::inherit(TimeUs stamp) {
-  last_ = std::max(last_, stamp);
+void AppendClock::advance_to(TimeUs timestamp) {
+  last_ = std::max(last_, timestamp);
   highest_.raise(last_);
 }
 
@@ -52,10 +52,10 @@ void ConfirmedClock::follow(Term term, std::optional<std::int64_t> confirmed_us,
   based_at_us_ = now.monotonic_us;
 }
 
-void ConfirmedClock::look_at_wall(const Now& now) {
+void ConfirmedClock::check_wall_clock(const Now& now) {
   const std::int64_t ahead = now.wall_us - at(now);
   const bool holds = wall_ && std::abs(ahead - wall_->ahead_us) <= tolerance_us();
-  if (!holds || now.wall_us < kWallLeastUs) {
+  if (!holds || now.wall_us < kWallMinUs) {
     wall_ = {.ahead_us = ahead, .since_us = now.monotonic_us};
   }
 }
@@ -65,13 +65,13 @@ std::optional<std::int64_t> ConfirmedClock::wall_ahead(const Now& now) const {
   return proven ? std::optional(wall_->ahead_us) : std::nullopt;
 }
 
-void ConfirmedClock::hear(ReplicaId from, std::optional<std::int64_t> wall_ahead_us,
-                          const Now& now) {
+void ConfirmedClock::observe(ReplicaId from, std::optional<std::int64_t> wall_ahead_us,
+                             const Now& now) {
   if (wall_ahead_us) {
-    heard_.insert_or_assign(from,
-                            Distance{.ahead_us = *wall_ahead_us, .since_us = now.monotonic_us});
+    peer_distances_.insert_or_assign(
+        from, Distance{.ahead_us = *wall_ahead_us, .since_us = now.monotonic_us});
   } else {
-    heard_.erase(from);
+    peer_distances_.erase(from);
   }
 }
 
@@ -79,10 +79,10 @@ std::optional<std::int64_t> ConfirmedClock::agreed_ahead(const raft::Membership&
                                                          ReplicaId self, const Now& now) const {
   const auto of = [&](const ReplicaId& voter) -> std::optional<std::int64_t> {
     if (voter == self) return wall_ahead(now);
-    const auto found = heard_.find(voter);
+    const auto found = peer_distances_.find(voter);
     // A voter that was silent for that long may have a different clock now.
     const bool known =
-        found != heard_.end() && now.monotonic_us - found->second.since_us < proof_us_;
+        found != peer_distances_.end() && now.monotonic_us - found->second.since_us < proof_us_;
     return known ? std::optional(found->second.ahead_us) : std::nullopt;
   };
   std::optional<std::int64_t> agreed;

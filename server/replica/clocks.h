@@ -22,12 +22,12 @@ namespace lignum::server {
 // continue but cannot push time ahead (rule F2).
 //
 // One per node, shared by its replicas. May be used from any thread.
-class HighestStamp {
+class MaxAppendTime {
  public:
-  void raise(TimeUs stamp) {
+  void raise(TimeUs timestamp) {
     TimeUs known = highest_.load(std::memory_order_relaxed);
-    while (known < stamp &&
-           !highest_.compare_exchange_weak(known, stamp, std::memory_order_relaxed)) {
+    while (known < timestamp &&
+           !highest_.compare_exchange_weak(known, timestamp, std::memory_order_relaxed)) {
     }
   }
   [[nodiscard]] TimeUs get() const { return highest_.load(std::memory_order_relaxed); }
@@ -50,26 +50,26 @@ class AppendClock {
   static constexpr std::int64_t kStepMaxUs = 500'000;
 
   // All stamps will be above `last`. `highest` belongs to the node and must outlive this object.
-  AppendClock(TimeUs last, HighestStamp& highest) : highest_(highest) { inherit(last); }
+  AppendClock(TimeUs last, MaxAppendTime& highest) : highest_(highest) { advance_to(last); }
 
   // Returns the stamp of the next entry.
-  [[nodiscard]] TimeUs stamp(const Now& now);
+  [[nodiscard]] TimeUs timestamp(const Now& now);
   // The same, but the stamp is at least `target`, so that closed time reaches it.
-  [[nodiscard]] TimeUs stamp_at_least(const Now& now, TimeUs target);
+  [[nodiscard]] TimeUs next_at_least(const Now& now, TimeUs target);
 
   // The log has an entry with this stamp, from any leader. Later stamps will be above it.
-  void inherit(TimeUs stamp);
+  void advance_to(TimeUs timestamp);
 
   // Returns by how many microseconds the wall clock stepped against the monotonic one since the
   // last call. Empty if that is at most kStepMaxUs.
   [[nodiscard]] std::optional<std::int64_t> observe(const Now& now);
   // Called at the start of a leadership: ignores clock steps before it.
-  void forget_seen() { seen_.reset(); }
+  void reset_step_detection() { seen_.reset(); }
 
   [[nodiscard]] TimeUs last() const { return last_; }
 
  private:
-  HighestStamp& highest_;
+  MaxAppendTime& highest_;
   TimeUs last_ = 0;
   std::optional<Now> seen_;
 };
@@ -91,7 +91,7 @@ class ConfirmedClock {
   // How long the distance of a wall clock must be stable before it counts as proven.
   static constexpr std::int64_t kProofUs = 3'600'000'000;
   // A wall clock that shows an earlier time is not set: 2023-01-01.
-  static constexpr TimeUs kWallLeastUs = 1'672'531'200'000'000;
+  static constexpr TimeUs kWallMinUs = 1'672'531'200'000'000;
 
   // Confirmed time starts at 0. `proof_us` is kProofUs, except in tests.
   ConfirmedClock(std::int64_t proof_us, const Now& now)
@@ -111,12 +111,12 @@ class ConfirmedClock {
   void follow(Term term, std::optional<std::int64_t> confirmed_us, const Now& now);
 
   // Checks whether the distance of the wall clock is stable. Called about once a second.
-  void look_at_wall(const Now& now);
+  void check_wall_clock(const Now& now);
   // Returns how far this node's wall clock is ahead of confirmed time. Empty if that is not proven.
   [[nodiscard]] std::optional<std::int64_t> wall_ahead(const Now& now) const;
   // Stores what another replica reports about its wall clock.
-  void hear(ReplicaId from, std::optional<std::int64_t> wall_ahead_us, const Now& now);
-  void forget_others() { heard_.clear(); }
+  void observe(ReplicaId from, std::optional<std::int64_t> wall_ahead_us, const Now& now);
+  void forget_others() { peer_distances_.clear(); }
   // Returns the largest distance that the wall clocks of a majority of the voters reach. Empty if
   // there is no majority.
   [[nodiscard]] std::optional<std::int64_t> agreed_ahead(const raft::Membership& members,
@@ -136,7 +136,7 @@ class ConfirmedClock {
   bool unbroken_ = false;
   std::optional<Term> followed_;
   std::optional<Distance> wall_;
-  std::map<ReplicaId, Distance> heard_;
+  std::map<ReplicaId, Distance> peer_distances_;
 };
 
 }  // namespace lignum::server

@@ -26,7 +26,7 @@ namespace {
 constexpr std::size_t kReserveBytes = 2048;
 
 // Bytes of a leader's entries in `message`; 0 for what needs no room in the log.
-std::size_t room_needed(const raft::Message& message) {
+std::size_t space_needed(const raft::Message& message) {
   const auto* const append = std::get_if<raft::AppendEntries>(&message.body);
   std::size_t bytes = 0;
   if (append == nullptr) return bytes;
@@ -36,28 +36,28 @@ std::size_t room_needed(const raft::Message& message) {
 
 }  // namespace
 
-LogRoom::LogRoom(const Parts& parts, Host& host)
-    : group_(parts.group),
-      ports_(parts.ports),
-      log_(parts.log),
-      upkeep_(parts.upkeep),
+DiskSpaceGuard::DiskSpaceGuard(const Deps& deps, Host& host)
+    : group_(deps.group),
+      env_(deps.env),
+      log_(deps.log),
+      housekeeper_(deps.housekeeper),
       host_(host) {}
 
-storage::Room LogRoom::room(std::size_t bytes, EntryUse use) {
-  storage::Room found = storage::Room::kPreparing;
-  if (upkeep_.behind(use)) {
-    host_.wake_by(upkeep_.urge());
+storage::SpaceStatus DiskSpaceGuard::space(std::size_t bytes, EntryUse use) {
+  storage::SpaceStatus found = storage::SpaceStatus::kPreparing;
+  if (housekeeper_.backlogged(use)) {
+    host_.wake_by(housekeeper_.force_checkpoint());
   } else {
     const std::size_t all = unstaged_bytes_ + bytes + kLogEntryWeight;
-    found = use == EntryUse::kTakesSpace ? log_.room(all) : log_.upkeep_room(all);
+    found = use == EntryUse::kTakesSpace ? log_.space(all) : log_.housekeeping_space(all);
   }
-  if (found == storage::Room::kReady) return found;
+  if (found == storage::SpaceStatus::kReady) return found;
   missed_ = bytes;
-  host_.on_room_missed();
+  host_.on_space_unavailable();
   return found;
 }
 
-Error LogRoom::error() const {
+Error DiskSpaceGuard::error() const {
   const auto& error = log_.prepare_error();
   const std::string why = error ? error->message() : std::string("no segment can be prepared");
   if (error && error->code() != Errc::kNoSpace) {
@@ -68,65 +68,66 @@ Error LogRoom::error() const {
           fmt::format("the disk is full: {}; trim or delete streams, or make room", why)};
 }
 
-bool LogRoom::awaited() {
+bool DiskSpaceGuard::awaited() {
   if (!missed_) return false;
   const std::uint64_t steps = log_.preparation_steps();
   const bool answered = std::exchange(preparation_steps_, steps) != steps;
   // (Where a checkpoint is waited for, that is no answer.)
-  if (answered && !upkeep_.behind(EntryUse::kTakesSpace)) host_.on_room_progress();
+  if (answered && !housekeeper_.backlogged(EntryUse::kTakesSpace)) host_.on_space_progress();
   // What came too late for one entry is there for the next.
-  const storage::Room found = room(*missed_);
-  const bool refused = found == storage::Room::kNoSpace || found == storage::Room::kFailed;
-  if (found == storage::Room::kReady || (refused && answered)) {
+  const storage::SpaceStatus found = space(*missed_);
+  const bool refused =
+      found == storage::SpaceStatus::kNoSpace || found == storage::SpaceStatus::kFailed;
+  if (found == storage::SpaceStatus::kReady || (refused && answered)) {
     missed_.reset();
     return false;
   }
   // A checkpoint that failed is tried again in a while.
-  return !upkeep_.behind(EntryUse::kTakesSpace) || upkeep_.checkpoints().busy();
+  return !housekeeper_.backlogged(EntryUse::kTakesSpace) || housekeeper_.checkpoints().busy();
 }
 
-void LogRoom::receive(raft::Message message) {
-  const std::size_t bytes = room_needed(message);
+void DiskSpaceGuard::receive(raft::Message message) {
+  const std::size_t bytes = space_needed(message);
   if (bytes == 0) return host_.step(std::move(message));
   if (buggify(Buggify::kServerEntriesDropped)) return;
   if (incoming_.empty()) {
-    switch (room(bytes)) {
-      case storage::Room::kReady:
+    switch (space(bytes)) {
+      case storage::SpaceStatus::kReady:
         return host_.step(std::move(message));
-      case storage::Room::kPreparing:
-        if (!upkeep_.stall()) break;
+      case storage::SpaceStatus::kPreparing:
+        if (!housekeeper_.stall()) break;
         [[fallthrough]];
-      case storage::Room::kNoSpace:
-      case storage::Room::kFailed:
+      case storage::SpaceStatus::kNoSpace:
+      case storage::SpaceStatus::kFailed:
         // What is left out is lost, as far as the leader can tell; it goes on trying.
-        if (keep_what_gives_space(message)) host_.step(std::move(message));
+        if (keep_reclaiming_entries(message)) host_.step(std::move(message));
         return;
     }
   }
   if (incoming_bytes_ + bytes > kIncomingBytesMax) return;
   incoming_bytes_ += bytes;
   incoming_.push_back(std::move(message));
-  host_.wake_by(ports_.now().monotonic_us + kIncomingPollUs);
+  host_.wake_by(env_.now().monotonic_us + kIncomingPollUs);
 }
 
-void LogRoom::receive_waiting() {
+void DiskSpaceGuard::receive_waiting() {
   while (!incoming_.empty()) {
-    const std::size_t bytes = room_needed(incoming_.front());
-    const storage::Room found = room(bytes);
-    if (found == storage::Room::kPreparing && !upkeep_.stall()) return;
+    const std::size_t bytes = space_needed(incoming_.front());
+    const storage::SpaceStatus found = space(bytes);
+    if (found == storage::SpaceStatus::kPreparing && !housekeeper_.stall()) return;
     raft::Message message = std::move(incoming_.front());
     incoming_.pop_front();
     incoming_bytes_ -= bytes;
-    if (found == storage::Room::kReady) host_.step(std::move(message));
+    if (found == storage::SpaceStatus::kReady) host_.step(std::move(message));
   }
 }
 
-void LogRoom::drop_waiting() {
+void DiskSpaceGuard::drop_waiting() {
   incoming_.clear();
   incoming_bytes_ = 0;
 }
 
-bool LogRoom::keep_what_gives_space(raft::Message& message) {
+bool DiskSpaceGuard::keep_reclaiming_entries(raft::Message& message) {
   std::vector<Entry>& entries = std::get<raft::AppendEntries>(message.body).entries;
   std::size_t bytes = 0;
   auto end = entries.begin();
@@ -135,37 +136,37 @@ bool LogRoom::keep_what_gives_space(raft::Message& message) {
     if (bytes + more > kReserveBytes) break;
     bytes += more;
   }
-  if (bytes == 0 || room(bytes, EntryUse::kGivesSpaceBack) != storage::Room::kReady) return false;
+  if (bytes == 0 || space(bytes, EntryUse::kFreesSpace) != storage::SpaceStatus::kReady)
+    return false;
   entries.erase(end, entries.end());
   return true;
 }
 
-void LogRoom::on_preparation() {
+void DiskSpaceGuard::on_preparation() {
   const auto& error = log_.prepare_error();
   if (!error) {
-    told_trouble_.reset();
-    ports_.report(Severity::kInfo,
-                  fmt::format("group {}: segments can be prepared again", group_.value()));
+    reported_error_.reset();
+    env_.report(Severity::kInfo,
+                fmt::format("group {}: segments can be prepared again", group_.value()));
     return;
   }
-  const std::int64_t now = ports_.now().monotonic_us;
+  const std::int64_t now = env_.now().monotonic_us;
   retry_preparation_at_ = now + kPrepareRetryUs;
   host_.wake_by(*retry_preparation_at_);
   // By its kind: figures and names of files are others every time.
   const bool full = error->code() == Errc::kNoSpace;
-  if (told_trouble_ && told_trouble_->code == error->code() &&
-      now < told_trouble_->at + kTroubleEveryUs) {
+  if (reported_error_ && reported_error_->code == error->code() &&
+      now < reported_error_->at + kErrorReportIntervalUs) {
     return;
   }
-  told_trouble_ = Told{.code = error->code(), .at = now};
-  ports_.report(
-      full ? Severity::kWarn : Severity::kError,
-      fmt::format("group {}: the next segment cannot be prepared, and is tried again every "
-                  "second; appends go on while the present one has room: {}",
-                  group_.value(), error->describe()));
+  reported_error_ = ReportedError{.code = error->code(), .at = now};
+  env_.report(full ? Severity::kWarn : Severity::kError,
+              fmt::format("group {}: the next segment cannot be prepared, and is tried again every "
+                          "second; appends go on while the present one has room: {}",
+                          group_.value(), error->describe()));
 }
 
-std::optional<std::int64_t> LogRoom::retry_preparation(const Now& now) {
+std::optional<std::int64_t> DiskSpaceGuard::retry_preparation(const Now& now) {
   if (!log_.prepare_error()) retry_preparation_at_.reset();
   if (retry_preparation_at_ && *retry_preparation_at_ <= now.monotonic_us) {
     // Before it is tried, which may end at once.

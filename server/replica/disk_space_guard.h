@@ -21,7 +21,7 @@ namespace lignum::server {
 // dropped, and the leader sends them again. A failed preparation is reported and repeated.
 //
 // A part of a replica; called from its lane.
-class LogRoom {
+class DiskSpaceGuard {
  public:
   // Limit for entries from the leader that wait while a segment is prepared. Further ones are
   // dropped; the leader sends them again.
@@ -31,7 +31,7 @@ class LogRoom {
   // Pause before a failed preparation of a segment is repeated.
   static constexpr std::int64_t kPrepareRetryUs = 1'000'000;
   // How often a lasting failure is reported again.
-  static constexpr std::int64_t kTroubleEveryUs = 60'000'000;
+  static constexpr std::int64_t kErrorReportIntervalUs = 60'000'000;
 
   // Implemented by the replica.
   class Host {
@@ -40,24 +40,24 @@ class LogRoom {
     // Passes a message to the core.
     virtual void step(raft::Message message) = 0;
     // An entry has found no room: a wait for the disk begins.
-    virtual void on_room_missed() = 0;
+    virtual void on_space_unavailable() = 0;
     // The disk has done a step towards room.
-    virtual void on_room_progress() = 0;
+    virtual void on_space_progress() = 0;
     virtual void wake_by(std::int64_t monotonic_us) = 0;
   };
 
   // The references must outlive this object.
-  struct Parts {
+  struct Deps {
     GroupId group;
-    Ports& ports;
+    Env& env;
     storage::Log& log;
-    Upkeep& upkeep;
+    Housekeeper& housekeeper;
   };
-  LogRoom(const Parts& parts, Host& host);
+  DiskSpaceGuard(const Deps& deps, Host& host);
 
   // Returns whether the log has room for another `bytes` of entries, in addition to the proposed
   // entries that are not staged yet.
-  [[nodiscard]] storage::Room room(std::size_t bytes, EntryUse use = EntryUse::kTakesSpace);
+  [[nodiscard]] storage::SpaceStatus space(std::size_t bytes, EntryUse use = EntryUse::kTakesSpace);
   void on_proposed(std::size_t bytes) { unstaged_bytes_ += bytes; }
   void on_staged() { unstaged_bytes_ = 0; }
   [[nodiscard]] std::size_t unstaged_bytes() const { return unstaged_bytes_; }
@@ -86,12 +86,12 @@ class LogRoom {
  private:
   // The log has no room for the entries of `message`. Keeps only the first ones if they free space
   // or are a new leader's no-op, and the reserve has room for them. Returns false if it has not.
-  bool keep_what_gives_space(raft::Message& message);
+  bool keep_reclaiming_entries(raft::Message& message);
 
   const GroupId group_;
-  Ports& ports_;
+  Env& env_;
   storage::Log& log_;
-  Upkeep& upkeep_;
+  Housekeeper& housekeeper_;
   Host& host_;
 
   // Bytes of the entries that are proposed and not staged.
@@ -104,11 +104,11 @@ class LogRoom {
   std::size_t incoming_bytes_ = 0;
 
   // The last reported reason why the log cannot grow.
-  struct Told {
+  struct ReportedError {
     Errc code;
     std::int64_t at;
   };
-  std::optional<Told> told_trouble_;
+  std::optional<ReportedError> reported_error_;
   std::optional<std::int64_t> retry_preparation_at_;
 };
 

@@ -13,7 +13,7 @@ namespace lignum::server {
 
 // The operations that a replica waits for. Each has its own limit, because quick flushes say
 // nothing about the duration of a checkpoint.
-enum class DiskWait : std::uint8_t { kFlush, kRead, kSnapshot, kRoom };
+enum class DiskWait : std::uint8_t { kFlush, kRead, kSnapshot, kDiskSpace };
 inline constexpr std::size_t kDiskWaits = 4;
 
 // How long one replica has waited for its disk, in ticks, for each kind of operation.
@@ -47,24 +47,24 @@ class DiskWaits {
 //
 // Owned by the host. May be called from any thread; two results that arrive at the same moment may
 // count as one.
-class DiskWatch {
+class DiskWatchdog {
  public:
   // The smallest and largest limit, in election timeouts. A loaded disk takes some tenths of a
   // second. A change of leadership takes less than two election timeouts, so a longer wait costs
   // more than it saves.
-  static constexpr raft::Ticks kPatienceMin = 2;
-  static constexpr raft::Ticks kPatienceMax = 8;
+  static constexpr raft::Ticks kLimitMin = 2;
+  static constexpr raft::Ticks kLimitMax = 8;
   // After this many operations in a row that took less than half the smallest limit, the limit
   // returns to the smallest one.
-  static constexpr std::uint32_t kQuickAnswers = 100;
+  static constexpr std::uint32_t kFastCompletions = 100;
 
-  explicit DiskWatch(raft::Ticks election_ticks);
+  explicit DiskWatchdog(raft::Ticks election_ticks);
 
-  [[nodiscard]] raft::Ticks patience_max() const { return kPatienceMax * election_ticks_; }
+  [[nodiscard]] raft::Ticks timeout_max() const { return kLimitMax * election_ticks_; }
   // Returns true if a replica with these waits has waited longer than the limit for some operation.
   [[nodiscard]] bool too_long(const DiskWaits& waits) const;
   // An operation has completed after `waited` ticks.
-  void on_answer(DiskWait what, raft::Ticks waited);
+  void on_completion(DiskWait what, raft::Ticks waited);
 
   // Called by a replica when too_long() becomes true, and when its disk works again.
   void begin_stuck() { ++stuck_; }
@@ -73,21 +73,21 @@ class DiskWatch {
 
   // The node's replica of group 0 is halted (away), or it is behind because it installs a snapshot
   // or waits for a stuck disk. Without a current catalogue the node refuses appends.
-  void set_catalogue_away(bool away) { catalogue_away_ = away; }
-  void set_catalogue_behind(bool behind) { catalogue_behind_ = behind; }
-  [[nodiscard]] bool without_catalogue() const { return catalogue_away_ || catalogue_behind_; }
+  void set_metadata_halted(bool away) { metadata_halted_ = away; }
+  void set_metadata_lagging(bool behind) { metadata_lagging_ = behind; }
+  [[nodiscard]] bool without_metadata() const { return metadata_halted_ || metadata_lagging_; }
 
  private:
   // The limit for one kind of operation, and the number of quick operations in a row.
-  struct Patience {
+  struct Timeout {
     std::atomic<raft::Ticks> ticks = 0;
     std::atomic<std::uint32_t> quick = 0;
   };
   const raft::Ticks election_ticks_;
-  std::array<Patience, kDiskWaits> patience_;
+  std::array<Timeout, kDiskWaits> timeouts_;
   std::atomic<std::uint32_t> stuck_ = 0;
-  std::atomic<bool> catalogue_away_ = false;
-  std::atomic<bool> catalogue_behind_ = false;
+  std::atomic<bool> metadata_halted_ = false;
+  std::atomic<bool> metadata_lagging_ = false;
 };
 
 }  // namespace lignum::server

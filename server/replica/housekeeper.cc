@@ -15,34 +15,34 @@
 
 namespace lignum::server {
 
-Upkeep::Upkeep(Parts parts)
-    : group_(parts.group),
-      ports_(parts.ports),
-      log_(parts.log),
-      machine_(parts.machine),
-      applied_(parts.applied),
-      checkpoints_(std::move(parts.checkpoints)),
-      pinned_(std::move(parts.pinned)),
-      ended_(std::move(parts.ended)) {}
+Housekeeper::Housekeeper(Deps deps)
+    : group_(deps.group),
+      env_(deps.env),
+      log_(deps.log),
+      machine_(deps.machine),
+      applied_(deps.applied),
+      checkpoints_(std::move(deps.checkpoints)),
+      pinned_(std::move(deps.pinned)),
+      ended_(std::move(deps.ended)) {}
 
-void Upkeep::applied(std::size_t bytes) {
+void Housekeeper::applied(std::size_t bytes) {
   bytes_since_checkpoint_ += bytes;
   bytes_unsaved_ += bytes;
 }
 
-void Upkeep::checkpoint_if_due() {
+void Housekeeper::checkpoint_if_due() {
   if (bytes_since_checkpoint_ >= kCheckpointLogBytes || buggify(Buggify::kServerCheckpointNow)) {
     begin_routine();
   }
 }
 
-bool Upkeep::behind(EntryUse use) const {
+bool Housekeeper::backlogged(EntryUse use) const {
   const std::size_t more = use == EntryUse::kTakesSpace ? 0 : kCheckpointLogBytes;
   return bytes_unsaved_ >= kCheckpointBacklogMax + more;
 }
 
-std::int64_t Upkeep::urge() {
-  const std::int64_t now = ports_.now().monotonic_us;
+std::int64_t Housekeeper::force_checkpoint() {
+  const std::int64_t now = env_.now().monotonic_us;
   if (now >= next_try_ && !checkpoints_->busy()) {
     next_try_ = now + kCheckpointRetryUs;
     begin_routine();
@@ -50,8 +50,8 @@ std::int64_t Upkeep::urge() {
   return next_try_ > now ? next_try_ : now + kCheckpointRetryUs;
 }
 
-std::optional<Error> Upkeep::stall() const {
-  if (!behind(EntryUse::kTakesSpace) || !error_) return std::nullopt;
+std::optional<Error> Housekeeper::stall() const {
+  if (!backlogged(EntryUse::kTakesSpace) || !error_) return std::nullopt;
   return Error(
       is_shortage(*error_) ? error_->code() : Errc::kUnavailable,
       fmt::format("group {}: {} MiB of log wait for a checkpoint, which cannot be written: "
@@ -59,30 +59,30 @@ std::optional<Error> Upkeep::stall() const {
                   group_.value(), bytes_unsaved_ >> 20U, error_->message()));
 }
 
-void Upkeep::checkpoint() {
-  if (!imaged()) begin(Checkpoints::Image::kNeeded);
+void Housekeeper::checkpoint() {
+  if (!snapshot_file_current()) begin(Checkpoints::SnapshotFile::kNeeded);
 }
 
-bool Upkeep::imaged() const {
-  return std::min(checkpoints_->durable_checkpoint(), checkpoints_->newest_image()) >=
+bool Housekeeper::snapshot_file_current() const {
+  return std::min(checkpoints_->durable_checkpoint(), checkpoints_->newest_snapshot_file()) >=
          applied_.id.index;
 }
 
-void Upkeep::begin_routine() {
+void Housekeeper::begin_routine() {
   if (checkpoints_->busy() || checkpoints_->durable_checkpoint() >= applied_.id.index) return;
-  const bool useful = checkpoints_without_image_ + 1 >= kCheckpointsPerImageMax ||
+  const bool useful = checkpoints_without_snapshot_file_ + 1 >= kCheckpointsPerSnapshotFileMax ||
                       log_.usage().wasteful_segments > 0;
-  begin(useful ? Checkpoints::Image::kNeeded : Checkpoints::Image::kNotNeeded);
+  begin(useful ? Checkpoints::SnapshotFile::kNeeded : Checkpoints::SnapshotFile::kNotNeeded);
 }
 
-void Upkeep::make_image() {
-  const std::int64_t now = ports_.now().monotonic_us;
+void Housekeeper::make_snapshot_file() {
+  const std::int64_t now = env_.now().monotonic_us;
   if (now < next_try_ || applied_.id.index == Index()) return;
   next_try_ = now + kCheckpointRetryUs;
-  begin(Checkpoints::Image::kNeeded);
+  begin(Checkpoints::SnapshotFile::kNeeded);
 }
 
-void Upkeep::restored() {
+void Housekeeper::restored() {
   held_ = false;
   bytes_since_checkpoint_ = 0;
   bytes_unsaved_ = 0;
@@ -91,41 +91,43 @@ void Upkeep::restored() {
   checkpoints_->restored(applied_.id.index);
 }
 
-void Upkeep::begin(Checkpoints::Image image) {
+void Housekeeper::begin(Checkpoints::SnapshotFile snapshot_file) {
   if (checkpoints_->busy() || halted_ || held_) return;
   bytes_since_checkpoint_ = 0;
   bytes_being_saved_ = bytes_unsaved_;
-  checkpoints_without_image_ =
-      image == Checkpoints::Image::kNeeded ? 0 : checkpoints_without_image_ + 1;
-  checkpoints_->begin(
-      applied_, machine_, image, [this, alive = lifetime_.flag()](const Result<void>& outcome) {
-        if (!*alive) return;
-        error_.reset();
-        if (outcome) {
-          bytes_unsaved_ -= bytes_being_saved_;
-        } else {
-          ports_.report(Severity::kWarn, fmt::format("group {}: no checkpoint: {}", group_.value(),
-                                                     outcome.error().describe()));
-          error_ = outcome.error();
-        }
-        clean();
-        ended_();
-      });
+  checkpoints_without_snapshot_file_ = snapshot_file == Checkpoints::SnapshotFile::kNeeded
+                                           ? 0
+                                           : checkpoints_without_snapshot_file_ + 1;
+  checkpoints_->begin(applied_, machine_, snapshot_file,
+                      [this, alive = lifetime_.flag()](const Result<void>& outcome) {
+                        if (!*alive) return;
+                        error_.reset();
+                        if (outcome) {
+                          bytes_unsaved_ -= bytes_being_saved_;
+                        } else {
+                          env_.report(Severity::kWarn,
+                                      fmt::format("group {}: no checkpoint: {}", group_.value(),
+                                                  outcome.error().describe()));
+                          error_ = outcome.error();
+                        }
+                        clean();
+                        ended_();
+                      });
 }
 
-void Upkeep::clean() {
+void Housekeeper::clean() {
   if (clean_job_ != nullptr || stopping_ || halted_ || held_) return;
-  const Index image = checkpoints_->durable_image();
-  clean_job_ = log_.take_clean(std::min(image, pinned_().value_or(image)));
+  const Index snapshot_file = checkpoints_->durable_snapshot_file();
+  clean_job_ = log_.take_clean(std::min(snapshot_file, pinned_().value_or(snapshot_file)));
   if (clean_job_ == nullptr) return;
-  ports_.run(
+  env_.run(
       Pool::kBackground, [job = clean_job_.get()] { return job->run(); },
       [this, alive = lifetime_.flag()](const Result<void>& outcome) {
         if (!*alive) return;
         log_.complete_clean(std::move(clean_job_), outcome.has_value());
         if (!outcome) {
-          ports_.report(Severity::kWarn, fmt::format("group {}: cleaning failed: {}",
-                                                     group_.value(), outcome.error().describe()));
+          env_.report(Severity::kWarn, fmt::format("group {}: cleaning failed: {}", group_.value(),
+                                                   outcome.error().describe()));
         } else {
           // What was freed may be the room that copies of other segments wanted.
           clean();

@@ -16,8 +16,8 @@
 namespace lignum::server {
 
 // Whether an entry takes disk space or frees some, sooner or later. Entries that free space are
-// still admitted if the disk is full (storage::Log::upkeep_room).
-enum class EntryUse : std::uint8_t { kTakesSpace, kGivesSpaceBack };
+// still admitted if the disk is full (storage::Log::housekeeping_space).
+enum class EntryUse : std::uint8_t { kTakesSpace, kFreesSpace };
 
 // Bytes added to the payload of an entry when log bytes are counted.
 inline constexpr std::size_t kLogEntryWeight = 192;
@@ -30,22 +30,22 @@ inline constexpr std::size_t kLogEntryWeight = 192;
 // bounded (rule D1): at the limit new entries must wait (behind()).
 //
 // Such a checkpoint has an image only if the log has segments to free, which needs two images above
-// them (rule D2), and after kCheckpointsPerImageMax without one.
-class Upkeep {
+// them (rule D2), and after kCheckpointsPerSnapshotFileMax without one.
+class Housekeeper {
  public:
   static constexpr std::size_t kCheckpointLogBytes = std::size_t{32} << 20;
   static constexpr std::size_t kCheckpointBacklogMax = 2 * kCheckpointLogBytes;
   // Bounds the log that is replayed if the state store is lost: 1 GiB.
-  static constexpr int kCheckpointsPerImageMax = 32;
+  static constexpr int kCheckpointsPerSnapshotFileMax = 32;
   static constexpr std::int64_t kCheckpointRetryUs = 1'000'000;
 
-  struct Parts {
+  struct Deps {
     GroupId group;
-    Ports& ports;
+    Env& env;
     storage::Log& log;
     StateMachine& machine;
     // The last entry applied to `machine`. Read at the start of each checkpoint.
-    const AppliedMark& applied;
+    const AppliedPosition& applied;
     std::unique_ptr<Checkpoints> checkpoints;
     // Returns the index above which entries must not be cleaned, because a follower that is
     // receiving a snapshot needs them next. Empty if there is none.
@@ -53,7 +53,7 @@ class Upkeep {
     // Called on the lane after each checkpoint or cleaning.
     std::function<void()> ended;
   };
-  explicit Upkeep(Parts parts);
+  explicit Housekeeper(Deps deps);
 
   // Counts applied bytes of log.
   void applied(std::size_t bytes);
@@ -62,9 +62,9 @@ class Upkeep {
   // Starts a checkpoint and an image, unless one is running or the state is imaged().
   void checkpoint();
   // The newest checkpoint and the newest image have everything that is applied.
-  [[nodiscard]] bool imaged() const;
+  [[nodiscard]] bool snapshot_file_current() const;
   // The same, even if nothing was applied, because there is no usable image.
-  void make_image();
+  void make_snapshot_file();
   // Starts nothing until restored(), because a snapshot is about to replace log and state.
   void hold() { held_ = true; }
   // The snapshot is installed. The state is that of `applied` and has its own image.
@@ -77,10 +77,10 @@ class Upkeep {
   void halt() { halted_ = true; }
 
   // True if so much log waits for a checkpoint that entries of this use must wait, too.
-  [[nodiscard]] bool behind(EntryUse use) const;
+  [[nodiscard]] bool backlogged(EntryUse use) const;
   // Starts a checkpoint, unless one is running or the last attempt was less than kCheckpointRetryUs
   // ago. Returns when to try again.
-  std::int64_t urge();
+  std::int64_t force_checkpoint();
   // If entries must wait (behind()) and the last checkpoint failed: its error, kNoSpace or
   // kUnavailable.
   [[nodiscard]] std::optional<Error> stall() const;
@@ -94,13 +94,13 @@ class Upkeep {
  private:
   // With an image if one is of use.
   void begin_routine();
-  void begin(Checkpoints::Image image);
+  void begin(Checkpoints::SnapshotFile snapshot_file);
 
   const GroupId group_;
-  Ports& ports_;
+  Env& env_;
   storage::Log& log_;
   StateMachine& machine_;
-  const AppliedMark& applied_;
+  const AppliedPosition& applied_;
   std::unique_ptr<Checkpoints> checkpoints_;
   std::function<std::optional<Index>()> pinned_;
   std::function<void()> ended_;
@@ -109,7 +109,7 @@ class Upkeep {
   std::size_t bytes_since_checkpoint_ = 0;
   std::size_t bytes_unsaved_ = 0;
   std::size_t bytes_being_saved_ = 0;
-  int checkpoints_without_image_ = 0;
+  int checkpoints_without_snapshot_file_ = 0;
   std::optional<Error> error_;
   std::int64_t next_try_ = 0;
   // Set while a cleaning is running.

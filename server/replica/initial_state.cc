@@ -74,29 +74,29 @@ Result<void> read_configs(storage::Log& log, Index applied, std::vector<raft::Co
 
 }  // namespace
 
-Result<raft::Boot> read_boot(storage::Log& log, const BootFacts& facts) {
+Result<raft::InitialState> read_boot(storage::Log& log, const BootInfo& info) {
   const Index first = log.first_index();
-  CHECK(first > Index(0) && facts.applied.index.next() >= first);
+  CHECK(first > Index(0) && info.applied.index.next() >= first);
   TRY_ASSIGN(base, id_at(log, Index(first.value() - 1)));
-  TRY_ASSIGN(applied, id_at(log, facts.applied.index));
-  if (applied != facts.applied) {
+  TRY_ASSIGN(applied, id_at(log, info.applied.index));
+  if (applied != info.applied) {
     return fail(
         Errc::kCorrupt,
         fmt::format("entry {} has term {} in the log, but the state was made by one of "
                     "term {}",
-                    applied.index.value(), applied.term.value(), facts.applied.term.value()));
+                    applied.index.value(), applied.term.value(), info.applied.term.value()));
   }
   TRY_ASSIGN(terms, term_runs(log, first));
-  raft::Boot boot{.self = facts.self,
-                  .group = facts.group,
-                  .hard_state = facts.hard_state,
-                  .base = base,
-                  // An empty log ends where it begins.
-                  .last = std::max(base, log.last()),
-                  .terms = std::move(terms),
-                  .commit = facts.applied.index,
-                  .configs = {facts.config}};
-  TRY(read_configs(log, facts.applied.index, boot.configs));
+  raft::InitialState boot{.self = info.self,
+                          .group = info.group,
+                          .hard_state = info.hard_state,
+                          .base = base,
+                          // An empty log ends where it begins.
+                          .last = std::max(base, log.last()),
+                          .terms = std::move(terms),
+                          .commit = info.applied.index,
+                          .configs = {info.config}};
+  TRY(read_configs(log, info.applied.index, boot.configs));
   return boot;
 }
 

@@ -17,7 +17,7 @@
 namespace lignum::server {
 
 // The facts that are known before the log is read.
-struct BootFacts {
+struct BootInfo {
   ReplicaId self;
   GroupIncarnation group;
   // Already raised to the term of the last entry.
@@ -30,6 +30,6 @@ struct BootFacts {
 
 // Fails with kCorrupt if the log cannot be read, or if its entry at the index of `applied` is a
 // different one.
-[[nodiscard]] Result<raft::Boot> read_boot(storage::Log& log, const BootFacts& facts);
+[[nodiscard]] Result<raft::InitialState> read_boot(storage::Log& log, const BootInfo& info);
 
 }  // namespace lignum::server

@@ -21,12 +21,12 @@
 
 namespace lignum::server {
 
-Leadership::Leadership(const Parts& parts, Host& host)
-    : group_(parts.group),
-      tick_us_(parts.tick_us),
-      ports_(parts.ports),
-      core_(parts.core),
-      disk_(parts.disk),
+Leadership::Leadership(const Deps& deps, Host& host)
+    : group_(deps.group),
+      tick_us_(deps.tick_us),
+      env_(deps.env),
+      core_(deps.core),
+      disk_(deps.disk),
       host_(host) {}
 
 // ---------------------------------------------------------------- handing over
@@ -34,14 +34,14 @@ Leadership::Leadership(const Parts& parts, Host& host)
 void Leadership::begin_hand_over() {
   if (core_.role() != raft::Role::kLeader || core_.alone()) return;
   hand_overs_tried_ = 0;
-  hand_over_until_ = ports_.now().monotonic_us + kHandOverUs;
+  hand_over_until_ = env_.now().monotonic_us + kHandOverUs;
   host_.wake_by(*hand_over_until_);
 }
 
 void Leadership::continue_hand_over() {
   if (!hand_over_until_) return;
-  if (ports_.now().monotonic_us >= *hand_over_until_) return end_hand_over();
-  if (core_.role() == raft::Role::kLeader && !core_.transferring()) give_away();
+  if (env_.now().monotonic_us >= *hand_over_until_) return end_hand_over();
+  if (core_.role() == raft::Role::kLeader && !core_.transferring()) transfer_to_next();
 }
 
 std::optional<ReplicaId> Leadership::successor() const {
@@ -58,7 +58,7 @@ std::optional<ReplicaId> Leadership::successor() const {
   return voters.at(hand_overs_tried_ % voters.size()).replica;
 }
 
-void Leadership::give_away() {
+void Leadership::transfer_to_next() {
   const auto to = successor();
   ++hand_overs_tried_;
   if (to && core_.transfer_leadership(*to)) host_.schedule_pump();
@@ -67,19 +67,19 @@ void Leadership::give_away() {
 // Rule F1. Where nobody takes over this one goes on: its stamps rise whatever the clock says.
 void Leadership::on_clock_step(std::int64_t by_us) {
   const bool others = successor().has_value();
-  ports_.report(Severity::kWarn, fmt::format("group {}: the wall clock stepped by {} ms; {}",
-                                             group_.value(), by_us / 1000,
-                                             others ? "another node is asked to lead the group"
-                                                    : "append times stay strictly rising"));
+  env_.report(Severity::kWarn, fmt::format("group {}: the wall clock stepped by {} ms; {}",
+                                           group_.value(), by_us / 1000,
+                                           others ? "another node is asked to lead the group"
+                                                  : "append times stay strictly rising"));
   if (!others || core_.transferring()) return;
   hand_overs_tried_ = 0;
-  give_away();
+  transfer_to_next();
 }
 
 // ---------------------------------------------------------------- a stuck disk
 
 // Appends and reads are taken once an entry of its own term is committed (thesis 6.4).
-bool Leadership::serves_somebody() const {
+bool Leadership::has_clients() const {
   return core_.role() != raft::Role::kLeader || core_.term_at(core_.commit()) == core_.term();
 }
 
@@ -87,21 +87,21 @@ bool Leadership::serves_somebody() const {
 // majority answers, this one only where its disk does, and another has stored all that was sent to
 // it, or more than this one. Where all disks are stuck it would only cost the reads that are still
 // served, if any.
-bool Leadership::others_go_on() const {
+bool Leadership::others_make_progress() const {
   const DiskWork work = host_.disk_work();
-  const bool refuses = group_ != kMetaGroup && disk_.without_catalogue();
-  const bool any_waits =
-      refuses || work.room || work.entries || work.snapshot || core_.last().index > core_.durable();
+  const bool refuses = group_ != kMetaGroup && disk_.without_metadata();
+  const bool any_waits = refuses || work.space || work.entries || work.snapshot ||
+                         core_.last().index > core_.durable();
   if (stuck_ && !any_waits) return false;
   const std::vector<raft::PeerStatus> peers = core_.peers();
   const raft::Membership& members = core_.membership();
-  const auto heard = raft::vote_result(members, [&](const ReplicaId& voter) {
+  const auto active_quorum = raft::vote_result(members, [&](const ReplicaId& voter) {
     if (voter == core_.self()) return std::optional<bool>(!disk_.stuck());
     const auto peer = std::ranges::find(peers, voter, &raft::PeerStatus::replica);
     return std::optional<bool>(peer != peers.end() && peer->recently_active);
   });
-  if (heard != raft::VoteResult::kWon) return false;
-  return !serves_somebody() || std::ranges::any_of(peers, [&](const raft::PeerStatus& peer) {
+  if (active_quorum != raft::VoteResult::kWon) return false;
+  return !has_clients() || std::ranges::any_of(peers, [&](const raft::PeerStatus& peer) {
     const bool stores = peer.match > core_.durable() || peer.next == peer.match.next();
     return members.is_voter(peer.replica) && stores;
   });
@@ -109,7 +109,7 @@ bool Leadership::others_go_on() const {
 
 void Leadership::count_wait(DiskWait what, bool waits) {
   if (waits) return waits_.count(what);
-  if (waits_.of(what) > 0) on_disk_answer(what);
+  if (waits_.of(what) > 0) on_disk_completion(what);
 }
 
 void Leadership::count_waits() {
@@ -122,12 +122,12 @@ void Leadership::count_waits() {
       group_ == kMetaGroup || (committed == core_.commit() && core_.last().index > committed);
   count_wait(DiskWait::kRead, work.entries && (stuck_ || stands));
   const std::uint64_t reads = work.snapshot_reads;
-  if (std::exchange(snapshot_reads_, reads) != reads) on_disk_answer(DiskWait::kSnapshot);
+  if (std::exchange(snapshot_reads_, reads) != reads) on_disk_completion(DiskWait::kSnapshot);
   count_wait(DiskWait::kSnapshot, work.snapshot && (stuck_ || stands));
-  count_wait(DiskWait::kRoom, host_.awaits_room());
+  count_wait(DiskWait::kDiskSpace, host_.awaits_space());
   if (disk_.too_long(waits_) && !std::exchange(stuck_, true)) {
     disk_.begin_stuck();
-    ports_.report(Severity::kWarn, stuck_text());
+    env_.report(Severity::kWarn, stuck_text());
   }
 }
 
@@ -135,22 +135,22 @@ void Leadership::watch_disk() {
   count_waits();
   if (group_ == kMetaGroup) {
     const bool entries_wait = stuck_ && core_.last().index > core_.durable();
-    disk_.set_catalogue_behind(host_.disk_work().restore || entries_wait);
+    disk_.set_metadata_lagging(host_.disk_work().restore || entries_wait);
   }
   const bool before = std::exchange(disk_was_stuck_, disk_.stuck());
   if (!disk_was_stuck_) {
-    if (before) core_.stand_again();
-    return watch_catalogue();
+    if (before) core_.resume_campaigning();
+    return watch_metadata();
   }
   if (!before) hand_overs_tried_ = 0;
   if (core_.alone()) return;
   // It would wait for its own vote, and then for its first entry.
-  if (core_.role() != raft::Role::kLeader) return core_.stand_back();
-  if (core_.transferring() || !others_go_on()) return;
-  if (hand_overs_tried_ < kStuckHandOversMax) return give_away();
+  if (core_.role() != raft::Role::kLeader) return core_.suspend_campaigning();
+  if (core_.transferring() || !others_make_progress()) return;
+  if (hand_overs_tried_ < kStuckHandOversMax) return transfer_to_next();
   // Whose own log waits serves nobody. Another leader may be the best there is: where all disks are
   // stuck, whoever is asked refuses.
-  if (stuck_) return core_.stand_back();
+  if (stuck_) return core_.suspend_campaigning();
   if (++not_taken_over_for_ < kStuckHandOverAgain) return;
   not_taken_over_for_ = 0;
   hand_overs_tried_ = 0;
@@ -158,24 +158,24 @@ void Leadership::watch_disk() {
 
 // It goes on to stand: a group may need its log, and serves reads meanwhile. Not at once: a repair
 // is mostly shorter, and where every catalogue is away each leader would pass the group on.
-void Leadership::watch_catalogue() {
+void Leadership::watch_metadata() {
   const bool leads = core_.role() == raft::Role::kLeader && group_ != kMetaGroup && !core_.alone();
-  if (!leads || !disk_.without_catalogue()) {
-    without_catalogue_ = 0;
-  } else if (++without_catalogue_ >= disk_.patience_max()) {
-    without_catalogue_ = 0;
-    if (!core_.transferring() && others_go_on()) give_away();
+  if (!leads || !disk_.without_metadata()) {
+    without_metadata_ = 0;
+  } else if (++without_metadata_ >= disk_.timeout_max()) {
+    without_metadata_ = 0;
+    if (!core_.transferring() && others_make_progress()) transfer_to_next();
   }
 }
 
-void Leadership::on_disk_answer(DiskWait what) {
+void Leadership::on_disk_completion(DiskWait what) {
   const raft::Ticks waited = waits_.end(what);
-  if (what == DiskWait::kFlush || waited > 0) disk_.on_answer(what, waited);
+  if (what == DiskWait::kFlush || waited > 0) disk_.on_completion(what, waited);
   if (!stuck_ || disk_.too_long(waits_)) return;
   stuck_ = false;
   disk_.end_stuck();
-  ports_.report(Severity::kInfo, fmt::format("group {}: the disk answers again, after {} ms",
-                                             group_.value(), waited * tick_us_ / 1000));
+  env_.report(Severity::kInfo, fmt::format("group {}: the disk answers again, after {} ms",
+                                           group_.value(), waited * tick_us_ / 1000));
 }
 
 std::string Leadership::stuck_text() const {
@@ -205,9 +205,9 @@ void Leadership::on_gone(NodeId node) {
   if (self == voters.end()) return;
   // One after the other, so that they do not split the votes. Who is first differs by group: the
   // groups of a node that ended spread over the others.
-  const auto place = static_cast<std::uint64_t>(self - voters.begin()) + group_.value();
-  campaign_at_ = ports_.now().monotonic_us + kSuccessorNoticeUs +
-                 static_cast<std::int64_t>(place % voters.size()) * kSuccessorPaceUs;
+  const auto pos = static_cast<std::uint64_t>(self - voters.begin()) + group_.value();
+  campaign_at_ = env_.now().monotonic_us + kSuccessorNoticeUs +
+                 static_cast<std::int64_t>(pos % voters.size()) * kSuccessorPaceUs;
   campaigns_left_ = kSuccessorCampaigns;
   host_.wake_by(*campaign_at_);
 }

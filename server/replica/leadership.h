@@ -47,7 +47,7 @@ class Leadership {
     bool snapshot = false;
     std::uint64_t snapshot_reads = 0;
     // An entry has found no room in the log.
-    bool room = false;
+    bool space = false;
     // This replica receives or installs a snapshot.
     bool restore = false;
   };
@@ -57,22 +57,22 @@ class Leadership {
    public:
     virtual ~Host() = default;
     [[nodiscard]] virtual DiskWork disk_work() const = 0;
-    // See LogRoom::awaited().
-    [[nodiscard]] virtual bool awaits_room() = 0;
+    // See DiskSpaceGuard::awaited().
+    [[nodiscard]] virtual bool awaits_space() = 0;
     // The core has been told something, so its output must be taken.
     virtual void schedule_pump() = 0;
     virtual void wake_by(std::int64_t monotonic_us) = 0;
   };
 
   // The references must outlive this object.
-  struct Parts {
+  struct Deps {
     GroupId group;
     std::int64_t tick_us = 0;
-    Ports& ports;
+    Env& env;
     raft::Core& core;
-    DiskWatch& disk;
+    DiskWatchdog& disk;
   };
-  Leadership(const Parts& parts, Host& host);
+  Leadership(const Deps& deps, Host& host);
   ~Leadership() { forget_disk(); }
   Leadership(const Leadership&) = delete;
   Leadership& operator=(const Leadership&) = delete;
@@ -94,7 +94,7 @@ class Leadership {
   // Called every tick. If the disk is stuck, a leader hands the group over and steps down if nobody
   // takes it. Other replicas do not campaign until the disk works again.
   void watch_disk();
-  void on_disk_answer(DiskWait what);
+  void on_disk_completion(DiskWait what);
   // This replica has waited too long for its disk. The operator was told.
   [[nodiscard]] bool stuck() const { return stuck_; }
   [[nodiscard]] std::string stuck_text() const;
@@ -111,20 +111,20 @@ class Leadership {
  private:
   [[nodiscard]] std::optional<ReplicaId> successor() const;
   // Asks the next candidate to take over.
-  void give_away();
-  [[nodiscard]] bool serves_somebody() const;
+  void transfer_to_next();
+  [[nodiscard]] bool has_clients() const;
   // A majority of the voters is active, and another voter stores what this disk cannot.
-  [[nodiscard]] bool others_go_on() const;
+  [[nodiscard]] bool others_make_progress() const;
   // Hands the group over if this node has no current catalogue and therefore refuses appends.
-  void watch_catalogue();
+  void watch_metadata();
   void count_waits();
   void count_wait(DiskWait what, bool waits);
 
   const GroupId group_;
   const std::int64_t tick_us_;
-  Ports& ports_;
+  Env& env_;
   raft::Core& core_;
-  DiskWatch& disk_;
+  DiskWatchdog& disk_;
   Host& host_;
 
   // Set while a stopping leader hands its group over: the time limit.
@@ -142,7 +142,7 @@ class Leadership {
   // Ticks since the last other voter failed to take over.
   raft::Ticks not_taken_over_for_ = 0;
   // Ticks for which this replica has led without a current catalogue.
-  raft::Ticks without_catalogue_ = 0;
+  raft::Ticks without_metadata_ = 0;
 
   // The leader whose process has ended, its term, and when to campaign because of that.
   std::optional<NodeId> ended_leader_;

@@ -24,7 +24,7 @@ namespace lignum::server {
 
 namespace {
 
-constexpr std::int64_t kMarkerDelayUs = std::int64_t{storage::kMarkerDelayMs} * 1000;
+constexpr std::int64_t kSyncMarkerDelayUs = std::int64_t{storage::kSyncMarkerDelayMs} * 1000;
 // A group without traffic for this long holds no prepared segment.
 constexpr std::int64_t kIdleUs = std::int64_t{10} * 1'000'000;
 // Before a flush is tried again that found no room, or no descriptor.
@@ -32,11 +32,11 @@ constexpr std::int64_t kRetryUs = 1'000'000;
 
 }  // namespace
 
-LogWriter::LogWriter(Parts parts, Events& events)
-    : group_(parts.group),
-      log_(parts.log),
-      ports_(parts.ports),
-      save_hard_state_(std::move(parts.save_hard_state)),
+LogWriter::LogWriter(Deps deps, Events& events)
+    : group_(deps.group),
+      log_(deps.log),
+      env_(deps.env),
+      save_hard_state_(std::move(deps.save_hard_state)),
       events_(events) {}
 
 void LogWriter::stage(raft::PersistOp operation, std::optional<Term> own) {
@@ -49,7 +49,7 @@ void LogWriter::stage(raft::PersistOp operation, std::optional<Term> own) {
 bool LogWriter::may_put(const raft::PersistOp& operation) const {
   if (restoring()) return false;
   if (!operation.truncate_after && !operation.restore) return true;
-  if (!flights_.empty() || !staged_.empty()) return false;
+  if (!flushes_.empty() || !staged_.empty()) return false;
   return !operation.restore || events_.may_restore();
 }
 
@@ -78,7 +78,7 @@ void LogWriter::put(Held held) {
 void LogWriter::cannot_truncate(const Error& error) {
   broken_ = true;
   if (error.code() == Errc::kCorrupt || is_shortage(error)) return events_.on_unreadable(error);
-  ports_.disk_failed(fmt::format("group {}: {}", group_.value(), error.describe()));
+  env_.disk_failed(fmt::format("group {}: {}", group_.value(), error.describe()));
   events_.on_disk_failed();
 }
 
@@ -88,7 +88,7 @@ void LogWriter::put_restore(Held held) {
       std::exchange(held.operation.hard_state, std::nullopt);
   held.operation.restore.reset();
   storage::FlushJob* const job = restore->job.get();
-  flights_.push_back(
+  flushes_.push_back(
       {.job = std::move(restore->job), .operations = {}, .restored = std::move(held)});
   const auto install = [job, restore]() -> Result<void> {
     TRY(restore->before());
@@ -96,7 +96,7 @@ void LogWriter::put_restore(Held held) {
     return restore->after();
   };
   auto passing = std::make_shared<std::optional<Error>>();
-  ports_.run(
+  env_.run(
       Pool::kFlush,
       [this, hard_state, install, passing]() -> Result<void> {
         if (hard_state) TRY(save_hard_state_(*hard_state));
@@ -108,14 +108,14 @@ void LogWriter::put_restore(Held held) {
       [this, alive = lifetime_.flag(), passing](const Result<void>& outcome) {
         if (!*alive) return;
         if (!*passing) return flushed(outcome);
-        begin_anew(**passing, "a snapshot cannot be installed");
+        require_reopen(**passing, "a snapshot cannot be installed");
       });
 }
 
 // As after a crash, the log on the disk is the old one or the new one: it is opened anew.
-void LogWriter::begin_anew(const Error& error, std::string_view what) {
+void LogWriter::require_reopen(const Error& error, std::string_view what) {
   broken_ = true;
-  flights_.clear();
+  flushes_.clear();
   events_.on_unreadable(Error(error.code(), fmt::format("{}: {}", what, error.message())));
 }
 
@@ -134,7 +134,7 @@ bool LogWriter::put_entry(Entry& entry, std::optional<Term> own) {
     return false;
   } else {
     // Nobody asked for room here: a segment has to be prepared all the same.
-    (void)log_.room(entry.payload.size());
+    (void)log_.space(entry.payload.size());
   }
   log_.append({&entry, 1});
   events_.on_staged(entry, log_.last_chain());
@@ -150,38 +150,38 @@ void LogWriter::put_held() {
 }
 
 void LogWriter::launch() {
-  if (broken_ || flights_.size() == storage::Log::kFlushesOutMax) return;
-  if (waiting_ > 0 || (!flights_.empty() && flights_.front().truncates)) return;
-  Flight flight{.job = log_.take_flush(), .operations = {}};
+  if (broken_ || flushes_.size() == storage::Log::kFlushesInFlightMax) return;
+  if (waiting_ > 0 || (!flushes_.empty() && flushes_.front().truncates)) return;
+  PendingFlush pending{.job = log_.take_flush(), .operations = {}};
   // What was staged with bytes leaves with them, or with the next flush.
-  if (flight.job == nullptr && (staged_.empty() || !flights_.empty())) return;
-  flight.operations = std::exchange(staged_, {});
-  marker_at_.reset();
+  if (pending.job == nullptr && (staged_.empty() || !flushes_.empty())) return;
+  pending.operations = std::exchange(staged_, {});
+  sync_marker_at_.reset();
   idle_at_.reset();
-  for (const raft::PersistOp& operation : flight.operations) {
-    if (operation.hard_state) flight.hard_state = operation.hard_state;
-    if (operation.truncate_after) flight.truncates = true;
+  for (const raft::PersistOp& operation : pending.operations) {
+    if (operation.hard_state) pending.hard_state = operation.hard_state;
+    if (operation.truncate_after) pending.truncates = true;
   }
-  flights_.push_back(std::move(flight));
-  if (flights_.back().job != nullptr || flights_.back().hard_state) {
-    flush(flights_.back());
+  flushes_.push_back(std::move(pending));
+  if (flushes_.back().job != nullptr || flushes_.back().hard_state) {
+    flush(flushes_.back());
     return;
   }
   // Operations without bytes: there is nothing to wait for.
-  ports_.post([this, alive = lifetime_.flag()] {
+  env_.post([this, alive = lifetime_.flag()] {
     if (*alive) flushed({});
   });
 }
 
-void LogWriter::flush(const Flight& flight) {
+void LogWriter::flush(const PendingFlush& pending) {
   // The job belongs to the writer and is touched by the worker only until `done` is posted; a
   // replica is destroyed after its pools.
   auto shortage = std::make_shared<std::optional<Error>>();
-  ports_.run(
+  env_.run(
       Pool::kFlush,
-      [this, hard_state = flight.hard_state, job = flight.job.get(), shortage,
-       held_up = held_up_]() -> Result<void> {
-        if (*held_up) {
+      [this, hard_state = pending.hard_state, job = pending.job.get(), shortage,
+       blocked = blocked_]() -> Result<void> {
+        if (*blocked) {
           *shortage = Error(Errc::kUnavailable, "the flush before it waits");
           return {};
         }
@@ -190,87 +190,86 @@ void LogWriter::flush(const Flight& flight) {
         auto outcome = job == nullptr ? Result<void>{} : job->run();
         if (outcome || !is_shortage(outcome.error())) return outcome;
         *shortage = outcome.error();
-        *held_up = true;
+        *blocked = true;
         return {};
       },
       [this, alive = lifetime_.flag(), shortage](const Result<void>& outcome) {
         if (!*alive) return;
         if (!*shortage) return flushed(outcome);
-        wait_for_enough(**shortage);
+        wait_for_resources(**shortage);
       });
 }
 
-void LogWriter::wait_for_enough(const Error& shortage) {
+void LogWriter::wait_for_resources(const Error& shortage) {
   if (++waiting_ == 1) {
-    ports_.report(
-        Severity::kWarn,
-        fmt::format("group {}: what is to be flushed has to wait, and is tried again every "
-                    "second: {}",
-                    group_.value(), shortage.describe()));
+    env_.report(Severity::kWarn,
+                fmt::format("group {}: what is to be flushed has to wait, and is tried again every "
+                            "second: {}",
+                            group_.value(), shortage.describe()));
   }
-  retry_at_ = ports_.now().monotonic_us + kRetryUs;
+  retry_at_ = env_.now().monotonic_us + kRetryUs;
   events_.wake_by(*retry_at_);
 }
 
 void LogWriter::flush_again() {
   retry_at_.reset();
   // The other one is still on its way back, and sets the timer again.
-  if (waiting_ < flights_.size()) return;
+  if (waiting_ < flushes_.size()) return;
   waiting_ = 0;
-  *held_up_ = false;
-  for (const Flight& flight : flights_) flush(flight);
+  *blocked_ = false;
+  for (const PendingFlush& pending : flushes_) flush(pending);
 }
 
 void LogWriter::flushed(const Result<void>& outcome) {
   if (!outcome) {
     // Nothing is known about the bytes concerned: no acknowledgement, no retry.
     broken_ = true;
-    ports_.disk_failed(fmt::format("group {}: {}", group_.value(), outcome.error().describe()));
+    env_.disk_failed(fmt::format("group {}: {}", group_.value(), outcome.error().describe()));
     events_.on_disk_failed();
     return;
   }
-  CHECK(!flights_.empty());
-  Flight flight = std::move(flights_.front());
-  flights_.pop_front();
-  if (flight.restored) {
-    log_.complete_restore(std::move(flight.job));
+  CHECK(!flushes_.empty());
+  PendingFlush pending = std::move(flushes_.front());
+  flushes_.pop_front();
+  if (pending.restored) {
+    log_.complete_restore(std::move(pending.job));
     events_.on_restored();
-    put(std::move(*flight.restored));
-  } else if (flight.job != nullptr) {
-    log_.complete_flush(std::move(flight.job));
+    put(std::move(*pending.restored));
+  } else if (pending.job != nullptr) {
+    log_.complete_flush(std::move(pending.job));
   }
-  for (raft::PersistOp& operation : flight.operations) {
+  for (raft::PersistOp& operation : pending.operations) {
     events_.on_persisted(std::move(operation));
   }
   put_held();
   events_.on_flushed();
-  if (flights_.empty() && !broken_) {
-    const std::int64_t now = ports_.now().monotonic_us;
-    marker_at_ = buggify(Buggify::kServerMarkerNow) ? now : now + kMarkerDelayUs;
+  if (flushes_.empty() && !broken_) {
+    const std::int64_t now = env_.now().monotonic_us;
+    sync_marker_at_ = buggify(Buggify::kServerMarkerNow) ? now : now + kSyncMarkerDelayUs;
     idle_at_ = now + kIdleUs;
-    events_.wake_by(*marker_at_);
+    events_.wake_by(*sync_marker_at_);
   }
 }
 
-bool LogWriter::write_marker() {
-  const bool idle = flights_.empty() && staged_.empty() && held_.empty();
-  if (broken_ || !idle || !log_.stage_marker()) return false;
+bool LogWriter::write_sync_marker() {
+  const bool idle = flushes_.empty() && staged_.empty() && held_.empty();
+  if (broken_ || !idle || !log_.stage_sync_marker()) return false;
   launch();
   return true;
 }
 
 std::optional<std::int64_t> LogWriter::on_timer(const Now& now) {
   if (retry_at_ && *retry_at_ <= now.monotonic_us) flush_again();
-  if (marker_at_ && *marker_at_ <= now.monotonic_us) {
-    marker_at_.reset();
-    write_marker();
+  if (sync_marker_at_ && *sync_marker_at_ <= now.monotonic_us) {
+    sync_marker_at_.reset();
+    write_sync_marker();
   }
   if (idle_at_ && *idle_at_ <= now.monotonic_us) {
     idle_at_.reset();
     log_.release_spare();
   }
   std::optional<std::int64_t> next;
-  for (const auto& at : {marker_at_, idle_at_, retry_at_}) {
+  for (const auto& at : {sync_marker_at_, idle_at_, retry_at_}) {
     if (at) next = next ? std::min(*next, *at) : *at;
   }
   return next;

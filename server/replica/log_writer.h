@@ -29,8 +29,8 @@ namespace lignum::server {
 //        └─ held: a truncation and all operations after it, until ──┘
 //           no flush is running
 //
-// At most Log::kFlushesOutMax flushes run at a time, and they complete in order. Operations staged
-// meanwhile share the next flush (group commit).
+// At most Log::kFlushesInFlightMax flushes run at a time, and they complete in order. Operations
+// staged meanwhile share the next flush (group commit).
 //
 // The installation of a snapshot (PersistOp.restore) is a flush of its own; no other flush runs at
 // the same time. When it is done, the new log replaces the old one, and the entries of the
@@ -79,16 +79,16 @@ class LogWriter {
     virtual void wake_by(std::int64_t monotonic_us) = 0;
   };
 
-  struct Parts {
+  struct Deps {
     GroupId group;
     storage::Log& log;
-    Ports& ports;
+    Env& env;
     // Makes a hard state durable. Called from a flush worker, one call at a time.
     std::function<Result<void>(const raft::HardState&)> save_hard_state;
   };
 
   // References must outlive this object.
-  LogWriter(Parts parts, Events& events);
+  LogWriter(Deps deps, Events& events);
 
   // Adds the next operation. `own` is the newest term in which this replica led. The writer fills
   // in the previous chain of entries of that term. All other entries must continue the log's chain
@@ -100,13 +100,13 @@ class LogWriter {
   void launch();
 
   // A flush is running.
-  [[nodiscard]] bool flushing() const { return !flights_.empty(); }
+  [[nodiscard]] bool flushing() const { return !flushes_.empty(); }
   // The running flush installs a snapshot. Its duration depends on the size of the snapshot.
   [[nodiscard]] bool restoring() const {
-    return !flights_.empty() && flights_.front().restored.has_value();
+    return !flushes_.empty() && flushes_.front().restored.has_value();
   }
   // Stages the marker of an idle log and starts its flush. Returns false if no marker is needed.
-  bool write_marker();
+  bool write_sync_marker();
 
   // Does the work that is due. Returns when there is more, in monotonic microseconds.
   std::optional<std::int64_t> on_timer(const Now& now);
@@ -117,7 +117,7 @@ class LogWriter {
     std::optional<Term> own;
   };
   // A running flush with its operations. Without a job it writes only a hard state.
-  struct Flight {
+  struct PendingFlush {
     std::unique_ptr<storage::FlushJob> job;
     std::vector<raft::PersistOp> operations;
     // If the flush installs a snapshot: the rest of that operation.
@@ -133,19 +133,19 @@ class LogWriter {
   void put(Held held);
   void put_restore(Held held);
   // The running flush found no room for `what`, so the log must be opened again.
-  void begin_anew(const Error& error, std::string_view what);
+  void require_reopen(const Error& error, std::string_view what);
   bool put_entry(Entry& entry, std::optional<Term> own);
   void put_held();
   // Runs a flight on the flush pool.
-  void flush(const Flight& flight);
+  void flush(const PendingFlush& pending);
   // A flush lacked disk space or descriptors, or follows one that did. Schedules the next attempt.
-  void wait_for_enough(const Error& shortage);
+  void wait_for_resources(const Error& shortage);
   void flush_again();
   void flushed(const Result<void>& outcome);
 
   const GroupId group_;
   storage::Log& log_;
-  Ports& ports_;
+  Env& env_;
   std::function<Result<void>(const raft::HardState&)> save_hard_state_;
   Events& events_;
   // Operations that wait until no flush is running. Bounded by the number of operations that the
@@ -153,14 +153,14 @@ class LogWriter {
   std::deque<Held> held_;
   // Operations for the next flush.
   std::vector<raft::PersistOp> staged_;
-  // Running flushes, in order; at most Log::kFlushesOutMax.
-  std::deque<Flight> flights_;
+  // Running flushes, in order; at most Log::kFlushesInFlightMax.
+  std::deque<PendingFlush> flushes_;
   // How many of them wait for another attempt, and when it is.
   std::size_t waiting_ = 0;
   std::optional<std::int64_t> retry_at_;
   // Set by the worker whose flush must wait, so that later flushes do not start.
-  std::shared_ptr<std::atomic<bool>> held_up_ = std::make_shared<std::atomic<bool>>(false);
-  std::optional<std::int64_t> marker_at_;
+  std::shared_ptr<std::atomic<bool>> blocked_ = std::make_shared<std::atomic<bool>>(false);
+  std::optional<std::int64_t> sync_marker_at_;
   std::optional<std::int64_t> idle_at_;
   // After a divergence or a failed write.
   bool broken_ = false;

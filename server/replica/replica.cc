@@ -51,16 +51,17 @@ namespace lignum::server {
 // ---------------------------------------------------------------- inputs
 
 void Replica::receive(net::PeerMessage received) {
-  if (quiet() || !damage_.empty() || received.incarnation != incarnation_) return;
-  hear_time(received);
+  if (quiet() || !corruption_.empty() || received.incarnation != incarnation_) return;
+  observe_time(received);
   if (auto* const message = std::get_if<raft::Message>(&received.body)) {
-    room_.receive(std::move(*message));
+    space_guard_.receive(std::move(*message));
   } else if (const auto* const entries = std::get_if<net::RepairRequest>(&received.body)) {
-    answers_.on_request(*entries);
-  } else if (const auto* const image = std::get_if<net::RepairImageRequest>(&received.body)) {
-    answers_.on_request(*image);
+    repair_source_.on_request(*entries);
+  } else if (const auto* const snapshot_file =
+                 std::get_if<net::RepairSnapshotFileRequest>(&received.body)) {
+    repair_source_.on_request(*snapshot_file);
   } else if (const auto* const leave = std::get_if<net::LeaveRequest>(&received.body)) {
-    answer_leave(*leave);
+    on_leave_request(*leave);
   } else if (auto* const pull = std::get_if<net::SnapshotPull>(&received.body)) {
     sender_.on_pull(std::move(*pull));
   } else {
@@ -81,28 +82,28 @@ Result<LogId> Replica::propose(Entry entry) { return propose_at_least(0, std::mo
 
 Result<LogId> Replica::propose_at_least(TimeUs time, Entry entry) {
   if (!admitting()) return std::unexpected(refusal());
-  const Now now = ports_.now();
+  const Now now = env_.now();
   if (const auto step = clock_.observe(now)) leadership_.on_clock_step(*step);
   // Every later stamp is above one that was given, though no entry took it.
   if (core_.transferring()) return fail(Errc::kNotLeader, "the leader hands its group over");
   // Inside of drain(), a change of members may still wait for its stamp (rule F1).
-  for (; stamped_ < core_.last().index; stamped_ = stamped_.next()) {
-    early_stamps_.push_back(clock_.stamp(now));
+  for (; timestamped_ < core_.last().index; timestamped_ = timestamped_.next()) {
+    early_append_times_.push_back(clock_.timestamp(now));
   }
-  entry.header.append_time = clock_.stamp_at_least(now, time);
-  const TimeUs stamp = entry.header.append_time;
+  entry.header.append_time = clock_.next_at_least(now, time);
+  const TimeUs timestamp = entry.header.append_time;
   const std::size_t bytes = entry.payload.size() + kLogEntryWeight;
   auto id = core_.propose(std::move(entry));
   if (id) {
-    last_proposed_ = stamp;
-    stamped_ = id->index;
-    room_.on_proposed(bytes);
+    last_proposed_ = timestamp;
+    timestamped_ = id->index;
+    space_guard_.on_proposed(bytes);
     schedule_pump();
   }
   return id;
 }
 
-TimeUs Replica::last_stamp() const {
+TimeUs Replica::last_append_time() const {
   const bool in_flight = core_.last().index > applied_.id.index;
   return in_flight ? std::max(last_proposed_, applied_.append_time) : applied_.append_time;
 }
@@ -116,7 +117,7 @@ Result<void> Replica::wait_for(LogId id, std::int64_t deadline_monotonic_us,
 }
 
 void Replica::confirm_read(std::int64_t deadline_monotonic_us, ReadWaiters::Callback callback) {
-  if (stopping_ || !damage_.empty()) return callback(std::unexpected(refusal()));
+  if (stopping_ || !corruption_.empty()) return callback(std::unexpected(refusal()));
   if (reads_.full() || buggify(Buggify::kServerReadsFull)) {
     return callback(fail(Errc::kOverloaded, "too many reads wait; retry"));
   }
@@ -140,7 +141,7 @@ void Replica::on_snapshot_ready(const net::SnapshotOffer& offer) {
 void Replica::schedule_pump() {
   if (pump_posted_) return;
   pump_posted_ = true;
-  ports_.post([this, alive = lifetime_.flag()] {
+  env_.post([this, alive = lifetime_.flag()] {
     if (!*alive) return;
     pump_posted_ = false;
     pump();
@@ -165,9 +166,9 @@ void Replica::drain() {
   while (core_.has_output()) {
     core_.take_output(output_);
     // A halted replica makes no promises any more.
-    if (damage_.empty()) execute(output_);
+    if (corruption_.empty()) execute(output_);
   }
-  room_.on_staged();
+  space_guard_.on_staged();
   draining_ = false;
 }
 
@@ -181,86 +182,87 @@ void Replica::execute(raft::Output& output) {
   }
   if (output.role_change) on_role_change(*output.role_change);
   if (output.persist) stage(std::move(*output.persist));
-  if (!damage_.empty()) return;
+  if (!corruption_.empty()) return;
   for (const raft::Fetch& fetch : output.fetch) catch_up_.fetch(fetch);
   for (const raft::SendSnapshot& each : output.send_snapshot) {
-    if (buggify(Buggify::kServerFreshImage)) upkeep_.checkpoint();
+    if (buggify(Buggify::kServerFreshSnapshotFile)) housekeeper_.checkpoint();
     sender_.want(each);
   }
-  for (raft::Message& message : output.send_now) send_or_keep(std::move(message));
-  for (const raft::ReadReady& read : output.reads) reads_.answer(read, applied_.id.index);
+  for (raft::Message& message : output.send_now) send_or_defer(std::move(message));
+  for (const raft::ReadState& read : output.reads) reads_.on_read_ready(read, applied_.id.index);
 }
 
 void Replica::stage(raft::PersistOp operation) {
   if (operation.restore) {
     receiver_.accept(operation.restore->id);
-    upkeep_.hold();
+    housekeeper_.hold();
   }
   for (Entry& entry : operation.append) {
     // The core knows no clock: its own no-op, for one, comes without a stamp.
-    TimeUs& stamp = entry.header.append_time;
+    TimeUs& timestamp = entry.header.append_time;
     const bool own = led_ == entry.header.term;
-    if (own && stamp == 0 && !early_stamps_.empty()) {
-      stamp = early_stamps_.front();
-      early_stamps_.erase(early_stamps_.begin());
+    if (own && timestamp == 0 && !early_append_times_.empty()) {
+      timestamp = early_append_times_.front();
+      early_append_times_.erase(early_append_times_.begin());
     }
-    if (own && stamp == 0) stamp = clock_.stamp(ports_.now());
-    if (own) stamped_ = std::max(stamped_, entry.header.index);
+    if (own && timestamp == 0) timestamp = clock_.timestamp(env_.now());
+    if (own) timestamped_ = std::max(timestamped_, entry.header.index);
     if (own && entry.header.kind == EntryKind::kMembership) {
       entry.header.payload_bytes = static_cast<std::uint32_t>(entry.payload.size());
       entry.header.payload_crc = crc32c(entry.payload.bytes());
     }
     // Whoever leads next stamps above everything that was here (rule F1).
-    clock_.inherit(stamp);
+    clock_.advance_to(timestamp);
   }
   writer_.stage(std::move(operation), led_);
 }
 
 void Replica::send(raft::Message message) {
   net::PeerMessage sent{.group = group_, .incarnation = incarnation_, .body = std::move(message)};
-  tell_time(sent);
-  ports_.send(std::move(sent));
+  attach_time(sent);
+  env_.send(std::move(sent));
 }
 
-void Replica::send_or_keep(raft::Message message) {
+void Replica::send_or_defer(raft::Message message) {
   const auto* const append = std::get_if<raft::AppendEntries>(&message.body);
   // Every node waits for the commits of the catalogue.
   if (append == nullptr || group_ == kMetaGroup) return send(std::move(message));
-  const auto kept = std::ranges::find(news_, message.to, &raft::Message::to);
+  const auto deferred = std::ranges::find(commit_updates_, message.to, &raft::Message::to);
   if (!append->entries.empty()) {
-    if (kept != news_.end()) news_.erase(kept);
+    if (deferred != commit_updates_.end()) commit_updates_.erase(deferred);
     send(std::move(message));
-  } else if (kept != news_.end()) {
-    *kept = std::move(message);
+  } else if (deferred != commit_updates_.end()) {
+    *deferred = std::move(message);
   } else {
-    if (news_.empty()) news_at_ = ports_.now().monotonic_us + kNewsDelayUs;
-    news_.push_back(std::move(message));
-    wake_by(news_at_);
+    if (commit_updates_.empty())
+      commit_updates_at_ = env_.now().monotonic_us + kCommitUpdateDelayUs;
+    commit_updates_.push_back(std::move(message));
+    wake_by(commit_updates_at_);
   }
 }
 
-std::optional<std::int64_t> Replica::send_news(const Now& now) {
-  if (quiet() || !damage_.empty()) news_.clear();
-  if (news_.empty()) return std::nullopt;
-  if (now.monotonic_us < news_at_) return news_at_;
-  for (raft::Message& message : std::exchange(news_, {})) send(std::move(message));
+std::optional<std::int64_t> Replica::send_commit_updates(const Now& now) {
+  if (quiet() || !corruption_.empty()) commit_updates_.clear();
+  if (commit_updates_.empty()) return std::nullopt;
+  if (now.monotonic_us < commit_updates_at_) return commit_updates_at_;
+  for (raft::Message& message : std::exchange(commit_updates_, {})) send(std::move(message));
   return std::nullopt;
 }
 
-void Replica::tell_time(net::PeerMessage& message) const {
-  message.highest_stamp = highest_stamp_.get();
-  const Now now = ports_.now();
+void Replica::attach_time(net::PeerMessage& message) const {
+  message.max_append_time = max_append_time_.get();
+  const Now now = env_.now();
   const bool leads = core_.role() == raft::Role::kLeader;
   if (leads && confirmed_clock_.unbroken()) message.confirmed_us = confirmed_clock_.at(now);
   message.wall_ahead_us = confirmed_clock_.wall_ahead(now);
 }
 
-void Replica::hear_time(const net::PeerMessage& message) {
-  highest_stamp_.raise(message.highest_stamp);
+void Replica::observe_time(const net::PeerMessage& message) {
+  max_append_time_.raise(message.max_append_time);
   const auto* const sent = std::get_if<raft::Message>(&message.body);
   if (sent == nullptr) return;
-  const Now now = ports_.now();
-  confirmed_clock_.hear(sent->from, message.wall_ahead_us, now);
+  const Now now = env_.now();
+  confirmed_clock_.observe(sent->from, message.wall_ahead_us, now);
   const Term term = raft::term_of(*sent);
   const bool of_leader = std::holds_alternative<raft::AppendEntries>(sent->body) ||
                          std::holds_alternative<raft::Heartbeat>(sent->body);
@@ -268,14 +270,14 @@ void Replica::hear_time(const net::PeerMessage& message) {
 }
 
 void Replica::supply(const raft::Fetch& fetch, Result<std::vector<Entry>> entries) {
-  if (!damage_.empty()) return;
+  if (!corruption_.empty()) return;
   // From memory it comes while draining.
   const bool read = !draining_;
-  if (read) leadership_.on_disk_answer(DiskWait::kRead);
+  if (read) leadership_.on_disk_completion(DiskWait::kRead);
   if (entries) {
     core_.supply(fetch, std::move(*entries));
   } else if (entries.error().code() == Errc::kTrimmed) {
-    core_.supply_failed(fetch);
+    core_.on_fetch_failed(fetch);
   } else {
     return halt_unreadable(entries.error());
   }
@@ -287,7 +289,7 @@ void Replica::on_staged(const Entry& entry, const Hash128& chain) { recent_.appe
 void Replica::on_truncated(Index last_kept) { recent_.truncate_after(last_kept); }
 
 void Replica::on_persisted(raft::PersistOp operation) {
-  if (!damage_.empty()) return;
+  if (!corruption_.empty()) return;
   for (raft::Message& message : operation.send_after_persist) send(std::move(message));
   core_.on_persisted(operation.token);
   core_.reuse(std::move(operation));
@@ -295,7 +297,7 @@ void Replica::on_persisted(raft::PersistOp operation) {
 }
 
 void Replica::on_flushed() {
-  leadership_.on_disk_answer(DiskWait::kFlush);
+  leadership_.on_disk_completion(DiskWait::kFlush);
   catch_up_.retry();
   pump();
 }
@@ -313,9 +315,9 @@ void Replica::on_role_change(const raft::RoleChange& change) {
   confirmed_clock_.forget_others();
   if (!leads) return;
   led_ = change.term;
-  stamped_ = Index();
-  early_stamps_.clear();
-  clock_.forget_seen();
+  timestamped_ = Index();
+  early_append_times_.clear();
+  clock_.reset_step_detection();
 }
 
 // ---------------------------------------------------------------- applying
@@ -324,7 +326,7 @@ void Replica::apply_committed() {
   // What follows a snapshot is applied to its state.
   if (receiver_.installing()) return;
   const Index target = std::min(core_.commit(), core_.durable());
-  while (applied_.id.index < target && damage_.empty()) {
+  while (applied_.id.index < target && corruption_.empty()) {
     const Index next = applied_.id.index.next();
     const RecentEntries::Item* const found = recent_.find(next);
     if (found == nullptr) {
@@ -339,13 +341,12 @@ void Replica::apply_committed() {
   const bool none = alone() || buggify(Buggify::kServerRecentForgotten);
   recent_.release(applied_.id.index, none ? 0 : kRecentBytes);
   const auto own_no_op = core_.leadership_start();
-  const bool opened =
-      own_no_op && applied_.id.index >= *own_no_op;
-  if (!admitting_ && opened && damage_.empty()) {
+  const bool opened = own_no_op && applied_.id.index >= *own_no_op;
+  if (!admitting_ && opened && corruption_.empty()) {
     admitting_ = true;
     owner_.on_admitting();
   }
-  upkeep_.checkpoint_if_due();
+  housekeeper_.checkpoint_if_due();
 }
 
 bool Replica::apply_one(const Entry& entry, const Hash128& chain) {
@@ -356,7 +357,7 @@ bool Replica::apply_one(const Entry& entry, const Hash128& chain) {
     return false;
   }
   applied_ = {.id = entry.header.id(), .append_time = entry.header.append_time, .chain = chain};
-  upkeep_.applied(entry.payload.size() + kLogEntryWeight);
+  housekeeper_.applied(entry.payload.size() + kLogEntryWeight);
   owner_.on_applied(entry);
   waiters_.applied(applied_.id);
   reads_.applied(applied_.id.index);
@@ -369,7 +370,7 @@ bool Replica::replay(Index to) {
     auto entries = plan->run();
     if (!entries && is_shortage(entries.error())) {
       apply_waits_ = true;
-      wake_by(ports_.now().monotonic_us + tick_us_);
+      wake_by(env_.now().monotonic_us + tick_us_);
       return false;
     }
     if (!entries) {
@@ -390,22 +391,22 @@ void Replica::on_restored() {
   recent_.clear();
   // What was applied is older than the log by now: stop() makes no checkpoint of it for as long as
   // something is being installed.
-  if (!damage_.empty()) return;
+  if (!corruption_.empty()) return;
   const auto installed = receiver_.finish(machine_);
   if (!installed) {
     return halt(fmt::format("the state that came with a snapshot cannot be read: {}",
                             installed.error().message()));
   }
   applied_ = *installed;
-  clock_.inherit(applied_.append_time);
-  upkeep_.restored();
-  ports_.report(Severity::kInfo, fmt::format("group {}: the snapshot up to entry {} is installed",
-                                             group_.value(), applied_.id.index.value()));
+  clock_.advance_to(applied_.append_time);
+  housekeeper_.restored();
+  env_.report(Severity::kInfo, fmt::format("group {}: the snapshot up to entry {} is installed",
+                                           group_.value(), applied_.id.index.value()));
   // First: whoever has waited looks at what the owner makes of the new state.
   owner_.on_restored();
-  waiters_.passed(applied_.id.index);
+  waiters_.skipped_to(applied_.id.index);
   reads_.applied(applied_.id.index);
-  upkeep_.checkpoint();
+  housekeeper_.checkpoint();
 }
 
 namespace {
@@ -418,91 +419,90 @@ constexpr std::int64_t kLeavePatienceUs = 5'000'000;
 
 // ---------------------------------------------------------------- start
 
-Replica::Replica(ReplicaParts parts, AppliedMark applied, StateMachine& machine, Ports& ports,
+Replica::Replica(ReplicaDeps deps, AppliedPosition applied, StateMachine& machine, Env& env,
                  ReplicaOwner& owner)
-    : group_(parts.group),
-      incarnation_(parts.boot.group),
-      tick_us_(parts.tick_us),
-      ports_(ports),
+    : group_(deps.group),
+      incarnation_(deps.boot.group),
+      tick_us_(deps.tick_us),
+      env_(env),
       owner_(owner),
-      machine_(machine, parts.boot.configs.front()),
-      log_(std::move(parts.log)),
-      core_(parts.raft, std::move(parts.boot)),
-      highest_stamp_(parts.highest_stamp),
-      clock_(std::max(log_->last_append_time(), applied.append_time), highest_stamp_),
-      confirmed_clock_(parts.clock_proof_us, ports_.now()),
+      machine_(machine, deps.boot.configs.front()),
+      log_(std::move(deps.log)),
+      core_(deps.raft, std::move(deps.boot)),
+      max_append_time_(deps.max_append_time),
+      clock_(std::max(log_->last_append_time(), applied.append_time), max_append_time_),
+      confirmed_clock_(deps.clock_proof_us, env_.now()),
       applied_(applied),
       writer_({.group = group_,
                .log = *log_,
-               .ports = ports_,
-               .save_hard_state = std::move(parts.save_hard_state)},
+               .env = env_,
+               .save_hard_state = std::move(deps.save_hard_state)},
               *this),
-      catch_up_(ports_, *log_, recent_,
+      catch_up_(env_, *log_, recent_,
                 [this](const raft::Fetch& fetch, Result<std::vector<Entry>> entries) {
                   supply(fetch, std::move(entries));
                 }),
-      upkeep_({.group = group_,
-               .ports = ports_,
-               .log = *log_,
-               .machine = machine_,
-               .applied = applied_,
-               .checkpoints = std::move(parts.checkpoints),
-               .pinned = [this] { return sender_.pinned(); },
-               .ended = [this] { on_upkeep_ended(); }}),
-      room_({.group = group_, .ports = ports_, .log = *log_, .upkeep = upkeep_}, *this),
-      leadership_({.group = group_,
-                   .tick_us = tick_us_,
-                   .ports = ports_,
-                   .core = core_,
-                   .disk = parts.disk},
-                  *this),
+      housekeeper_({.group = group_,
+                    .env = env_,
+                    .log = *log_,
+                    .machine = machine_,
+                    .applied = applied_,
+                    .checkpoints = std::move(deps.checkpoints),
+                    .pinned = [this] { return sender_.pinned(); },
+                    .ended = [this] { on_housekeeping_ended(); }}),
+      space_guard_({.group = group_, .env = env_, .log = *log_, .housekeeper = housekeeper_},
+                   *this),
+      leadership_(
+          {.group = group_, .tick_us = tick_us_, .env = env_, .core = core_, .disk = deps.disk},
+          *this),
       sender_({.group = group_,
                .incarnation = incarnation_,
-               .ports = ports_,
+               .env = env_,
                .log = *log_,
-               .checkpoints = upkeep_.checkpoints(),
-               .piece_bytes = parts.snapshot_piece_bytes,
-               .pace = parts.pace,
-               .need_image = [this] { upkeep_.make_image(); },
+               .checkpoints = housekeeper_.checkpoints(),
+               .chunk_bytes = deps.snapshot_chunk_bytes,
+               .pace = deps.pace,
+               .need_snapshot_file = [this] { housekeeper_.make_snapshot_file(); },
                .failed =
                    [this](const raft::SendSnapshot& request) {
                      core_.on_snapshot_sent(request, std::nullopt);
                    },
-               .damaged = [this](const Error& error) { halt_unreadable(error); }}),
+               .on_corruption = [this](const Error& error) { halt_unreadable(error); }}),
       receiver_({.group = group_,
                  .incarnation = incarnation_,
-                 .ports = ports_,
+                 .env = env_,
                  .log = *log_,
-                 .checkpoints = upkeep_.checkpoints(),
+                 .checkpoints = housekeeper_.checkpoints(),
                  .ready = [this](const net::SnapshotOffer& offer) { on_snapshot_ready(offer); }}),
-      answers_({.group = group_,
-                .incarnation = incarnation_,
-                .ports = ports_,
-                .log = *log_,
-                .images = upkeep_.checkpoints().images(),
-                .core = core_,
-                .piece_bytes = parts.snapshot_piece_bytes,
-                .confirm =
-                    [this](ReadWaiters::Callback callback) {
-                      confirm_read(ports_.now().monotonic_us + kRepairConfirmUs,
-                                   std::move(callback));
-                    },
-                .damaged = [this](const Error& error) { halt_unreadable(error); },
-                .need_image =
-                    [this](Index least) {
-                      const bool serves = !quiet() && damage_.empty();
-                      if (serves && applied_.id.index >= least) upkeep_.make_image();
-                    }}),
-      scrubber_({.ports = ports_,
+      repair_source_({.group = group_,
+                      .incarnation = incarnation_,
+                      .env = env_,
+                      .log = *log_,
+                      .snapshot_files = housekeeper_.checkpoints().snapshot_files(),
+                      .core = core_,
+                      .chunk_bytes = deps.snapshot_chunk_bytes,
+                      .confirm =
+                          [this](ReadWaiters::Callback callback) {
+                            confirm_read(env_.now().monotonic_us + kRepairConfirmUs,
+                                         std::move(callback));
+                          },
+                      .on_corruption = [this](const Error& error) { halt_unreadable(error); },
+                      .need_snapshot_file =
+                          [this](Index least) {
+                            const bool serves = !quiet() && corruption_.empty();
+                            if (serves && applied_.id.index >= least)
+                              housekeeper_.make_snapshot_file();
+                          }}),
+      scrubber_({.env = env_,
                  .log = *log_,
-                 .pace = parts.scrub,
-                 .damaged = [this](const Error& error) { halt_unreadable(error); }}),
-      mended_(parts.mended) {
+                 .pace = deps.scrub,
+                 .on_corruption = [this](const Error& error) { halt_unreadable(error); }}),
+      repaired_(deps.repaired) {
   CHECK(applied_.id.index <= log_->last().index);
   log_->on_preparation([this] {
-    if (!log_->prepare_error() || !names_lost()) room_.on_preparation();
+    if (!log_->prepare_error() || !directory_sync_failed()) space_guard_.on_preparation();
   });
-  ports_.on_wake([this, alive = lifetime_.flag()] {
+  env_.on_wake([this, alive = lifetime_.flag()] {
     if (*alive) on_timer();
   });
 }
@@ -519,37 +519,38 @@ void Replica::start() {
 void Replica::wake_by(std::int64_t monotonic_us) {
   if (armed_for_ && *armed_for_ <= monotonic_us) return;
   armed_for_ = monotonic_us;
-  ports_.wake_at(monotonic_us);
+  env_.wake_at(monotonic_us);
 }
 
 void Replica::count_time() {
   if (tick_at_ || !ticks()) return;
-  tick_at_ = next_tick(ports_.now().monotonic_us);
+  tick_at_ = next_tick(env_.now().monotonic_us);
   wake_by(*tick_at_);
 }
 
 void Replica::on_timer() {
-  const Now now = ports_.now();
+  const Now now = env_.now();
   armed_for_.reset();
-  if (names_lost()) return;
+  if (directory_sync_failed()) return;
   waiters_.expire(now.monotonic_us);
   reads_.expire(now.monotonic_us);
   if (tick_at_ && *tick_at_ <= now.monotonic_us) tick(now.monotonic_us);
-  room_.receive_waiting();
+  space_guard_.receive_waiting();
   if (std::exchange(apply_waits_, false)) schedule_pump();
-  const auto writer_wants = writer_.on_timer(now);
-  if (upkeep_.behind(EntryUse::kTakesSpace) && !stopping_) wake_by(upkeep_.urge());
-  const auto preparation_wants =
-      stopping_ || halted() ? std::nullopt : room_.retry_preparation(now);
-  const auto news_wants = send_news(now);
-  const auto owner_wants = owner_.on_timer(now);
-  const auto successor_wants = leadership_.on_timer(now);
+  const auto writer_wake_at = writer_.on_timer(now);
+  if (housekeeper_.backlogged(EntryUse::kTakesSpace) && !stopping_)
+    wake_by(housekeeper_.force_checkpoint());
+  const auto preparation_wake_at =
+      stopping_ || halted() ? std::nullopt : space_guard_.retry_preparation(now);
+  const auto commit_updates_wake_at = send_commit_updates(now);
+  const auto owner_wake_at = owner_.on_timer(now);
+  const auto successor_wake_at = leadership_.on_timer(now);
   for (const auto& deadline :
-       {waiters_.earliest_deadline(), reads_.earliest_deadline(), tick_at_, writer_wants,
-        preparation_wants, news_wants, owner_wants, successor_wants}) {
+       {waiters_.earliest_deadline(), reads_.earliest_deadline(), tick_at_, writer_wake_at,
+        preparation_wake_at, commit_updates_wake_at, owner_wake_at, successor_wake_at}) {
     if (deadline) wake_by(*deadline);
   }
-  if (room_.waiting()) wake_by(now.monotonic_us + LogRoom::kIncomingPollUs);
+  if (space_guard_.waiting()) wake_by(now.monotonic_us + DiskSpaceGuard::kIncomingPollUs);
 }
 
 std::int64_t Replica::next_tick(std::int64_t now) const {
@@ -572,7 +573,7 @@ void Replica::tick(std::int64_t now) {
   receiver_.tick(core_.commit());
   catch_up_.retry();
   drain();
-  answers_.tick();
+  repair_source_.tick();
   scrubber_.tick(now);
   schedule_pump();
 }
@@ -582,7 +583,7 @@ Leadership::DiskWork Replica::disk_work() const {
           .entries = catch_up_.reading(),
           .snapshot = sender_.reading(),
           .snapshot_reads = sender_.reads_done(),
-          .room = room_.missed(),
+          .space = space_guard_.missed(),
           .restore = receiver_.installing() || receiver_.receiving()};
 }
 
@@ -590,7 +591,7 @@ Leadership::DiskWork Replica::disk_work() const {
 
 Result<LogId> Replica::change_membership(std::span<const raft::MemberChange> changes) {
   if (!admitting()) return std::unexpected(refusal());
-  if (room(kMembershipBytes, EntryUse::kGivesSpaceBack) != storage::Room::kReady) {
+  if (space(kMembershipBytes, EntryUse::kFreesSpace) != storage::SpaceStatus::kReady) {
     return fail(Errc::kUnavailable, "the log has no room for a change of members; retry");
   }
   auto id = core_.change_membership(changes);
@@ -614,21 +615,21 @@ std::optional<NodeId> Replica::other_leader() const {
   return leader->node;
 }
 
-void Replica::answer_leave(const net::LeaveRequest& request) {
-  const auto answer = [this, request](const Result<void>& current) {
+void Replica::on_leave_request(const net::LeaveRequest& request) {
+  const auto on_read_ready = [this, request](const Result<void>& current) {
     const raft::Membership& committed = machine_.config().membership;
     if (!current || committed.joint() || committed.contains(request.from)) return;
     if (core_.membership().contains(request.from)) return;
-    ports_.send({.group = group_,
-                 .incarnation = incarnation_,
-                 .body = net::LeaveReply{
-                     .from = core_.self(), .to = request.from, .nonce = request.nonce}});
+    env_.send({.group = group_,
+               .incarnation = incarnation_,
+               .body = net::LeaveReply{
+                   .from = core_.self(), .to = request.from, .nonce = request.nonce}});
   };
-  if (admitting()) confirm_read(ports_.now().monotonic_us + kLeavePatienceUs, answer);
+  if (admitting()) confirm_read(env_.now().monotonic_us + kLeavePatienceUs, on_read_ready);
 }
 
 void Replica::unreachable(NodeId node) {
-  if (quiet() || !damage_.empty()) return;
+  if (quiet() || !corruption_.empty()) return;
   for (const ReplicaId& member : core_.membership().members()) {
     if (member.node == node) core_.on_unreachable(member);
   }
@@ -636,7 +637,7 @@ void Replica::unreachable(NodeId node) {
 }
 
 void Replica::gone(NodeId node) {
-  if (!quiet() && damage_.empty()) leadership_.on_gone(node);
+  if (!quiet() && corruption_.empty()) leadership_.on_gone(node);
 }
 
 // ---------------------------------------------------------------- trouble
@@ -656,15 +657,15 @@ std::string quorum_text(const raft::Membership& members) {
 }  // namespace
 
 Error Replica::refusal() const {
-  if (!damage_.empty()) {
+  if (!corruption_.empty()) {
     return halted_error({.node = core_.self().node,
                          .group = group_,
-                         .damage = damage_,
+                         .corruption = corruption_,
                          .alone = alone(),
                          .readable = true});
   }
   if (stopping_) return {Errc::kShuttingDown, "the node is shutting down"};
-  if (core_.left_behind()) return {Errc::kNotLeader, left_behind_text()};
+  if (core_.missed_recovery()) return {Errc::kNotLeader, left_behind_text()};
   const auto leader = core_.leader();
   if (!leader) {
     return {Errc::kNotLeader, fmt::format("group {} has no leader yet{}", group_.value(),
@@ -698,14 +699,14 @@ std::string Replica::left_behind_text() const {
 void Replica::note_left_behind() {
   // (A replica that is new to the group has nothing to be left behind with.)
   std::optional<bool> now;
-  if (core_.left_behind() && !core_.membership().voters.empty()) now = core_.knows_recovery();
-  const auto told = std::exchange(told_left_behind_, now);
-  if (now && now != told) ports_.report(Severity::kWarn, left_behind_text());
+  if (core_.missed_recovery() && !core_.membership().voters.empty()) now = core_.knows_recovery();
+  const auto last_reported = std::exchange(reported_left_behind_, now);
+  if (now && now != last_reported) env_.report(Severity::kWarn, left_behind_text());
 }
 
 ReplicaStatus Replica::status() const {
-  const auto stall = upkeep_.stall();
-  const auto& trouble = stall ? stall : log_->prepare_error();
+  const auto stall = housekeeper_.stall();
+  const auto& error = stall ? stall : log_->prepare_error();
   return {.role = core_.role(),
           .term = core_.term(),
           .leader = core_.leader(),
@@ -717,19 +718,19 @@ ReplicaStatus Replica::status() const {
           .log_last = log_->last().index,
           .received = receiver_.received(),
           .usage = log_->usage(),
-          .damage = damage_,
-          .trouble = core_.left_behind()   ? left_behind_text()
-                     : trouble             ? trouble->describe()
-                     : leadership_.stuck() ? leadership_.stuck_text()
+          .corruption = corruption_,
+          .error = core_.missed_recovery() ? left_behind_text()
+                   : error                 ? error->describe()
+                   : leadership_.stuck()   ? leadership_.stuck_text()
                                            : std::string()};
 }
 
-bool Replica::names_lost() {
+bool Replica::directory_sync_failed() {
   auto error = log_->sync_error();
-  if (!error) error = upkeep_.checkpoints().images().sync_error();
+  if (!error) error = housekeeper_.checkpoints().snapshot_files().sync_error();
   if (!error) return false;
-  ports_.disk_failed(fmt::format("group {}: {}", group_.value(), error->describe()));
-  if (damage_.empty()) on_disk_failed();
+  env_.disk_failed(fmt::format("group {}: {}", group_.value(), error->describe()));
+  if (corruption_.empty()) on_disk_failed();
   return true;
 }
 
@@ -738,33 +739,33 @@ void Replica::on_divergence(std::string what) { halt(std::move(what)); }
 void Replica::on_disk_failed() { halt("a write or sync of live data failed"); }
 
 void Replica::halt_unreadable(const Error& error) {
-  if (!damage_.empty()) return;
-  log_damaged_ = true;
+  if (!corruption_.empty()) return;
+  log_corrupt_ = true;
   halt(error.message());
 }
 
 void Replica::on_unreadable(const Error& error) {
-  if (names_lost()) return;
+  if (directory_sync_failed()) return;
   halt_unreadable(error);
   // It may have halted before, and waited for the writer.
   advance_stop();
 }
 
 void Replica::halt(std::string why) {
-  if (!damage_.empty()) return;
-  damage_ = std::move(why);
-  ports_.report(Severity::kError, fmt::format("group {} halts: {}", group_.value(), damage_));
-  core_.on_damaged(applied_.id.index.next());
+  if (!corruption_.empty()) return;
+  corruption_ = std::move(why);
+  env_.report(Severity::kError, fmt::format("group {} halts: {}", group_.value(), corruption_));
+  core_.on_corrupt(applied_.id.index.next());
   leadership_.forget_disk();
-  room_.drop_waiting();
+  space_guard_.drop_waiting();
   sender_.clear();
   receiver_.stop();
   // What was applied is sound where only the log is not: the checkpoint of stop() spares the repair
   // what lies below it.
-  if (log_damaged_ && !alone()) {
-    upkeep_.stop();
+  if (log_corrupt_ && !alone()) {
+    housekeeper_.stop();
   } else {
-    upkeep_.halt();
+    housekeeper_.halt();
   }
   if (std::exchange(admitting_, false)) owner_.on_leadership_lost();
   waiters_.fail_all();
@@ -780,7 +781,7 @@ void Replica::stop(Task done) {
   CHECK(!stopping_);
   stopping_ = true;
   stopped_ = std::move(done);
-  if (damage_.empty()) leadership_.begin_hand_over();
+  if (corruption_.empty()) leadership_.begin_hand_over();
   if (!leadership_.handing_over()) return go_quiet();
   continue_hand_over();
   pump();
@@ -790,60 +791,61 @@ void Replica::stop(Task done) {
 void Replica::continue_hand_over() {
   if (!leadership_.handing_over()) return;
   const bool given = other_leader().has_value() && waiters_.empty();
-  if (given || !damage_.empty()) leadership_.end_hand_over();
+  if (given || !corruption_.empty()) leadership_.end_hand_over();
   leadership_.continue_hand_over();
   if (!leadership_.handing_over()) go_quiet();
 }
 
 void Replica::go_quiet() {
-  room_.drop_waiting();
+  space_guard_.drop_waiting();
   sender_.clear();
   receiver_.stop();
-  upkeep_.stop();
+  housekeeper_.stop();
   pump();
 }
 
-void Replica::on_upkeep_ended() {
-  if (upkeep_.behind(EntryUse::kTakesSpace)) leadership_.on_disk_answer(DiskWait::kRoom);
+void Replica::on_housekeeping_ended() {
+  if (housekeeper_.backlogged(EntryUse::kTakesSpace))
+    leadership_.on_disk_completion(DiskWait::kDiskSpace);
   const Index before_first(log_->first_index().value() - 1);
-  if (before_first > core_.base().index && damage_.empty()) {
+  if (before_first > core_.base().index && corruption_.empty()) {
     if (const auto base = log_->id_at(before_first)) core_.on_compacted(*base);
   }
-  if (!names_lost()) writer_.retry();
+  if (!directory_sync_failed()) writer_.retry();
   advance_stop();
 }
 
 void Replica::advance_stop() {
-  if (!quiet() || !stopped_ || writer_.flushing() || upkeep_.busy() || pump_posted_) return;
-  const bool sound = damage_.empty();
+  if (!quiet() || !stopped_ || writer_.flushing() || housekeeper_.busy() || pump_posted_) return;
+  const bool intact = corruption_.empty();
   // It waited for the upkeep that was out.
-  if (sound && receiver_.installing()) return;
-  const bool state_sound = sound || (log_damaged_ && !alone() && !receiver_.installing());
-  if (state_sound && !upkeep_.failed() &&
-      applied_.id.index > upkeep_.checkpoints().durable_checkpoint()) {
-    upkeep_.checkpoint();
+  if (intact && receiver_.installing()) return;
+  const bool state_intact = intact || (log_corrupt_ && !alone() && !receiver_.installing());
+  if (state_intact && !housekeeper_.failed() &&
+      applied_.id.index > housekeeper_.checkpoints().durable_checkpoint()) {
+    housekeeper_.checkpoint();
     return;
   }
-  if (sound && writer_.write_marker()) return;
+  if (intact && writer_.write_sync_marker()) return;
   waiters_.fail_all();
   reads_.fail_all(refusal());
   // The owner may now close, repair or delete the files, so no further checkpoint may start.
-  upkeep_.halt();
-  ports_.post(std::exchange(stopped_, nullptr));
+  housekeeper_.halt();
+  env_.post(std::exchange(stopped_, nullptr));
 }
 
 void Replica::retire() {
-  CHECK(!upkeep_.busy());
+  CHECK(!housekeeper_.busy());
   log_.reset();
   machine_.reset();
 }
 
-OpenWork Replica::open_work() const {
+PendingCounts Replica::pending_counts() const {
   const raft::CoreLoad load = core_.load();
   return {.entries_awaited = waiters_.size(),
           .reads_unconfirmed = reads_.size() + load.reads,
-          .incoming_bytes = room_.incoming_bytes(),
-          .uncommitted_bytes = load.uncommitted_bytes + room_.unstaged_bytes(),
+          .incoming_bytes = space_guard_.incoming_bytes(),
+          .uncommitted_bytes = load.uncommitted_bytes + space_guard_.unstaged_bytes(),
           .unanswered_bytes = load.inflight_bytes};
 }
 

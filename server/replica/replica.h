@@ -63,10 +63,10 @@ class ReplicaOwner {
 };
 
 // What a replica is made of.
-struct ReplicaParts {
+struct ReplicaDeps {
   GroupId group;
   // The result of read_boot() (initial_state.h).
-  raft::Boot boot;
+  raft::InitialState boot;
   std::unique_ptr<storage::Log> log;
   // Makes a hard state durable. Called from a flush worker.
   std::function<Result<void>(const raft::HardState&)> save_hard_state;
@@ -74,18 +74,18 @@ struct ReplicaParts {
   raft::Options raft;
   // Length of a tick of the core.
   std::int64_t tick_us = 50'000;
-  // Size of one piece of a snapshot, at most net::kSnapshotPieceBytes.
-  std::size_t snapshot_piece_bytes = net::kSnapshotPieceBytes;
+  // Size of one piece of a snapshot, at most net::kSnapshotChunkBytes.
+  std::size_t snapshot_chunk_bytes = net::kSnapshotChunkBytes;
   // Shared by the replicas of a node. They must outlive the replica.
-  TransferPace& pace;
-  DiskWatch& disk;
-  HighestStamp& highest_stamp;
+  TransferRateLimiter& pace;
+  DiskWatchdog& disk;
+  MaxAppendTime& max_append_time;
   // See ConfirmedClock.
   std::int64_t clock_proof_us = ConfirmedClock::kProofUs;
   // The log was repaired. It may lack records that other replicas had already deleted after a trim,
   // although this replica's state does not contain that trim yet.
-  bool mended = false;
-  ScrubPace scrub;
+  bool repaired = false;
+  ScrubRate scrub;
 };
 
 struct ReplicaStatus {
@@ -101,9 +101,9 @@ struct ReplicaStatus {
   // As SnapshotReceiver::received().
   Index received;
   storage::Log::Usage usage;
-  std::string damage;  // empty if there is none
+  std::string corruption;  // empty if there is none
   // Why the log cannot grow now, or that the disk is stuck. Empty if neither is true.
-  std::string trouble;
+  std::string error;
 };
 
 // One node's replica of a group. It connects the Raft core, the log and the state machine, and
@@ -119,8 +119,8 @@ struct ReplicaStatus {
 //     flushed ─ on_persisted ─ commit ─ apply ─ waiters
 //
 // This class holds that path (replica.cc), and the replica's life from start to stop or halt
-// (replica.cc). Everything else is a part with a header of its own: LogRoom, Leadership,
-// Upkeep, SnapshotSender, SnapshotReceiver, RepairAnswers and LogScrubber.
+// (replica.cc). Everything else is a part with a header of its own: DiskSpaceGuard, Leadership,
+// Upkeep, SnapshotSender, SnapshotReceiver, RepairSource and LogScrubber.
 //
 // An entry is applied and acknowledged only after the flush that contains it has completed. The
 // flush starts from a posted task, so all appends that already wait on the lane share it. A leader
@@ -139,12 +139,12 @@ struct ReplicaStatus {
 // nothing, and status() shows the damage. The applied state stays readable. A log that fails its
 // checksums is repaired from the other members, and a new Replica object takes over
 // (log_repairer.h).
-class Replica final : LogWriter::Events, LogRoom::Host, Leadership::Host {
+class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host {
  public:
   // `machine` has the state at `applied`, from a checkpoint or image. The log has all later
   // entries, and boot.configs the configuration at `applied`. All references must outlive the
   // replica.
-  Replica(ReplicaParts parts, AppliedMark applied, StateMachine& machine, Ports& ports,
+  Replica(ReplicaDeps deps, AppliedPosition applied, StateMachine& machine, Env& env,
           ReplicaOwner& owner);
 
   // Starts the ticks. A group of one voter elects itself at once. ReplicaOwner::on_admitting
@@ -163,8 +163,8 @@ class Replica final : LogWriter::Events, LogRoom::Host, Leadership::Host {
   // once, without waiting for the election timeout.
   void gone(NodeId node);
 
-  [[nodiscard]] bool admitting() const { return admitting_ && !stopping_ && damage_.empty(); }
-  [[nodiscard]] bool halted() const { return !damage_.empty(); }
+  [[nodiscard]] bool admitting() const { return admitting_ && !stopping_ && corruption_.empty(); }
+  [[nodiscard]] bool halted() const { return !corruption_.empty(); }
   // Why nothing is admitted: kNotLeader, kShuttingDown, or kHalted if the group has no other
   // members.
   [[nodiscard]] Error refusal() const;
@@ -179,16 +179,17 @@ class Replica final : LogWriter::Events, LogRoom::Host, Leadership::Host {
   // Returns whether the log has room for another `bytes` of entries, in addition to the proposed
   // entries that are not staged yet. Also kPreparing while too much log waits for a checkpoint
   // (kCheckpointBacklogMax).
-  [[nodiscard]] storage::Room room(std::size_t bytes, EntryUse use = EntryUse::kTakesSpace) {
-    return room_.room(bytes, use);
+  [[nodiscard]] storage::SpaceStatus space(std::size_t bytes,
+                                           EntryUse use = EntryUse::kTakesSpace) {
+    return space_guard_.space(bytes, use);
   }
   // If too much log waits for a checkpoint and the last attempt failed: its error, kNoSpace or
   // kUnavailable. Otherwise empty. The next attempt follows within a second.
-  [[nodiscard]] std::optional<Error> checkpoint_stall() const { return upkeep_.stall(); }
+  [[nodiscard]] std::optional<Error> checkpoint_stall() const { return housekeeper_.stall(); }
   // The last checkpoint failed.
-  [[nodiscard]] bool checkpoint_failed() const { return upkeep_.failed(); }
+  [[nodiscard]] bool checkpoint_failed() const { return housekeeper_.failed(); }
   // The error for requests refused because room() returned kNoSpace or kFailed.
-  [[nodiscard]] Error room_error() const { return room_.error(); }
+  [[nodiscard]] Error space_error() const { return space_guard_.error(); }
   // False if there are so many waiters that wait_for() would fail.
   [[nodiscard]] bool can_wait() const { return !waiters_.full(); }
 
@@ -216,17 +217,17 @@ class Replica final : LogWriter::Events, LogRoom::Host, Leadership::Host {
   // only for a moment. The log is then checked as a whole and repaired if necessary.
   void halt_unreadable(const Error& error);
   // The replica has halted because its log could not be read.
-  [[nodiscard]] bool log_damaged() const { return log_damaged_; }
-  [[nodiscard]] bool mended() const { return mended_; }
+  [[nodiscard]] bool log_corrupt() const { return log_corrupt_; }
+  [[nodiscard]] bool repaired() const { return repaired_; }
   // Closes the log and its files and frees the state. Called after a stop, when another Replica has
   // taken over. Nothing else may be called after it.
   void retire();
 
   // Starts a checkpoint and an image, unless one is running or the state is imaged().
-  void checkpoint() { upkeep_.checkpoint(); }
-  [[nodiscard]] bool imaged() const { return upkeep_.imaged(); }
+  void checkpoint() { housekeeper_.checkpoint(); }
+  [[nodiscard]] bool snapshot_file_current() const { return housekeeper_.snapshot_file_current(); }
   // Starts cleaning the log, unless it is running already.
-  void clean() { upkeep_.clean(); }
+  void clean() { housekeeper_.clean(); }
 
   [[nodiscard]] GroupId group() const { return group_; }
   [[nodiscard]] GroupIncarnation incarnation() const { return incarnation_; }
@@ -234,9 +235,9 @@ class Replica final : LogWriter::Events, LogRoom::Host, Leadership::Host {
   // Append time of the last applied entry. Every later entry has a later one.
   [[nodiscard]] TimeUs closed_time() const { return applied_.append_time; }
   // Append time of the last entry in flight, or closed_time() if there is none.
-  [[nodiscard]] TimeUs last_stamp() const;
+  [[nodiscard]] TimeUs last_append_time() const;
   // The highest stamp that this node has seen in any group or message.
-  [[nodiscard]] TimeUs highest_stamp() const { return highest_stamp_.get(); }
+  [[nodiscard]] TimeUs max_append_time() const { return max_append_time_.get(); }
   [[nodiscard]] ConfirmedClock& confirmed_clock() { return confirmed_clock_; }
   // See ConfirmedClock::agreed_ahead.
   [[nodiscard]] std::optional<std::int64_t> agreed_wall_ahead(const Now& now) const {
@@ -244,10 +245,10 @@ class Replica final : LogWriter::Events, LogRoom::Host, Leadership::Host {
   }
   [[nodiscard]] storage::Log& log() { return *log_; }
   [[nodiscard]] const storage::Log& log() const { return *log_; }
-  [[nodiscard]] const Checkpoints& checkpoints() const { return upkeep_.checkpoints(); }
+  [[nodiscard]] const Checkpoints& checkpoints() const { return housekeeper_.checkpoints(); }
   [[nodiscard]] const raft::Core& core() const { return core_; }
   [[nodiscard]] ReplicaStatus status() const;
-  [[nodiscard]] OpenWork open_work() const;
+  [[nodiscard]] PendingCounts pending_counts() const;
   // Number of snapshots that followers have installed since this replica started.
   [[nodiscard]] std::uint64_t snapshots_sent() const { return sender_.sent(); }
   // Number of snapshots that this replica has installed since it started.
@@ -256,17 +257,17 @@ class Replica final : LogWriter::Events, LogRoom::Host, Leadership::Host {
   // A checkpoint starts after this much log was applied since the last one. The contract's bound is
   // twice that (rule D1), which leaves room for entries that arrive while the checkpoint is
   // written.
-  static constexpr std::size_t kCheckpointLogBytes = Upkeep::kCheckpointLogBytes;
+  static constexpr std::size_t kCheckpointLogBytes = Housekeeper::kCheckpointLogBytes;
   // Limit for the log that waits for a durable checkpoint. At the limit, entries that take space
   // are refused. Entries that free space are admitted for another kCheckpointLogBytes.
-  static constexpr std::size_t kCheckpointBacklogMax = Upkeep::kCheckpointBacklogMax;
-  static constexpr std::int64_t kCheckpointRetryUs = Upkeep::kCheckpointRetryUs;
+  static constexpr std::size_t kCheckpointBacklogMax = Housekeeper::kCheckpointBacklogMax;
+  static constexpr std::int64_t kCheckpointRetryUs = Housekeeper::kCheckpointRetryUs;
   // Bytes read at once when the log is replayed.
   static constexpr std::size_t kReplayBytes = std::size_t{4} << 20;
   // Bytes of applied entries kept in memory for followers.
   static constexpr std::size_t kRecentBytes = std::size_t{4} << 20;
   // How long a message without entries waits for one with entries to the same follower.
-  static constexpr std::int64_t kNewsDelayUs = 2'000;
+  static constexpr std::int64_t kCommitUpdateDelayUs = 2'000;
   // How long a leader may take to confirm that it still leads, before it tells a repairing member
   // where the log ends.
   static constexpr std::int64_t kRepairConfirmUs = 2'000'000;
@@ -277,20 +278,20 @@ class Replica final : LogWriter::Events, LogRoom::Host, Leadership::Host {
   void on_truncated(Index last_kept) override;
   void on_persisted(raft::PersistOp operation) override;
   void on_flushed() override;
-  [[nodiscard]] bool may_restore() const override { return !upkeep_.busy(); }
+  [[nodiscard]] bool may_restore() const override { return !housekeeper_.busy(); }
   [[nodiscard]] LogWriter::Restore begin_restore() override { return receiver_.restore_work(); }
   void on_restored() override;
   void on_divergence(std::string what) override;
   void on_unreadable(const Error& error) override;
   void on_disk_failed() override;
 
-  // LogRoom::Host
+  // DiskSpaceGuard::Host
   void step(raft::Message message) override;
-  void on_room_missed() override { count_time(); }
-  void on_room_progress() override { leadership_.on_disk_answer(DiskWait::kRoom); }
+  void on_space_unavailable() override { count_time(); }
+  void on_space_progress() override { leadership_.on_disk_completion(DiskWait::kDiskSpace); }
   // Leadership::Host
   [[nodiscard]] Leadership::DiskWork disk_work() const override;
-  [[nodiscard]] bool awaits_room() override { return room_.awaited(); }
+  [[nodiscard]] bool awaits_space() override { return space_guard_.awaited(); }
   void schedule_pump() override;
 
   // Executes the core's outputs until there are none. Runs at once after every input except
@@ -305,11 +306,11 @@ class Replica final : LogWriter::Events, LogRoom::Host, Leadership::Host {
   // answered. In a busy group the next entries tell the same a moment later. So it is kept back,
   // and dropped if they come: half as many messages. To Raft that is a delay or a loss in the
   // network.
-  void send_or_keep(raft::Message message);
+  void send_or_defer(raft::Message message);
   // Sends what is kept if that is due. Returns when it will be.
-  std::optional<std::int64_t> send_news(const Now& now);
+  std::optional<std::int64_t> send_commit_updates(const Now& now);
   void supply(const raft::Fetch& fetch, Result<std::vector<Entry>> entries);
-  void answer_leave(const net::LeaveRequest& request);
+  void on_leave_request(const net::LeaveRequest& request);
   // The whole snapshot is staged and verified.
   void on_snapshot_ready(const net::SnapshotOffer& offer);
 
@@ -320,9 +321,9 @@ class Replica final : LogWriter::Events, LogRoom::Host, Leadership::Host {
   void tick(std::int64_t now);
   // True if ticks are needed: the group has other members, or an operation waits for the disk.
   [[nodiscard]] bool ticks() const {
-    const bool disk = writer_.flushing() || room_.missed() || leadership_.stuck();
+    const bool disk = writer_.flushing() || space_guard_.missed() || leadership_.stuck();
     const bool wanted = disk || !sender_.idle() || !leads_alone();
-    return started_ && !quiet() && damage_.empty() && wanted;
+    return started_ && !quiet() && corruption_.empty() && wanted;
   }
   // Schedules the next tick if one is needed and none is scheduled.
   void count_time();
@@ -333,16 +334,16 @@ class Replica final : LogWriter::Events, LogRoom::Host, Leadership::Host {
   // Reads the entries after the last applied one from the log, up to `to`, and applies them.
   // Returns false if that failed or must wait.
   bool replay(Index to);
-  void on_upkeep_ended();
+  void on_housekeeping_ended();
   // Reports once to the operator that the group was recovered from a lost quorum without this
   // replica, or that such a recovery may be incomplete.
   void note_left_behind();
   [[nodiscard]] std::string left_behind_text() const;
   // Returns true if a directory could not be synced. The process then ends.
-  bool names_lost();
+  bool directory_sync_failed();
   // Messages between replicas carry stamps and clock readings.
-  void tell_time(net::PeerMessage& message) const;
-  void hear_time(const net::PeerMessage& message);
+  void attach_time(net::PeerMessage& message) const;
+  void observe_time(const net::PeerMessage& message);
   // The replica is stopping and no longer exchanges messages.
   [[nodiscard]] bool quiet() const { return stopping_ && !leadership_.handing_over(); }
   void continue_hand_over();
@@ -352,24 +353,24 @@ class Replica final : LogWriter::Events, LogRoom::Host, Leadership::Host {
   const GroupId group_;
   const GroupIncarnation incarnation_;
   const std::int64_t tick_us_;
-  Ports& ports_;
+  Env& env_;
   ReplicaOwner& owner_;
   ConfiguredState machine_;
   std::unique_ptr<storage::Log> log_;
   raft::Core core_;
-  HighestStamp& highest_stamp_;
+  MaxAppendTime& max_append_time_;
   AppendClock clock_;
   ConfirmedClock confirmed_clock_;
-  AppliedMark applied_;
+  AppliedPosition applied_;
   RecentEntries recent_;
   LogWriter writer_;
   CatchUp catch_up_;
-  Upkeep upkeep_;
-  LogRoom room_;
+  Housekeeper housekeeper_;
+  DiskSpaceGuard space_guard_;
   Leadership leadership_;
   SnapshotSender sender_;
   SnapshotReceiver receiver_;
-  RepairAnswers answers_;
+  RepairSource repair_source_;
   LogScrubber scrubber_;
   Waiters waiters_;
   ReadWaiters reads_;
@@ -378,10 +379,11 @@ class Replica final : LogWriter::Events, LogRoom::Host, Leadership::Host {
   std::optional<Term> led_;
   // Append time of the newest proposed entry.
   TimeUs last_proposed_ = 0;
-  // Of this leadership: the entries up to this one have a stamp, or one in early_stamps_. Those are
-  // for entries of the core that a proposal has followed before they were staged; the oldest first.
-  Index stamped_;
-  std::vector<TimeUs> early_stamps_;
+  // Of this leadership: the entries up to this one have a stamp, or one in early_append_times_.
+  // Those are for entries of the core that a proposal has followed before they were staged; the
+  // oldest first.
+  Index timestamped_;
+  std::vector<TimeUs> early_append_times_;
   bool pump_posted_ = false;
   // Entries to apply could not be read because there were no free file descriptors. The timer tries
   // again.
@@ -392,15 +394,15 @@ class Replica final : LogWriter::Events, LogRoom::Host, Leadership::Host {
   bool started_ = false;
   bool admitting_ = false;
   // At most one for each follower.
-  std::vector<raft::Message> news_;
-  std::int64_t news_at_ = 0;
+  std::vector<raft::Message> commit_updates_;
+  std::int64_t commit_updates_at_ = 0;
   std::optional<std::int64_t> tick_at_;
   std::optional<std::int64_t> armed_for_;
-  std::string damage_;
-  bool log_damaged_ = false;
-  const bool mended_;
+  std::string corruption_;
+  bool log_corrupt_ = false;
+  const bool repaired_;
   // The state that note_left_behind() reported last.
-  std::optional<bool> told_left_behind_;
+  std::optional<bool> reported_left_behind_;
 
   bool stopping_ = false;
   Task stopped_;

@@ -33,7 +33,7 @@ namespace lignum::server {
 
 namespace {
 
-using query::Share;
+using query::MatchExtent;
 
 // Beside the counts the largest batch fits into a message, too.
 constexpr std::size_t kReplyBytesMax = std::size_t{6} << 20;
@@ -45,7 +45,7 @@ constexpr std::size_t kGroupBytes = 48;
 constexpr std::size_t kNumbersBytes = 56;
 constexpr std::size_t kRoundedBytes = 18;
 
-query::BatchFacts facts_of(const EntryHeader& header) {
+query::BatchTraits traits_of(const EntryHeader& header) {
   return {.earliest = header.event_time_min,
           .latest = header.event_time_max,
           .levels = header.level_mask};
@@ -74,7 +74,7 @@ class BatchMemory {
   }
 
   // True if there is memory for the batch and `bytes` more. Asks only now and then.
-  bool has_room_for(std::size_t bytes) {
+  bool has_memory_for(std::size_t bytes) {
     if (!check_ || bytes <= covered_) return true;
     covered_ = bytes + bytes / 4;
     return check_(batch_bytes_ + covered_).has_value();
@@ -90,23 +90,25 @@ class BatchMemory {
 
 // ---------------------------------------------------------------- filtering
 
-bool RecordFilter::begin(storage::Finder& finder) {
-  return sieve_.emplace(query_, finder).may_match();
+bool RecordFilter::begin(storage::SearchIndex& search_index) {
+  return index_filter_.emplace(query_, search_index).may_match();
 }
 
 RecordFilter::Need RecordFilter::need(const storage::ShardEntry& batch,
-                                      const storage::FinderBatch& described) {
-  CHECK(sieve_.has_value());
-  const Share share = sieve_->share_of(described, batch.level_mask);
-  if (share != Share::kUnknown) return share == Share::kNone ? Need::kNothing : Need::kRecords;
-  const bool none = std::ranges::all_of(sieve_->shares_of(described, batch.level_mask),
-                                        [](Share each) { return each == Share::kNone; });
+                                      const storage::SearchIndexBatch& described) {
+  CHECK(index_filter_.has_value());
+  const MatchExtent share = index_filter_->match_extent_of(described, batch.level_mask);
+  if (share != MatchExtent::kUnknown)
+    return share == MatchExtent::kNone ? Need::kNothing : Need::kRecords;
+  const bool none =
+      std::ranges::all_of(index_filter_->shares_of(described, batch.level_mask),
+                          [](MatchExtent each) { return each == MatchExtent::kNone; });
   return none ? Need::kNothing : Need::kRecords;
 }
 
-RecordFilter::Verdict RecordFilter::look(const Entry& batch) {
-  const Share share = query_.share_of(facts_of(batch.header));
-  if (share != Share::kUnknown) return {.wanted = share == Share::kAll};
+RecordFilter::Verdict RecordFilter::collect(const Entry& batch) {
+  const MatchExtent share = query_.match_extent_of(traits_of(batch.header));
+  if (share != MatchExtent::kUnknown) return {.wanted = share == MatchExtent::kAll};
   BatchMemory memory(memory_);
   auto reader = memory.open(batch);
   if (!reader) return {.wanted = true};
@@ -120,7 +122,7 @@ RecordFilter::Verdict RecordFilter::look(const Entry& batch) {
     if (next && *next == nullptr) return {.wanted = false, .bytes = bytes};
     if (!next) return {.wanted = true, .bytes = bytes};
     const ReadRecord record = view_of(**next, fields);
-    if (!memory.has_room_for(query::matching_bytes(record)) || query_.matches(record)) {
+    if (!memory.has_memory_for(query::matching_bytes(record)) || query_.matches(record)) {
       return {.wanted = true, .bytes = bytes};
     }
   }
@@ -130,7 +132,7 @@ RecordFilter::Verdict RecordFilter::look(const Entry& batch) {
 
 std::size_t RecordCounter::group_bytes() const {
   return kGroupBytes + (columns_ ? columns_->value_bytes_max() : 0) +
-         (wish_.by.of.empty() ? 0 : kNumbersBytes + kRoundedBytes);
+         (scope_.by.of.empty() ? 0 : kNumbersBytes + kRoundedBytes);
 }
 
 std::size_t RecordCounter::reply_bytes() const {
@@ -140,11 +142,11 @@ std::size_t RecordCounter::reply_bytes() const {
 bool RecordCounter::full() const { return reply_bytes() >= kReplyBytesEnough; }
 
 void RecordCounter::add(RecordGroup group, std::optional<double> number, std::uint64_t records) {
-  const auto [place, is_new] = counts_.records.try_emplace(std::move(group));
-  place->second += records;
-  if (is_new) counts_bytes_ += encoded_bytes(place->first);
+  const auto [pos, is_new] = counts_.records.try_emplace(std::move(group));
+  pos->second += records;
+  if (is_new) counts_bytes_ += encoded_bytes(pos->first);
   if (!number) return;
-  Numbers& numbers = counts_.numbers[place->first];
+  Numbers& numbers = counts_.numbers[pos->first];
   const std::size_t before = numbers.rounded.size();
   query::add_number(numbers, *number, records);
   counts_bytes_ +=
@@ -153,33 +155,34 @@ void RecordCounter::add(RecordGroup group, std::optional<double> number, std::ui
 
 // ---------------------------------------------------------------- counting from a finder
 
-bool RecordCounter::begin(storage::Finder& finder) {
-  columns_.emplace(finder, wish_.by, wish_.level_mask);
-  return sieve_.emplace(query_, finder).may_match();
+bool RecordCounter::begin(storage::SearchIndex& search_index) {
+  columns_.emplace(search_index, scope_.by, scope_.level_mask);
+  return index_filter_.emplace(query_, search_index).may_match();
 }
 
 RecordCounter::Need RecordCounter::need(const storage::ShardEntry& batch,
-                                        const storage::FinderBatch& described) {
-  CHECK(sieve_.has_value() && columns_.has_value());
-  if (batch.append_time < wish_.since || batch.append_time >= wish_.until ||
-      sieve_->share_of(described, batch.level_mask) == Share::kNone) {
+                                        const storage::SearchIndexBatch& described) {
+  CHECK(index_filter_.has_value() && columns_.has_value());
+  if (batch.append_time < scope_.since || batch.append_time >= scope_.until ||
+      index_filter_->match_extent_of(described, batch.level_mask) == MatchExtent::kNone) {
     return Need::kNothing;
   }
   const Offset end = batch.base + batch.count;
-  const std::size_t from = std::clamp(wish_.from, batch.base, end) - batch.base;
-  const std::size_t below = std::clamp(wish_.below, batch.base + from, end) - batch.base;
-  const auto shares = sieve_->shares_of(described, batch.level_mask).subspan(from, below - from);
-  if (std::ranges::all_of(shares, [](Share each) { return each == Share::kNone; })) {
+  const std::size_t from = std::clamp(scope_.from, batch.base, end) - batch.base;
+  const std::size_t below = std::clamp(scope_.below, batch.base + from, end) - batch.base;
+  const auto shares =
+      index_filter_->shares_of(described, batch.level_mask).subspan(from, below - from);
+  if (std::ranges::all_of(shares, [](MatchExtent each) { return each == MatchExtent::kNone; })) {
     return Need::kNothing;
   }
   if (!columns_->prepare(described, from, shares)) return Need::kRecords;
   // Batches that are read first may fill the reply up to kReplyBytesEnough.
   const bool fits =
       columns_->new_groups_max() * group_bytes() <= kReplyBytesMax - kReplyBytesEnough;
-  return fits ? Need::kTally : Need::kRecords;
+  return fits ? Need::kIndexOnly : Need::kRecords;
 }
 
-void RecordCounter::tally() {
+void RecordCounter::collect_from_index() {
   CHECK(columns_.has_value());
   columns_->count(counts_);
 }
@@ -190,13 +193,13 @@ void RecordCounter::end() {
     add(std::move(each.group), each.number, each.records);
   }
   columns_.reset();
-  sieve_.reset();
+  index_filter_.reset();
 }
 
 // ---------------------------------------------------------------- counting records
 
-bool RecordCounter::count_whole(const EntryHeader& batch) {
-  const CountBy& by = wish_.by;
+bool RecordCounter::count_by_header(const EntryHeader& batch) {
+  const CountBy& by = scope_.by;
   if (!by.field.empty() || !by.second_field.empty() || !by.of.empty()) return false;
   if (by.level && std::popcount(batch.level_mask) != 1) return false;
   ReadRecord any{.event_time = batch.event_time_min};
@@ -212,24 +215,24 @@ bool RecordCounter::count_whole(const EntryHeader& batch) {
 
 std::size_t RecordCounter::note_found(const ReadRecord& record) {
   const Found& found =
-      found_.emplace_back(query::group_of(wish_.by, record), query::number_of(wish_.by, record));
-  if (!wish_.by.field.empty() && !found.group.value) {
+      found_.emplace_back(query::group_of(scope_.by, record), query::number_of(scope_.by, record));
+  if (!scope_.by.field.empty() && !found.group.value) {
     for (const FieldView& other : record.fields) query::note_other_field(other.name, counts_);
   }
   return encoded_bytes(found.group) + (found.number ? kNumbersBytes + kRoundedBytes : 0);
 }
 
-RecordCounter::Verdict RecordCounter::look(const Entry& batch) {
+RecordCounter::Verdict RecordCounter::collect(const Entry& batch) {
   const EntryHeader& header = batch.header;
-  const Share share = query_.share_of(facts_of(header));
-  if (share == Share::kNone || header.append_time < wish_.since ||
-      header.append_time >= wish_.until) {
+  const MatchExtent share = query_.match_extent_of(traits_of(header));
+  if (share == MatchExtent::kNone || header.append_time < scope_.since ||
+      header.append_time >= scope_.until) {
     return {.wanted = false};
   }
-  const bool whole = header.base_offset >= wish_.from &&
-                     header.base_offset + header.record_count <= wish_.below &&
-                     share == Share::kAll && (header.level_mask & ~wish_.level_mask) == 0;
-  if (whole && count_whole(header)) return {.wanted = false};
+  const bool entire = header.base_offset >= scope_.from &&
+                      header.base_offset + header.record_count <= scope_.below &&
+                      share == MatchExtent::kAll && (header.level_mask & ~scope_.level_mask) == 0;
+  if (entire && count_by_header(header)) return {.wanted = false};
   BatchMemory memory(memory_);
   auto reader = memory.open(batch);
   if (!reader) return {.wanted = true};
@@ -246,12 +249,12 @@ RecordCounter::Verdict RecordCounter::look(const Entry& batch) {
     if (!next) return {.wanted = true, .bytes = bytes};
     if (*next == nullptr) break;
     const ReadRecord record = view_of(**next, fields);
-    if (!memory.has_room_for(query::matching_bytes(record) + kCountsMemoryFactor * reply_after)) {
+    if (!memory.has_memory_for(query::matching_bytes(record) + kCountsMemoryFactor * reply_after)) {
       return {.wanted = true, .bytes = bytes};
     }
-    const bool counts = record.offset >= wish_.from && record.offset < wish_.below &&
-                        (level_bit(record.level) & wish_.level_mask) != 0 &&
-                        (share == Share::kAll || query_.matches(record));
+    const bool counts = record.offset >= scope_.from && record.offset < scope_.below &&
+                        (level_bit(record.level) & scope_.level_mask) != 0 &&
+                        (share == MatchExtent::kAll || query_.matches(record));
     if (counts) reply_after += note_found(record);
     if (reply_after > kReplyBytesMax) return {.wanted = true, .bytes = bytes};
   }

@@ -29,28 +29,28 @@ namespace lignum::server {
 
 // Wants the batches with a record that matches, and those that cannot be decoded: the client
 // reports what is wrong with them.
-class RecordFilter final : public storage::BatchJudge {
+class RecordFilter final : public storage::BatchCollector {
  public:
   explicit RecordFilter(query::Query query, MemoryCheck memory = {})
       : query_(std::move(query)), memory_(std::move(memory)) {}
 
-  bool begin(storage::Finder& finder) override;
-  void end() override { sieve_.reset(); }
+  bool begin(storage::SearchIndex& search_index) override;
+  void end() override { index_filter_.reset(); }
   [[nodiscard]] Need need(const storage::ShardEntry& batch,
-                          const storage::FinderBatch& described) override;
-  [[nodiscard]] Verdict look(const Entry& batch) override;
+                          const storage::SearchIndexBatch& described) override;
+  [[nodiscard]] Verdict collect(const Entry& batch) override;
 
  private:
   const query::Query query_;
   const MemoryCheck memory_;
-  std::optional<Sieve> sieve_;
+  std::optional<IndexFilter> index_filter_;
 };
 
 // Counts the records that match. Wants only the batches that the client has to count: those that
 // cannot be decoded, and those with more long values than a reply has room for.
-class RecordCounter final : public storage::BatchJudge {
+class RecordCounter final : public storage::BatchCollector {
  public:
-  struct Wish {
+  struct Scope {
     CountBy by;
     // Only records with these levels, offsets and append times are counted.
     std::uint32_t level_mask = kLevelMaskAll;
@@ -59,15 +59,15 @@ class RecordCounter final : public storage::BatchJudge {
     TimeUs since = std::numeric_limits<TimeUs>::min();
     TimeUs until = std::numeric_limits<TimeUs>::max();
   };
-  RecordCounter(query::Query query, Wish wish, MemoryCheck memory = {})
-      : query_(std::move(query)), wish_(std::move(wish)), memory_(std::move(memory)) {}
+  RecordCounter(query::Query query, Scope scope, MemoryCheck memory = {})
+      : query_(std::move(query)), scope_(std::move(scope)), memory_(std::move(memory)) {}
 
-  bool begin(storage::Finder& finder) override;
+  bool begin(storage::SearchIndex& search_index) override;
   void end() override;
   [[nodiscard]] Need need(const storage::ShardEntry& batch,
-                          const storage::FinderBatch& described) override;
-  void tally() override;
-  [[nodiscard]] Verdict look(const Entry& batch) override;
+                          const storage::SearchIndexBatch& described) override;
+  void collect_from_index() override;
+  [[nodiscard]] Verdict collect(const Entry& batch) override;
   [[nodiscard]] bool full() const override;
 
   // After the search.
@@ -82,7 +82,7 @@ class RecordCounter final : public storage::BatchJudge {
   };
 
   // Counts a batch by its header alone, if all its records are in one group.
-  [[nodiscard]] bool count_whole(const EntryHeader& batch);
+  [[nodiscard]] bool count_by_header(const EntryHeader& batch);
   // Adds it to found_. Returns the most bytes that it adds to the reply.
   [[nodiscard]] std::size_t note_found(const ReadRecord& record);
   void add(RecordGroup group, std::optional<double> number, std::uint64_t records);
@@ -91,14 +91,14 @@ class RecordCounter final : public storage::BatchJudge {
   [[nodiscard]] std::size_t reply_bytes() const;
 
   const query::Query query_;
-  const Wish wish_;
+  const Scope scope_;
   const MemoryCheck memory_;
   Counts counts_;
   std::size_t counts_bytes_ = 0;
   std::vector<Found> found_;
 
   // From begin() to end().
-  std::optional<Sieve> sieve_;
+  std::optional<IndexFilter> index_filter_;
   std::optional<ColumnCounter> columns_;
 };
 

@@ -22,11 +22,11 @@
 
 namespace lignum::server {
 
-using storage::FinderColumn;
+using storage::SearchIndexColumn;
 
 void ColumnCounter::load_columns() {
   loaded_ = true;
-  const auto add = [this](PartOf part, const FinderColumn* column) {
+  const auto add = [this](PartOf part, const SearchIndexColumn* column) {
     complete_ = complete_ && column != nullptr;
     if (column == nullptr) return;
     const auto bits = static_cast<unsigned>(std::bit_width(column->values.size() + 1));
@@ -39,34 +39,36 @@ void ColumnCounter::load_columns() {
   if (!by_.field.empty()) add(kFirstField, fields_.find(by_.field));
   if (!by_.second_field.empty()) add(kSecondField, fields_.find(by_.second_field));
   if (!by_.of.empty()) add(kNumber, fields_.find(by_.of));
-  if (by_.level) add(kLevel, level_column(finder_));
+  if (by_.level) add(kLevel, level_column(search_index_));
   if (key_bits_ <= kDenseBitsMax) dense_.resize(std::size_t{1} << key_bits_);
   if (level_mask_ == kLevelMaskAll) return;
-  levels_ = level_column(finder_);
+  levels_ = level_column(search_index_);
   complete_ = complete_ && levels_ != nullptr;
-  for (std::uint16_t code = 0; complete_ && code < FinderColumn::kFirst + levels_->values.size();
-       ++code) {
+  for (std::uint16_t code = 0;
+       complete_ && code < SearchIndexColumn::kFirst + levels_->values.size(); ++code) {
     wanted_levels_.push_back((level_bit(level_of_code(*levels_, code)) & level_mask_) != 0 ? 1 : 0);
   }
 }
 
-std::span<const std::uint16_t> ColumnCounter::codes_of(const FinderColumn& column) const {
+std::span<const std::uint16_t> ColumnCounter::codes_of(const SearchIndexColumn& column) const {
   return std::span(column.codes).subspan(first_record_, chosen_.size());
 }
 
 // Each step is a loop of its own over all records, which the compiler turns into vector operations.
-bool ColumnCounter::prepare(const storage::FinderBatch& batch, std::size_t from,
-                            std::span<const query::Share> shares) {
+bool ColumnCounter::prepare(const storage::SearchIndexBatch& batch, std::size_t from,
+                            std::span<const query::MatchExtent> shares) {
   std::uint8_t unknown = 0;
-  for (const query::Share share : shares) unknown |= share == query::Share::kUnknown ? 1 : 0;
+  for (const query::MatchExtent share : shares)
+    unknown |= share == query::MatchExtent::kUnknown ? 1 : 0;
   if (unknown != 0) return false;
   if (!loaded_) load_columns();
   if (!complete_) return false;
   first_record_ = batch.first_record + from;
   chosen_.resize(shares.size());
   const std::span<std::uint8_t> chosen = chosen_;
-  std::ranges::transform(shares, chosen.begin(),
-                         [](query::Share share) { return share == query::Share::kAll ? 1 : 0; });
+  std::ranges::transform(shares, chosen.begin(), [](query::MatchExtent share) {
+    return share == query::MatchExtent::kAll ? 1 : 0;
+  });
   if (levels_ != nullptr) {
     const std::span<const std::uint8_t> wanted = wanted_levels_;
     std::ranges::transform(
@@ -86,26 +88,26 @@ bool ColumnCounter::prepare(const storage::FinderBatch& batch, std::size_t from,
   }
   interval_ = by_.interval > 0 ? query::interval_start(batch.earliest, by_) : 0;
   if (by_.interval > 0 && interval_ != query::interval_start(batch.latest, by_)) interval_.reset();
-  return interval_.has_value() || !finder_.times().empty();
+  return interval_.has_value() || !search_index_.times().empty();
 }
 
 bool ColumnCounter::check_codes(PartOf part) {
   if (parts_.at(part).column == nullptr) return true;
   const std::span<const std::uint16_t> codes = codes_of(*parts_.at(part).column);
   std::uint16_t unusual = 0;
-  for (const std::uint16_t code : codes) unusual |= code < FinderColumn::kFirst ? 1 : 0;
+  for (const std::uint16_t code : codes) unusual |= code < SearchIndexColumn::kFirst ? 1 : 0;
   for (std::size_t i = 0; unusual != 0 && i < codes.size(); ++i) {
-    if (chosen_[i] == 0 || codes[i] >= FinderColumn::kFirst) continue;
-    if (codes[i] == FinderColumn::kUnlisted) return false;
+    if (chosen_[i] == 0 || codes[i] >= SearchIndexColumn::kFirst) continue;
+    if (codes[i] == SearchIndexColumn::kUnlisted) return false;
     if (part == kFirstField && !note_names(first_record_ + i)) return false;
   }
   return true;
 }
 
 bool ColumnCounter::note_names(std::size_t record) {
-  if (names_ == nullptr) names_ = names_column(finder_);
-  if (names_ == nullptr || names_->codes[record] < FinderColumn::kFirst) return false;
-  noted_.resize(FinderColumn::kFirst + names_->values.size());
+  if (names_ == nullptr) names_ = names_column(search_index_);
+  if (names_ == nullptr || names_->codes[record] < SearchIndexColumn::kFirst) return false;
+  noted_.resize(SearchIndexColumn::kFirst + names_->values.size());
   if (!noted_[names_->codes[record]]) names_to_note_.push_back(names_->codes[record]);
   return true;
 }
@@ -125,7 +127,7 @@ void ColumnCounter::note_names(Counts& counts) {
   for (const std::uint16_t code : names_to_note_) {
     if (noted_[code]) continue;
     noted_[code] = true;
-    for (const std::string_view name : names_in(names_->values[code - FinderColumn::kFirst])) {
+    for (const std::string_view name : names_in(names_->values[code - SearchIndexColumn::kFirst])) {
       query::note_other_field(name, counts);
     }
   }
@@ -147,7 +149,8 @@ void ColumnCounter::count(Counts& counts) {
     }
     return;
   }
-  const auto times = interval_ ? std::span<const TimeMs>() : finder_.times().subspan(first_record_);
+  const auto times =
+      interval_ ? std::span<const TimeMs>() : search_index_.times().subspan(first_record_);
   for (std::size_t i = 0; i < keys.size(); ++i) {
     if (chosen[i] == 0) continue;
     ++counted_[{interval_ ? *interval_ : query::interval_start(times[i], by_), keys[i]}];
@@ -162,17 +165,17 @@ std::vector<ColumnCounter::Counted> ColumnCounter::take() {
   std::ranges::sort(sorted);
   std::vector<Counted> all;
   all.reserve(sorted.size());
-  for (const auto& [place, records] : sorted) {
+  for (const auto& [pos, records] : sorted) {
     const auto code = [&](PartOf of) {
       const Part& part = parts_.at(of);
-      return static_cast<std::uint16_t>((place.second >> part.shift) % (1U << part.bits));
+      return static_cast<std::uint16_t>((pos.second >> part.shift) % (1U << part.bits));
     };
     const auto value = [&](PartOf of) -> std::optional<std::string> {
-      if (code(of) < FinderColumn::kFirst) return std::nullopt;
-      return parts_.at(of).column->values[code(of) - FinderColumn::kFirst];
+      if (code(of) < SearchIndexColumn::kFirst) return std::nullopt;
+      return parts_.at(of).column->values[code(of) - SearchIndexColumn::kFirst];
     };
     Counted& counted = all.emplace_back();
-    counted = {.group = {.time = place.first,
+    counted = {.group = {.time = pos.first,
                          .level = std::nullopt,
                          .value = value(kFirstField),
                          .second_value = value(kSecondField)},

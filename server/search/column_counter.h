@@ -24,13 +24,13 @@ namespace lignum::server {
 class ColumnCounter {
  public:
   // Only records with a level in `level_mask` are counted.
-  ColumnCounter(storage::Finder& finder, const CountBy& by, std::uint32_t level_mask)
-      : finder_(finder), fields_(finder), by_(by), level_mask_(level_mask) {}
+  ColumnCounter(storage::SearchIndex& search_index, const CountBy& by, std::uint32_t level_mask)
+      : search_index_(search_index), fields_(search_index), by_(by), level_mask_(level_mask) {}
 
   // Prepares to count the records of the batch from number `from` on, each if its share is "all".
   // Returns false if the finder does not know enough about one of them. Counts nothing yet.
-  [[nodiscard]] bool prepare(const storage::FinderBatch& batch, std::size_t from,
-                             std::span<const query::Share> shares);
+  [[nodiscard]] bool prepare(const storage::SearchIndexBatch& batch, std::size_t from,
+                             std::span<const query::MatchExtent> shares);
   // The most groups that count() would add.
   [[nodiscard]] std::size_t new_groups_max() const;
   // After a successful prepare(). Adds only Counts::other_fields to `counts`.
@@ -53,21 +53,22 @@ class ColumnCounter {
   static constexpr unsigned kDenseBitsMax = 16;
   // A column that is counted by, and the place of its code in a key. Null: not asked for.
   struct Part {
-    const storage::FinderColumn* column = nullptr;
+    const storage::SearchIndexColumn* column = nullptr;
     unsigned shift = 0;
     unsigned bits = 0;
   };
   enum PartOf : std::uint8_t { kFirstField, kSecondField, kNumber, kLevel };
 
   void load_columns();
-  [[nodiscard]] std::span<const std::uint16_t> codes_of(const storage::FinderColumn& column) const;
+  [[nodiscard]] std::span<const std::uint16_t> codes_of(
+      const storage::SearchIndexColumn& column) const;
   // Both return false if a chosen record has a value, or names, that the finder does not list.
   [[nodiscard]] bool check_codes(PartOf part);
   [[nodiscard]] bool note_names(std::size_t record);
   void empty_dense();
   void note_names(Counts& counts);
 
-  storage::Finder& finder_;
+  storage::SearchIndex& search_index_;
   FieldColumns fields_;
   const CountBy& by_;
   const std::uint32_t level_mask_;
@@ -78,11 +79,11 @@ class ColumnCounter {
   std::array<Part, 4> parts_{};
   unsigned key_bits_ = 0;
   std::size_t value_bytes_max_ = 0;
-  const storage::FinderColumn* levels_ = nullptr;
+  const storage::SearchIndexColumn* levels_ = nullptr;
   // For each code of levels_: level_mask_ has it.
   std::vector<std::uint8_t> wanted_levels_;
   // The column of names, once it is needed; and for each code whether it was noted.
-  const storage::FinderColumn* names_ = nullptr;
+  const storage::SearchIndexColumn* names_ = nullptr;
   std::vector<bool> noted_;
 
   // From prepare() to count(). For each record from first_record_ on: 1 if it counts, and its key.

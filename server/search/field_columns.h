@@ -17,14 +17,14 @@ namespace lignum::server {
 // Used by one thread; the finder outlives it.
 class FieldColumns {
  public:
-  explicit FieldColumns(storage::Finder& finder) : finder_(finder) {}
+  explicit FieldColumns(storage::SearchIndex& search_index) : search_index_(search_index) {}
 
   // Null if the finder does not know the values. The column lives as long as this object.
-  [[nodiscard]] const storage::FinderColumn* find(std::string_view name);
+  [[nodiscard]] const storage::SearchIndexColumn* find(std::string_view name);
 
  private:
-  storage::Finder& finder_;
-  std::map<std::string, std::optional<storage::FinderColumn>, std::less<>> labels_;
+  storage::SearchIndex& search_index_;
+  std::map<std::string, std::optional<storage::SearchIndexColumn>, std::less<>> labels_;
 };
 
 }  // namespace lignum::server

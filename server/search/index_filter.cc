@@ -30,15 +30,15 @@ namespace lignum::server {
 
 namespace {
 
+using query::MatchExtent;
 using query::Node;
-using query::Share;
-using storage::FinderColumn;
+using storage::SearchIndexColumn;
 
 // No field with such a name gets a column: see query::is_listed().
 constexpr std::string_view kLevelColumn = "level.";
 constexpr std::string_view kNamesColumn = "names.";
 
-Share share_if(bool matches) { return matches ? Share::kAll : Share::kNone; }
+MatchExtent share_if(bool matches) { return matches ? MatchExtent::kAll : MatchExtent::kNone; }
 
 // Each name follows a byte with its length.
 void write_names(const ReadRecord& record, std::string& out) {
@@ -46,7 +46,8 @@ void write_names(const ReadRecord& record, std::string& out) {
   out.clear();
   for (const FieldView& field : record.fields) {
     // So long a value is not listed.
-    if (field.name.size() > kNameMax) return out.resize(storage::FinderWriter::kValueBytesMax + 1);
+    if (field.name.size() > kNameMax)
+      return out.resize(storage::SearchIndexWriter::kValueBytesMax + 1);
     out += static_cast<char>(field.name.size());
     out += field.name;
   }
@@ -66,16 +67,16 @@ ReadRecord view_of(const RecordView& record, std::vector<FieldView>& fields) {
           .fields = fields};
 }
 
-bool describe_batch(const Entry& batch, storage::FinderWriter& writer) {
+bool describe_batch(const Entry& batch, storage::SearchIndexWriter& writer) {
   auto reader = BatchReader::open(batch.payload.bytes());
   if (!reader) return false;
   std::vector<FieldView> fields;
-  std::vector<query::Word> words;
+  std::vector<query::TokenHash> tokens;
   std::string names;
   const query::ValueVisitor visit = [&](std::string_view name, std::string_view value) {
-    words.clear();
-    query::add_words(value, words);
-    writer.add_words(words);
+    tokens.clear();
+    query::add_tokens(value, tokens);
+    writer.add_tokens(tokens);
     if (query::is_listed(name)) writer.add_value(name, value);
   };
   for (Offset offset = batch.header.base_offset;; offset = offset.next()) {
@@ -92,17 +93,21 @@ bool describe_batch(const Entry& batch, storage::FinderWriter& writer) {
   }
 }
 
-const FinderColumn* level_column(storage::Finder& finder) { return finder.column(kLevelColumn); }
+const SearchIndexColumn* level_column(storage::SearchIndex& search_index) {
+  return search_index.column(kLevelColumn);
+}
 
-std::optional<Level> level_of_code(const FinderColumn& levels, std::uint16_t code) {
-  if (code < FinderColumn::kFirst) return std::nullopt;
-  const std::string& value = levels.values.at(code - FinderColumn::kFirst);
+std::optional<Level> level_of_code(const SearchIndexColumn& levels, std::uint16_t code) {
+  if (code < SearchIndexColumn::kFirst) return std::nullopt;
+  const std::string& value = levels.values.at(code - SearchIndexColumn::kFirst);
   const auto number = static_cast<std::uint8_t>(value.empty() ? '\0' : value.front());
   if (number == 0 || number > static_cast<std::uint8_t>(Level::kFatal4)) return std::nullopt;
   return Level{number};
 }
 
-const FinderColumn* names_column(storage::Finder& finder) { return finder.column(kNamesColumn); }
+const SearchIndexColumn* names_column(storage::SearchIndex& search_index) {
+  return search_index.column(kNamesColumn);
+}
 
 std::vector<std::string_view> names_in(std::string_view value) {
   std::vector<std::string_view> names;
@@ -115,63 +120,65 @@ std::vector<std::string_view> names_in(std::string_view value) {
 
 // ---------------------------------------------------------------- asking
 
-query::BatchFacts Sieve::facts() const {
-  return {.earliest = batch_.earliest, .latest = batch_.latest, .levels = levels_, .words = this};
+query::BatchTraits IndexFilter::traits() const {
+  return {.earliest = batch_.earliest, .latest = batch_.latest, .levels = levels_, .tokens = this};
 }
 
-bool Sieve::may_match() {
-  const std::optional<storage::FinderSummary>& all = finder_.summary();
+bool IndexFilter::may_match() {
+  const std::optional<storage::SearchIndexSummary>& all = search_index_.summary();
   CHECK(all.has_value());
-  for (std::uint32_t block = 0; block < finder_.blocks(); ++block) {
-    const storage::FinderBatch any{
+  for (std::uint32_t block = 0; block < search_index_.blocks(); ++block) {
+    const storage::SearchIndexBatch any{
         .base = {}, .block = block, .earliest = all->earliest, .latest = all->latest};
-    if (share_of(any, all->levels) != Share::kNone) return true;
+    if (match_extent_of(any, all->levels) != MatchExtent::kNone) return true;
   }
   return false;
 }
 
-Share Sieve::share_of(const storage::FinderBatch& batch, std::uint32_t levels) {
+MatchExtent IndexFilter::match_extent_of(const storage::SearchIndexBatch& batch,
+                                         std::uint32_t levels) {
   batch_ = batch;
   levels_ = levels;
-  return query_.share_of(facts());
+  return query_.match_extent_of(traits());
 }
 
-std::span<const Share> Sieve::shares_of(const storage::FinderBatch& batch, std::uint32_t levels) {
+std::span<const MatchExtent> IndexFilter::shares_of(const storage::SearchIndexBatch& batch,
+                                                    std::uint32_t levels) {
   batch_ = batch;
   levels_ = levels;
   shares_.resize(batch.count);
-  judge(query_.root(), shares_);
+  evaluate(query_.root(), shares_);
   return shares_;
 }
 
-void Sieve::judge(const Node& node, Shares out) {
-  const Share whole = query::share_of(node, facts());
-  std::ranges::fill(out, whole);
-  if (whole != Share::kUnknown) return;
+void IndexFilter::evaluate(const Node& node, Shares out) {
+  const MatchExtent entire = query::match_extent_of(node, traits());
+  std::ranges::fill(out, entire);
+  if (entire != MatchExtent::kUnknown) return;
   switch (node.kind) {
     case Node::Kind::kNot:
-      judge(node.children.front(), out);
+      evaluate(node.children.front(), out);
       std::ranges::transform(out, out.begin(), query::opposite);
       return;
     case Node::Kind::kAll:
     case Node::Kind::kAny:
-      return judge_children(node, out);
+      return evaluate_children(node, out);
     case Node::Kind::kTime:
-      return judge_times(node, out);
+      return evaluate_times(node, out);
     case Node::Kind::kLevels:
     case Node::Kind::kField:
-      return judge_column(node, out);
+      return evaluate_column(node, out);
     case Node::Kind::kText:
       return;
   }
 }
 
-void Sieve::judge_children(const Node& node, Shares out) {
+void IndexFilter::evaluate_children(const Node& node, Shares out) {
   const bool all = node.kind == Node::Kind::kAll;
   std::ranges::fill(out, share_if(all));
-  std::vector<Share> child_shares(out.size());
+  std::vector<MatchExtent> child_shares(out.size());
   for (const Node& child : node.children) {
-    judge(child, child_shares);
+    evaluate(child, child_shares);
     // Unknown lies between none and all.
     for (std::size_t i = 0; i < out.size(); ++i) {
       out[i] = all ? std::min(out[i], child_shares[i]) : std::max(out[i], child_shares[i]);
@@ -180,19 +187,19 @@ void Sieve::judge_children(const Node& node, Shares out) {
   }
 }
 
-void Sieve::judge_times(const Node& node, Shares out) {
-  const std::span<const TimeMs> times = finder_.times();
+void IndexFilter::evaluate_times(const Node& node, Shares out) {
+  const std::span<const TimeMs> times = search_index_.times();
   if (times.empty()) return;
   for (std::size_t i = 0; i < out.size(); ++i) {
     const TimeMs time = times[batch_.first_record + i];
-    out[i] = query::share_of(node, {.earliest = time, .latest = time});
+    out[i] = query::match_extent_of(node, {.earliest = time, .latest = time});
   }
 }
 
-Sieve::Leaf Sieve::make_leaf(const Node& node) {
+IndexFilter::Leaf IndexFilter::make_leaf(const Node& node) {
   const bool of_levels = node.kind == Node::Kind::kLevels;
-  Leaf leaf{.column = of_levels ? level_column(finder_) : fields_.find(node.name),
-            .by_code = std::vector(FinderColumn::kFirst, Share::kUnknown)};
+  Leaf leaf{.column = of_levels ? level_column(search_index_) : fields_.find(node.name),
+            .by_code = std::vector(SearchIndexColumn::kFirst, MatchExtent::kUnknown)};
   if (leaf.column == nullptr) return leaf;
   for (const std::string& value : leaf.column->values) {
     const auto code = static_cast<std::uint16_t>(leaf.by_code.size());
@@ -201,13 +208,13 @@ Sieve::Leaf Sieve::make_leaf(const Node& node) {
                            : node.condition.holds(value)));
     // Such a value matches if it comes from a logfmt pair, which the column does not record.
     if (node.written && node.written->is_punctuated_value(value)) {
-      leaf.by_code.back() = Share::kUnknown;
+      leaf.by_code.back() = MatchExtent::kUnknown;
     }
   }
   return leaf;
 }
 
-void Sieve::judge_column(const Node& node, Shares out) {
+void IndexFilter::evaluate_column(const Node& node, Shares out) {
   auto found = leaves_.find(&node);
   if (found == leaves_.end()) found = leaves_.emplace(&node, make_leaf(node)).first;
   Leaf& leaf = found->second;
@@ -215,13 +222,14 @@ void Sieve::judge_column(const Node& node, Shares out) {
   if (node.kind == Node::Kind::kField) {
     // A record without the field may have it in its text.
     const bool may_be_written = node.written && may_have_all(node.written->needles());
-    leaf.by_code[FinderColumn::kMissing] = may_be_written ? Share::kUnknown : Share::kNone;
-    Share& unlisted = leaf.by_code[FinderColumn::kUnlisted];
-    unlisted = may_have_all(node.condition.needles()) ? Share::kUnknown : Share::kNone;
-    if (node.condition.is_anything()) unlisted = Share::kAll;
+    leaf.by_code[SearchIndexColumn::kMissing] =
+        may_be_written ? MatchExtent::kUnknown : MatchExtent::kNone;
+    MatchExtent& unlisted = leaf.by_code[SearchIndexColumn::kUnlisted];
+    unlisted = may_have_all(node.condition.needles()) ? MatchExtent::kUnknown : MatchExtent::kNone;
+    if (node.condition.is_anything()) unlisted = MatchExtent::kAll;
   }
   const auto codes = std::span(leaf.column->codes).subspan(batch_.first_record, out.size());
-  const std::span<const Share> by_code = leaf.by_code;
+  const std::span<const MatchExtent> by_code = leaf.by_code;
   std::ranges::transform(codes, out.begin(),
                          [by_code](std::uint16_t code) { return by_code[code]; });
 }

@@ -30,59 +30,60 @@ namespace lignum::server {
 
 // A storage::DescribeBatch: the words of every text that a query can see, a column for every name
 // that it can ask for, and the two columns below. Any thread.
-[[nodiscard]] bool describe_batch(const Entry& batch, storage::FinderWriter& writer);
+[[nodiscard]] bool describe_batch(const Entry& batch, storage::SearchIndexWriter& writer);
 
 // The column with the level of each record. Null if unknown.
-[[nodiscard]] const storage::FinderColumn* level_column(storage::Finder& finder);
-[[nodiscard]] std::optional<Level> level_of_code(const storage::FinderColumn& levels,
+[[nodiscard]] const storage::SearchIndexColumn* level_column(storage::SearchIndex& search_index);
+[[nodiscard]] std::optional<Level> level_of_code(const storage::SearchIndexColumn& levels,
                                                  std::uint16_t code);
 
 // The column with the names of each record's fields, and the names in one of its values.
-[[nodiscard]] const storage::FinderColumn* names_column(storage::Finder& finder);
+[[nodiscard]] const storage::SearchIndexColumn* names_column(storage::SearchIndex& search_index);
 [[nodiscard]] std::vector<std::string_view> names_in(std::string_view value);
 
 // Applies a query to what one finder knows. Each answer is none, all or unknown; whoever gets
 // "unknown" reads the records. Used by one thread; the query and the finder outlive it.
-class Sieve final : private query::WordFacts {
+class IndexFilter final : private query::TokenFilter {
  public:
   // The finder has a summary.
-  Sieve(const query::Query& query, storage::Finder& finder)
-      : query_(query), finder_(finder), fields_(finder) {}
+  IndexFilter(const query::Query& query, storage::SearchIndex& search_index)
+      : query_(query), search_index_(search_index), fields_(search_index) {}
 
   // False if no record matches that the finder has seen. Reads only the pages of the words.
   [[nodiscard]] bool may_match();
   // From the words, times and `levels` of the batch.
-  [[nodiscard]] query::Share share_of(const storage::FinderBatch& batch, std::uint32_t levels);
+  [[nodiscard]] query::MatchExtent match_extent_of(const storage::SearchIndexBatch& batch,
+                                                   std::uint32_t levels);
   // For each record, from the columns as well. Valid until the next call.
-  [[nodiscard]] std::span<const query::Share> shares_of(const storage::FinderBatch& batch,
-                                                        std::uint32_t levels);
+  [[nodiscard]] std::span<const query::MatchExtent> shares_of(
+      const storage::SearchIndexBatch& batch, std::uint32_t levels);
 
  private:
-  using Shares = std::span<query::Share>;
+  using Shares = std::span<query::MatchExtent>;
   // A node that a column decides, and its answer for each code.
   struct Leaf {
-    const storage::FinderColumn* column = nullptr;
-    std::vector<query::Share> by_code;
+    const storage::SearchIndexColumn* column = nullptr;
+    std::vector<query::MatchExtent> by_code;
   };
 
-  [[nodiscard]] bool may_have(query::Word word) const override {
-    return finder_.may_have(batch_.block, word);
+  [[nodiscard]] bool may_contain(query::TokenHash word) const override {
+    return search_index_.may_contain(batch_.block, word);
   }
-  [[nodiscard]] query::BatchFacts facts() const;
-  void judge(const query::Node& node, Shares out);
-  void judge_children(const query::Node& node, Shares out);
-  void judge_times(const query::Node& node, Shares out);
-  void judge_column(const query::Node& node, Shares out);
+  [[nodiscard]] query::BatchTraits traits() const;
+  void evaluate(const query::Node& node, Shares out);
+  void evaluate_children(const query::Node& node, Shares out);
+  void evaluate_times(const query::Node& node, Shares out);
+  void evaluate_column(const query::Node& node, Shares out);
   [[nodiscard]] Leaf make_leaf(const query::Node& node);
 
   const query::Query& query_;
-  storage::Finder& finder_;
+  storage::SearchIndex& search_index_;
   FieldColumns fields_;
   // The batch that is being judged.
-  storage::FinderBatch batch_;
+  storage::SearchIndexBatch batch_;
   std::uint32_t levels_ = 0;
   std::map<const query::Node*, Leaf> leaves_;
-  std::vector<query::Share> shares_;
+  std::vector<query::MatchExtent> shares_;
 };
 
 }  // namespace lignum::server

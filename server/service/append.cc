@@ -32,15 +32,15 @@ namespace lignum::server {
 
 namespace {
 
-Answer encode(const AppendOutcome& outcome) {
-  Answer answer;
-  wire::AppendReply& reply = *answer.response.mutable_append();
+ServiceReply encode(const AppendOutcome& outcome) {
+  ServiceReply result;
+  wire::AppendReply& reply = *result.response.mutable_append();
   reply.set_base_offset(outcome.base_offset.value());
   reply.set_append_time_us(outcome.append_time);
   reply.set_shard_chain(chain_bytes(outcome.shard_chain));
   reply.set_duplicate(outcome.duplicate);
   if (outcome.start) reply.set_start_offset(outcome.start->value());
-  return answer;
+  return result;
 }
 
 // Kafka's timestamp of a record that has none.
@@ -110,18 +110,19 @@ void serve_append(const ServiceContext& context, Call call, Respond respond) {
     const auto known = check_producer(router, producer->id);
     if (!known) return respond(failure(known.error()));
   }
-  AppendRequest request{.shard = net::stored_key(shard, section.number),
-                        .batch = std::move(call.payload),
-                        .summary = *summary,
-                        .expected_offset = std::nullopt,
-                        .deadline_monotonic_us = call.deadline_monotonic_us,
-                        .comeback = call.from_kafka ? Comeback::kNewEpoch : Comeback::kNewId,
-                        .kept_from = (*stream)->oldest(shard.shard).first,
-                        .keeps_order = call.from_kafka,
-                        // A Kafka client with acks=0 may close as soon as it has sent its batches.
-                        .abandoned = call.from_kafka ? nullptr : call.closed,
-                        .account = std::move(call.account.name),
-                        .not_before_us = call.not_before_us};
+  AppendRequest request{
+      .shard = net::stored_key(shard, section.number),
+      .batch = std::move(call.payload),
+      .summary = *summary,
+      .expected_offset = std::nullopt,
+      .deadline_monotonic_us = call.deadline_monotonic_us,
+      .eviction_recovery = call.from_kafka ? EvictionRecovery::kNewEpoch : EvictionRecovery::kNewId,
+      .retained_from = (*stream)->oldest(shard.shard).first,
+      .keeps_order = call.from_kafka,
+      // A Kafka client with acks=0 may close as soon as it has sent its batches.
+      .abandoned = call.from_kafka ? nullptr : call.closed,
+      .account = std::move(call.account.name),
+      .not_before_us = call.not_before_us};
   if (wanted.has_expected_offset()) request.expected_offset = Offset(wanted.expected_offset());
   // Shared with the refusal below: exactly one of the two ways uses it.
   auto back = std::make_shared<Respond>(std::move(respond));

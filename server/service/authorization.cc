@@ -30,10 +30,11 @@ namespace {
 // How long group 0 may take to answer.
 constexpr std::int64_t kConfirmUs = 2'000'000;
 
-Result<Need> need_of_stream(Right right, std::uint64_t id, const net::RoutingTable& table) {
+Result<Requirement> stream_requirement(Permission permission, std::uint64_t id,
+                                       const net::RoutingTable& table) {
   const net::StreamRoute* const stream = table.find(StreamId(id));
   if (stream == nullptr) return fail(Errc::kNotFound, fmt::format("stream {} does not exist", id));
-  return Need{.right = right, .name = stream->name, .id = stream->id};
+  return Requirement{.permission = permission, .name = stream->name, .id = stream->id};
 }
 
 Result<void> check_token(const Router& router, const Caller& caller) {
@@ -46,21 +47,22 @@ Result<void> check_token(const Router& router, const Caller& caller) {
 
 // Checks that this node knows enough about the token and the users to decide about the caller.
 Result<void> check_current(const Router& router, const AccessPolicy& policy,
-                           const AccessTable& users, const Caller& caller, const Need& need) {
-  if (need.right == Right::kNothing) return {};
+                           const AccessTable& users, const Caller& caller,
+                           const Requirement& requirement) {
+  if (requirement.permission == Permission::kNothing) return {};
   const bool is_node = caller.acts_for_others && caller.acts_for == Caller::kNode;
   // The probes ask like this, without a connection.
-  if (is_node && caller.address.empty() && need.status_only) return {};
+  if (is_node && caller.address.empty() && requirement.status_only) return {};
   TRY(check_token(router, caller));
   if (policy.insecure || (caller.has_token && !caller.acts_for_others)) return {};
   if (users.empty()) {
     // The checkpoint of a node that has just started may be older than the first user. Then it must
     // not serve streams to everybody on its machine.
-    if (need.right == Right::kLogin || router.knows_users()) return {};
+    if (requirement.permission == Permission::kLogin || router.knows_users()) return {};
     return fail(Errc::kUnavailable, "this node does not know yet who may use it; retry");
   }
   const bool anonymous = caller.login == nullptr && !caller.acts_for_others;
-  if (anonymous || is_node || need.status_only || trusts_users(router, policy)) return {};
+  if (anonymous || is_node || requirement.status_only || trusts_users(router, policy)) return {};
   return fail(Errc::kUnavailable,
               fmt::format("this node serves no users, because it has not reached a quorum of group "
                           "0 {} and may have missed a revocation (access.max_staleness); retry, or "
@@ -69,14 +71,16 @@ Result<void> check_current(const Router& router, const AccessPolicy& policy,
 }
 
 // Ids can be guessed, so a refusal does not name a stream on which the user has no right at all.
-Result<void> check_right(const AccessTable& users, const AccessPolicy& policy, const Caller& caller,
-                         const Need& need) {
-  auto checked = check_access(users, policy, caller, need.right, need.name);
-  if (checked || !need.id || checked.error().code() != Errc::kPermissionDenied) return checked;
+Result<void> check_permission(const AccessTable& users, const AccessPolicy& policy,
+                              const Caller& caller, const Requirement& requirement) {
+  auto checked = check_access(users, policy, caller, requirement.permission, requirement.name);
+  if (checked || !requirement.id || checked.error().code() != Errc::kPermissionDenied)
+    return checked;
   const User* const user = acting_user(users, caller);
-  if (user == nullptr || user->may(Right::kAnyRight, need.name)) return checked;
-  const std::string_view missing =
-      right_name(need.right == Right::kAnyRight ? Right::kRead : need.right);
+  if (user == nullptr || user->may(Permission::kAnyPermission, requirement.name)) return checked;
+  const std::string_view missing = permission_name(
+      requirement.permission == Permission::kAnyPermission ? Permission::kRead
+                                                           : requirement.permission);
   return fail(Errc::kPermissionDenied,
               fmt::format("user '{}' may not {} this stream; an administrator can allow it with: "
                           "logctl users set {} --{} STREAM",
@@ -94,10 +98,11 @@ bool trusts_users(const Router& router, const AccessPolicy& policy) {
 void refresh_users(const Router& router) {
   constexpr std::int64_t kRefreshWithinUs = 10'000'000;
   router.on_meta([&router](MetaGroup& meta) {
-    const std::int64_t asked = router.now().monotonic_us;
-    meta.when_current(asked + kRefreshWithinUs, [&router, asked](const Result<void>& current) {
-      if (current) router.note_users_known(asked);
-    });
+    const std::int64_t requested = router.now().monotonic_us;
+    meta.when_current(requested + kRefreshWithinUs,
+                      [&router, requested](const Result<void>& current) {
+                        if (current) router.note_users_known(requested);
+                      });
   });
 }
 
@@ -147,47 +152,49 @@ void note_key_use(const Router& router, const AccessTable& users, const net::Log
   });
 }
 
-Result<Need> need_of(const wire::Request& request, const net::RoutingTable& table) {
+Result<Requirement> requirement_of(const wire::Request& request, const net::RoutingTable& table) {
   using Body = wire::Request::BodyCase;
   const bool of_shard = request.has_read() || request.has_offsets() || request.has_trim();
-  if (of_shard && request.has_group()) return Need{.right = Right::kAdmin};
+  if (of_shard && request.has_group()) return Requirement{.permission = Permission::kAdmin};
   switch (request.body_case()) {
     case Body::kHello:
     case Body::kPing:
     case Body::kCancel:
     case Body::BODY_NOT_SET:
-      return Need{};
+      return Requirement{};
     case Body::kRouting:
     case Body::kCluster:
     case Body::kStat:
-      return Need{.right = Right::kLogin, .status_only = true};
+      return Requirement{.permission = Permission::kLogin, .status_only = true};
     case Body::kInitProducer:
     // These leave out what the user has no right to.
     case Body::kBulk:
     case Body::kWatch:
     case Body::kListStreams:
     case Body::kResolve:
-      return Need{.right = Right::kLogin};
+      return Requirement{.permission = Permission::kLogin};
     case Body::kDescribeStream:
-      return Need{.right = Right::kAnyRight, .name = request.describe_stream().name()};
+      return Requirement{.permission = Permission::kAnyPermission,
+                         .name = request.describe_stream().name()};
     case Body::kOffsets:
-      return need_of_stream(Right::kAnyRight, request.offsets().stream(), table);
+      return stream_requirement(Permission::kAnyPermission, request.offsets().stream(), table);
     case Body::kRead:
-      return need_of_stream(Right::kRead, request.read().stream(), table);
+      return stream_requirement(Permission::kRead, request.read().stream(), table);
     case Body::kAppend:
-      return need_of_stream(Right::kWrite, request.append().stream(), table);
+      return stream_requirement(Permission::kWrite, request.append().stream(), table);
     case Body::kCreateStream: {
       const wire::CreateStreamRequest& create = request.create_stream();
       const bool plain = !create.has_shards() && !create.has_retention_ms() &&
                          !create.has_retention_bytes() && create.config().empty();
-      return Need{.right = plain ? Right::kWrite : Right::kManage, .name = create.name()};
+      return Requirement{.permission = plain ? Permission::kWrite : Permission::kManage,
+                         .name = create.name()};
     }
     case Body::kChangeStream:
-      return Need{.right = Right::kManage, .name = request.change_stream().name()};
+      return Requirement{.permission = Permission::kManage, .name = request.change_stream().name()};
     case Body::kDeleteStream:
-      return Need{.right = Right::kManage, .name = request.delete_stream().name()};
+      return Requirement{.permission = Permission::kManage, .name = request.delete_stream().name()};
     case Body::kTrim:
-      return need_of_stream(Right::kManage, request.trim().stream(), table);
+      return stream_requirement(Permission::kManage, request.trim().stream(), table);
     case Body::kRemoveNode:
     case Body::kDrainNode:
     case Body::kAddGroups:
@@ -195,82 +202,89 @@ Result<Need> need_of(const wire::Request& request, const net::RoutingTable& tabl
     case Body::kReadGroup:
     // See check_request().
     case Body::kSection:
-      return Need{.right = Right::kAdmin};
+      return Requirement{.permission = Permission::kAdmin};
     case Body::kShards: {
-      if (!request.shards().has_load()) return Need{.right = Right::kAdmin};
+      if (!request.shards().has_load()) return Requirement{.permission = Permission::kAdmin};
       const std::string& name = request.shards().load().stream();
       // A list leaves out what the user has no right to.
-      return Need{.right = name.empty() ? Right::kLogin : Right::kAnyRight, .name = name};
+      return Requirement{
+          .permission = name.empty() ? Permission::kLogin : Permission::kAnyPermission,
+          .name = name};
     }
     case Body::kUsers: {
       // Everybody may see what they may do themselves.
       const bool changes = request.users().change_case() != wire::UsersRequest::CHANGE_NOT_SET;
-      return Need{.right = changes ? Right::kChangeUsers : Right::kLogin};
+      return Requirement{.permission = changes ? Permission::kChangeUsers : Permission::kLogin};
     }
     case Body::kConsumers: {
       const std::string& name = request.consumers().name();
       // A list leaves out what the user has no right to.
-      return name.empty() ? Need{.right = Right::kLogin}
-                          : Need{.right = Right::kGroup, .name = name};
+      return name.empty() ? Requirement{.permission = Permission::kLogin}
+                          : Requirement{.permission = Permission::kGroup, .name = name};
     }
     case Body::kJoin:
     case Body::kToken:
-      return Need{.right = Right::kToken};
+      return Requirement{.permission = Permission::kToken};
   }
-  return Need{.right = Right::kToken};
+  return Requirement{.permission = Permission::kToken};
 }
 
-Result<void> check_need(const Router& router, const AccessPolicy& policy, const Caller& caller,
-                        const Need& need) {
+Result<void> check_requirement(const Router& router, const AccessPolicy& policy,
+                               const Caller& caller, const Requirement& requirement) {
   const auto users = router.users();
-  TRY(check_current(router, policy, *users, caller, need));
-  return check_right(*users, policy, caller, need);
+  TRY(check_current(router, policy, *users, caller, requirement));
+  return check_permission(*users, policy, caller, requirement);
 }
 
 Result<void> check_request(const Router& router, const AccessPolicy& policy, const Caller& caller,
                            const wire::Request& request) {
   const auto users = router.users();
   const auto table = router.table();
-  auto need = need_of(request, *table);
+  auto requirement = requirement_of(request, *table);
   // Without users, the inner clients of nodes may have no token.
-  if (request.has_section() && !users->empty()) need = Need{.right = Right::kToken};
-  const bool of_streams = !need || request.has_bulk() || request.has_watch();
-  const Need any_stream{.right = Right::kAnyRight};
-  TRY(check_current(router, policy, *users, caller, of_streams ? any_stream : *need));
+  if (request.has_section() && !users->empty())
+    requirement = Requirement{.permission = Permission::kToken};
+  const bool of_streams = !requirement || request.has_bulk() || request.has_watch();
+  const Requirement any_stream{.permission = Permission::kAnyPermission};
+  TRY(check_current(router, policy, *users, caller, of_streams ? any_stream : *requirement));
   const auto& names = request.resolve().names();
   for (int i = 0; i < std::min(names.size(), kResolveNamesMax); ++i) {
-    TRY(check_access(*users, policy, caller, Right::kAnyRight, names[i]));
+    TRY(check_access(*users, policy, caller, Permission::kAnyPermission, names[i]));
   }
-  if (!need) {
+  if (!requirement) {
     // Strangers do not learn which ids exist.
-    TRY(check_access(*users, policy, caller, Right::kLogin, {}));
+    TRY(check_access(*users, policy, caller, Permission::kLogin, {}));
     // The service says what is wrong, but only to callers with all rights: it may know the stream a
     // moment later.
-    if (check_access(*users, policy, caller, Right::kAdmin, {})) return {};
-    return std::unexpected(need.error());
+    if (check_access(*users, policy, caller, Permission::kAdmin, {})) return {};
+    return std::unexpected(requirement.error());
   }
-  TRY(check_right(*users, policy, caller, *need));
+  TRY(check_permission(*users, policy, caller, *requirement));
   if (caller.login != nullptr) note_key_use(router, *users, *caller.login);
   return {};
 }
 
 void confirm_refusal(const Router& router, const Caller& caller, Error refusal,
-                     std::int64_t deadline_monotonic_us, Check check, Decided decided) {
+                     std::int64_t deadline_monotonic_us, Check check,
+                     AuthorizationCallback decided) {
   // Nothing that group 0 knows lets in a client that has shown nothing. Once there are users, there
   // always are.
-  const bool stranger = refusal.code() == Errc::kUnauthenticated && caller.login == nullptr &&
-                        caller.acts_for.empty() && !router.users()->empty();
-  if (stranger || !check_token(router, caller)) return decided(std::unexpected(std::move(refusal)));
-  if (router.seat(kMetaGroup)->group() == nullptr) {
+  const bool unauthenticated = refusal.code() == Errc::kUnauthenticated &&
+                               caller.login == nullptr && caller.acts_for.empty() &&
+                               !router.users()->empty();
+  if (unauthenticated || !check_token(router, caller))
+    return decided(std::unexpected(std::move(refusal)));
+  if (router.hosted_group(kMetaGroup)->group() == nullptr) {
     return decided(fail(Errc::kUnavailable, "this node does not know yet who may use it; retry"));
   }
   // The client may have waited for records until its deadline.
-  const std::int64_t asked = router.now().monotonic_us;
-  const std::int64_t until = std::max(deadline_monotonic_us, asked + kConfirmUs);
+  const std::int64_t requested = router.now().monotonic_us;
+  const std::int64_t until = std::max(deadline_monotonic_us, requested + kConfirmUs);
   const bool stale = refusal.code() == Errc::kUnavailable && !router.users()->empty();
-  auto confirmed = [&router, asked, stale, refusal = std::move(refusal), check = std::move(check),
+  auto confirmed = [&router, requested, stale, refusal = std::move(refusal),
+                    check = std::move(check),
                     decided = std::move(decided)](const Result<void>& current) mutable {
-    if (current) router.note_users_known(asked);
+    if (current) router.note_users_known(requested);
     if (current) return decided(check());
     if (stale) return decided(std::unexpected(std::move(refusal)));
     decided(fail(Errc::kUnavailable,
@@ -284,9 +298,10 @@ void confirm_refusal(const Router& router, const Caller& caller, Error refusal,
 }
 
 void authorize(const Router& router, const AccessPolicy& policy, const Caller& caller,
-               const Need& need, std::int64_t deadline_monotonic_us, Decided decided) {
-  Check check = [&router, policy, caller, need] {
-    return check_need(router, policy, caller, need);
+               const Requirement& requirement, std::int64_t deadline_monotonic_us,
+               AuthorizationCallback decided) {
+  Check check = [&router, policy, caller, requirement] {
+    return check_requirement(router, policy, caller, requirement);
   };
   auto checked = check();
   if (checked) return decided({});
@@ -295,7 +310,7 @@ void authorize(const Router& router, const AccessPolicy& policy, const Caller& c
 }
 
 void authorize_hello(const Router& router, const AccessPolicy& policy, const Caller& caller,
-                     Decided decided) {
+                     AuthorizationCallback decided) {
   // Each request of a node's own client is checked, and gets an error that its user can retry.
   if (caller.has_token && caller.acts_for_others) return decided({});
   if (caller.has_token) return decided(check_token(router, caller));
@@ -310,7 +325,7 @@ void authorize_hello(const Router& router, const AccessPolicy& policy, const Cal
   }
   // Requests without a login are refused one by one: some need none.
   if (caller.login == nullptr) return decided({});
-  authorize(router, policy, caller, {.right = Right::kLogin, .status_only = true},
+  authorize(router, policy, caller, {.permission = Permission::kLogin, .status_only = true},
             router.now().monotonic_us + kConfirmUs,
             [decided = std::move(decided)](Result<void> checked) mutable {
               // Each request is checked, too. Until then group 0 may have a leader.
@@ -320,14 +335,14 @@ void authorize_hello(const Router& router, const AccessPolicy& policy, const Cal
 }
 
 StreamFilter visible_streams(const Router& router, const AccessPolicy& policy, const Caller& caller,
-                             Right right) {
+                             Permission permission) {
   auto users = router.users();
-  if (check_access(*users, policy, caller, Right::kAdmin, {})) {
+  if (check_access(*users, policy, caller, Permission::kAdmin, {})) {
     return [](std::string_view) { return true; };
   }
   const User* const user = acting_user(*users, caller);
-  return [users = std::move(users), user, right](std::string_view name) {
-    return user != nullptr && user->may(right, name);
+  return [users = std::move(users), user, permission](std::string_view name) {
+    return user != nullptr && user->may(permission, name);
   };
 }
 

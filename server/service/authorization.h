@@ -19,8 +19,8 @@
 
 namespace lignum::server {
 
-struct Need {
-  Right right = Right::kNothing;
+struct Requirement {
+  Permission permission = Permission::kNothing;
   // Of the stream or the consumer group.
   std::string name{};
   // The request names the stream by this id.
@@ -35,15 +35,16 @@ struct Need {
 inline constexpr int kResolveNamesMax = 256;
 
 // kNotFound if the request names a stream by an id that `table` does not have.
-[[nodiscard]] Result<Need> need_of(const wire::Request& request, const net::RoutingTable& table);
+[[nodiscard]] Result<Requirement> requirement_of(const wire::Request& request,
+                                                 const net::RoutingTable& table);
 
 // Decides with the rules that this node knows now, by check_access(). Takes no longer than a few
 // look-ups in maps. May be called from any thread. kUnavailable: group 0 has not confirmed the
 // users since the start, or within AccessPolicy::staleness_max_us. If `need` has an id, a refusal
 // names the stream only to a user with another right on it.
-[[nodiscard]] Result<void> check_need(const Router& router, const AccessPolicy& policy,
-                                      const Caller& caller, const Need& need);
-// The same for a request. Also returns the errors of need_of().
+[[nodiscard]] Result<void> check_requirement(const Router& router, const AccessPolicy& policy,
+                                             const Caller& caller, const Requirement& requirement);
+// The same for a request. Also returns the errors of requirement_of().
 [[nodiscard]] Result<void> check_request(const Router& router, const AccessPolicy& policy,
                                          const Caller& caller, const wire::Request& request);
 
@@ -72,28 +73,31 @@ void refresh_users(const Router& router);
 [[nodiscard]] bool trusts_users(const Router& router, const AccessPolicy& policy);
 
 using Check = std::move_only_function<Result<void>()>;
-using Decided = std::move_only_function<void(Result<void>)>;
+using AuthorizationCallback = std::move_only_function<void(Result<void>)>;
 
 // The rules that this node knows may be old. So before it refuses a request, it asks group 0 for
 // the newest ones and checks again. `refusal` is the result of the first check. kUnavailable if
 // there is no answer. May be called from any thread; `decided` is called once, on this thread or
 // the lane of group 0.
 void confirm_refusal(const Router& router, const Caller& caller, Error refusal,
-                     std::int64_t deadline_monotonic_us, Check check, Decided decided);
+                     std::int64_t deadline_monotonic_us, Check check,
+                     AuthorizationCallback decided);
 
 // Decides whether `caller` has what it needs, by check_access() and confirm_refusal().
 void authorize(const Router& router, const AccessPolicy& policy, const Caller& caller,
-               const Need& need, std::int64_t deadline_monotonic_us, Decided decided);
+               const Requirement& requirement, std::int64_t deadline_monotonic_us,
+               AuthorizationCallback decided);
 
 // Decides about the hello of a client. The rights are checked with each request, so this only turns
 // away clients that could do nothing, and those that would send their login or their records in
 // plain text from another machine.
 void authorize_hello(const Router& router, const AccessPolicy& policy, const Caller& caller,
-                     Decided decided);
+                     AuthorizationCallback decided);
 
 // Returns which streams a list shows to the caller: those on which it has `right`.
 using StreamFilter = std::function<bool(std::string_view name)>;
 [[nodiscard]] StreamFilter visible_streams(const Router& router, const AccessPolicy& policy,
-                                           const Caller& caller, Right right = Right::kAnyRight);
+                                           const Caller& caller,
+                                           Permission permission = Permission::kAnyPermission);
 
 }  // namespace lignum::server

@@ -51,9 +51,11 @@ double fill_of(const wire::NodeLoad& node) {
   return static_cast<double>(node.disk_used_bytes()) / static_cast<double>(node.disk_bytes());
 }
 
-DiskUse disks_of(const ClusterLoad& load, bool relieves) {
-  DiskUse disks{
-      .nodes = {}, .group_bytes = {}, .relieves = relieves, .complete = load.missing.empty()};
+DiskUsage disks_of(const ClusterLoad& load, bool relieve_full_disks) {
+  DiskUsage disks{.nodes = {},
+                  .group_bytes = {},
+                  .relieve_full_disks = relieve_full_disks,
+                  .complete = load.missing.empty()};
   for (const wire::NodeLoad& node : load.nodes) {
     std::uint64_t other = node.disk_used_bytes();
     for (const wire::ReplicaLoad& replica : node.replicas()) {
@@ -73,7 +75,7 @@ bool may_move(const net::RoutingTable& table, ShardKey shard, TimeUs now) {
   const std::vector<net::Section> sections = stream->sections(shard.shard);
   if (!check_move(*stream, shard.shard, sections.back().group, table.groups())) return false;
   return sections.back().number == 0 ||
-         now - sections.back().listed >= Balancer::kStayUs << (sections.size() - 1);
+         now - sections.back().listed >= Balancer::kCooldownUs << (sections.size() - 1);
 }
 
 std::string rate_text(double load) { return human_bytes(static_cast<std::uint64_t>(load)) + "/s"; }
@@ -82,11 +84,11 @@ std::string span_text(int measurements) {
   return human_duration(std::chrono::milliseconds(measurements * Balancer::kMeasureUs / 1000));
 }
 
-void add_disk_remarks(const ClusterLoad& load, bool on, wire::BalanceState& state) {
+void add_disk_warnings(const ClusterLoad& load, bool on, wire::BalanceState& state) {
   for (const wire::NodeLoad& node : load.nodes) {
     const double fill = fill_of(node);
-    if (fill <= Balancer::kDiskFillMost) continue;
-    state.add_remarks(fmt::format(
+    if (fill <= Balancer::kDiskFillMax) continue;
+    state.add_warnings(fmt::format(
         "the disk of node {} is {:.0f} % full: its groups take no shards{}", node.node(),
         100 * fill,
         on && fill > kDiskHigh ? ", and its replicas move to other nodes that have room" : ""));
@@ -100,39 +102,39 @@ void Balancer::on_tick(const ServiceContext& context) {
 }
 
 void Balancer::tick(const ServiceContext& context, MetaGroup& meta) {
-  meta.placer().expect_disks();
+  meta.allocator().expect_disks();
   const Term term = meta.replica().admitting() ? meta.replica().core().term() : Term();
-  if (term != known_.term) known_ = {.term = term};
+  if (term != state_.term) state_ = {.term = term};
   if (term == Term()) return;
   const Now now = context.router.now();
   const auto table = context.router.table();
-  if (now.monotonic_us >= known_.next_measure) {
+  if (now.monotonic_us >= state_.next_measure) {
     // Ticks may come a little early.
-    known_.next_measure = now.monotonic_us + kMeasureUs - kMeasureUs / 20;
+    state_.next_measure = now.monotonic_us + kMeasureUs - kMeasureUs / 20;
     measure_cluster(context, {}, [this, &context, term](ClusterLoad load) {
       context.router.on_meta([this, term, load = std::move(load)](MetaGroup& leader) {
-        if (term == known_.term) note(load, leader);
+        if (term == state_.term) note(load, leader);
       });
     });
   }
-  if (now.monotonic_us < known_.next_move) return;
-  known_.next_move = known_.next_measure;
-  const bool planned = look_at_plans(*table, now, meta);
-  if (!meta.moves().balance_on() || !obstacles(*table).empty()) return;
+  if (now.monotonic_us < state_.next_move) return;
+  state_.next_move = state_.next_measure;
+  const bool planned = expire_plans(*table, now, meta);
+  if (!meta.moves().balance_on() || !blockers(*table).empty()) return;
   const auto& done = meta.moves().moves();
   if (planned || (!done.empty() && std::abs(now.wall_us - done.back().time) < kPauseUs * 3 / 4)) {
-    known_.next_move = now.monotonic_us;
+    state_.next_move = now.monotonic_us;
     return;
   }
   const std::vector<BalanceStep> steps = plan(*table, now.wall_us, 1);
-  known_.under_way = !steps.empty();
+  state_.in_progress = !steps.empty();
   if (steps.empty()) return;
   const BalanceStep& step = steps.front();
   propose_move(meta, *table->find(step.shard), step.shard.shard, step.to, step.reason, now);
-  known_.next_move = now.monotonic_us + kPauseUs * 3 / 4;
+  state_.next_move = now.monotonic_us + kPauseUs * 3 / 4;
 }
 
-bool Balancer::look_at_plans(const net::RoutingTable& table, const Now& now, MetaGroup& meta) {
+bool Balancer::expire_plans(const net::RoutingTable& table, const Now& now, MetaGroup& meta) {
   bool planned = false;
   for (const net::StreamRoute* const stream : table.streams()) {
     for (const auto& [shard, moved] : stream->moved) {
@@ -146,36 +148,36 @@ bool Balancer::look_at_plans(const net::RoutingTable& table, const Now& now, Met
 }
 
 void Balancer::note(const ClusterLoad& load, MetaGroup& meta) {
-  meta.placer().set_disks(disks_of(load, meta.moves().balance_on() && load.missing.empty()));
+  meta.allocator().set_disks(disks_of(load, meta.moves().balance_on() && load.missing.empty()));
   if (load.missing.empty()) average(load);
-  known_.last = load;
-  known_.next_move = 0;
+  state_.last = load;
+  state_.next_move = 0;
 }
 
 void Balancer::average(const ClusterLoad& load) {
-  const double kept = std::exp2(-static_cast<double>(kMeasureUs) / kHalfLifeUs);
-  for (auto& [shard, sum] : known_.shards) sum *= kept;
-  for (auto& [group, sum] : known_.others) sum *= kept;
-  known_.weight = known_.weight * kept + 1;
+  const double retained = std::exp2(-static_cast<double>(kMeasureUs) / kHalfLifeUs);
+  for (auto& [shard, sum] : state_.shards) sum *= retained;
+  for (auto& [group, sum] : state_.others) sum *= retained;
+  state_.weight = state_.weight * retained + 1;
   // Less than a byte in each second.
-  std::erase_if(known_.shards, [this](const auto& each) { return each.second < known_.weight; });
-  for (const auto& [shard, rate] : load.shards()) known_.shards[shard] += load_of(rate);
+  std::erase_if(state_.shards, [this](const auto& each) { return each.second < state_.weight; });
+  for (const auto& [shard, rate] : load.shards()) state_.shards[shard] += load_of(rate);
   for (const wire::NodeLoad& node : load.nodes) {
     for (const wire::ReplicaLoad& replica : node.replicas()) {
-      known_.others[GroupId(replica.group())] += load_of(replica.others());
+      state_.others[GroupId(replica.group())] += load_of(replica.others());
     }
   }
-  known_.measurements = std::min(known_.measurements + 1, kMeasurementsLeast);
+  state_.measurements = std::min(state_.measurements + 1, kMeasurementsMin);
 }
 
-std::vector<std::string> Balancer::obstacles(const net::RoutingTable& table) const {
-  std::vector<std::string> found = known_.last.missing;
+std::vector<std::string> Balancer::blockers(const net::RoutingTable& table) const {
+  std::vector<std::string> found = state_.last.missing;
   if (!found.empty()) return found;
-  if (const auto all = check_understood(table.nodes(), net::kMovesCommandVersion); !all) {
+  if (const auto all = check_command_supported(table.nodes(), net::kMovesCommandVersion); !all) {
     found.push_back(all.error().message());
-  } else if (known_.measurements < kMeasurementsLeast) {
+  } else if (state_.measurements < kMeasurementsMin) {
     found.push_back(fmt::format("it has measured the load for {} of {}",
-                                span_text(known_.measurements), span_text(kMeasurementsLeast)));
+                                span_text(state_.measurements), span_text(kMeasurementsMin)));
   }
   return found;
 }
@@ -183,21 +185,21 @@ std::vector<std::string> Balancer::obstacles(const net::RoutingTable& table) con
 std::vector<GroupWeight> Balancer::group_weights(const net::RoutingTable& table) const {
   std::set<GroupId> ready;
   std::set<GroupId> cramped;
-  for (const wire::NodeLoad& node : known_.last.nodes) {
+  for (const wire::NodeLoad& node : state_.last.nodes) {
     for (const wire::ReplicaLoad& replica : node.replicas()) {
       if (replica.leads() && !replica.copying()) ready.emplace(replica.group());
-      if (fill_of(node) > kDiskFillMost) cramped.emplace(replica.group());
+      if (fill_of(node) > kDiskFillMax) cramped.emplace(replica.group());
     }
   }
-  std::map<GroupId, double> sums = known_.others;
-  for (const auto& [shard, sum] : known_.shards) {
+  std::map<GroupId, double> sums = state_.others;
+  for (const auto& [shard, sum] : state_.shards) {
     if (const auto group = table.group_of(shard)) sums[*group] += sum;
   }
   std::vector<GroupWeight> groups;
   groups.reserve(table.groups().size());
   for (const GroupId group : table.groups()) {
     groups.push_back({.group = group,
-                      .load = sums[group] / std::max(1.0, known_.weight),
+                      .load = sums[group] / std::max(1.0, state_.weight),
                       .may_give = ready.contains(group),
                       .may_take = ready.contains(group) && !cramped.contains(group)});
   }
@@ -207,12 +209,12 @@ std::vector<GroupWeight> Balancer::group_weights(const net::RoutingTable& table)
 std::vector<BalanceStep> Balancer::plan(const net::RoutingTable& table, TimeUs now,
                                         std::size_t steps_max) const {
   std::vector<ShardWeight> movable;
-  for (const auto& [shard, sum] : known_.shards) {
+  for (const auto& [shard, sum] : state_.shards) {
     const auto group = table.group_of(shard);
     if (!group || !may_move(table, shard, now)) continue;
-    movable.push_back({.shard = shard, .group = *group, .load = sum / known_.weight});
+    movable.push_back({.shard = shard, .group = *group, .load = sum / state_.weight});
   }
-  return plan_balance(group_weights(table), movable, known_.under_way, steps_max);
+  return plan_balance(group_weights(table), movable, state_.in_progress, steps_max);
 }
 
 std::string Balancer::why_no_move(const net::RoutingTable& table) const {
@@ -221,10 +223,10 @@ std::string Balancer::why_no_move(const net::RoutingTable& table) const {
   double sum = 0;
   for (const GroupWeight& group : groups) sum += group.load;
   const auto [idlest, busiest] = std::ranges::minmax(groups, {}, &GroupWeight::load);
-  if (busiest.load < kLoadLeast) {
+  if (busiest.load < kLoadMin) {
     return fmt::format(
         "nothing needs to move: the busiest group takes {}, and the balance begins at {}",
-        rate_text(busiest.load), rate_text(kLoadLeast));
+        rate_text(busiest.load), rate_text(kLoadMin));
   }
   const double mean = sum / static_cast<double>(groups.size());
   const std::string spread = fmt::format(
@@ -243,23 +245,23 @@ wire::BalanceState Balancer::describe(const ServiceContext& context, const MetaG
   const auto table = context.router.table();
   wire::BalanceState state;
   state.set_on(meta.moves().balance_on());
-  const std::vector<std::string> waits = obstacles(*table);
+  const std::vector<std::string> waits = blockers(*table);
   state.set_acts(state.on() && waits.empty());
-  for (const std::string& why : waits) state.add_remarks("no shard moves yet: " + why);
-  const std::map<GroupId, NodeId> leaders = known_.last.leaders();
+  for (const std::string& why : waits) state.add_warnings("no shard moves yet: " + why);
+  const std::map<GroupId, NodeId> leaders = state_.last.leaders();
   for (const GroupWeight& group : group_weights(*table)) {
     wire::GroupLoad& out = *state.add_groups();
     out.set_group(group.group.value());
     out.set_load(static_cast<std::uint64_t>(group.load));
     if (leaders.contains(group.group)) out.set_leader(leaders.at(group.group).value());
-    for (const wire::NodeLoad& node : known_.last.nodes) {
+    for (const wire::NodeLoad& node : state_.last.nodes) {
       const auto& replicas = node.replicas();
       if (std::ranges::find(replicas, out.group(), &wire::ReplicaLoad::group) != replicas.end()) {
         out.add_nodes(node.node());
       }
     }
   }
-  for (const MoveBook::Move& move : meta.moves().moves()) {
+  for (const MoveTable::Move& move : meta.moves().moves()) {
     wire::BalanceMove& out = *state.add_done();
     out.set_stream(move.stream);
     out.set_shard(move.shard.value());
@@ -277,10 +279,10 @@ wire::BalanceState Balancer::describe(const ServiceContext& context, const MetaG
     out.set_reason(step.reason);
   }
   if (std::cmp_greater_equal(state.next_size(), kStepsShownMax)) {
-    state.add_remarks(fmt::format("only the next {} moves are listed", kStepsShownMax));
+    state.add_warnings(fmt::format("only the next {} moves are listed", kStepsShownMax));
   }
-  if (state.next().empty() && waits.empty()) state.add_remarks(why_no_move(*table));
-  add_disk_remarks(known_.last, state.on(), state);
+  if (state.next().empty() && waits.empty()) state.add_warnings(why_no_move(*table));
+  add_disk_warnings(state_.last, state.on(), state);
   return state;
 }
 

@@ -29,15 +29,15 @@ class Balancer {
   static constexpr std::int64_t kMeasureUs = 10'000'000;
   static constexpr std::int64_t kHalfLifeUs = 600'000'000;
   // So many measurements, without a silent node, come before the first move.
-  static constexpr int kMeasurementsLeast = 12;
+  static constexpr int kMeasurementsMin = 12;
   // Between the end of a move and the next one.
   static constexpr std::int64_t kPauseUs = 2'000'000;
   // A planned move that has not happened is withdrawn after this time.
   static constexpr std::int64_t kPlanUs = 60'000'000;
   // A shard stays this long after a move, and twice as long for each older section that it has.
-  static constexpr std::int64_t kStayUs = 3'600'000'000;
+  static constexpr std::int64_t kCooldownUs = 3'600'000'000;
   // A group takes no shard while a disk of it is fuller than this.
-  static constexpr double kDiskFillMost = 0.8;
+  static constexpr double kDiskFillMax = 0.8;
 
   // Call this once a second, from any thread. `context` owns this object.
   void on_tick(const ServiceContext& context);
@@ -50,16 +50,16 @@ class Balancer {
   void note(const ClusterLoad& load, MetaGroup& meta);
   void average(const ClusterLoad& load);
   // Withdraws plans that are too old. Returns true if a move is planned.
-  static bool look_at_plans(const net::RoutingTable& table, const Now& now, MetaGroup& meta);
+  static bool expire_plans(const net::RoutingTable& table, const Now& now, MetaGroup& meta);
   // Why nothing moves now, whatever the load. Empty if there is no such reason.
-  [[nodiscard]] std::vector<std::string> obstacles(const net::RoutingTable& table) const;
+  [[nodiscard]] std::vector<std::string> blockers(const net::RoutingTable& table) const;
   [[nodiscard]] std::vector<GroupWeight> group_weights(const net::RoutingTable& table) const;
   [[nodiscard]] std::vector<BalanceStep> plan(const net::RoutingTable& table, TimeUs now,
                                               std::size_t steps_max) const;
   [[nodiscard]] std::string why_no_move(const net::RoutingTable& table) const;
 
   // All of it is of this leadership.
-  struct Known {
+  struct LeaderState {
     Term term;
     std::int64_t next_measure = 0;
     std::int64_t next_move = 0;
@@ -69,9 +69,9 @@ class Balancer {
     std::map<GroupId, double> others{};
     double weight = 0;
     ClusterLoad last{};
-    bool under_way = false;
+    bool in_progress = false;
   };
-  Known known_;
+  LeaderState state_;
 };
 
 }  // namespace lignum::server

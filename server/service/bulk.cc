@@ -54,11 +54,11 @@ constexpr std::size_t kBulkPayloadBytesMax = std::size_t{8} << 20;
 // A checksum of the caller's rules. It is the same on all nodes that know the same rules.
 std::uint32_t access_version(const ServiceContext& context, const Caller& caller) {
   const auto users = context.router.users();
-  if (check_access(*users, context.access, caller, Right::kAdmin, {})) return 0;
+  if (check_access(*users, context.access, caller, Permission::kAdmin, {})) return 0;
   std::string text = "rules";
   if (const User* const user = acting_user(*users, caller)) {
     for (const Rule& rule : user->rules) {
-      text += fmt::format("\n{} {}", right_name(rule.right), rule.names);
+      text += fmt::format("\n{} {}", permission_name(rule.permission), rule.names);
     }
   }
   return crc32c(std::as_bytes(std::span(text)));
@@ -74,9 +74,10 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
         respond_(std::move(respond)),
         // In this order: if the rules change in between, finish() sees it.
         access_(access_version(context, call_.caller)),
-        allowed_(visible_streams(context.router, context.access, call_.caller,
-                                 request_.has_read() ? Right::kRead : Right::kAnyRight)),
-        reply_(*answer_.response.mutable_bulk()) {}
+        allowed_(
+            visible_streams(context.router, context.access, call_.caller,
+                            request_.has_read() ? Permission::kRead : Permission::kAnyPermission)),
+        reply_(*result_.response.mutable_bulk()) {}
 
   void begin() {
     const auto sent = context_.router.on_group(
@@ -184,8 +185,8 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
     if (read.has_count()) read.mutable_count()->set_below_offset(shard.below_offset());
     if (read.has_count_more()) read.mutable_count_more()->set_below_offset(shard.below_offset());
     read_now(group, read, call_.search, call_.memory,
-             [self = shared_from_this(), &group, slot](Answer answer) {
-               self->wave_[slot] = std::move(answer);
+             [self = shared_from_this(), &group, slot](ServiceReply response) {
+               self->wave_[slot] = std::move(response);
                if (--self->open_reads_ == 0 && self->collect_wave()) self->run_waves(group);
              });
   }
@@ -193,29 +194,29 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
   // Adds the answers of a wave to the reply. False if it has failed the request instead: the group
   // has stopped and must not be used any more.
   bool collect_wave() {
-    const bool stopped = std::ranges::any_of(wave_, [](const Answer& answer) {
-      return static_cast<Errc>(answer.response.failure().code()) == Errc::kShuttingDown;
+    const bool stopped = std::ranges::any_of(wave_, [](const ServiceReply& response) {
+      return static_cast<Errc>(response.response.failure().code()) == Errc::kShuttingDown;
     });
     if (stopped || !*group_alive_) {
       respond_(failure(Error(Errc::kShuttingDown, "the replica has stopped; retry")));
       return false;
     }
-    for (Answer& answer : wave_) {
+    for (ServiceReply& response : wave_) {
       wire::BulkResult& result = *reply_.mutable_results(unread_[next_++].index);
-      if (answer.response.has_failure()) {
+      if (response.response.has_failure()) {
         result.clear_outcome();
         continue;
       }
       std::size_t bytes = 0;
-      for (const Payload& piece : answer.payload) bytes += piece.size();
-      const std::size_t header_bytes = answer.response.ByteSizeLong();
+      for (const Payload& buffer : response.payload) bytes += buffer.size();
+      const std::size_t header_bytes = response.response.ByteSizeLong();
       full_ = full_ || (header_bytes_ > 0 && (header_bytes_ + header_bytes > kBulkHeaderBytesMax ||
                                               payload_bytes_ + bytes > kBulkPayloadBytesMax));
       if (full_) continue;
       header_bytes_ += header_bytes;
       payload_bytes_ += bytes;
-      result.mutable_read()->Swap(answer.response.mutable_read());
-      for (Payload& piece : answer.payload) answer_.payload.push_back(std::move(piece));
+      result.mutable_read()->Swap(response.response.mutable_read());
+      for (Payload& buffer : response.payload) result_.payload.push_back(std::move(buffer));
     }
     return true;
   }
@@ -242,7 +243,7 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
       return respond_(failure(Error(Errc::kUnavailable, "the user's rights have changed; retry")));
     }
     reply_.set_access_version(access_);
-    respond_(std::move(answer_));
+    respond_(std::move(result_));
   }
 
   struct Unread {
@@ -258,7 +259,7 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
   const std::uint32_t access_;
   const StreamFilter allowed_;
   const Router::TablePtr table_ = context_.router.table();
-  Answer answer_;
+  ServiceReply result_;
   wire::BulkReply& reply_;
 
   // The remaining members serve reads only.
@@ -266,7 +267,7 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
   std::vector<Unread> unread_;
   // The first of unread_ in the current wave.
   std::size_t next_ = 0;
-  std::vector<Answer> wave_;
+  std::vector<ServiceReply> wave_;
   std::size_t wave_size_ = 1;
   std::size_t open_reads_ = 0;
   std::int64_t stop_at_ = 0;
@@ -275,9 +276,9 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
   bool full_ = false;
 };
 
-Answer encode_watch(const WatchOutcome& outcome, std::uint32_t access) {
-  Answer answer;
-  wire::WatchReply& reply = *answer.response.mutable_watch();
+ServiceReply encode_watch(const WatchOutcome& outcome, std::uint32_t access) {
+  ServiceReply response;
+  wire::WatchReply& reply = *response.response.mutable_watch();
   reply.set_closed_time_us(outcome.closed_time);
   reply.set_access_version(access);
   reply.set_reset(outcome.reset);
@@ -286,7 +287,7 @@ Answer encode_watch(const WatchOutcome& outcome, std::uint32_t access) {
     shard.set_stream(key.stream.value());
     shard.set_shard(key.shard.value());
   }
-  return answer;
+  return response;
 }
 
 }  // namespace
@@ -321,8 +322,8 @@ void serve_watch(const ServiceContext& context, const Call& call, Respond respon
       .since = wanted.since_us(),
       .wanted =
           [&router, edges = std::move(edges),
-           readable =
-               visible_streams(router, context.access, call.caller, Right::kRead)](StreamId id) {
+           readable = visible_streams(router, context.access, call.caller, Permission::kRead)](
+              StreamId id) {
             if ((std::ranges::upper_bound(edges, id.value()) - edges.begin()) % 2 == 0)
               return false;
             const auto table = router.table();

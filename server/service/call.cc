@@ -27,25 +27,25 @@
 
 namespace lignum::server {
 
-Answer failure(const Error& error) {
-  Answer answer;
-  wire::Failure& failure = *answer.response.mutable_failure();
+ServiceReply failure(const Error& error) {
+  ServiceReply reply;
+  wire::Failure& failure = *reply.response.mutable_failure();
   failure.set_code(static_cast<std::uint32_t>(error.code()));
   failure.set_message(cut_text(error.message(), kFailureTextMax));
-  return answer;
+  return reply;
 }
 
-Answer failure(const Refusal& refusal) {
-  Answer answer = failure(refusal.error);
+ServiceReply failure(const Refusal& refusal) {
+  ServiceReply reply = failure(refusal.error);
   if (refusal.bounds) {
-    answer.response.mutable_failure()->set_start_offset(refusal.bounds->start.value());
-    answer.response.mutable_failure()->set_next_offset(refusal.bounds->next.value());
+    reply.response.mutable_failure()->set_start_offset(refusal.bounds->start.value());
+    reply.response.mutable_failure()->set_next_offset(refusal.bounds->next.value());
   }
   if (refusal.readable_from) {
-    answer.response.mutable_failure()->set_readable_offset(refusal.readable_from->value());
+    reply.response.mutable_failure()->set_readable_offset(refusal.readable_from->value());
   }
-  if (refusal.leader) answer.response.mutable_failure()->set_leader_node(refusal.leader->value());
-  return answer;
+  if (refusal.leader) reply.response.mutable_failure()->set_leader_node(refusal.leader->value());
+  return reply;
 }
 
 std::string cut_text(std::string_view text, std::size_t bytes_max) {

@@ -29,13 +29,13 @@ namespace lignum::server {
 class Search;
 
 // The reply: the header, and the pieces of the payload in order.
-struct Answer {
+struct ServiceReply {
   wire::Response response;
   std::vector<Payload> payload;
 };
 
 // Sends the reply. Called exactly once, from any thread.
-using Respond = std::move_only_function<void(Answer)>;
+using Respond = std::move_only_function<void(ServiceReply)>;
 
 // A client's request as passed to the services.
 struct Call {
@@ -72,8 +72,8 @@ inline constexpr std::size_t kFailureTextMax = 4096;
 
 // Makes the reply for an error. Cuts the message at kFailureTextMax, because it may quote the
 // request.
-[[nodiscard]] Answer failure(const Error& error);
-[[nodiscard]] Answer failure(const Refusal& refusal);
+[[nodiscard]] ServiceReply failure(const Error& error);
+[[nodiscard]] ServiceReply failure(const Refusal& refusal);
 
 // Returns at most the first `bytes_max` bytes of a UTF-8 text, without a partial character. Adds
 // "..." if something was cut.

@@ -31,20 +31,20 @@ namespace lignum::server {
 
 void serve_routing(const Router& router, const AddressOf& address_of, Respond respond) {
   const auto table = router.table();
-  Answer answer;
-  wire::RoutingReply& reply = *answer.response.mutable_routing();
+  ServiceReply result;
+  wire::RoutingReply& reply = *result.response.mutable_routing();
   reply.set_epoch(table->epoch().value());
   reply.set_ring_version(net::kRingVersion);
   for (const GroupId group : table->groups()) {
     wire::GroupRoute& route = *reply.add_groups();
     route.set_group(group.value());
-    const GroupSeat* const seat = router.seat(group);
-    const Group* const seated = seat == nullptr ? nullptr : seat->group();
+    const HostedGroup* const hosted_group = router.hosted_group(group);
+    const Group* const seated = hosted_group == nullptr ? nullptr : hosted_group->group();
     // A node that has the group knows its leader.
-    const auto leader = seat == nullptr     ? router.other_holder(group)
-                        : seated != nullptr ? seated->leader()
-                                            : std::nullopt;
-    route.set_elsewhere(seat == nullptr);
+    const auto leader = hosted_group == nullptr ? router.other_replica_node(group)
+                        : seated != nullptr     ? seated->leader()
+                                                : std::nullopt;
+    route.set_elsewhere(hosted_group == nullptr);
     if (!leader) continue;
     if (auto address = address_of(*leader)) route.set_leader(*std::move(address));
   }
@@ -55,17 +55,17 @@ void serve_routing(const Router& router, const AddressOf& address_of, Respond re
   if (const auto leader = router.meta_leader()) {
     if (auto address = address_of(*leader)) reply.set_meta_leader(*std::move(address));
   }
-  respond(std::move(answer));
+  respond(std::move(result));
 }
 
 namespace {
 
 // `left` names more were asked for than `request` has.
-Answer resolved(const Router& router, const StreamFilter& visible,
-                const wire::ResolveRequest& request, int left) {
+ServiceReply resolved(const Router& router, const StreamFilter& visible,
+                      const wire::ResolveRequest& request, int left) {
   const auto table = router.table();
-  Answer answer;
-  wire::ResolveReply& reply = *answer.response.mutable_resolve();
+  ServiceReply result;
+  wire::ResolveReply& reply = *result.response.mutable_resolve();
   reply.set_epoch(table->epoch().value());
   StreamsPage page(*reply.mutable_streams());
   if (request.names().empty()) reply.set_more(page.add_after(*table, request.after(), visible));
@@ -77,7 +77,7 @@ Answer resolved(const Router& router, const StreamFilter& visible,
     reply.set_names_left(static_cast<std::uint32_t>(count - i + left));
     break;
   }
-  return answer;
+  return result;
 }
 
 }  // namespace
@@ -115,10 +115,10 @@ void serve_init_producer(const Router& router, const Call& call, Respond respond
     meta.new_producer(deadline, [respond = std::move(respond)](
                                     const std::expected<ProducerId, Refusal>& id) mutable {
       if (!id) return respond(failure(id.error()));
-      Answer answer;
-      answer.response.mutable_init_producer()->set_producer_id(id->value());
-      answer.response.mutable_init_producer()->set_producer_epoch(0);
-      respond(std::move(answer));
+      ServiceReply result;
+      result.response.mutable_init_producer()->set_producer_id(id->value());
+      result.response.mutable_init_producer()->set_producer_epoch(0);
+      respond(std::move(result));
     });
   });
 }
@@ -134,15 +134,15 @@ void encode_node(const net::NodeRoute& node, wire::ClusterNode& out) {
 }
 
 // A client that waits for a change gets its answer so long before its deadline.
-constexpr std::int64_t kAnswerBeforeUs = 200'000;
+constexpr std::int64_t kReplyMarginUs = 200'000;
 
-Answer members_of_cluster(const Router& router) {
+ServiceReply members_of_cluster(const Router& router) {
   const auto table = router.table();
-  Answer answer;
-  wire::ClusterReply& reply = *answer.response.mutable_cluster();
+  ServiceReply result;
+  wire::ClusterReply& reply = *result.response.mutable_cluster();
   reply.set_epoch(table->epoch().value());
   for (const net::NodeRoute& node : table->nodes()) encode_node(node, *reply.add_nodes());
-  return answer;
+  return result;
 }
 
 }  // namespace
@@ -153,7 +153,7 @@ void serve_cluster(const Router& router, const Call& call, Respond respond) {
   router.on_meta(
       [waiter = EpochWaiters::Waiter{
            .above = Epoch(request.above_epoch()),
-           .deadline_monotonic_us = call.deadline_monotonic_us - kAnswerBeforeUs,
+           .deadline_monotonic_us = call.deadline_monotonic_us - kReplyMarginUs,
            .closed = call.closed,
            .callback = [&router, respond = std::move(respond)](const Result<void>& waited) mutable {
              respond(waited ? members_of_cluster(router) : failure(waited.error()));
@@ -171,21 +171,21 @@ void serve_join(const ServiceContext& context, const Call& call, Respond respond
     meta.add_node(request, [&context, has_token, respond = std::move(respond)](
                                const std::expected<JoinOutcome, Refusal>& joined) mutable {
       if (!joined) return respond(failure(joined.error()));
-      Answer answer;
-      wire::JoinReply& reply = *answer.response.mutable_join();
+      ServiceReply result;
+      wire::JoinReply& reply = *result.response.mutable_join();
       reply.set_cluster_id(joined->cluster.bytes.data(), joined->cluster.bytes.size());
       reply.set_node(joined->node.value());
       if (!has_token) {
         // Any process on this machine may ask. The file's permissions decide who gets the token.
-        reply.set_token_file(context.facts.data_directory + "/" + storage::kTokenFileName);
-        reply.set_cluster_key(context.facts.cluster_key());
+        reply.set_token_file(context.info.data_directory + "/" + storage::kTokenFileName);
+        reply.set_cluster_key(context.info.cluster_key());
       }
       for (const ReplicaId& member : joined->first_members) {
         encode_node({.replica = member, .address = {}}, *reply.add_first_members());
       }
       const auto table = context.router.table();
       for (const net::NodeRoute& node : table->nodes()) encode_node(node, *reply.add_nodes());
-      respond(std::move(answer));
+      respond(std::move(result));
     });
   });
 }
@@ -198,9 +198,9 @@ void serve_remove_node(const Router& router, const Call& call, Respond respond) 
         node, deadline,
         [respond = std::move(respond)](const std::expected<Done, Refusal>& outcome) mutable {
           if (!outcome) return respond(failure(outcome.error()));
-          Answer answer;
-          answer.response.mutable_remove_node();
-          respond(std::move(answer));
+          ServiceReply result;
+          result.response.mutable_remove_node();
+          respond(std::move(result));
         });
   });
 }
@@ -216,15 +216,15 @@ void serve_drain_node(const Router& router, const Call& call, Respond respond) {
                     [respond = std::move(respond)](
                         const std::expected<std::vector<ReplicaMove>, Refusal>& moves) mutable {
                       if (!moves) return respond(failure(moves.error()));
-                      Answer answer;
-                      wire::DrainNodeReply& reply = *answer.response.mutable_drain_node();
+                      ServiceReply result;
+                      wire::DrainNodeReply& reply = *result.response.mutable_drain_node();
                       for (const ReplicaMove& move : *moves) {
                         wire::ReplicaMove& out = *reply.add_moves();
                         out.set_group(move.group.value());
                         out.set_from(move.from.value());
                         out.set_to(move.to.value());
                       }
-                      respond(std::move(answer));
+                      respond(std::move(result));
                     });
   });
 }
@@ -236,9 +236,9 @@ void serve_add_groups(const Router& router, const Call& call, Respond respond) {
         count, deadline,
         [respond = std::move(respond)](const std::expected<std::uint32_t, Refusal>& now) mutable {
           if (!now) return respond(failure(now.error()));
-          Answer answer;
-          answer.response.mutable_add_groups()->set_groups(*now);
-          respond(std::move(answer));
+          ServiceReply result;
+          result.response.mutable_add_groups()->set_groups(*now);
+          respond(std::move(result));
         });
   });
 }

@@ -45,46 +45,46 @@ namespace {
 // A page ends with the consumer group that exceeds this.
 constexpr std::size_t kConsumersPageBytes = std::size_t{1} << 20;
 
-Answer consumers_reply() {
-  Answer answer;
-  answer.response.mutable_consumers();
-  return answer;
+ServiceReply consumers_reply() {
+  ServiceReply reply;
+  reply.response.mutable_consumers();
+  return reply;
 }
 
-Answer reply_to_decision(Decision<void> decision, DataGroup& group) {
+ServiceReply reply_to_decision(CoordinatorResult<void> decision, DataGroup& group) {
   if (decision) return consumers_reply();
   switch (decision.error()) {
-    case Denial::kNotCoordinator:
+    case CoordinatorError::kNotCoordinator:
       return failure(
           Refusal{.error = Error(Errc::kNotLeader, "another node keeps this consumer group"),
                   .leader = group.replica().other_leader()});
-    case Denial::kNotFound:
+    case CoordinatorError::kNotFound:
       return failure(Error(Errc::kNotFound, "there is no such consumer group"));
-    case Denial::kFull:
+    case CoordinatorError::kFull:
       return failure(Error(Errc::kTooLarge,
                            "there is no room for more offsets of consumer groups; "
                            "delete those that are not needed, or raise limits.memory"));
-    case Denial::kHasMembers:
-    case Denial::kUnknownMember:
+    case CoordinatorError::kHasMembers:
+    case CoordinatorError::kUnknownMember:
       return failure(
           Error(Errc::kInvalidArgument, "the consumer group has members; stop them first"));
-    case Denial::kUnavailable:
-    case Denial::kOtherGeneration:
-    case Denial::kRebalancing:
-    case Denial::kFenced:
-    case Denial::kNoCommonProtocol:
-    case Denial::kBadTimeout:
+    case CoordinatorError::kUnavailable:
+    case CoordinatorError::kOtherGeneration:
+    case CoordinatorError::kRebalancing:
+    case CoordinatorError::kFenced:
+    case CoordinatorError::kNoCommonProtocol:
+    case CoordinatorError::kBadTimeout:
       break;
   }
   return failure(Error(Errc::kUnavailable, "the consumer group cannot be changed now; retry"));
 }
 
-Answer home_reply(const net::RoutingTable& table) {
-  Answer answer = consumers_reply();
+ServiceReply home_reply(const net::RoutingTable& table) {
+  ServiceReply reply = consumers_reply();
   if (const net::StreamRoute* const home = table.find(kConsumersStream)) {
-    encode_stream(*home, *answer.response.mutable_consumers()->mutable_home());
+    encode_stream(*home, *reply.response.mutable_consumers()->mutable_home());
   }
-  return answer;
+  return reply;
 }
 
 // `use` gets a catalogue that is not behind.
@@ -109,7 +109,7 @@ void find_consumers(const Router& router, const Call& call, Respond respond) {
         router, deadline, std::move(respond),
         [](const Router::TablePtr& current, Respond back) { back(home_reply(*current)); });
   }
-  const auto understood = check_understood(table->nodes(), kConsumersCommandVersion);
+  const auto understood = check_command_supported(table->nodes(), kConsumersCommandVersion);
   if (!understood) return respond(failure(understood.error()));
   router.on_meta([&router, deadline, respond = std::move(respond)](MetaGroup& meta) mutable {
     meta.create_stream({.name = std::string(kConsumersStream),
@@ -125,15 +125,15 @@ void find_consumers(const Router& router, const Call& call, Respond respond) {
   });
 }
 
-std::string_view state_name(Membership::Phase phase) {
+std::string_view state_name(ConsumerMembership::Phase phase) {
   switch (phase) {
-    case Membership::Phase::kEmpty:
+    case ConsumerMembership::Phase::kEmpty:
       return "empty";
-    case Membership::Phase::kJoining:
+    case ConsumerMembership::Phase::kJoining:
       return "joining";
-    case Membership::Phase::kAssigning:
+    case ConsumerMembership::Phase::kAssigning:
       return "assigning";
-    case Membership::Phase::kStable:
+    case ConsumerMembership::Phase::kStable:
       break;
   }
   return "stable";
@@ -147,7 +147,7 @@ struct VisibleNames {
 
 // Adds all shards of the visible streams that a consumer group reads. `shards` have an offset or a
 // member.
-void add_shards(const ConsumersView& view, std::map<ShardKey, wire::ConsumedShard> shards,
+void add_shards(const ConsumerGroupView& view, std::map<ShardKey, wire::ConsumedShard> shards,
                 const net::RoutingTable& table, const StreamFilter& visible,
                 wire::ConsumerGroupInfo& info) {
   std::set<StreamId> streams;
@@ -168,7 +168,7 @@ void add_shards(const ConsumersView& view, std::map<ShardKey, wire::ConsumedShar
   }
 }
 
-void encode_view(const ConsumersView& view, const net::RoutingTable& table,
+void encode_view(const ConsumerGroupView& view, const net::RoutingTable& table,
                  const StreamFilter& visible, wire::ConsumerGroupInfo& info) {
   info.set_state(std::string(state_name(view.phase)));
   info.set_protocol(view.members.protocol());
@@ -192,8 +192,9 @@ void encode_view(const ConsumersView& view, const net::RoutingTable& table,
   add_shards(view, std::move(shards), table, visible, info);
 }
 
-Answer list_page(const Coordinator& coordinator, const ConsumerKey& key, const std::string& after,
-                 const VisibleNames& visible, const net::RoutingTable& table) {
+ServiceReply list_page(const Coordinator& coordinator, const ConsumerKey& key,
+                       const std::string& after, const VisibleNames& visible,
+                       const net::RoutingTable& table) {
   wire::ConsumerGroups page;
   std::size_t bytes = 0;
   for (const std::string& name :
@@ -210,10 +211,10 @@ Answer list_page(const Coordinator& coordinator, const ConsumerKey& key, const s
     encode_view(*view, table, visible.stream, info);
     bytes += info.ByteSizeLong();
   }
-  Answer answer = consumers_reply();
+  ServiceReply reply = consumers_reply();
   const std::string text = page.SerializeAsString();
-  answer.payload.push_back(Payload::copy_of(std::as_bytes(std::span(text))));
-  return answer;
+  reply.payload.push_back(Payload::copy_of(std::as_bytes(std::span(text))));
+  return reply;
 }
 
 Result<CommittedOffsets> offsets_to_set(const ServiceContext& context, const Call& call,
@@ -223,8 +224,9 @@ Result<CommittedOffsets> offsets_to_set(const ServiceContext& context, const Cal
     const ShardKey key{.stream = StreamId(each.stream()), .shard = ShardNumber(each.shard())};
     // First, so that the number of shards of a foreign stream stays unknown.
     if (const net::StreamRoute* const stream = table.find(key.stream)) {
-      TRY(check_need(context.router, context.access, call.caller,
-                     {.right = Right::kRead, .name = stream->name, .id = stream->id}));
+      TRY(check_requirement(
+          context.router, context.access, call.caller,
+          {.permission = Permission::kRead, .name = stream->name, .id = stream->id}));
     }
     if (!table.group_of(key)) {
       return fail(Errc::kNotFound,
@@ -236,19 +238,19 @@ Result<CommittedOffsets> offsets_to_set(const ServiceContext& context, const Cal
 }
 
 // The shard that a request other than `find` is about.
-std::optional<ConsumersHome> home_for(const wire::ConsumersRequest& request,
-                                      const net::RoutingTable& table) {
+std::optional<ConsumerGroupLocation> home_for(const wire::ConsumersRequest& request,
+                                              const net::RoutingTable& table) {
   if (!request.name().empty()) return find_home(table, request.name());
   const net::StreamRoute* const stream = table.find(kConsumersStream);
   const std::uint32_t shard = request.list().shard();
   if (stream == nullptr || shard >= stream->shards.size()) return std::nullopt;
-  return ConsumersHome{
+  return ConsumerGroupLocation{
       .key = {.home = {.stream = stream->id, .shard = ShardNumber(shard)}, .name = {}},
       .group = stream->shards[shard]};
 }
 
-void ask_coordinator(const ServiceContext& context, const Call& call, Router::TablePtr table,
-                     Respond respond) {
+void call_coordinator(const ServiceContext& context, const Call& call, Router::TablePtr table,
+                      Respond respond) {
   const auto home = home_for(call.request.consumers(), *table);
   if (!home) return respond(failure(Error(Errc::kNotFound, "there is no such consumer group")));
   auto offsets = offsets_to_set(context, call, *table);
@@ -258,21 +260,21 @@ void ask_coordinator(const ServiceContext& context, const Call& call, Router::Ta
       home->group,
       [key = home->key, request = call.request.consumers(), offsets = *std::move(offsets),
        visible =
-           VisibleNames{
-               .group = visible_streams(context.router, context.access, call.caller, Right::kGroup),
-               .stream = visible_streams(context.router, context.access, call.caller)},
+           VisibleNames{.group = visible_streams(context.router, context.access, call.caller,
+                                                 Permission::kGroup),
+                        .stream = visible_streams(context.router, context.access, call.caller)},
        user = acting_user_name(*context.router.users(), call.caller), table = std::move(table),
        back](DataGroup& group) {
-        const auto tell = [&group, back](Decision<void> decision) {
+        const auto callback = [&group, back](CoordinatorResult<void> decision) {
           (*back)(reply_to_decision(decision, group));
         };
         Coordinator& coordinator = group.coordinator();
-        if (request.has_forget()) return coordinator.forget(key, tell);
+        if (request.has_forget()) return coordinator.forget(key, callback);
         if (request.has_set_offsets())
-          return coordinator.commit(key, {.user = user}, offsets, tell);
+          return coordinator.commit(key, {.user = user}, offsets, callback);
         coordinator.when_current([&coordinator, key, after = request.list().after(), visible, table,
-                                  tell, back](Decision<void> current) {
-          if (!current) return tell(current);
+                                  callback, back](CoordinatorResult<void> current) {
+          if (!current) return callback(current);
           (*back)(list_page(coordinator, key, after, visible, *table));
         });
       });
@@ -287,16 +289,17 @@ void serve_consumers(const ServiceContext& context, const Call& call, Respond re
   if (request.what_case() == wire::ConsumersRequest::WHAT_NOT_SET) {
     return respond(failure(Error(Errc::kUnsupported, "this server does not know the request")));
   }
-  if ((needs_name && request.name().empty()) || request.name().size() > kConsumersNameBytesMax) {
-    return respond(failure(Error(
-        Errc::kInvalidArgument,
-        fmt::format("the name of a consumer group has 1 to {} bytes", kConsumersNameBytesMax))));
+  if ((needs_name && request.name().empty()) ||
+      request.name().size() > kConsumerGroupNameBytesMax) {
+    return respond(failure(
+        Error(Errc::kInvalidArgument, fmt::format("the name of a consumer group has 1 to {} bytes",
+                                                  kConsumerGroupNameBytesMax))));
   }
   if (request.has_find()) return find_consumers(context.router, call, std::move(respond));
   // Offsets of a stream that this node does not know yet would be left out in silence.
   with_current_table(context.router, call.deadline_monotonic_us, std::move(respond),
                      [&context, call](Router::TablePtr table, Respond back) {
-                       ask_coordinator(context, call, std::move(table), std::move(back));
+                       call_coordinator(context, call, std::move(table), std::move(back));
                      });
 }
 

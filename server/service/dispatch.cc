@@ -68,7 +68,7 @@ void serve(const ServiceContext& context, Call call, Respond respond) {
     case Body::kStat:
       return serve_stat(context, call, std::move(respond));
     case Body::kSetLogLevel:
-      return serve_set_log_level(context.facts, call, std::move(respond));
+      return serve_set_log_level(context.info, call, std::move(respond));
     case Body::kJoin:
       return serve_join(context, call, std::move(respond));
     case Body::kRemoveNode:
@@ -82,7 +82,7 @@ void serve(const ServiceContext& context, Call call, Respond respond) {
     case Body::kUsers:
       return serve_users(context, call, std::move(respond));
     case Body::kReadGroup:
-      return serve_read_group(router, context.facts, call, std::move(respond));
+      return serve_read_group(router, context.info, call, std::move(respond));
     case Body::kConsumers:
       return serve_consumers(context, call, std::move(respond));
     case Body::kShards:
@@ -102,9 +102,9 @@ void serve(const ServiceContext& context, Call call, Respond respond) {
 }
 
 // Whoever asked the wrong node is told where the right one is.
-void add_leader_address(const ServiceContext& context, Answer& answer) {
-  if (!answer.response.has_failure() || !answer.response.failure().has_leader_node()) return;
-  wire::Failure& failure = *answer.response.mutable_failure();
+void add_leader_address(const ServiceContext& context, ServiceReply& reply) {
+  if (!reply.response.has_failure() || !reply.response.failure().has_leader_node()) return;
+  wire::Failure& failure = *reply.response.mutable_failure();
   auto address = context.address_of(NodeId(failure.leader_node()));
   if (!address) return;
   const bool moved = static_cast<Errc>(failure.code()) == Errc::kNotFound;
@@ -112,7 +112,7 @@ void add_leader_address(const ServiceContext& context, Answer& answer) {
 }
 
 // Replies to these tell what is in a stream.
-bool tells_content(const wire::Request& request) {
+bool reveals_content(const wire::Request& request) {
   return request.has_read() || request.has_offsets() || request.has_describe_stream() ||
          request.has_read_group() || request.has_watch();
 }
@@ -120,34 +120,34 @@ bool tells_content(const wire::Request& request) {
 // If the users change or become stale while a request is served, its caller is checked again before
 // the reply leaves. So a waiting read ends when its right is taken away.
 Respond checked_again(const ServiceContext& context, const Call& call, Respond respond) {
-  auto asked =
+  auto requested =
       std::make_shared<const Call>(Call{.request = call.request,
                                         .payload = {},
                                         .deadline_monotonic_us = call.deadline_monotonic_us,
                                         .caller = call.caller});
-  return [&context, asked = std::move(asked), users = context.router.users(),
-          respond = std::move(respond)](Answer answer) mutable {
+  return [&context, requested = std::move(requested), users = context.router.users(),
+          respond = std::move(respond)](ServiceReply reply) mutable {
     const Router& router = context.router;
     const bool unchanged = router.users() == users && !router.rejects_token() &&
                            (users->empty() || trusts_users(router, context.access));
-    if (answer.response.has_failure() || unchanged) return respond(std::move(answer));
-    Check check = [&context, asked] {
-      return check_request(context.router, context.access, asked->caller, asked->request);
+    if (reply.response.has_failure() || unchanged) return respond(std::move(reply));
+    Check check = [&context, requested] {
+      return check_request(context.router, context.access, requested->caller, requested->request);
     };
     auto checked = check();
-    if (checked) return respond(std::move(answer));
+    if (checked) return respond(std::move(reply));
     confirm_refusal(
-        router, asked->caller, std::move(checked).error(), asked->deadline_monotonic_us,
+        router, requested->caller, std::move(checked).error(), requested->deadline_monotonic_us,
         std::move(check),
-        [answer = std::move(answer), respond = std::move(respond)](Result<void> confirmed) mutable {
-          respond(confirmed ? std::move(answer) : failure(confirmed.error()));
+        [reply = std::move(reply), respond = std::move(respond)](Result<void> confirmed) mutable {
+          respond(confirmed ? std::move(reply) : failure(confirmed.error()));
         });
   };
 }
 
 // Clients stay with a node that is unavailable. But if its users have expired it may be isolated,
 // and kNotLeader makes them try the others.
-Answer reply_to_refusal(const ServiceContext& context, const Error& refusal) {
+ServiceReply reply_to_refusal(const ServiceContext& context, const Error& refusal) {
   const bool expired = refusal.code() == Errc::kUnavailable && !context.router.users()->empty() &&
                        !trusts_users(context.router, context.access);
   return failure(expired ? Error(Errc::kNotLeader, refusal.message()) : refusal);
@@ -164,18 +164,19 @@ Result<void> charge_query(const ServiceContext& context, const Call& call) {
 }
 
 void serve_safely(const ServiceContext& context, Call call, const std::shared_ptr<Respond>& back) {
-  if (auto refused = refuse_by_rate(context, call)) return (*back)(*std::move(refused));
-  if (auto refused = refuse_by_quota(context, call)) return (*back)(*std::move(refused));
+  if (auto refused = enforce_rate_quota(context, call)) return (*back)(*std::move(refused));
+  if (auto refused = enforce_quota(context, call)) return (*back)(*std::move(refused));
   if (const auto charged = charge_query(context, call); !charged)
     return (*back)(failure(charged.error()));
   std::optional<Caller> reader;
   if (call.request.has_read() || call.request.bulk().has_read()) reader = call.caller;
   try {
-    serve(context, std::move(call), [&context, back, reader = std::move(reader)](Answer answer) {
-      add_leader_address(context, answer);
-      if (reader) charge_read(context, *reader, answer.payload);
-      (*back)(std::move(answer));
-    });
+    serve(context, std::move(call),
+          [&context, back, reader = std::move(reader)](ServiceReply reply) {
+            add_leader_address(context, reply);
+            if (reader) charge_read(context, *reader, reply.payload);
+            (*back)(std::move(reply));
+          });
   } catch (const std::bad_alloc&) {
     (*back)(failure(Error(Errc::kOverloaded, "this node has no memory for the request; retry")));
   } catch (const std::exception& error) {
@@ -186,13 +187,14 @@ void serve_safely(const ServiceContext& context, Call call, const std::shared_pt
 }  // namespace
 
 void dispatch(const ServiceContext& context, Call call, Respond respond) {
-  const std::int64_t asked = std::int64_t{call.request.deadline_ms()} * 1000;
-  call.deadline_monotonic_us = context.router.now().monotonic_us +
-                               (asked == 0 ? kDefaultDeadlineUs : std::min(asked, kDeadlineMaxUs));
+  const std::int64_t requested = std::int64_t{call.request.deadline_ms()} * 1000;
+  call.deadline_monotonic_us =
+      context.router.now().monotonic_us +
+      (requested == 0 ? kDefaultDeadlineUs : std::min(requested, kDeadlineMaxUs));
   call.account = {.name = account_name(context.router, call.caller),
                   .direction = call.request.has_append() ? net::Account::Direction::kWrite
                                                          : net::Account::Direction::kRead};
-  if (tells_content(call.request)) respond = checked_again(context, call, std::move(respond));
+  if (reveals_content(call.request)) respond = checked_again(context, call, std::move(respond));
   const auto back = std::make_shared<Respond>(std::move(respond));
   auto allowed = check_request(context.router, context.access, call.caller, call.request);
   if (allowed) return serve_safely(context, std::move(call), back);

@@ -24,7 +24,7 @@ namespace lignum::server {
 // The objects that services use. Must outlive all requests.
 struct ServiceContext {
   const Router& router;
-  NodeFacts facts;
+  NodeInfo info;
   // Returns the host:port at which clients reach a node. Empty if it is unknown. Called for each
   // request, because the node's own port may be known only after the server listens. Called on any
   // lane.

@@ -39,12 +39,12 @@ bool is_member_address(const ServiceContext& context, const std::string& address
 
 bool is_for_another_node(const ServiceContext& context, const Call& call) {
   const std::string& target = call.request.forward_to();
-  return !target.empty() && context.address_of(NodeId(context.facts.node_id)) != target;
+  return !target.empty() && context.address_of(NodeId(context.info.node_id)) != target;
 }
 
 void forward_request(const ServiceContext& context, Call call, Respond respond) {
   std::string target = call.request.forward_to();
-  const std::uint32_t node = context.facts.node_id;
+  const std::uint32_t node = context.info.node_id;
   // Clients must not make this node connect to arbitrary addresses.
   if (!is_member_address(context, target)) {
     return respond(
@@ -53,26 +53,26 @@ void forward_request(const ServiceContext& context, Call call, Respond respond) 
   call.request.clear_forward_to();
   if (net::is_search(call.request)) call.request.set_account(search_account(context, call));
   call.request.set_acts_for(forwarded_user(context, call.caller));
-  const Errc if_unanswered =
-      net::changes_something(call.request) ? Errc::kUnknownOutcome : Errc::kUnavailable;
+  const Errc no_response_code =
+      net::is_mutation(call.request) ? Errc::kUnknownOutcome : Errc::kUnavailable;
   net::Call inner{.request = std::move(call.request),
                   .payload = std::move(call.payload),
                   .address = std::move(target),
                   .retry = net::Retry::kNever,
                   .cancelled = std::move(call.cancelled)};
-  inner.done = [node, if_unanswered,
+  inner.done = [node, no_response_code,
                 back = std::make_shared<Respond>(std::move(respond))](net::CallResult result) {
     if (result.error && !result.response.has_failure()) {
       return (*back)(
-          failure(Error(result.maybe_processed ? if_unanswered : Errc::kNotLeader,
+          failure(Error(result.maybe_processed ? no_response_code : Errc::kNotLeader,
                         fmt::format("forwarded by node {}: {}", node, result.error->message()))));
     }
-    Answer answer{.response = std::move(result.response), .payload = {}};
-    if (!result.payload.empty()) answer.payload.push_back(std::move(result.payload));
-    (*back)(std::move(answer));
+    ServiceReply reply{.response = std::move(result.response), .payload = {}};
+    if (!result.payload.empty()) reply.payload.push_back(std::move(result.payload));
+    (*back)(std::move(reply));
   };
   const std::int64_t left_us = call.deadline_monotonic_us - context.router.now().monotonic_us;
-  context.router.ask(std::move(inner), std::max<std::int64_t>(left_us, 1));
+  context.router.send_request(std::move(inner), std::max<std::int64_t>(left_us, 1));
 }
 
 }  // namespace lignum::server

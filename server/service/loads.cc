@@ -42,8 +42,8 @@ void add_to(wire::AppendRate& sum, const wire::AppendRate& rate) {
 
 // Results that arrive on several threads, each in its own place.
 template <class Part>
-struct Parts {
-  Parts(std::size_t count, std::function<void(std::vector<Part>)> then)
+struct Deps {
+  Deps(std::size_t count, std::function<void(std::vector<Part>)> then)
       : parts(count), open(count + 1), done(std::move(then)) {}
   // Called once for each part, and once by the one who asks.
   void one_done() {
@@ -129,18 +129,19 @@ double load_of(const wire::AppendRate& rate) {
 void measure_node(const ServiceContext& context, std::optional<StreamId> stream,
                   std::function<void(wire::NodeLoad)> done) {
   wire::NodeLoad load;
-  load.set_node(context.facts.node_id);
-  const auto [used, all] = context.facts.disk_use();
+  load.set_node(context.info.node_id);
+  const auto [used, all] = context.info.disk_use();
   load.set_disk_used_bytes(used);
   load.set_disk_bytes(all);
-  const auto seats = context.router.seats();
-  const auto groups = std::make_shared<Parts<GroupPart>>(
-      seats->size(), [load, stream, done = std::move(done)](std::vector<GroupPart> parts) mutable {
+  const auto hosted_groups = context.router.hosted_groups();
+  const auto groups = std::make_shared<Deps<GroupPart>>(
+      hosted_groups->size(),
+      [load, stream, done = std::move(done)](std::vector<GroupPart> parts) mutable {
         add_groups(parts, stream ? kShardsOfNodeMax : kShardsOfGroupMax, load);
         done(std::move(load));
       });
   std::size_t index = 0;
-  for (const auto& [id, seat] : *seats) {
+  for (const auto& [id, hosted_group] : *hosted_groups) {
     GroupPart& part = groups->parts[index++];
     part.replica.set_group(id.value());
     const auto sent = context.router.on_group(id, [groups, stream, &part](DataGroup& group) {
@@ -155,7 +156,7 @@ void measure_node(const ServiceContext& context, std::optional<StreamId> stream,
 void measure_cluster(const ServiceContext& context, const std::string& stream,
                      std::function<void(ClusterLoad)> done) {
   const auto table = context.router.table();
-  const auto nodes = std::make_shared<Parts<NodePart>>(
+  const auto nodes = std::make_shared<Deps<NodePart>>(
       table->nodes().size(),
       [done = std::move(done)](std::vector<NodePart> parts) { done(joined(std::move(parts))); });
   const net::StreamRoute* const route = table->find(stream);
@@ -166,7 +167,7 @@ void measure_cluster(const ServiceContext& context, const std::string& stream,
       part = part_of(node, result);
       nodes->one_done();
     };
-    if (node.value() == context.facts.node_id) {
+    if (node.value() == context.info.node_id) {
       measure_node(context, route == nullptr ? std::nullopt : std::optional(route->id),
                    [nodes, &part = nodes->parts[i]](wire::NodeLoad load) {
                      part.load = std::move(load);
@@ -176,7 +177,7 @@ void measure_cluster(const ServiceContext& context, const std::string& stream,
       call.request.mutable_section()->mutable_load()->set_stream(stream);
       call.address = *std::move(address);
       call.retry = net::Retry::kNever;
-      context.router.ask(std::move(call), kNodeUs);
+      context.router.send_request(std::move(call), kNodeUs);
     } else {
       call.done({});
     }

@@ -43,24 +43,24 @@ const char* role_name(raft::Role role) {
 
 // What is wrong with all groups together may take so much of a reply, whose header has 256 KiB:
 // 1,024 groups take some 130 KiB without it.
-constexpr std::size_t kDamageBytesMax = std::size_t{96} << 10;
+constexpr std::size_t kCorruptionBytesMax = std::size_t{96} << 10;
 // Of the data directory's path.
 constexpr std::size_t kPathBytesMax = 4096;
 
 // The answer while the groups are being asked; each writes its own message.
 struct Stat {
-  Answer answer;
+  ServiceReply result;
   std::atomic<std::size_t> open{0};
   std::atomic<bool> disk_full{false};
   // Of one group.
-  std::size_t damage_bytes_max = 0;
+  std::size_t corruption_bytes_max = 0;
   Respond respond;
 
   void one_done() {
     if (open.fetch_sub(1) != 1) return;
-    wire::StatReply& reply = *answer.response.mutable_stat();
+    wire::StatReply& reply = *result.response.mutable_stat();
     reply.set_disk_full(disk_full.load());
-    respond(std::move(answer));
+    respond(std::move(result));
   }
 };
 
@@ -75,7 +75,7 @@ void encode_pools(const ServiceContext& context, const Call& call, wire::StatRep
   const net::Budgets& budgets = context.budgets;
   const auto users = context.router.users();
   // Without users, the accounts are addresses, and every client is an administrator.
-  const Right needed = users->empty() ? Right::kAdmin : Right::kChangeUsers;
+  const Permission needed = users->empty() ? Permission::kAdmin : Permission::kChangeUsers;
   const bool sees_all = check_access(*users, context.access, call.caller, needed, {}).has_value();
   const auto add = [&](const char* name, const net::Budget& budget) {
     const net::Budget::Usage usage = budget.usage(kAccountsMax);
@@ -110,35 +110,35 @@ void encode_pools(const ServiceContext& context, const Call& call, wire::StatRep
   logins.set_refusals(usage.evictions);
 }
 
-void encode_node(const NodeFacts& facts, wire::StatReply& reply) {
-  reply.set_cluster_id(facts.cluster_id);
-  reply.set_node_id(facts.node_id);
-  reply.set_version(facts.version);
-  reply.set_uptime_ms(facts.uptime_ms());
-  reply.set_data_directory(cut_text(facts.data_directory, kPathBytesMax));
-  reply.set_disk_free_bytes(facts.disk_free_bytes());
-  reply.set_resident_bytes(facts.resident_bytes());
-  reply.set_connections(facts.connections());
-  reply.set_connections_without_login(facts.connections_without_login());
-  reply.set_insecure(facts.insecure);
-  reply.set_cpu_us(facts.cpu_us());
-  if (const auto ahead_us = facts.clock_ahead_us()) reply.set_clock_ahead_us(*ahead_us);
-  if (auto certificate = facts.certificate()) {
-    certificate->set_trouble(cut_text(certificate->trouble(), kFailureTextMax));
+void encode_node(const NodeInfo& info, wire::StatReply& reply) {
+  reply.set_cluster_id(info.cluster_id);
+  reply.set_node_id(info.node_id);
+  reply.set_version(info.version);
+  reply.set_uptime_ms(info.uptime_ms());
+  reply.set_data_directory(cut_text(info.data_directory, kPathBytesMax));
+  reply.set_disk_free_bytes(info.disk_free_bytes());
+  reply.set_resident_bytes(info.resident_bytes());
+  reply.set_connections(info.connections());
+  reply.set_connections_without_login(info.connections_without_login());
+  reply.set_insecure(info.insecure);
+  reply.set_cpu_us(info.cpu_us());
+  if (const auto ahead_us = info.clock_ahead_us()) reply.set_clock_ahead_us(*ahead_us);
+  if (auto certificate = info.certificate()) {
+    certificate->set_error(cut_text(certificate->error(), kFailureTextMax));
     *reply.mutable_certificate() = *std::move(certificate);
   }
-  if (auto backup = facts.backup()) {
+  if (auto backup = info.backup()) {
     backup->set_missing(cut_text(backup->missing(), kFailureTextMax));
-    backup->set_trouble(cut_text(backup->trouble(), kFailureTextMax));
+    backup->set_error(cut_text(backup->error(), kFailureTextMax));
     *reply.mutable_backup() = *std::move(backup);
   }
 }
 
 }  // namespace
 
-void encode_group(const ReplicaStatus& status, std::size_t damage_bytes_max,
+void encode_group(const ReplicaStatus& status, std::size_t corruption_bytes_max,
                   wire::GroupStatus& group) {
-  group.set_role(status.damage.empty() ? role_name(status.role) : "halted");
+  group.set_role(status.corruption.empty() ? role_name(status.role) : "halted");
   if (status.leader) group.set_leader(status.leader->node.value());
   group.set_term(status.term.value());
   group.set_commit(status.commit.value());
@@ -150,7 +150,7 @@ void encode_group(const ReplicaStatus& status, std::size_t damage_bytes_max,
   group.set_log_bytes(status.usage.bytes);
   group.set_live_bytes(status.usage.live_bytes);
   group.set_disk_bytes(status.usage.disk_bytes);
-  group.set_finder_bytes(status.usage.finder_bytes);
+  group.set_search_index_bytes(status.usage.search_index_bytes);
   group.set_waiting_segments(static_cast<std::uint32_t>(status.usage.waiting_segments));
   group.set_segments(static_cast<std::uint32_t>(status.usage.segments));
   for (const ReplicaId& voter : status.members.voters) group.add_voters(voter.node.value());
@@ -162,56 +162,57 @@ void encode_group(const ReplicaStatus& status, std::size_t damage_bytes_max,
   for (const ReplicaId& learner : status.members.learners) {
     group.add_learners(learner.node.value());
   }
-  group.set_damage(cut_text(status.damage, damage_bytes_max));
+  group.set_corruption(cut_text(status.corruption, corruption_bytes_max));
   // Damage that was cut is longer than its bound by what says so.
-  const std::size_t left = damage_bytes_max - std::min(damage_bytes_max, group.damage().size());
-  group.set_trouble(cut_text(status.trouble, left));
+  const std::size_t left =
+      corruption_bytes_max - std::min(corruption_bytes_max, group.corruption().size());
+  group.set_error(cut_text(status.error, left));
 }
 
 void serve_stat(const ServiceContext& context, const Call& call, Respond respond) {
   const Router& router = context.router;
   auto stat = std::make_shared<Stat>();
   stat->respond = std::move(respond);
-  wire::StatReply& reply = *stat->answer.response.mutable_stat();
-  encode_node(context.facts, reply);
+  wire::StatReply& reply = *stat->result.response.mutable_stat();
+  encode_node(context.info, reply);
   encode_pools(context, call, reply);
   reply.set_appended_records(router.appended().records.load());
   reply.set_appended_bytes(router.appended().bytes.load());
-  const auto seats = router.seats();
-  const std::size_t groups = seats->size() + 1;
+  const auto hosted_groups = router.hosted_groups();
+  const std::size_t groups = hosted_groups->size() + 1;
   stat->open = groups;
-  stat->damage_bytes_max = kDamageBytesMax / groups;
+  stat->corruption_bytes_max = kCorruptionBytesMax / groups;
   // All messages exist before the first group answers.
   for (std::size_t i = 0; i < groups; ++i) reply.add_groups();
   reply.mutable_groups(0)->set_group(kMetaGroup.value());
   router.on_meta([stat, &group = *reply.mutable_groups(0)](const MetaGroup& meta) {
-    encode_group(meta.status(), stat->damage_bytes_max, group);
+    encode_group(meta.status(), stat->corruption_bytes_max, group);
     stat->one_done();
   });
   int next = 1;
-  for (const auto& [id, seat] : *seats) {
+  for (const auto& [id, hosted_group] : *hosted_groups) {
     wire::GroupStatus& group = *reply.mutable_groups(next++);
     group.set_group(id.value());
     const auto sent = router.on_group(id, [stat, &group](const DataGroup& data) {
-      encode_group(data.status(), stat->damage_bytes_max, group);
+      encode_group(data.status(), stat->corruption_bytes_max, group);
       group.set_shards(static_cast<std::uint32_t>(data.shard_count()));
       if (data.disk_full()) stat->disk_full = true;
       stat->one_done();
     });
     if (!sent) {
       group.set_role("halted");
-      group.set_damage(cut_text(seat->damage(), stat->damage_bytes_max));
+      group.set_corruption(cut_text(hosted_group->corruption(), stat->corruption_bytes_max));
       stat->one_done();
     }
   }
 }
 
-void serve_set_log_level(const NodeFacts& facts, const Call& call, Respond respond) {
-  const auto before = facts.set_log_level(call.request.set_log_level().level());
+void serve_set_log_level(const NodeInfo& info, const Call& call, Respond respond) {
+  const auto before = info.set_log_level(call.request.set_log_level().level());
   if (!before) return respond(failure(before.error()));
-  Answer answer;
-  answer.response.mutable_set_log_level()->set_previous(*before);
-  respond(std::move(answer));
+  ServiceReply result;
+  result.response.mutable_set_log_level()->set_previous(*before);
+  respond(std::move(result));
 }
 
 }  // namespace lignum::server

@@ -21,7 +21,7 @@ namespace lignum::server {
 struct ServiceContext;
 
 // Facts about the process. Filled in by App; the functions are called on lanes.
-struct NodeFacts {
+struct NodeInfo {
   std::string cluster_id;  // 16 bytes
   std::uint32_t node_id = 0;
   std::string version;
@@ -57,12 +57,12 @@ struct NodeFacts {
 };
 
 // Fills in the status of one group. Its damage and trouble texts together take at most
-// `damage_bytes_max`; longer ones are cut and marked.
-void encode_group(const ReplicaStatus& status, std::size_t damage_bytes_max,
+// `corruption_bytes_max`; longer ones are cut and marked.
+void encode_group(const ReplicaStatus& status, std::size_t corruption_bytes_max,
                   wire::GroupStatus& group);
 
 // Collects the status of every group, including halted ones, and of the pools.
 void serve_stat(const ServiceContext& context, const Call& call, Respond respond);
-void serve_set_log_level(const NodeFacts& facts, const Call& call, Respond respond);
+void serve_set_log_level(const NodeInfo& info, const Call& call, Respond respond);
 
 }  // namespace lignum::server

@@ -29,9 +29,9 @@ std::uint64_t rate_of(const User& user, Flow flow) {
   return flow == Flow::kWrite ? user.write_rate : user.read_rate;
 }
 
-Answer retry_after(std::int64_t wait_us, std::string_view reason) {
+ServiceReply retry_after(std::int64_t wait_us, std::string_view reason) {
   const std::int64_t wait_ms = (wait_us + 999) / 1000;
-  Answer refused =
+  ServiceReply refused =
       failure(Error(Errc::kOverloaded, fmt::format("{}; retry in {} ms", reason, wait_ms)));
   refused.response.mutable_failure()->set_retry_ms(static_cast<std::uint32_t>(wait_ms));
   return refused;
@@ -40,15 +40,15 @@ Answer retry_after(std::int64_t wait_us, std::string_view reason) {
 }  // namespace
 
 std::int64_t admit_bytes(const ServiceContext& context, const Caller& caller, Flow flow,
-                         std::uint64_t bytes, std::int64_t patience_us) {
+                         std::uint64_t bytes, std::int64_t wait_max_us) {
   const auto users = context.router.users();
   const User* const user = users->empty() ? nullptr : acting_user(*users, caller);
   if (user == nullptr || rate_of(*user, flow) == 0) return 0;
   return context.rates->admit(user->name, flow, rate_of(*user, flow), bytes,
-                              context.router.now().monotonic_us, patience_us);
+                              context.router.now().monotonic_us, wait_max_us);
 }
 
-std::optional<Answer> refuse_by_rate(const ServiceContext& context, Call& call) {
+std::optional<ServiceReply> enforce_rate_quota(const ServiceContext& context, Call& call) {
   const bool writes = call.request.has_append();
   const bool reads = call.request.has_read() || call.request.bulk().has_read();
   if (call.from_kafka || (!writes && !reads)) return std::nullopt;
@@ -56,18 +56,18 @@ std::optional<Answer> refuse_by_rate(const ServiceContext& context, Call& call) 
   if (writes && call.caller.acts_for_others) return std::nullopt;
   const std::int64_t now_us = context.router.now().monotonic_us;
   // Half of the time is left for the append itself. A forwarded append cannot carry a delay.
-  const std::int64_t patience_us =
+  const std::int64_t wait_max_us =
       writes && call.request.forward_to().empty()
           ? std::clamp<std::int64_t>((call.deadline_monotonic_us - now_us) / 2, 0, kWriteDelayMaxUs)
           : 0;
   const std::int64_t wait_us =
       admit_bytes(context, call.caller, writes ? Flow::kWrite : Flow::kRead,
-                  writes ? call.payload.size() : 0, patience_us);
+                  writes ? call.payload.size() : 0, wait_max_us);
   if (wait_us > 0) call.not_before_us = now_us + wait_us;
-  if (wait_us <= patience_us) return std::nullopt;
+  if (wait_us <= wait_max_us) return std::nullopt;
   constexpr std::int64_t kMillisecond = 1000;
   const std::int64_t wait_ms = (wait_us + kMillisecond - 1) / kMillisecond;
-  Answer refused = failure(
+  ServiceReply refused = failure(
       Error(Errc::kOverloaded,
             fmt::format("this user may not {} more than its rate on this node; retry in {} ms",
                         writes ? "write" : "read", wait_ms)));
@@ -87,7 +87,7 @@ void charge_bytes(const ServiceContext& context, const Caller& caller, Flow flow
 void charge_read(const ServiceContext& context, const Caller& caller,
                  std::span<const Payload> records) {
   std::uint64_t bytes = 0;
-  for (const Payload& piece : records) bytes += piece.size();
+  for (const Payload& buffer : records) bytes += buffer.size();
   charge_bytes(context, caller, Flow::kRead, bytes);
 }
 
@@ -113,7 +113,7 @@ std::int64_t charge_search_cpu(const ServiceContext& context, const std::string&
   return context.rates->admit(account, Flow::kSearchCpu, rate, 0, now_us);
 }
 
-std::optional<Answer> refuse_by_quota(const ServiceContext& context, const Call& call) {
+std::optional<ServiceReply> enforce_quota(const ServiceContext& context, const Call& call) {
   // A cluster has 2^34 producer ids for its whole life.
   constexpr std::uint64_t kProducerIdsPerSecond = 1000;
   if (net::is_search(call.request)) {

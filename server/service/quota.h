@@ -20,14 +20,15 @@ namespace lignum::server {
 inline constexpr std::int64_t kWriteDelayMaxUs = 5'000'000;
 
 // Returns the µs after which the user of `caller` may continue. Counts `bytes` only if that is at
-// most `patience_us`; otherwise the request must not be served.
+// most `wait_max_us`; otherwise the request must not be served.
 [[nodiscard]] std::int64_t admit_bytes(const ServiceContext& context, const Caller& caller,
                                        RateLimits::Flow flow, std::uint64_t bytes,
-                                       std::int64_t patience_us = 0);
+                                       std::int64_t wait_max_us = 0);
 
 // Applies the user's rate to an append or read. Sets Call::not_before_us of an append that must
 // wait. Returns the refusal of a read above the rate, or of an append that would wait too long.
-[[nodiscard]] std::optional<Answer> refuse_by_rate(const ServiceContext& context, Call& call);
+[[nodiscard]] std::optional<ServiceReply> enforce_rate_quota(const ServiceContext& context,
+                                                             Call& call);
 
 // Counts `bytes` of a request that was admitted before their number was known.
 void charge_bytes(const ServiceContext& context, const Caller& caller, RateLimits::Flow flow,
@@ -48,7 +49,7 @@ std::int64_t charge_search_cpu(const ServiceContext& context, const std::string&
 
 // Returns the refusal of a search whose user is above its --search-cpu, or of a request for a
 // producer id whose user has taken too many.
-[[nodiscard]] std::optional<Answer> refuse_by_quota(const ServiceContext& context,
-                                                    const Call& call);
+[[nodiscard]] std::optional<ServiceReply> enforce_quota(const ServiceContext& context,
+                                                        const Call& call);
 
 }  // namespace lignum::server

@@ -37,21 +37,22 @@ namespace lignum::server {
 namespace {
 
 // Returns nothing if the read does not ask for counts.
-std::optional<RecordCounter::Wish> count_in(const wire::ReadRequest& request) {
+std::optional<RecordCounter::Scope> count_in(const wire::ReadRequest& request) {
   if (!request.has_count() && !request.has_count_more()) return std::nullopt;
-  const wire::CountWish& asked = request.has_count_more() ? request.count_more() : request.count();
-  RecordCounter::Wish wish{.by = {.interval = asked.interval_us(),
-                                  .level = asked.level(),
-                                  .field = asked.field(),
-                                  .second_field = asked.second_field(),
-                                  .of = asked.of(),
-                                  .origin = asked.origin_us()},
-                           .from = Offset(request.from_offset())};
-  if (request.level_mask() != 0) wish.level_mask = request.level_mask();
-  if (asked.has_below_offset()) wish.below = Offset(asked.below_offset());
-  if (asked.has_since_us()) wish.since = asked.since_us();
-  if (asked.has_until_us()) wish.until = asked.until_us();
-  return wish;
+  const wire::CountSpec& requested =
+      request.has_count_more() ? request.count_more() : request.count();
+  RecordCounter::Scope params{.by = {.interval = requested.interval_us(),
+                                     .level = requested.level(),
+                                     .field = requested.field(),
+                                     .second_field = requested.second_field(),
+                                     .of = requested.of(),
+                                     .origin = requested.origin_us()},
+                              .from = Offset(request.from_offset())};
+  if (request.level_mask() != 0) params.level_mask = request.level_mask();
+  if (requested.has_below_offset()) params.below = Offset(requested.below_offset());
+  if (requested.has_since_us()) params.since = requested.since_us();
+  if (requested.has_until_us()) params.until = requested.until_us();
+  return params;
 }
 
 void encode(const Numbers& numbers, wire::Counts::Numbers& out) {
@@ -81,10 +82,10 @@ Payload encode(const Counts& counts) {
   return Payload::copy_of(std::as_bytes(std::span(text)));
 }
 
-Answer encode(ReadOutcome outcome) {
-  Answer answer;
-  wire::ReadReply& reply = *answer.response.mutable_read();
-  answer.payload.reserve(outcome.batches.size());
+ServiceReply encode(ReadOutcome outcome) {
+  ServiceReply result;
+  wire::ReadReply& reply = *result.response.mutable_read();
+  result.payload.reserve(outcome.batches.size());
   for (Entry& entry : outcome.batches) {
     wire::BatchInfo& info = *reply.add_batches();
     info.set_base_offset(entry.header.base_offset.value());
@@ -92,21 +93,21 @@ Answer encode(ReadOutcome outcome) {
     info.set_append_time_us(entry.header.append_time);
     info.set_level_mask(entry.header.level_mask);
     info.set_bytes(static_cast<std::uint32_t>(entry.payload.size()));
-    answer.payload.push_back(std::move(entry.payload));
+    result.payload.push_back(std::move(entry.payload));
   }
   reply.set_next_offset(outcome.next.value());
   reply.set_start_offset(outcome.bounds.start.value());
   reply.set_watermark(outcome.bounds.next.value());
   reply.set_closed_time_us(outcome.closed_time);
   if (outcome.next_after) reply.set_next_after_us(*outcome.next_after);
-  return answer;
+  return result;
 }
 
-void add_counts(const Counts& counts, Answer& answer) {
+void add_counts(const Counts& counts, ServiceReply& result) {
   Payload message = encode(counts);
   if (message.empty()) return;
-  answer.response.mutable_read()->set_counts_bytes(static_cast<std::uint32_t>(message.size()));
-  answer.payload.push_back(std::move(message));
+  result.response.mutable_read()->set_counts_bytes(static_cast<std::uint32_t>(message.size()));
+  result.payload.push_back(std::move(message));
 }
 
 // A read for a group. It does not wait until the caller sets its deadlines.
@@ -133,16 +134,16 @@ void run_read(DataGroup& group, const PreparedRead& read, Respond respond) {
   group.read(read.request, [step = read.step, respond = std::move(respond)](
                                std::expected<ReadOutcome, Refusal> outcome) mutable {
     if (!outcome) return respond(failure(outcome.error()));
-    Answer answer = encode(std::move(*outcome));
-    if (step && step->counts() != nullptr) add_counts(*step->counts(), answer);
-    respond(std::move(answer));
+    ServiceReply result = encode(std::move(*outcome));
+    if (step && step->counts() != nullptr) add_counts(*step->counts(), result);
+    respond(std::move(result));
   });
 }
 
-Answer encode(const OffsetsOutcome& outcome, TimeUs now) {
-  Answer answer;
-  encode_offsets(outcome, now, *answer.response.mutable_offsets());
-  return answer;
+ServiceReply encode(const OffsetsOutcome& outcome, TimeUs now) {
+  ServiceReply result;
+  encode_offsets(outcome, now, *result.response.mutable_offsets());
+  return result;
 }
 
 }  // namespace
@@ -157,7 +158,7 @@ void encode_offsets(const OffsetsOutcome& outcome, TimeUs now, wire::OffsetsRepl
   reply.set_now_us(now);
   reply.set_sealed(outcome.bounds.successor.has_value());
   reply.set_bytes(outcome.bytes);
-  reply.set_event_lead_us(outcome.bounds.event_lead);
+  reply.set_event_lead_us(outcome.bounds.event_time_lead);
 }
 
 void read_now(DataGroup& group, const wire::ReadRequest& wanted,
@@ -208,12 +209,12 @@ void serve_offsets(const Router& router, GroupId group, const wire::OffsetsReque
 
 namespace {
 
-Answer encode(GroupBatches found) {
-  Answer answer;
-  wire::ReadGroupReply& reply = *answer.response.mutable_read_group();
+ServiceReply encode(GroupBatches found) {
+  ServiceReply result;
+  wire::ReadGroupReply& reply = *result.response.mutable_read_group();
   reply.set_closed_time_us(found.closed_time);
   reply.set_next_after_us(found.next_after);
-  answer.payload.reserve(found.batches.size());
+  result.payload.reserve(found.batches.size());
   for (Entry& entry : found.batches) {
     const EntryHeader& header = entry.header;
     wire::GroupBatch& batch = *reply.add_batches();
@@ -227,27 +228,27 @@ Answer encode(GroupBatches found) {
     batch.set_event_max_ms(header.event_time_max);
     batch.set_bytes(header.payload_bytes);
     batch.set_crc(header.payload_crc);
-    answer.payload.push_back(std::move(entry.payload));
+    result.payload.push_back(std::move(entry.payload));
   }
-  return answer;
+  return result;
 }
 
-Answer encode(const GroupStatePage& page, const std::string& cluster_key) {
-  Answer answer;
-  wire::ReadGroupReply& reply = *answer.response.mutable_read_group();
+ServiceReply encode(const GroupStatePage& page, const std::string& cluster_key) {
+  ServiceReply result;
+  wire::ReadGroupReply& reply = *result.response.mutable_read_group();
   reply.set_closed_time_us(page.closed_time);
   reply.set_more(page.more);
   reply.set_applied(page.applied.value());
   reply.set_command_version(net::kCommandVersion);
   reply.set_cluster_key(cluster_key);
   const std::string bytes = page.state.SerializeAsString();
-  answer.payload.push_back(Payload::copy_of(std::as_bytes(std::span(bytes))));
-  return answer;
+  result.payload.push_back(Payload::copy_of(std::as_bytes(std::span(bytes))));
+  return result;
 }
 
 void read(Group& group, const wire::ReadGroupRequest& wanted, std::int64_t deadline,
           const std::string& cluster_key, const std::shared_ptr<Respond>& back) {
-  GroupReader& reader = group.reader_of_all();
+  GroupReader& reader = group.group_reader();
   if (wanted.has_batches()) {
     const GroupBatchesRequest request{.after = wanted.batches().after_us(),
                                       .until = wanted.batches().until_us(),
@@ -265,40 +266,40 @@ void read(Group& group, const wire::ReadGroupRequest& wanted, std::int64_t deadl
   reader.closed_time(
       deadline, [&group, back, now = reader.now()](const std::expected<TimeUs, Refusal>& time) {
         if (!time) return (*back)(failure(time.error()));
-        Answer answer;
-        answer.response.mutable_read_group()->set_closed_time_us(*time);
-        answer.response.mutable_read_group()->set_now_us(now);
+        ServiceReply result;
+        result.response.mutable_read_group()->set_closed_time_us(*time);
+        result.response.mutable_read_group()->set_now_us(now);
         if (const auto leader = group.leader()) {
-          answer.response.mutable_read_group()->set_leader_node(leader->value());
+          result.response.mutable_read_group()->set_leader_node(leader->value());
         }
-        (*back)(std::move(answer));
+        (*back)(std::move(result));
       });
 }
 
-Answer sign_backup_digest(const NodeFacts& facts, const std::string& digest) {
+ServiceReply sign_backup_digest(const NodeInfo& info, const std::string& digest) {
   constexpr std::size_t kSha256Bytes = 32;
   if (digest.size() != kSha256Bytes) {
     return failure(Error(Errc::kInvalidArgument, "the digest of a backup must have 32 bytes"));
   }
-  std::string signature = facts.sign_backup(digest);
+  std::string signature = info.sign_backup(digest);
   if (signature.empty()) {
     return failure(Error(Errc::kUnavailable, "this node has no token yet to sign a backup with"));
   }
-  Answer answer;
-  answer.response.mutable_read_group()->set_signature(std::move(signature));
-  return answer;
+  ServiceReply result;
+  result.response.mutable_read_group()->set_signature(std::move(signature));
+  return result;
 }
 
 }  // namespace
 
-void serve_read_group(const Router& router, const NodeFacts& facts, const Call& call,
+void serve_read_group(const Router& router, const NodeInfo& info, const Call& call,
                       Respond respond) {
   if (call.request.read_group().has_sign()) {
-    return respond(sign_backup_digest(facts, call.request.read_group().sign()));
+    return respond(sign_backup_digest(info, call.request.read_group().sign()));
   }
   auto back = std::make_shared<Respond>(std::move(respond));
   const auto use = [wanted = call.request.read_group(), deadline = call.deadline_monotonic_us,
-                    cluster_key = facts.cluster_key(),
+                    cluster_key = info.cluster_key(),
                     back](Group& group) { read(group, wanted, deadline, cluster_key, back); };
   const GroupId group(call.request.read_group().group());
   if (group == kMetaGroup) return router.on_meta(use);

@@ -49,7 +49,7 @@ std::optional<query::Query> Search::query() {
 }
 
 PooledSearchStep::PooledSearchStep(std::shared_ptr<Search> search,
-                                   std::optional<RecordCounter::Wish> count)
+                                   std::optional<RecordCounter::Scope> count)
     : search_(std::move(search)), count_(std::move(count)) {}
 
 bool PooledSearchStep::admit(std::move_only_function<void()> wake) {
@@ -85,10 +85,10 @@ Result<storage::SearchResult> PooledSearchStep::run_guarded(storage::SearchPlan&
   const auto memory = [&meter](std::size_t bytes) { return meter.scratch(bytes); };
   RecordFilter filter(*query, memory);
   std::optional<RecordCounter> counter;
-  judge_ = &filter;
-  if (count_) judge_ = &counter.emplace(*query, *count_, memory);
+  collector_ = &filter;
+  if (count_) collector_ = &counter.emplace(*query, *count_, memory);
   storage::SearchResult result = plan();
-  judge_ = nullptr;
+  collector_ = nullptr;
   TRY(guard.status());
   if (counter) counts_ = counter->take_counts();
   return result;
@@ -98,7 +98,7 @@ bool PooledSearchStep::full() const {
   if (!query::may_continue(0)) return true;
   const std::int64_t now_us = search_->context().router.now().monotonic_us;
   if (!slice_end_) slice_end_ = now_us + slice_us_;
-  return now_us >= *slice_end_ || judge_->full();
+  return now_us >= *slice_end_ || collector_->full();
 }
 
 }  // namespace lignum::server

@@ -68,7 +68,7 @@ class PooledSearchStep final : public SearchStep {
   static constexpr std::int64_t kSliceUs = 200'000;
 
   // Without `count`, the step returns the batches that have a match.
-  PooledSearchStep(std::shared_ptr<Search> search, std::optional<RecordCounter::Wish> count);
+  PooledSearchStep(std::shared_ptr<Search> search, std::optional<RecordCounter::Scope> count);
 
   // After run(): what was counted. Null if the step does not count.
   [[nodiscard]] const Counts* counts() const { return counts_ ? &*counts_ : nullptr; }
@@ -76,25 +76,27 @@ class PooledSearchStep final : public SearchStep {
   [[nodiscard]] bool admit(std::move_only_function<void()> wake) override;
   [[nodiscard]] Result<storage::SearchResult> run(storage::SearchPlan& plan) override;
 
-  bool begin(storage::Finder& finder) override { return judge_->begin(finder); }
-  void end() override { judge_->end(); }
-  [[nodiscard]] Need need(const storage::ShardEntry& batch,
-                          const storage::FinderBatch& described) override {
-    return judge_->need(batch, described);
+  bool begin(storage::SearchIndex& search_index) override {
+    return collector_->begin(search_index);
   }
-  void tally() override { judge_->tally(); }
-  [[nodiscard]] Verdict look(const Entry& batch) override { return judge_->look(batch); }
+  void end() override { collector_->end(); }
+  [[nodiscard]] Need need(const storage::ShardEntry& batch,
+                          const storage::SearchIndexBatch& described) override {
+    return collector_->need(batch, described);
+  }
+  void collect_from_index() override { collector_->collect_from_index(); }
+  [[nodiscard]] Verdict collect(const Entry& batch) override { return collector_->collect(batch); }
   [[nodiscard]] bool full() const override;
 
  private:
   [[nodiscard]] Result<storage::SearchResult> run_guarded(storage::SearchPlan& plan);
 
   const std::shared_ptr<Search> search_;
-  const std::optional<RecordCounter::Wish> count_;
+  const std::optional<RecordCounter::Scope> count_;
   std::optional<net::Grant> slot_;
   std::optional<Counts> counts_;
   // Only valid during run().
-  storage::BatchJudge* judge_ = nullptr;
+  storage::BatchCollector* collector_ = nullptr;
   std::int64_t slice_us_ = 0;
   // Set by the first full(), so that a step with a slow start still gets somewhere.
   mutable std::optional<std::int64_t> slice_end_;

@@ -64,12 +64,14 @@ void serve_here(const Router& router, GroupId group, const wire::Request& reques
   serve_offsets(router, group, request.offsets(), deadline, std::move(respond));
 }
 
-Errc code_of(const Answer& answer) { return static_cast<Errc>(answer.response.failure().code()); }
+Errc code_of(const ServiceReply& outcome) {
+  return static_cast<Errc>(outcome.response.failure().code());
+}
 
 // As if this node's own replica had given it.
-Answer answer_of(net::CallResult result, GroupId group) {
+ServiceReply reply_of(net::CallResult result, GroupId group) {
   if (result.error && (!result.response.has_failure() || result.error->may_retry())) {
-    Answer silent =
+    ServiceReply silent =
         failure(Error(Errc::kUnavailable,
                       fmt::format("group {}, which has records of this shard, does not answer: {}",
                                   group.value(), result.error->message())));
@@ -77,25 +79,25 @@ Answer answer_of(net::CallResult result, GroupId group) {
     silent.response.mutable_failure()->set_retry_ms(2 * kRelayMarginUs / 1000);
     return silent;
   }
-  Answer answer{.response = std::move(result.response), .payload = {}};
+  ServiceReply outcome{.response = std::move(result.response), .payload = {}};
   std::size_t at = 0;
-  for (const wire::BatchInfo& batch : answer.response.read().batches()) {
+  for (const wire::BatchInfo& batch : outcome.response.read().batches()) {
     if (batch.bytes() > result.payload.size() - at) {
       return failure(Error(Errc::kProtocol, "the reply of another node lacks batches"));
     }
-    answer.payload.push_back(result.payload.slice(at, batch.bytes()));
+    outcome.payload.push_back(result.payload.slice(at, batch.bytes()));
     at += batch.bytes();
   }
   if (at < result.payload.size()) {
-    answer.payload.push_back(result.payload.slice(at, result.payload.size() - at));
+    outcome.payload.push_back(result.payload.slice(at, result.payload.size() - at));
   }
-  return answer;
+  return outcome;
 }
 
 // One request for a shard that has moved. Its steps run one after the other, on any thread.
-class Walk : public std::enable_shared_from_this<Walk> {
+class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
  public:
-  Walk(const Router& router, std::vector<net::Section> sections, Call call, Respond respond)
+  SectionWalk(const Router& router, std::vector<net::Section> sections, Call call, Respond respond)
       : router_(router),
         shard_(key_of(call.request)),
         sections_(std::move(sections)),
@@ -108,9 +110,9 @@ class Walk : public std::enable_shared_from_this<Walk> {
   void begin() {
     if (request_.has_read()) return read();
     if (request_.has_trim()) return trim();
-    ask_end(request_, [this](Answer end) {
+    query_end(request_, [this](ServiceReply end) {
       of_newest_ = end.response.offsets();
-      answer_ = std::move(end);
+      reply_ = std::move(end);
       // A section is trimmed only after the older ones.
       const bool all_deleted = of_newest_.start_offset() > newest().first.value();
       add_offsets(all_deleted ? sections_.size() - 1 : 0);
@@ -118,19 +120,20 @@ class Walk : public std::enable_shared_from_this<Walk> {
   }
 
  private:
-  using Then = std::function<void(Answer)>;
+  using Then = std::function<void(ServiceReply)>;
   using IsEnough = std::function<bool(const wire::Response&)>;
 
   [[nodiscard]] const net::Section& newest() const { return sections_.back(); }
 
   // Asks this node's replica, and the leader if that fails or is behind.
-  void ask(const net::Section& section, wire::Request request, IsEnough is_enough, Then then) {
+  void send_request(const net::Section& section, wire::Request request, IsEnough is_enough,
+                    Then then) {
     set_shard(request, net::stored_key(shard_, section.number));
     request.set_group(section.group.value());
     const std::int64_t by = std::min(deadline_, router_.now().monotonic_us + kLocalUs);
     serve_here(router_, section.group, request, search_, by, memory_,
                [self = shared_from_this(), request, is_enough = std::move(is_enough),
-                then = std::move(then)](Answer local) mutable {
+                then = std::move(then)](ServiceReply local) mutable {
                  const bool good =
                      local.response.has_failure()
                          ? code_of(local) == Errc::kTrimmed || code_of(local) == Errc::kOverloaded
@@ -151,17 +154,17 @@ class Walk : public std::enable_shared_from_this<Walk> {
       call.cancelled = search_->cancelled();
     }
     call.done = [self = shared_from_this(), group, then = std::move(then)](net::CallResult result) {
-      then(answer_of(std::move(result), group));
+      then(reply_of(std::move(result), group));
     };
     const std::int64_t left = deadline_ - kRelayMarginUs - router_.now().monotonic_us;
-    router_.ask(std::move(call), std::clamp<std::int64_t>(left, 1, kRelayUs));
+    router_.send_request(std::move(call), std::clamp<std::int64_t>(left, 1, kRelayUs));
   }
 
   // Asks the newest section for its offsets. Replies at once if that fails.
-  void ask_end(const wire::Request& request, Then then) {
-    ask(
+  void query_end(const wire::Request& request, Then then) {
+    send_request(
         newest(), request, [](const wire::Response&) { return true; },
-        [this, then = std::move(then)](Answer end) {
+        [this, then = std::move(then)](ServiceReply end) {
           if (end.response.has_failure()) return respond_(std::move(end));
           if (!end.response.offsets().sealed()) return then(std::move(end));
           respond_(failure(Error(Errc::kUnavailable, "the shard has just moved; retry")));
@@ -178,8 +181,8 @@ class Walk : public std::enable_shared_from_this<Walk> {
   // The offset lies in an older section.
   void read() {
     if (!request_.read().linearizable()) return read_below(newest().first.value());
-    ask_end(confirmed_end(),
-            [this](const Answer& end) { read_below(end.response.offsets().watermark()); });
+    query_end(confirmed_end(),
+              [this](const ServiceReply& end) { read_below(end.response.offsets().watermark()); });
   }
 
   void read_below(std::uint64_t watermark) {
@@ -188,15 +191,16 @@ class Walk : public std::enable_shared_from_this<Walk> {
     const net::Section section = after == sections_.begin() ? *after : *(after - 1);
     // These records exist, so there is nothing to wait for.
     request_.mutable_read()->set_wait_ms(0);
-    ask(
+    send_request(
         section, request_,
         [from](const wire::Response& reply) { return reply.read().next_offset() > from; },
-        [this, section, watermark](Answer answer) {
-          if (answer.response.has_read()) answer.response.mutable_read()->set_watermark(watermark);
-          if (answer.response.failure().has_next_offset()) {
-            answer.response.mutable_failure()->set_next_offset(watermark);
+        [this, section, watermark](ServiceReply outcome) {
+          if (outcome.response.has_read())
+            outcome.response.mutable_read()->set_watermark(watermark);
+          if (outcome.response.failure().has_next_offset()) {
+            outcome.response.mutable_failure()->set_next_offset(watermark);
           }
-          respond_(for_shard(router_, shard_, section, std::move(answer)));
+          respond_(for_shard(router_, shard_, section, std::move(outcome)));
         });
   }
 
@@ -206,17 +210,17 @@ class Walk : public std::enable_shared_from_this<Walk> {
     const wire::OffsetsRequest& wanted = request_.offsets();
     for (; index + 1 < sections_.size(); ++index) {
       const net::Section& next = sections_[index + 1];
-      const bool may_have = wanted.has_at_us() ? wanted.at_us() <= next.after
-                                               : wanted.has_from_offset() &&
-                                                     wanted.from_offset() < next.first.value();
-      if (!has_start_ || (may_have && !has_offset_) || wanted.with_bytes()) break;
+      const bool may_contain = wanted.has_at_us() ? wanted.at_us() <= next.after
+                                                  : wanted.has_from_offset() &&
+                                                        wanted.from_offset() < next.first.value();
+      if (!has_start_ || (may_contain && !has_offset_) || wanted.with_bytes()) break;
     }
-    if (index + 1 >= sections_.size()) return respond_(std::move(answer_));
+    if (index + 1 >= sections_.size()) return respond_(std::move(reply_));
     // A replica that has not applied the seal may lack the record that is looked for.
-    ask(
+    send_request(
         sections_[index], request_,
         [](const wire::Response& reply) { return reply.offsets().sealed(); },
-        [this, index](Answer older) {
+        [this, index](ServiceReply older) {
           if (older.response.has_failure()) return respond_(std::move(older));
           merge(sections_[index], older.response.offsets());
           begin_at_lost_records(older.response.offsets(), sections_[index + 1]);
@@ -225,7 +229,7 @@ class Walk : public std::enable_shared_from_this<Walk> {
   }
 
   void merge(const net::Section& section, const wire::OffsetsReply& older) {
-    wire::OffsetsReply& all = *answer_.response.mutable_offsets();
+    wire::OffsetsReply& all = *reply_.response.mutable_offsets();
     // It is trimmed, so what the sections before it have said is out of date.
     if (older.start_offset() > section.first.value()) {
       all = of_newest_;
@@ -248,16 +252,16 @@ class Walk : public std::enable_shared_from_this<Walk> {
     const bool may_be_lost = wanted.has_at_us() && wanted.at_us() <= next.after &&
                              older.watermark() < next.first.value();
     if (!may_be_lost || !has_start_ || std::exchange(has_offset_, true)) return;
-    answer_.response.mutable_offsets()->set_offset(older.watermark());
-    answer_.response.mutable_offsets()->clear_offset_time_us();
+    reply_.response.mutable_offsets()->set_offset(older.watermark());
+    reply_.response.mutable_offsets()->clear_offset_time_us();
   }
 
   void trim() {
-    ask_end(confirmed_end(), [this](const Answer& end) {
+    query_end(confirmed_end(), [this](const ServiceReply& end) {
       const std::uint64_t before = request_.trim().before_offset();
       const std::uint64_t watermark = end.response.offsets().watermark();
       if (before <= watermark) return trim_from(0);
-      Answer refused = failure(Error(
+      ServiceReply refused = failure(Error(
           Errc::kOffsetOutOfRange,
           fmt::format("offset {} is above the end, {}: nothing was trimmed", before, watermark)));
       refused.response.mutable_failure()->set_start_offset(sections_.front().first.value());
@@ -273,19 +277,19 @@ class Walk : public std::enable_shared_from_this<Walk> {
     const std::uint64_t end = is_newest ? UINT64_MAX : sections_[index + 1].first.value();
     wire::Request request = request_;
     request.mutable_trim()->set_before_offset(std::min(before, end));
-    ask(
+    send_request(
         sections_[index], std::move(request), [](const wire::Response&) { return true; },
-        [this, index, before, end](Answer answer) {
-          if (answer.response.has_failure()) {
+        [this, index, before, end](ServiceReply outcome) {
+          if (outcome.response.has_failure()) {
             return respond_(
                 failure(Error(Errc::kUnknownOutcome, "the shard may be trimmed in part: " +
-                                                         answer.response.failure().message())));
+                                                         outcome.response.failure().message())));
           }
           // If this one is empty, the start lies in a later one.
           // It is empty, too, if it ends below `before`: its last records were lost.
-          const std::uint64_t start = answer.response.trim().start_offset();
+          const std::uint64_t start = outcome.response.trim().start_offset();
           if (end != UINT64_MAX && (start >= end || start < before)) return trim_from(index + 1);
-          respond_(std::move(answer));
+          respond_(std::move(outcome));
         });
   }
 
@@ -298,16 +302,16 @@ class Walk : public std::enable_shared_from_this<Walk> {
   const std::shared_ptr<net::Grant> memory_;
   Respond respond_;
   // Of an offsets request: the answer so far, and what an older section has contributed.
-  Answer answer_;
+  ServiceReply reply_;
   wire::OffsetsReply of_newest_;
   bool has_start_ = false;
   bool has_offset_ = false;
 };
 
 std::optional<NodeId> leader_or_holder(const Router& router, GroupId group) {
-  const GroupSeat* const seat = router.seat(group);
-  if (seat == nullptr) return router.other_holder(group);
-  return seat->group() == nullptr ? std::nullopt : seat->group()->leader();
+  const HostedGroup* const hosted_group = router.hosted_group(group);
+  if (hosted_group == nullptr) return router.other_replica_node(group);
+  return hosted_group->group() == nullptr ? std::nullopt : hosted_group->group()->leader();
 }
 
 // The sections of a shard if it has moved, else none.
@@ -320,39 +324,40 @@ std::vector<net::Section> sections_if_moved(const Router& router, ShardKey shard
 
 }  // namespace
 
-Answer for_shard(const Router& router, ShardKey shard, const net::Section& section, Answer answer) {
+ServiceReply for_shard(const Router& router, ShardKey shard, const net::Section& section,
+                       ServiceReply outcome) {
   // The new group may not have opened it yet.
   const bool opens =
-      section.number > 0 && section.listed == 0 && code_of(answer) == Errc::kUnavailable;
-  const bool redirects = code_of(answer) == Errc::kNotLeader || opens;
-  if (section.number == 0 && !redirects) return answer;
+      section.number > 0 && section.listed == 0 && code_of(outcome) == Errc::kUnavailable;
+  const bool redirects = code_of(outcome) == Errc::kNotLeader || opens;
+  if (section.number == 0 && !redirects) return outcome;
   const auto table = router.table();
   const net::StreamRoute* const stream = table->find(shard);
-  if (stream == nullptr) return answer;
+  if (stream == nullptr) return outcome;
   // While nothing of this section is deleted, older ones may have records.
-  const std::uint64_t kept = std::min(stream->oldest(shard.shard).first, section.first).value();
-  wire::Response& response = answer.response;
+  const std::uint64_t retained = std::min(stream->oldest(shard.shard).first, section.first).value();
+  wire::Response& response = outcome.response;
   if (response.has_read() && response.read().start_offset() == section.first.value()) {
-    response.mutable_read()->set_start_offset(kept);
+    response.mutable_read()->set_start_offset(retained);
   }
-  if (response.failure().has_start_offset() && code_of(answer) != Errc::kTrimmed &&
+  if (response.failure().has_start_offset() && code_of(outcome) != Errc::kTrimmed &&
       response.failure().start_offset() == section.first.value()) {
-    response.mutable_failure()->set_start_offset(kept);
+    response.mutable_failure()->set_start_offset(retained);
   }
-  if (!redirects) return answer;
+  if (!redirects) return outcome;
   const net::Section newest = router.newest_section(*stream, shard.shard);
   wire::Failure& refusal = *response.mutable_failure();
   refusal.set_group(newest.group.value());
   // With kNotLeader, older clients would take the leader for that of the group that they know.
   if (newest.number > 0) refusal.set_code(static_cast<std::uint32_t>(Errc::kNotFound));
-  if (newest.number == section.number && !opens) return answer;
+  if (newest.number == section.number && !opens) return outcome;
   refusal.set_message(fmt::format("the shard continues in group {}{}", newest.group.value(),
                                   opens ? ": " + refusal.message() : ""));
   refusal.clear_leader_node();
   if (const auto leader = leader_or_holder(router, newest.group)) {
     refusal.set_leader_node(leader->value());
   }
-  return answer;
+  return outcome;
 }
 
 void serve_in_sections(const Router& router, Call call, Respond respond) {
@@ -371,35 +376,35 @@ void serve_in_sections(const Router& router, Call call, Respond respond) {
     set_shard(request, net::stored_key(shard, newest.number));
     return serve_here(router, newest.group, request, call.search, deadline, call.memory,
                       [&router, shard, newest, confirmed = request.read().linearizable(),
-                       respond = std::move(respond)](Answer answer) mutable {
+                       respond = std::move(respond)](ServiceReply outcome) mutable {
                         // The end of a section that was sealed meanwhile is not the end of the
                         // shard.
                         const auto now = confirmed ? sections_if_moved(router, shard)
                                                    : std::vector<net::Section>();
                         if (!now.empty() && now.back().number > newest.number) {
-                          answer = failure(Error(Errc::kNotLeader, "the shard has moved"));
+                          outcome = failure(Error(Errc::kNotLeader, "the shard has moved"));
                         }
-                        respond(for_shard(router, shard, newest, std::move(answer)));
+                        respond(for_shard(router, shard, newest, std::move(outcome)));
                       });
   }
   if (newest.number > 0) {
-    return std::make_shared<Walk>(router, router.sections(**stream, shard.shard), std::move(call),
-                                  std::move(respond))
+    return std::make_shared<SectionWalk>(router, router.sections(**stream, shard.shard),
+                                         std::move(call), std::move(respond))
         ->begin();
   }
   serve_here(router, newest.group, request, call.search, deadline, call.memory,
-             [&router, shard, call, respond = std::move(respond)](Answer answer) mutable {
-               const bool sealed = answer.response.offsets().sealed();
-               if (!sealed && !answer.response.has_failure()) return respond(std::move(answer));
+             [&router, shard, call, respond = std::move(respond)](ServiceReply outcome) mutable {
+               const bool sealed = outcome.response.offsets().sealed();
+               if (!sealed && !outcome.response.has_failure()) return respond(std::move(outcome));
                // It may have moved meanwhile.
                if (auto sections = sections_if_moved(router, shard); !sections.empty()) {
-                 return std::make_shared<Walk>(router, std::move(sections), std::move(call),
-                                               std::move(respond))
+                 return std::make_shared<SectionWalk>(router, std::move(sections), std::move(call),
+                                                      std::move(respond))
                      ->begin();
                }
                respond(sealed
                            ? failure(Error(Errc::kUnavailable, "the shard has just moved; retry"))
-                           : std::move(answer));
+                           : std::move(outcome));
              });
 }
 

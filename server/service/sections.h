@@ -18,7 +18,7 @@ void serve_in_sections(const Router& router, Call call, Respond respond);
 
 // Turns the answer of `section`, which this node took for the newest one, into that of the shard.
 // A refusal with kNotLeader then names the group in which the shard continues.
-[[nodiscard]] Answer for_shard(const Router& router, ShardKey shard, const net::Section& section,
-                               Answer answer);
+[[nodiscard]] ServiceReply for_shard(const Router& router, ShardKey shard,
+                                     const net::Section& section, ServiceReply outcome);
 
 }  // namespace lignum::server

@@ -63,8 +63,8 @@ void describe_shard(const net::StreamRoute& stream, ShardNumber shard,
     out.set_planned_group(plan->to.value());
 }
 
-Answer list_shards(const net::RoutingTable& table, const ClusterLoad& load, const std::string& name,
-                   const StreamFilter& visible) {
+ServiceReply list_shards(const net::RoutingTable& table, const ClusterLoad& load,
+                         const std::string& name, const StreamFilter& visible) {
   const net::StreamRoute* const named = table.find(name);
   if (!name.empty() && named == nullptr) return failure(no_stream(name));
   std::map<ShardKey, wire::AppendRate> rates = load.shards();
@@ -75,8 +75,8 @@ Answer list_shards(const net::RoutingTable& table, const ClusterLoad& load, cons
   std::ranges::sort(rows, {}, [](const auto& row) {
     return std::pair(-static_cast<double>(row.second.bytes()), row.first);
   });
-  Answer answer;
-  wire::ShardsReply& reply = *answer.response.mutable_shards();
+  ServiceReply response;
+  wire::ShardsReply& reply = *response.response.mutable_shards();
   const std::map<GroupId, NodeId> leaders = load.leaders();
   std::size_t bytes = 0;
   for (const auto& [key, rate] : rows) {
@@ -95,12 +95,12 @@ Answer list_shards(const net::RoutingTable& table, const ClusterLoad& load, cons
     if (std::ranges::any_of(node.replicas(), &wire::ReplicaLoad::has_others)) reply.set_more(true);
   }
   for (const std::string& missing : load.missing) reply.add_missing(missing);
-  return answer;
+  return response;
 }
 
 // Calls `use` on the meta group's lane, once the catalogue here is current.
-void with_catalogue(const Router& router, std::int64_t deadline, Respond respond,
-                    std::move_only_function<void(MetaGroup&, Respond)> use) {
+void with_metadata(const Router& router, std::int64_t deadline, Respond respond,
+                   std::move_only_function<void(MetaGroup&, Respond)> use) {
   router.on_meta(
       [deadline, respond = std::move(respond), use = std::move(use)](MetaGroup& meta) mutable {
         meta.when_current(deadline, [&meta, respond = std::move(respond),
@@ -124,13 +124,13 @@ void serve_load(const ServiceContext& context, const Call& call, Respond respond
   // That a stream does not exist may only be said by a catalogue that is not behind.
   if (name.empty() || context.router.table()->find(name) != nullptr)
     return measure(std::move(respond));
-  with_catalogue(context.router, call.deadline_monotonic_us, std::move(respond),
-                 [measure = std::move(measure)](MetaGroup& /*meta*/, Respond back) {
-                   measure(std::move(back));
-                 });
+  with_metadata(context.router, call.deadline_monotonic_us, std::move(respond),
+                [measure = std::move(measure)](MetaGroup& /*meta*/, Respond back) {
+                  measure(std::move(back));
+                });
 }
 
-Answer not_leader(MetaGroup& meta) {
+ServiceReply not_leader(MetaGroup& meta) {
   return failure(
       Refusal{.error = meta.replica().refusal(), .leader = meta.replica().other_leader()});
 }
@@ -141,15 +141,15 @@ class Move : public std::enable_shared_from_this<Move> {
  public:
   Move(const Router& router, const Call& call, Respond respond)
       : router_(router),
-        wish_(call.request.shards().move()),
-        to_(wish_.group()),
+        request_(call.request.shards().move()),
+        to_(request_.group()),
         deadline_(call.deadline_monotonic_us),
         respond_(std::move(respond)) {}
 
   void begin(MetaGroup& meta) {
     if (!meta.replica().admitting()) return respond_(not_leader(meta));
     table_ = router_.table();
-    stream_ = table_->find(wish_.stream());
+    stream_ = table_->find(request_.stream());
     if (const auto checked = check(); !checked) return respond_(failure(checked.error()));
     from_ = stream_->newest(shard());
     const net::PlannedMove* const planned = stream_->plan(shard());
@@ -160,48 +160,49 @@ class Move : public std::enable_shared_from_this<Move> {
     request.mutable_offsets()->set_stream(stream_->id.value());
     request.mutable_offsets()->set_shard(
         net::stored_key({.stream = stream_->id, .shard = shard()}, from_.number).shard.value());
-    ask(from_.group, std::move(request),
-        [this](const wire::Response& end) { offer(end.offsets()); });
+    send_request(from_.group, std::move(request),
+                 [this](const wire::Response& end) { offer(end.offsets()); });
   }
 
  private:
-  [[nodiscard]] ShardNumber shard() const { return ShardNumber(wish_.shard()); }
+  [[nodiscard]] ShardNumber shard() const { return ShardNumber(request_.shard()); }
 
   [[nodiscard]] Result<void> check() const {
-    if (stream_ == nullptr) return std::unexpected(no_stream(wish_.stream()));
-    if (wish_.shard() >= stream_->shards.size()) {
+    if (stream_ == nullptr) return std::unexpected(no_stream(request_.stream()));
+    if (request_.shard() >= stream_->shards.size()) {
       return fail(Errc::kNotFound, fmt::format("stream '{}' has the shards 0 to {}", stream_->name,
                                                stream_->shards.size() - 1));
     }
-    TRY(check_understood(table_->nodes(), net::kMovesCommandVersion));
+    TRY(check_command_supported(table_->nodes(), net::kMovesCommandVersion));
     if (stream_->newest(shard()).group == to_) return {};
     return check_move(*stream_, shard(), to_, table_->groups());
   }
 
-  void ask(GroupId group, wire::Request request, std::function<void(const wire::Response&)> then) {
+  void send_request(GroupId group, wire::Request request,
+                    std::function<void(const wire::Response&)> then) {
     net::Call call;
     call.request = std::move(request);
     call.request.set_group(group.value());
     call.done = [self = shared_from_this(), group,
                  then = std::move(then)](const net::CallResult& result) {
       if (!result.error) return then(result.response);
-      Answer refused = failure(Error(result.error->may_retry() || result.error->outcome_unknown()
-                                         ? Errc::kUnavailable
-                                         : result.error->code(),
-                                     fmt::format("group {} is not ready for the move: {}",
-                                                 group.value(), result.error->message())));
+      ServiceReply refused = failure(
+          Error(result.error->may_retry() || result.error->outcome_unknown() ? Errc::kUnavailable
+                                                                             : result.error->code(),
+                fmt::format("group {} is not ready for the move: {}", group.value(),
+                            result.error->message())));
       // A last attempt without time would blame the wrong group.
       refused.response.mutable_failure()->set_retry_ms(2 * kBeforeDeadlineUs / 1000);
       self->respond_(std::move(refused));
     };
     const std::int64_t left = deadline_ - kBeforeDeadlineUs - router_.now().monotonic_us;
-    router_.ask(std::move(call), std::clamp<std::int64_t>(left, 1, kOfferLimitUs));
+    router_.send_request(std::move(call), std::clamp<std::int64_t>(left, 1, kOfferLimitUs));
   }
 
   void offer(const wire::OffsetsReply& end) {
     wire::Request request;
     request.mutable_section()->set_offer_us(end.closed_time_us());
-    ask(to_, std::move(request), [this](const wire::Response& /*accepted*/) {
+    send_request(to_, std::move(request), [this](const wire::Response& /*accepted*/) {
       router_.on_meta([self = shared_from_this()](MetaGroup& meta) { self->plan(meta); });
     });
   }
@@ -219,7 +220,7 @@ class Move : public std::enable_shared_from_this<Move> {
   void wait(MetaGroup& meta) {
     const auto table = router_.table();
     const net::StreamRoute* const stream = table->find(stream_->id);
-    if (stream == nullptr) return respond_(failure(no_stream(wish_.stream())));
+    if (stream == nullptr) return respond_(failure(no_stream(request_.stream())));
     const net::Section newest = stream->newest(shard());
     if (newest.number > from_.number && newest.group == to_) return reply(newest, true);
     const net::PlannedMove* const planned = stream->plan(shard());
@@ -227,7 +228,7 @@ class Move : public std::enable_shared_from_this<Move> {
       return respond_(failure(Error(
           Errc::kInvalidArgument,
           fmt::format("the move was withdrawn, or another one came first: {}/{} is in group {}",
-                      stream->name, wish_.shard(), newest.group.value()))));
+                      stream->name, request_.shard(), newest.group.value()))));
     }
     const std::int64_t until = deadline_ - kBeforeDeadlineUs;
     meta.when_changed({.above = table->epoch(),
@@ -250,18 +251,18 @@ class Move : public std::enable_shared_from_this<Move> {
   }
 
   void reply(const net::Section& section, bool moved, bool withdrawn = false) {
-    Answer answer;
-    wire::MoveDone& done = *answer.response.mutable_shards()->mutable_move();
+    ServiceReply response;
+    wire::MoveShardReply& done = *response.response.mutable_shards()->mutable_move();
     done.set_moved(moved);
     done.set_withdrawn(withdrawn);
     done.set_first_offset(section.first.value());
     // The new group reports a section as soon as it takes appends.
     if (moved) done.set_paused_us(std::max<TimeUs>(0, section.listed - section.after));
-    respond_(std::move(answer));
+    respond_(std::move(response));
   }
 
   const Router& router_;
-  const wire::MoveWish wish_;
+  const wire::MoveShardRequest request_;
   const GroupId to_;
   const std::int64_t deadline_;
   Respond respond_;
@@ -271,19 +272,19 @@ class Move : public std::enable_shared_from_this<Move> {
   net::Section from_;
 };
 
-void serve_balance(const ServiceContext& context, const wire::BalanceWish& wish,
+void serve_balance(const ServiceContext& context, const wire::BalancerRequest& params,
                    std::int64_t deadline, MetaGroup& meta, Respond respond) {
   if (!meta.replica().admitting()) return respond(not_leader(meta));
   auto describe = [&context, &meta, respond = std::move(respond)](
                       const std::expected<Done, Refusal>& changed) mutable {
     if (!changed) return respond(failure(changed.error()));
-    Answer answer;
-    *answer.response.mutable_shards()->mutable_balance() =
+    ServiceReply response;
+    *response.response.mutable_shards()->mutable_balance() =
         context.balancer->describe(context, meta);
-    respond(std::move(answer));
+    respond(std::move(response));
   };
-  if (!wish.has_on() || wish.on() == meta.moves().balance_on()) return describe(Done{});
-  meta.change_moves(encode_balance(wish.on()), deadline, std::move(describe));
+  if (!params.has_on() || params.on() == meta.moves().balance_on()) return describe(Done{});
+  meta.change_moves(encode_balance(params.on()), deadline, std::move(describe));
 }
 
 }  // namespace
@@ -294,7 +295,7 @@ void serve_shards(const ServiceContext& context, const Call& call, Respond respo
   if (!request.has_move() && !request.has_balance()) {
     return respond(failure(Error(Errc::kUnsupported, "this server does not know the request")));
   }
-  with_catalogue(
+  with_metadata(
       context.router, call.deadline_monotonic_us, std::move(respond),
       [&context, call](MetaGroup& meta, Respond back) {
         if (call.request.shards().has_move()) {
@@ -317,16 +318,16 @@ void serve_section(const ServiceContext& context, Call call, Respond respond) {
       stream = known == nullptr ? StreamId() : known->id;
     }
     return measure_node(context, stream, [back](wire::NodeLoad load) {
-      Answer answer;
-      *answer.response.mutable_section()->mutable_load() = std::move(load);
-      (*back)(std::move(answer));
+      ServiceReply response;
+      *response.response.mutable_section()->mutable_load() = std::move(load);
+      (*back)(std::move(response));
     });
   }
   const auto reply = [back](const std::expected<Done, Refusal>& outcome) {
     if (!outcome) return (*back)(failure(outcome.error()));
-    Answer answer;
-    answer.response.mutable_section();
-    (*back)(std::move(answer));
+    ServiceReply response;
+    response.response.mutable_section();
+    (*back)(std::move(response));
   };
   const GroupId group(call.request.group());
   const std::int64_t deadline = call.deadline_monotonic_us;

@@ -36,16 +36,16 @@ namespace {
 
 // What is wrong with all shards of a stream together may take so much of a reply, whose header has
 // 256 KiB: 1,024 shards take some 85 KiB without it.
-constexpr std::size_t kTroubleBytesMax = std::size_t{96} << 10;
+constexpr std::size_t kErrorBytesMax = std::size_t{96} << 10;
 
 // The answer to a describe while its shards are being asked. Each shard writes its own message.
 struct Description {
-  Answer answer;
+  ServiceReply result;
   // The shard that the client needs, and why this node cannot describe it.
   std::optional<std::uint32_t> wanted;
   std::optional<Refusal> refusal;
   // Of one shard.
-  std::size_t trouble_bytes_max = 0;
+  std::size_t error_bytes_max = 0;
   std::atomic<std::size_t> open{1};
   Respond respond;
 
@@ -54,7 +54,7 @@ struct Description {
   }
   void one_done() {
     if (open.fetch_sub(1) != 1) return;
-    respond(refusal ? failure(*refusal) : std::move(answer));
+    respond(refusal ? failure(*refusal) : std::move(result));
   }
 };
 
@@ -92,11 +92,11 @@ void serve_create_stream(const Router& router, const Call& call, Respond respond
             request, [respond = std::move(respond)](
                          const std::expected<CreateStreamOutcome, Refusal>& made) mutable {
               if (!made) return respond(failure(made.error()));
-              Answer answer;
-              wire::CreateStreamReply& reply = *answer.response.mutable_create_stream();
+              ServiceReply result;
+              wire::CreateStreamReply& reply = *result.response.mutable_create_stream();
               encode_stream(made->stream, *reply.mutable_stream());
               reply.set_existed(made->existed);
-              respond(std::move(answer));
+              respond(std::move(result));
             });
       });
 }
@@ -119,15 +119,15 @@ void serve_list_streams(const Router& router, const AccessPolicy& access, const 
   const std::int64_t by = now + std::min(kCatchUpUs, (call.deadline_monotonic_us - now) / 2);
   auto list = [&router, &access, after = call.request.list_streams().after(), caller = call.caller,
                respond = std::move(respond)](const Result<void>& current) mutable {
-    Answer answer;
-    wire::ListStreamsReply& reply = *answer.response.mutable_list_streams();
+    ServiceReply result;
+    wire::ListStreamsReply& reply = *result.response.mutable_list_streams();
     reply.set_unconfirmed(!current);
     StreamsPage page(*reply.mutable_streams());
     reply.set_more(page.add_after(*router.table(), after, visible_streams(router, access, caller)));
-    const StreamFilter readable = visible_streams(router, access, caller, Right::kRead);
+    const StreamFilter readable = visible_streams(router, access, caller, Permission::kRead);
     for (wire::StreamInfo& stream : *reply.mutable_streams())
       stream.set_unreadable(!readable(stream.name()));
-    respond(std::move(answer));
+    respond(std::move(result));
   };
   // The first page has waited already.
   if (!call.request.list_streams().after().empty()) return list({});
@@ -142,19 +142,19 @@ namespace {
 void add_older(const Router& router, ShardKey shard,
                const std::shared_ptr<Description>& description, wire::ShardStatus& status) {
   // Short, because writers describe their stream, too.
-  constexpr std::int64_t kPatienceUs = 400'000;
+  constexpr std::int64_t kTimeoutUs = 400'000;
   Call call{.request = {},
             .payload = {},
-            .deadline_monotonic_us = router.now().monotonic_us + kPatienceUs};
+            .deadline_monotonic_us = router.now().monotonic_us + kTimeoutUs};
   wire::OffsetsRequest& wanted = *call.request.mutable_offsets();
   wanted.set_stream(shard.stream.value());
   wanted.set_shard(shard.shard.value());
   wanted.set_with_bytes(true);
-  serve_in_sections(router, std::move(call), [description, &status](const Answer& all) {
+  serve_in_sections(router, std::move(call), [description, &status](const ServiceReply& all) {
     if (all.response.has_failure()) {
       wire::Failure& unavailable = *status.mutable_unavailable();
       unavailable = all.response.failure();
-      unavailable.set_message(cut_text(unavailable.message(), description->trouble_bytes_max));
+      unavailable.set_message(cut_text(unavailable.message(), description->error_bytes_max));
     } else {
       status.set_start_offset(
           std::min(all.response.offsets().start_offset(), status.next_offset()));
@@ -212,7 +212,7 @@ void describe_shards(const Router& router, GroupId id, const std::vector<Pending
     for (const auto& [status, stored, has_older] : shards) {
       const auto outcome = group.shard_status(stored);
       if (!outcome) description->note_refusal(status->shard(), outcome.error());
-      encode_status(outcome, description->trouble_bytes_max, *status);
+      encode_status(outcome, description->error_bytes_max, *status);
       if (outcome && has_older) {
         add_older(router, net::shard_of(stored), description, *status);
       } else {
@@ -226,7 +226,7 @@ void describe_shards(const Router& router, GroupId id, const std::vector<Pending
     if (sent.error().leader) {
       shard.status->set_elsewhere(true);
     } else {
-      encode_unavailable(sent.error(), description->trouble_bytes_max, *shard.status);
+      encode_unavailable(sent.error(), description->error_bytes_max, *shard.status);
     }
     description->one_done();
   }
@@ -249,13 +249,13 @@ void describe_known(const Router& router, const wire::DescribeStreamRequest& req
   auto description = std::make_shared<Description>();
   if (request.has_shard()) description->wanted = request.shard();
   description->respond = std::move(respond);
-  wire::DescribeStreamReply& reply = *description->answer.response.mutable_describe_stream();
+  wire::DescribeStreamReply& reply = *description->result.response.mutable_describe_stream();
   encode_stream(*stream, *reply.mutable_stream());
   const bool whole = !request.has_sections_from();
   if (!whole) list_sections(*stream, request.sections_from(), reply);
   const auto count = static_cast<std::size_t>(reply.stream().shards_size());
   description->open = count + 1;
-  description->trouble_bytes_max = kTroubleBytesMax / std::max<std::size_t>(1, count);
+  description->error_bytes_max = kErrorBytesMax / std::max<std::size_t>(1, count);
   // All messages exist before the first group answers.
   for (const wire::ShardPlacement& placement : reply.stream().shards()) {
     wire::ShardStatus& status = *reply.add_shards();
@@ -318,9 +318,9 @@ void serve_trim(const Router& router, GroupId group, const wire::TrimRequest& wa
         data_group.trim(shard, before, deadline,
                         [back](const std::expected<TrimOutcome, Refusal>& outcome) {
                           if (!outcome) return (*back)(failure(outcome.error()));
-                          Answer answer;
-                          answer.response.mutable_trim()->set_start_offset(outcome->start.value());
-                          (*back)(std::move(answer));
+                          ServiceReply result;
+                          result.response.mutable_trim()->set_start_offset(outcome->start.value());
+                          (*back)(std::move(result));
                         });
       });
   if (!sent) (*back)(failure(sent.error()));
@@ -341,9 +341,9 @@ void serve_change_stream(const Router& router, const Call& call, Respond respond
             request, [respond = std::move(respond)](
                          const std::expected<net::StreamRoute, Refusal>& changed) mutable {
               if (!changed) return respond(failure(changed.error()));
-              Answer answer;
-              encode_stream(*changed, *answer.response.mutable_change_stream()->mutable_stream());
-              respond(std::move(answer));
+              ServiceReply result;
+              encode_stream(*changed, *result.response.mutable_change_stream()->mutable_stream());
+              respond(std::move(result));
             });
       });
 }
@@ -358,9 +358,9 @@ void serve_delete_stream(const Router& router, const Call& call, Respond respond
         name, deadline,
         [respond = std::move(respond)](const std::expected<StreamId, Refusal>& outcome) mutable {
           if (!outcome) return respond(failure(outcome.error()));
-          Answer answer;
-          answer.response.mutable_delete_stream()->set_id(outcome->value());
-          respond(std::move(answer));
+          ServiceReply result;
+          result.response.mutable_delete_stream()->set_id(outcome->value());
+          respond(std::move(result));
         });
   });
 }

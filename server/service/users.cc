@@ -36,7 +36,7 @@ void encode_user(const User& user, wire::User& out) {
   out.set_name(user.name);
   for (const Rule& rule : user.rules) {
     wire::Rule& encoded = *out.add_rules();
-    encoded.set_right(std::string(right_name(rule.right)));
+    encoded.set_permission(std::string(permission_name(rule.permission)));
     encoded.set_names(rule.names);
   }
   for (const UserKey& key : user.keys) {
@@ -60,11 +60,11 @@ Result<User> decode_user(const wire::User& user) {
            .search_cpu = user.search_cpu(),
            .max_shards = user.has_max_shards() ? std::optional(user.max_shards()) : std::nullopt};
   for (const wire::Rule& encoded : user.rules()) {
-    const auto right = right_of(encoded.right());
-    if (!right) {
+    const auto permission = parse_permission(encoded.permission());
+    if (!permission) {
       return fail(Errc::kInvalidArgument, "a right is read, write, manage, group or admin");
     }
-    Rule rule{.right = *right, .names = encoded.names()};
+    Rule rule{.permission = *permission, .names = encoded.names()};
     // A rule that is given twice counts once.
     if (std::ranges::find(out.rules, rule) == out.rules.end()) out.rules.push_back(std::move(rule));
   }
@@ -79,12 +79,12 @@ struct Change {
   std::string key{};
 };
 
-Result<Change> change_of(const wire::UsersRequest& request, const NodeFacts& facts) {
+Result<Change> change_of(const wire::UsersRequest& request, const NodeInfo& info) {
   using Body = wire::UsersRequest::ChangeCase;
   switch (request.change_case()) {
     case Body::kAdd: {
       TRY_ASSIGN(user, decode_user(request.add()));
-      std::string key = facts.make_user_key();
+      std::string key = info.make_user_key();
       return Change{.command = encode_add_user(user, net::hash_key(key)),
                     .user = user.name,
                     .key = std::move(key)};
@@ -98,7 +98,7 @@ Result<Change> change_of(const wire::UsersRequest& request, const NodeFacts& fac
       return Change{.command = encode_remove_user(request.remove()), .user = request.remove()};
     case Body::kAddKey: {
       TRY(check_name("user", request.add_key()));
-      std::string key = facts.make_user_key();
+      std::string key = info.make_user_key();
       return Change{.command = encode_add_key(request.add_key(), net::hash_key(key)),
                     .user = request.add_key(),
                     .key = std::move(key)};
@@ -115,17 +115,18 @@ Result<Change> change_of(const wire::UsersRequest& request, const NodeFacts& fac
 }
 
 // Administrators see all users; others see themselves, and so what they may do.
-Answer list_of(const ServiceContext& context, const Caller& caller, const std::string& after) {
-  Answer answer;
-  wire::UsersReply& reply = *answer.response.mutable_users();
+ServiceReply list_of(const ServiceContext& context, const Caller& caller,
+                     const std::string& after) {
+  ServiceReply result;
+  wire::UsersReply& reply = *result.response.mutable_users();
   const auto table = context.router.users();
   const AccessTable& users = *table;
-  const auto all = check_access(users, context.access, caller, Right::kChangeUsers, {});
+  const auto all = check_access(users, context.access, caller, Permission::kChangeUsers, {});
   if (!all) {
     const User* const self = acting_user(users, caller);
     if (self == nullptr) return failure(all.error());
     if (self->name > after) encode_user(*self, *reply.add_users());
-    return answer;
+    return result;
   }
   std::size_t bytes = 0;
   for (auto next = users.upper_bound(after); next != users.end(); ++next) {
@@ -137,7 +138,7 @@ Answer list_of(const ServiceContext& context, const Caller& caller, const std::s
     reply.set_more(true);
     break;
   }
-  return answer;
+  return result;
 }
 
 void list_users(const ServiceContext& context, const Call& call, Respond respond) {
@@ -154,15 +155,15 @@ void list_users(const ServiceContext& context, const Call& call, Respond respond
 }  // namespace
 
 void serve_users(const ServiceContext& context, const Call& call, Respond respond) {
-  const NodeFacts& facts = context.facts;
+  const NodeInfo& info = context.info;
   const Router& router = context.router;
   const wire::UsersRequest& request = call.request.users();
   if (request.change_case() == wire::UsersRequest::CHANGE_NOT_SET) {
     return list_users(context, call, std::move(respond));
   }
-  auto change = change_of(request, facts);
+  auto change = change_of(request, info);
   if (!change) return respond(failure(change.error()));
-  router.on_meta([change = std::move(*change), cluster_key = facts.cluster_key(),
+  router.on_meta([change = std::move(*change), cluster_key = info.cluster_key(),
                   deadline = call.deadline_monotonic_us,
                   respond = std::move(respond)](MetaGroup& meta) mutable {
     Payload command = std::move(change.command);
@@ -171,13 +172,13 @@ void serve_users(const ServiceContext& context, const Call& call, Respond respon
                        respond = std::move(respond)](
                           const std::expected<Router::UsersPtr, Refusal>& users) mutable {
                         if (!users) return respond(failure(users.error()));
-                        Answer answer;
-                        wire::UsersReply& reply = *answer.response.mutable_users();
+                        ServiceReply result;
+                        wire::UsersReply& reply = *result.response.mutable_users();
                         const auto user = (*users)->find(change.user);
                         if (user != (*users)->end()) encode_user(user->second, *reply.add_users());
                         reply.set_key(std::move(change.key));
                         reply.set_cluster_key(std::move(cluster_key));
-                        respond(std::move(answer));
+                        respond(std::move(result));
                       });
   });
 }

@@ -133,7 +133,7 @@ std::unexpected<Error> refuse(const CommandInput& input, const CLI::ParseError& 
   for (const std::string& argument : input.arguments) {
     const std::string flag = argument.substr(0, argument.find('='));
     if (!flag.starts_with("-") || std::ranges::find(known, flag) != known.end()) continue;
-    const auto near = nearest_word(flag, known);
+    const auto near = closest_match(flag, known);
     return fail(
         Errc::kInvalidArgument,
         fmt::format("unknown flag '{}'{}", flag,
@@ -168,7 +168,7 @@ Result<Settings> gather(const CommandInput& input, const Flags& flags) {
 
 std::unexpected<Error> unknown_name(const std::string& source, std::string_view what,
                                     std::string_view name, const std::vector<std::string>& known) {
-  const auto near = nearest_word(name, known);
+  const auto near = closest_match(name, known);
   return fail(Errc::kInvalidArgument, fmt::format("{}: unknown {} '{}'{}", source, what, name,
                                                   near ? fmt::format("; did you mean '{}'?", *near)
                                                        : "; see logd --help for the known ones"));

@@ -129,20 +129,20 @@ Result<void> check_backup_to(std::string_view text) {
 // In the order of LogFormat.
 constexpr std::array<std::string_view, 3> kLogFormats = {"human", "json", "logfmt"};
 
-Result<std::size_t> place_in(std::span<const std::string_view> words, std::string_view text) {
-  const auto found = std::ranges::find(words, text);
-  if (found != words.end()) return static_cast<std::size_t>(found - words.begin());
-  return invalid(fmt::format("'{}' is not one of {}", text, fmt::join(words, ", ")));
+Result<std::size_t> index_in(std::span<const std::string_view> choices, std::string_view text) {
+  const auto found = std::ranges::find(choices, text);
+  if (found != choices.end()) return static_cast<std::size_t>(found - choices.begin());
+  return invalid(fmt::format("'{}' is not one of {}", text, fmt::join(choices, ", ")));
 }
 
 Result<void> check_log_level(std::string_view text) {
-  TRY(place_in(kLogLevels, text));
+  TRY(index_in(kLogLevels, text));
   return {};
 }
 
 Result<LogFormat> parse_log_format(std::string_view text) {
-  TRY_ASSIGN(place, place_in(kLogFormats, text));
-  return static_cast<LogFormat>(place);
+  TRY_ASSIGN(index, index_in(kLogFormats, text));
+  return static_cast<LogFormat>(index);
 }
 
 std::string_view print_log_format(LogFormat format) {
@@ -224,13 +224,13 @@ const std::vector<Setting>& settings_table() {
       {"insecure", yes_or_no(&Options::insecure),
        "serve everybody, without encryption and login: for networks you trust entirely"},
       {"groups", count(&Options::groups, 1, 1024), "data groups of a new data directory (1-1024)"},
-      {"lanes", count(&Options::lanes, 0, 256),
+      {"lanes", count(&Options::reactors, 0, 256),
        "threads that run connections and groups; 0: one fewer than cores"},
       {"flush_workers", count(&Options::flush_workers, 1, 256),
        "threads that write and sync (1-256)"},
-      {"finders", yes_or_no(&Options::finders),
+      {"finders", yes_or_no(&Options::search_indexes),
        "build finders, which make searches and counts fast (--finders=false to stop)"},
-      {"pack", yes_or_no(&Options::pack),
+      {"pack", yes_or_no(&Options::compress_segments),
        "compress full segments (--pack=false: older versions can still read the data)"},
       {"port_file", text(&Options::port_file), "write the bound port to this file once serving"},
       {"cluster.replace_after", value(&Options::replace_after, parse_replace_after, exact_period),

@@ -59,11 +59,11 @@ struct Options {
   std::uint32_t groups = 8;
   // Number of threads that run connections and groups. 0: one fewer than there are cores, but at
   // least one.
-  std::uint32_t lanes = 0;
+  std::uint32_t reactors = 0;
   std::uint32_t flush_workers = 8;
   // Build finders, and pack sealed segments. Those that exist are used in any case.
-  bool finders = true;
-  bool pack = true;
+  bool search_indexes = true;
+  bool compress_segments = true;
   // File that gets the port number, for scripts. Empty: none.
   std::string port_file;
 

@@ -40,12 +40,12 @@ using Output = std::vector<std::byte>;
 // How many compressed streams the input may consist of.
 enum class Frames : std::uint8_t { kOne, kSeveral };
 
-std::unexpected<Error> damaged(std::string_view format, std::string_view what) {
+std::unexpected<Error> corrupt(std::string_view format, std::string_view what) {
   return fail(Errc::kCorrupt, std::string(format) + " data: " + std::string(what));
 }
 
-std::unexpected<Error> damaged(Codec codec, std::string_view what) {
-  return damaged(codec_name(codec), what);
+std::unexpected<Error> corrupt(Codec codec, std::string_view what) {
+  return corrupt(codec_name(codec), what);
 }
 
 constexpr std::string_view kTruncated = "the end is missing";
@@ -76,7 +76,7 @@ class BoundedOutput {
   BoundedOutput(std::size_t compressed, const OutputLimit& limit)
       : first_bytes_(std::max<std::size_t>(4 * compressed, 4096)), limit_(limit) {}
   // Returns free space to write to. Not empty until the limit is exceeded.
-  Result<std::span<std::byte>> room() {
+  Result<std::span<std::byte>> space() {
     if (used_ == bytes_.size()) {
       const std::size_t size = std::min(limit_.bytes_max + 1, std::max(first_bytes_, 2 * used_));
       TRY(limit_.grow(used_, size));
@@ -141,11 +141,11 @@ Result<Output> inflate_all(Bytes bytes, int window_bits, Frames frames, const Ou
   stream.avail_in = static_cast<uInt>(bytes.size());
   int result = Z_OK;
   while (result == Z_OK) {
-    TRY_ASSIGN(room, output.room());
-    stream.next_out = zlib_bytes(room.data());
-    stream.avail_out = static_cast<uInt>(room.size());
+    TRY_ASSIGN(space, output.space());
+    stream.next_out = zlib_bytes(space.data());
+    stream.avail_out = static_cast<uInt>(space.size());
     result = inflate(&stream, Z_NO_FLUSH);
-    output.take(room.size() - stream.avail_out);
+    output.take(space.size() - stream.avail_out);
     if (output.too_large()) {
       return limit.refuse(Codec::kGzip);
     }
@@ -155,9 +155,9 @@ Result<Output> inflate_all(Bytes bytes, int window_bits, Frames frames, const Ou
     }
   }
   if (result != Z_STREAM_END) {
-    return damaged(format, stream.msg != nullptr ? stream.msg : kTruncated);
+    return corrupt(format, stream.msg != nullptr ? stream.msg : kTruncated);
   }
-  if (stream.avail_in != 0) return damaged(format, trailing_text(stream.avail_in));
+  if (stream.avail_in != 0) return corrupt(format, trailing_text(stream.avail_in));
   return output.finish();
 }
 
@@ -170,24 +170,24 @@ Result<Output> snap(Bytes bytes) {
   return output;
 }
 
-Result<void> unsnap_block(Bytes block, const OutputLimit& limit, Output& output) {
+Result<void> snappy_decompress_block(Bytes block, const OutputLimit& limit, Output& output) {
   const auto* data = reinterpret_cast<const char*>(block.data());
   std::size_t length = 0;
   if (!snappy::GetUncompressedLength(data, block.size(), &length)) {
-    return damaged(Codec::kSnappy, "bad length of a block");
+    return corrupt(Codec::kSnappy, "bad length of a block");
   }
   if (length > limit.bytes_max - output.size()) {
     return limit.refuse(Codec::kSnappy);
   }
   // Check first, so that a wrong length does not cost memory.
   if (!snappy::IsValidCompressedBuffer(data, block.size())) {
-    return damaged(Codec::kSnappy, "bad block");
+    return corrupt(Codec::kSnappy, "bad block");
   }
   const std::size_t start = output.size();
   if (start + length > output.capacity()) TRY(limit.grow(start, start + std::max(start, length)));
   output.resize(start + length);
   if (!snappy::RawUncompress(data, block.size(), reinterpret_cast<char*>(output.data() + start))) {
-    return damaged(Codec::kSnappy, "bad block");
+    return corrupt(Codec::kSnappy, "bad block");
   }
   return {};
 }
@@ -197,14 +197,14 @@ Result<void> unsnap_block(Bytes block, const OutputLimit& limit, Output& output)
 constexpr std::array<std::uint8_t, 8> kJavaMagic = {0x82, 'S', 'N', 'A', 'P', 'P', 'Y', 0};
 constexpr std::size_t kJavaHeaderBytes = 16;
 
-Result<Output> unsnap(Bytes bytes, const OutputLimit& limit) {
+Result<Output> snappy_decompress(Bytes bytes, const OutputLimit& limit) {
   Output output;
   const bool framed =
       bytes.size() >= kJavaHeaderBytes &&
       std::equal(kJavaMagic.begin(), kJavaMagic.end(), bytes.begin(),
                  [](std::uint8_t magic, std::byte byte) { return std::byte{magic} == byte; });
   if (!framed) {
-    TRY(unsnap_block(bytes, limit, output));
+    TRY(snappy_decompress_block(bytes, limit, output));
     return output;
   }
   ByteCursor cursor(bytes.subspan(kJavaHeaderBytes));
@@ -212,9 +212,9 @@ Result<Output> unsnap(Bytes bytes, const OutputLimit& limit) {
     const auto length = cursor.read_be<std::uint32_t>();
     const auto block = length ? cursor.read_bytes(*length) : std::nullopt;
     if (!block) {
-      return damaged(Codec::kSnappy, "a block passes the end");
+      return corrupt(Codec::kSnappy, "a block passes the end");
     }
-    TRY(unsnap_block(*block, limit, output));
+    TRY(snappy_decompress_block(*block, limit, output));
   }
   return output;
 }
@@ -230,7 +230,7 @@ Result<Output> lz4(Bytes bytes) {
   return output;
 }
 
-Result<Output> unlz4(Bytes bytes, Frames frames, const OutputLimit& limit) {
+Result<Output> lz4_decompress(Bytes bytes, Frames frames, const OutputLimit& limit) {
   LZ4F_dctx* raw = nullptr;
   if (LZ4F_isError(LZ4F_createDecompressionContext(&raw, LZ4F_VERSION)) != 0U) {
     return fail(Errc::kInternal, "lz4: no decompression context");
@@ -239,13 +239,13 @@ Result<Output> unlz4(Bytes bytes, Frames frames, const OutputLimit& limit) {
       raw, LZ4F_freeDecompressionContext);
   BoundedOutput output(bytes.size(), limit);
   for (;;) {
-    TRY_ASSIGN(room, output.room());
-    std::size_t produced = room.size();
+    TRY_ASSIGN(space, output.space());
+    std::size_t produced = space.size();
     std::size_t consumed = bytes.size();
     const std::size_t hint =
-        LZ4F_decompress(context.get(), room.data(), &produced, bytes.data(), &consumed, nullptr);
+        LZ4F_decompress(context.get(), space.data(), &produced, bytes.data(), &consumed, nullptr);
     if (LZ4F_isError(hint) != 0U) {
-      return damaged(Codec::kLz4, LZ4F_getErrorName(hint));
+      return corrupt(Codec::kLz4, LZ4F_getErrorName(hint));
     }
     output.take(produced);
     bytes = bytes.subspan(consumed);
@@ -256,9 +256,9 @@ Result<Output> unlz4(Bytes bytes, Frames frames, const OutputLimit& limit) {
       return output.finish();
     }
     if (hint == 0 && frames == Frames::kOne) {
-      return damaged(Codec::kLz4, trailing_text(bytes.size()));
+      return corrupt(Codec::kLz4, trailing_text(bytes.size()));
     }
-    if (produced == 0 && consumed == 0) return damaged(Codec::kLz4, kTruncated);
+    if (produced == 0 && consumed == 0) return corrupt(Codec::kLz4, kTruncated);
   }
 }
 
@@ -273,7 +273,7 @@ Result<Output> zstd(Bytes bytes, int level) {
   return output;
 }
 
-Result<Output> unzstd(Bytes bytes, Frames frames, const OutputLimit& limit) {
+Result<Output> zstd_decompress(Bytes bytes, Frames frames, const OutputLimit& limit) {
   const std::unique_ptr<ZSTD_DCtx, std::size_t (*)(ZSTD_DCtx*)> context(ZSTD_createDCtx(),
                                                                         ZSTD_freeDCtx);
   if (!context || ZSTD_isError(ZSTD_DCtx_setParameter(context.get(), ZSTD_d_windowLogMax,
@@ -283,12 +283,12 @@ Result<Output> unzstd(Bytes bytes, Frames frames, const OutputLimit& limit) {
   BoundedOutput output(bytes.size(), limit);
   ZSTD_inBuffer in{.src = bytes.data(), .size = bytes.size(), .pos = 0};
   for (;;) {
-    TRY_ASSIGN(room, output.room());
-    ZSTD_outBuffer out{.dst = room.data(), .size = room.size(), .pos = 0};
+    TRY_ASSIGN(space, output.space());
+    ZSTD_outBuffer out{.dst = space.data(), .size = space.size(), .pos = 0};
     const std::size_t before = in.pos;
     const std::size_t hint = ZSTD_decompressStream(context.get(), &out, &in);
     if (ZSTD_isError(hint) != 0U) {
-      return damaged(Codec::kZstd, ZSTD_getErrorName(hint));
+      return corrupt(Codec::kZstd, ZSTD_getErrorName(hint));
     }
     output.take(out.pos);
     if (output.too_large()) {
@@ -298,9 +298,9 @@ Result<Output> unzstd(Bytes bytes, Frames frames, const OutputLimit& limit) {
       return output.finish();
     }
     if (hint == 0 && frames == Frames::kOne) {
-      return damaged(Codec::kZstd, trailing_text(in.size - in.pos));
+      return corrupt(Codec::kZstd, trailing_text(in.size - in.pos));
     }
-    if (out.pos == 0 && in.pos == before) return damaged(Codec::kZstd, kTruncated);
+    if (out.pos == 0 && in.pos == before) return corrupt(Codec::kZstd, kTruncated);
   }
 }
 
@@ -316,11 +316,11 @@ Result<Output> decompress_frames(Codec codec, Bytes bytes, Frames frames,
     case Codec::kGzip:
       return inflate_all(bytes, kGzipWindowBits, frames, limit);
     case Codec::kSnappy:
-      return unsnap(bytes, limit);
+      return snappy_decompress(bytes, limit);
     case Codec::kLz4:
-      return unlz4(bytes, frames, limit);
+      return lz4_decompress(bytes, frames, limit);
     case Codec::kZstd:
-      return unzstd(bytes, frames, limit);
+      return zstd_decompress(bytes, frames, limit);
   }
   return fail(Errc::kInternal, "unknown codec");
 }
@@ -353,7 +353,7 @@ Result<std::vector<std::byte>> compress(Codec codec, Bytes bytes) {
   return fail(Errc::kInternal, "unknown codec");
 }
 
-Result<std::vector<std::byte>> compress_quickly(Bytes bytes) { return zstd(bytes, 1); }
+Result<std::vector<std::byte>> compress_fast(Bytes bytes) { return zstd(bytes, 1); }
 
 Result<void> decompress_exactly(Bytes bytes, std::span<std::byte> out) {
   // To make a context takes as long as to unpack a small piece.
@@ -364,7 +364,7 @@ Result<void> decompress_exactly(Bytes bytes, std::span<std::byte> out) {
   const std::size_t length =
       ZSTD_decompressDCtx(kContext.get(), out.data(), out.size(), bytes.data(), bytes.size());
   if (length == out.size()) return {};
-  return damaged(Codec::kZstd, "not a frame of the expected size");
+  return corrupt(Codec::kZstd, "not a frame of the expected size");
 }
 
 std::size_t decompressed_bytes(Bytes bytes, std::size_t bytes_max) {

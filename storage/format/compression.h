@@ -35,7 +35,7 @@ enum class Codec : std::uint8_t { kNone = 0, kGzip = 1, kSnappy = 2, kLz4 = 3, k
 [[nodiscard]] Result<std::vector<std::byte>> compress(Codec codec, Bytes bytes);
 
 // As compress() with kZstd, at level 1: up to twice as fast, and a little larger.
-[[nodiscard]] Result<std::vector<std::byte>> compress_quickly(Bytes bytes);
+[[nodiscard]] Result<std::vector<std::byte>> compress_fast(Bytes bytes);
 
 // Decompresses one zstd frame that fills `out`; kCorrupt if it is anything else. Each thread that
 // calls it keeps about 200 KiB for the next call.

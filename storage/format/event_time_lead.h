@@ -11,7 +11,7 @@
 namespace lignum {
 
 // In microseconds. Negative if all records of the batch are older than its append time.
-[[nodiscard]] inline TimeUs event_lead(TimeMs event_time_max, TimeUs append_time) {
+[[nodiscard]] inline TimeUs event_time_lead(TimeMs event_time_max, TimeUs append_time) {
   constexpr TimeMs kMax = std::numeric_limits<TimeUs>::max() / 1000;
   return std::clamp<TimeMs>(event_time_max, 0, kMax) * 1000 - std::max<TimeUs>(append_time, 0);
 }

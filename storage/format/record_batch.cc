@@ -95,8 +95,8 @@ Result<std::uint32_t> level_bit_of(RecordFields& fields, std::int32_t number) {
   std::optional<Level> level;
   HeaderView header;
   for (std::int64_t i = 0; i < fields.header_count; ++i) {
-    if (const auto trouble = parse_header(fields.headers, header)) {
-      return bad_record(number, *trouble);
+    if (const auto error = parse_header(fields.headers, header)) {
+      return bad_record(number, *error);
     }
     if (!level) level = header.level();
   }
@@ -113,8 +113,8 @@ Result<void> walk_records(Bytes bytes, const BatchHeader& header, std::size_t re
   summary.event_time_min = std::numeric_limits<TimeMs>::max();
   summary.event_time_max = std::numeric_limits<TimeMs>::min();
   for (std::int32_t number = 0; number < header.record_count; ++number) {
-    if (const auto trouble = parse_record(records, fields)) {
-      return bad_record(number, *trouble);
+    if (const auto error = parse_record(records, fields)) {
+      return bad_record(number, *error);
     }
     if (fields.body_bytes > record_bytes_max) {
       return fail(Errc::kTooLarge, "record " + std::to_string(number) + " of the batch has " +
@@ -149,11 +149,11 @@ std::optional<Codec> BatchHeader::codec() const {
   return Codec{number};
 }
 
-std::optional<ProducerStamp> BatchHeader::producer() const {
+std::optional<ProducerInfo> BatchHeader::producer() const {
   if (producer_id == -1) {
     return std::nullopt;
   }
-  return ProducerStamp{
+  return ProducerInfo{
       .id = ProducerId(producer_id), .epoch = producer_epoch, .base_sequence = base_sequence};
 }
 

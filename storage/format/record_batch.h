@@ -57,11 +57,11 @@ inline constexpr ProducerId kContentIds{std::int64_t{1} << 62};
 
 // The producer of a batch and the batch's sequence number (KIP-98). Sequences count records and
 // wrap from 2^31 - 1 to 0.
-struct ProducerStamp {
+struct ProducerInfo {
   ProducerId id;
   std::int16_t epoch = 0;
   std::int32_t base_sequence = 0;
-  friend bool operator==(const ProducerStamp&, const ProducerStamp&) = default;
+  friend bool operator==(const ProducerInfo&, const ProducerInfo&) = default;
 };
 
 // The decoded batch header.
@@ -83,7 +83,7 @@ struct BatchHeader {
   // Empty for the codec numbers 5, 6 and 7, which are not assigned.
   [[nodiscard]] std::optional<Codec> codec() const;
   // Empty for the producer id -1.
-  [[nodiscard]] std::optional<ProducerStamp> producer() const;
+  [[nodiscard]] std::optional<ProducerInfo> producer() const;
 };
 
 // Attribute bits.
@@ -113,7 +113,7 @@ struct BatchSummary {
   TimeMs event_time_max = 0;
   // The levels that occur, as level_bit() values. Bit 0 is set if a record has no level.
   std::uint32_t level_mask = 0;
-  std::optional<ProducerStamp> producer;
+  std::optional<ProducerInfo> producer;
   Codec codec = Codec::kNone;
   std::size_t bytes = 0;
   // How many more bytes the batch has after decompression.

@@ -109,7 +109,7 @@ Result<void> BatchBuilder::add(const RecordInput& record) {
   return {};
 }
 
-Result<std::vector<std::byte>> BatchBuilder::build(const std::optional<ProducerStamp>& producer,
+Result<std::vector<std::byte>> BatchBuilder::build(const std::optional<ProducerInfo>& producer,
                                                    Codec codec) {
   CHECK(!empty());
   expected_bytes_ = batch_.size();

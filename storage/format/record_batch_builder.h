@@ -43,7 +43,7 @@ class BatchBuilder {
   // does not make the records smaller, they are stored with codec none. Without `producer` the
   // producer fields are -1. The builder must not be empty (CHECKed). It is empty afterwards,
   // unless compress() fails.
-  [[nodiscard]] Result<std::vector<std::byte>> build(const std::optional<ProducerStamp>& producer,
+  [[nodiscard]] Result<std::vector<std::byte>> build(const std::optional<ProducerInfo>& producer,
                                                      Codec codec);
 
   void clear();

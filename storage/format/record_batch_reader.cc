@@ -55,13 +55,13 @@ Result<const RecordView*> BatchReader::next() {
                 "record " + std::to_string(number) + " of the batch: " + std::string(what));
   };
   RecordFields fields;
-  if (const auto trouble = parse_record(records_, fields)) {
-    return refuse(*trouble);
+  if (const auto error = parse_record(records_, fields)) {
+    return refuse(*error);
   }
   headers_.clear();
   for (std::int64_t i = 0; i < fields.header_count; ++i) {
-    if (const auto trouble = parse_header(fields.headers, headers_.emplace_back())) {
-      return refuse(*trouble);
+    if (const auto error = parse_header(fields.headers, headers_.emplace_back())) {
+      return refuse(*error);
     }
   }
   TimeMs timestamp = 0;

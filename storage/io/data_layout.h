@@ -18,6 +18,6 @@ inline constexpr const char* kReplicasCopyName = "replicas.copy";
 inline constexpr const char* kAddressesFileName = "addresses";
 inline constexpr const char* kStateDirectoryName = "state";
 inline constexpr const char* kGroupsDirectoryName = "groups";
-inline constexpr const char* kImagesDirectoryName = "images";
+inline constexpr const char* kSnapshotFilesDirectoryName = "images";
 
 }  // namespace lignum::storage

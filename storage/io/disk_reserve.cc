@@ -24,7 +24,7 @@ namespace {
 // Freed beside what a write takes: for the file system's own blocks, and for whoever is quicker.
 constexpr std::uint64_t kSlackBytes = std::uint64_t{64} << 10;
 // The file grows by pieces of this where the file system cannot reserve blocks.
-constexpr std::size_t kPieceBytes = std::size_t{1} << 20;
+constexpr std::size_t kChunkBytes = std::size_t{1} << 20;
 
 std::uint64_t round_down(std::uint64_t bytes) { return bytes / kBlockBytes * kBlockBytes; }
 
@@ -83,15 +83,15 @@ class DiskReserve {
 
   // Bytes that a file system which compresses cannot make disappear.
   Result<void> write(std::uint64_t end) REQUIRES(mutex_) {
-    std::vector<std::byte> piece(kPieceBytes);
+    std::vector<std::byte> chunk(kChunkBytes);
     std::uint64_t state = 1;
-    for (std::byte& byte : piece) {
+    for (std::byte& byte : chunk) {
       state = state * 6364136223846793005U + 1442695040888963407U;
       byte = static_cast<std::byte>(state >> 56U);
     }
-    for (std::uint64_t at = size_; at < end; at += piece.size()) {
-      const std::size_t count = std::min<std::uint64_t>(piece.size(), end - at);
-      TRY(file_->write_at(at, Bytes(piece).first(count)));
+    for (std::uint64_t at = size_; at < end; at += chunk.size()) {
+      const std::size_t count = std::min<std::uint64_t>(chunk.size(), end - at);
+      TRY(file_->write_at(at, Bytes(chunk).first(count)));
     }
     return file_->sync();
   }
@@ -160,7 +160,7 @@ class ReservedDirectory final : public Directory {
     reserve_->refill();
     return directory_.free_bytes();
   }
-  [[nodiscard]] Result<void> check_place() const override { return directory_.check_place(); }
+  [[nodiscard]] Result<void> check_path() const override { return directory_.check_path(); }
   [[nodiscard]] std::string path() const override { return directory_.path(); }
 
  private:

@@ -54,9 +54,9 @@ Result<void> read_or_zeros(const File& file, std::uint64_t position, std::span<s
 
 }  // namespace
 
-Result<std::vector<RefusedBlock>> read_readable_blocks(const File& file, std::uint64_t position,
-                                                       std::span<std::byte> out) {
-  std::vector<RefusedBlock> refused;
+Result<std::vector<UnreadableBlock>> read_readable_blocks(const File& file, std::uint64_t position,
+                                                          std::span<std::byte> out) {
+  std::vector<UnreadableBlock> refused;
   const auto whole = read_or_zeros(file, position, out);
   if (whole) return refused;
   if (whole.error().code() != Errc::kIo) return std::unexpected(whole.error());
@@ -64,7 +64,7 @@ Result<std::vector<RefusedBlock>> read_readable_blocks(const File& file, std::ui
     const auto block = out.subspan(at, std::min(kBlockBytes, out.size() - at));
     const auto read = read_or_zeros(file, position + at, block);
     if (read) continue;
-    if (read.error().code() != Errc::kIo || refused.size() == kRefusedBlocksMax) {
+    if (read.error().code() != Errc::kIo || refused.size() == kUnreadableBlocksMax) {
       return std::unexpected(read.error());
     }
     refused.push_back({.position = position + at, .error = read.error()});

@@ -105,7 +105,7 @@ class Directory {
   [[nodiscard]] virtual Result<std::uint64_t> free_bytes() const = 0;
   // Fails with kNotFound where path() leads nowhere any more, or to another directory: this one was
   // removed, moved or replaced.
-  [[nodiscard]] virtual Result<void> check_place() const = 0;
+  [[nodiscard]] virtual Result<void> check_path() const = 0;
   // For messages only: never parsed.
   [[nodiscard]] virtual std::string path() const = 0;
 
@@ -164,20 +164,20 @@ class AlignedBuffer {
 // Reading of files that hold two copies of their data: a block that the disk cannot read must not
 // hide the other copy.
 
-struct RefusedBlock {
+struct UnreadableBlock {
   std::uint64_t position = 0;
   Error error;
 };
 // A failing disk may need seconds for each unreadable block, so a read gives up after this many.
-inline constexpr std::size_t kRefusedBlocksMax = 32;
+inline constexpr std::size_t kUnreadableBlocksMax = 32;
 
 // Fills `out` from `position`, which must be the start of a block. Bytes after the end of the file
 // are zeros. If the disk fails to read the whole range, each block is read separately. Blocks that
 // still fail are filled with zeros and returned in order; the caller must not assume that they
-// contain no newer data. kIo if there are more than kRefusedBlocksMax of them; other errors of the
-// read are returned.
-[[nodiscard]] Result<std::vector<RefusedBlock>> read_readable_blocks(const File& file,
-                                                                     std::uint64_t position,
-                                                                     std::span<std::byte> out);
+// contain no newer data. kIo if there are more than kUnreadableBlocksMax of them; other errors of
+// the read are returned.
+[[nodiscard]] Result<std::vector<UnreadableBlock>> read_readable_blocks(const File& file,
+                                                                        std::uint64_t position,
+                                                                        std::span<std::byte> out);
 
 }  // namespace lignum::storage

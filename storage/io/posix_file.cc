@@ -143,7 +143,7 @@ class PosixFile final : public File {
 
   Result<void> write_at(std::uint64_t position, Bytes data) override {
     CHECK(!direct_ || block_aligned(data.data(), position, data.size()));
-    const bool cached = cached_.get() >= 0 && timed_.way_for(data.size()) == WriteWay::kCached;
+    const bool cached = cached_.get() >= 0 && timed_.mode_for(data.size()) == WriteMode::kCached;
     const int descriptor = cached ? cached_.get() : descriptor_.get();
     while (!data.empty()) {
       const ssize_t count = uninterrupted([&] {
@@ -385,7 +385,7 @@ class PosixDirectory final : public Directory {
     return std::uint64_t{status.f_bavail} * status.f_frsize;
   }
 
-  [[nodiscard]] Result<void> check_place() const override {
+  [[nodiscard]] Result<void> check_path() const override {
     return check_at_path(descriptor_, path_);
   }
 

@@ -8,16 +8,16 @@
 
 namespace lignum {
 
-void pause_for(std::chrono::milliseconds duration) {
+void interruptible_sleep(std::chrono::milliseconds duration) {
   ::poll(nullptr, 0, static_cast<int>(duration.count()));
 }
 
-void pause_unless(const std::atomic<bool>& stop, std::chrono::microseconds duration) {
+void sleep_unless_stopped(const std::atomic<bool>& stop, std::chrono::microseconds duration) {
   using namespace std::chrono;
   constexpr milliseconds kStep{100};
   const auto end = steady_clock::now() + duration;
   for (auto now = steady_clock::now(); now < end && !stop; now = steady_clock::now()) {
-    pause_for(std::min(kStep, ceil<milliseconds>(end - now)));
+    interruptible_sleep(std::min(kStep, ceil<milliseconds>(end - now)));
   }
 }
 

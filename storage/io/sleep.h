@@ -6,8 +6,8 @@
 namespace lignum {
 
 // Blocks for this long, or until a signal arrives.
-void pause_for(std::chrono::milliseconds duration);
+void interruptible_sleep(std::chrono::milliseconds duration);
 // Blocks for this long, or until `stop` is true; it is read ten times a second.
-void pause_unless(const std::atomic<bool>& stop, std::chrono::microseconds duration);
+void sleep_unless_stopped(const std::atomic<bool>& stop, std::chrono::microseconds duration);
 
 }  // namespace lignum

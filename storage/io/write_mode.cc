@@ -10,58 +10,59 @@ namespace lignum::storage {
 
 namespace {
 
-struct SharedTrial {
+struct SharedSelector {
   Mutex mutex;
-  WriteTrial trial GUARDED_BY(mutex);
+  WriteModeSelector selector GUARDED_BY(mutex);
 };
 
-SharedTrial& shared_trial() {
-  static SharedTrial shared;
+SharedSelector& shared_selector() {
+  static SharedSelector shared;
   return shared;
 }
 
 }  // namespace
 
-WriteWay WriteTrial::way() const {
+WriteMode WriteModeSelector::write_mode() const {
   if (flushes_left_ > 0) return winner_;
-  return cached_cost_ < 0 ? WriteWay::kCached : WriteWay::kDirect;
+  return cached_cost_ < 0 ? WriteMode::kCached : WriteMode::kDirect;
 }
 
-void WriteTrial::on_flushed(WriteWay taken, std::size_t bytes, std::chrono::nanoseconds took) {
+void WriteModeSelector::on_flushed(WriteMode taken, std::size_t bytes,
+                                   std::chrono::nanoseconds took) {
   if (flushes_left_ > 0) {
     --flushes_left_;
     return;
   }
   // Several groups flush at once, and this one began when the other way was next.
-  if (taken != way()) return;
+  if (taken != write_mode()) return;
   const double cost = static_cast<double>(took.count()) / static_cast<double>(bytes);
-  if (taken == WriteWay::kCached) {
+  if (taken == WriteMode::kCached) {
     cached_cost_ = cost;
     return;
   }
   if (cost < std::exchange(cached_cost_, -1)) ++direct_wins_;
   if (++pairs_ < kTrialPairs) return;
-  winner_ = 2 * std::exchange(direct_wins_, 0) > pairs_ ? WriteWay::kDirect : WriteWay::kCached;
+  winner_ = 2 * std::exchange(direct_wins_, 0) > pairs_ ? WriteMode::kDirect : WriteMode::kCached;
   pairs_ = 0;
   flushes_left_ = kSettledFlushes;
 }
 
-WriteWay TimedWrites::way_for(std::size_t bytes) {
-  if (bytes < kLargeBytes) return WriteWay::kDirect;
-  if (std::exchange(bytes_, bytes_ + bytes) != 0) return way_;
-  began_ = std::chrono::steady_clock::now();
-  SharedTrial& shared = shared_trial();
+WriteMode TimedWrites::mode_for(std::size_t bytes) {
+  if (bytes < kLargeBytes) return WriteMode::kDirect;
+  if (std::exchange(bytes_, bytes_ + bytes) != 0) return mode_;
+  start_time_ = std::chrono::steady_clock::now();
+  SharedSelector& shared = shared_selector();
   const MutexLock lock(shared.mutex);
-  way_ = shared.trial.way();
-  return way_;
+  mode_ = shared.selector.write_mode();
+  return mode_;
 }
 
 void TimedWrites::on_synced() {
   if (bytes_ == 0) return;
-  const auto took = std::chrono::steady_clock::now() - began_;
-  SharedTrial& shared = shared_trial();
+  const auto took = std::chrono::steady_clock::now() - start_time_;
+  SharedSelector& shared = shared_selector();
   const MutexLock lock(shared.mutex);
-  shared.trial.on_flushed(way_, std::exchange(bytes_, 0), took);
+  shared.selector.on_flushed(mode_, std::exchange(bytes_, 0), took);
 }
 
 }  // namespace lignum::storage

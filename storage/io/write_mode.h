@@ -7,7 +7,7 @@
 namespace lignum::storage {
 
 // How the bytes of a flush reach the disk.
-enum class WriteWay : std::uint8_t { kCached, kDirect };
+enum class WriteMode : std::uint8_t { kCached, kDirect };
 
 // Finds out whether large flushes are faster through the page cache or around it.
 //
@@ -18,18 +18,18 @@ enum class WriteWay : std::uint8_t { kCached, kDirect };
 // kSettledFlushes. Both ways are equally durable.
 //
 // Pure; the caller measures. Used by one thread at a time.
-class WriteTrial {
+class WriteModeSelector {
  public:
   static constexpr int kTrialPairs = 15;
   static constexpr int kSettledFlushes = 1000;
 
   // The way for the next large flush.
-  [[nodiscard]] WriteWay way() const;
+  [[nodiscard]] WriteMode write_mode() const;
   // A flush of `bytes`, at least one, took this long from its first write to the end of its sync.
-  void on_flushed(WriteWay taken, std::size_t bytes, std::chrono::nanoseconds took);
+  void on_flushed(WriteMode taken, std::size_t bytes, std::chrono::nanoseconds took);
 
  private:
-  WriteWay winner_ = WriteWay::kCached;
+  WriteMode winner_ = WriteMode::kCached;
   // Until the next trial. 0 during one.
   int flushes_left_ = 0;
   int pairs_ = 0;
@@ -46,14 +46,14 @@ class TimedWrites {
   static constexpr std::size_t kLargeBytes = std::size_t{48} << 10;
 
   // Called before each write.
-  [[nodiscard]] WriteWay way_for(std::size_t bytes);
+  [[nodiscard]] WriteMode mode_for(std::size_t bytes);
   void on_synced();
 
  private:
-  WriteWay way_ = WriteWay::kDirect;
+  WriteMode mode_ = WriteMode::kDirect;
   // Of the large writes since the last sync.
   std::size_t bytes_ = 0;
-  std::chrono::steady_clock::time_point began_;
+  std::chrono::steady_clock::time_point start_time_;
 };
 
 }  // namespace lignum::storage

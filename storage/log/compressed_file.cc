@@ -28,19 +28,19 @@ namespace lignum::storage {
 
 namespace {
 
-constexpr std::uint32_t kPackedMagic = 0x4B434150;  // "PACK"
-constexpr std::uint32_t kPackedVersion = 1;
+constexpr std::uint32_t kCompressedMagic = 0x4B434150;  // "PACK"
+constexpr std::uint32_t kCompressedVersion = 1;
 // Magic u32, version u32, size of the segment u64, CRC of the table u32, CRC of all that u32.
 constexpr std::size_t kHeadBytes = 24;
 // Size u32, CRC u32.
 constexpr std::size_t kRowBytes = 8;
-constexpr std::size_t kWindowParts = 1 + PackedFile::kWindowPieces;
+constexpr std::size_t kWindowParts = 1 + CompressedFile::kWindowChunks;
 // Positions in a footer have 32 bits.
-constexpr std::uint64_t kPackedSegmentMax = std::uint64_t{1} << 32;
+constexpr std::uint64_t kCompressedSegmentMax = std::uint64_t{1} << 32;
 
 std::size_t table_bytes(std::uint64_t segment_bytes) {
   const std::uint64_t windows =
-      (segment_bytes + PackedFile::kWindowBytes - 1) / PackedFile::kWindowBytes;
+      (segment_bytes + CompressedFile::kWindowBytes - 1) / CompressedFile::kWindowBytes;
   return windows * kWindowParts * kRowBytes;
 }
 
@@ -84,7 +84,7 @@ std::vector<std::byte> map_of(std::span<const Stretch> stretches, std::uint64_t 
   auto at = std::prev(std::ranges::upper_bound(stretches, begin, {}, &Stretch::position));
   const auto end = std::ranges::lower_bound(stretches, begin + bytes, {}, &Stretch::position);
   std::vector<std::byte> map;
-  if (end - at <= std::ptrdiff_t{PackedFile::kWindowPieces}) return map;
+  if (end - at <= std::ptrdiff_t{CompressedFile::kWindowChunks}) return map;
   for (; at != end; ++at) {
     const std::uint64_t to = std::next(at) == end ? begin + bytes : std::next(at)->position;
     append_varint(map, at->rank);
@@ -102,8 +102,8 @@ class PartWriter {
   Result<void> add(Bytes part) {
     std::vector<std::byte> stored;
     if (!part.empty()) {
-      TRY_ASSIGN(packed, compress_quickly(part));
-      stored = std::move(packed);
+      TRY_ASSIGN(compressed, compress_fast(part));
+      stored = std::move(compressed);
     }
     table_.resize(table_.size() + kRowBytes);
     const std::span<std::byte> row = std::span(table_).last(kRowBytes);
@@ -122,8 +122,8 @@ class PartWriter {
 
   Result<void> finish() {
     std::array<std::byte, kHeadBytes> head{};
-    store_le<std::uint32_t>(head, 0, kPackedMagic);
-    store_le<std::uint32_t>(head, 4, kPackedVersion);
+    store_le<std::uint32_t>(head, 0, kCompressedMagic);
+    store_le<std::uint32_t>(head, 4, kCompressedVersion);
     store_le<std::uint64_t>(head, 8, segment_bytes_);
     store_le<std::uint32_t>(head, 16, crc32c(table_));
     store_le<std::uint32_t>(head, 20, crc32c(Bytes(head).first(20)));
@@ -147,32 +147,33 @@ class PartWriter {
 
 // ---------------------------------------------------------------- packing
 
-Result<std::uint64_t> PackedFile::estimate(const File& from) {
+Result<std::uint64_t> CompressedFile::estimate(const File& from) {
   constexpr std::uint64_t kSamplesMax = 32;
   TRY_ASSIGN(size, from.size());
-  const std::uint64_t stride = (size / kPieceBytes / kSamplesMax + 1) * kPieceBytes;
-  std::vector<std::byte> piece;
+  const std::uint64_t stride = (size / kChunkBytes / kSamplesMax + 1) * kChunkBytes;
+  std::vector<std::byte> chunk;
   std::uint64_t sampled = 1;
   std::uint64_t stored = 0;
   for (std::uint64_t at = 0; at < size; at += stride) {
-    piece.resize(std::min<std::uint64_t>(kPieceBytes, size - at));
-    TRY(read_whole(from, at, piece));
-    TRY_ASSIGN(packed, compress_quickly(piece));
-    sampled += piece.size();
-    stored += packed.size();
+    chunk.resize(std::min<std::uint64_t>(kChunkBytes, size - at));
+    TRY(read_whole(from, at, chunk));
+    TRY_ASSIGN(compressed, compress_fast(chunk));
+    sampled += chunk.size();
+    stored += compressed.size();
   }
   return first_part_at(size) + size * stored / sampled + table_bytes(size) + kHeadBytes;
 }
 
-Result<void> PackedFile::pack(const File& from, const SegmentIndex& index, File& to,
-                              const std::function<Result<void>()>& go_on) {
+Result<void> CompressedFile::compress_segment(
+    const File& from, const SegmentIndex& index, File& to,
+    const std::function<Result<void>()>& check_cancelled) {
   TRY_ASSIGN(size, from.size());
   const std::vector<Stretch> stretches = stretches_of(index);
   PartWriter out(to, size);
   std::vector<std::byte> window;
   std::vector<std::byte> sorted;
   for (std::uint64_t at = 0; at < size; at += kWindowBytes) {
-    TRY(go_on());
+    TRY(check_cancelled());
     window.resize(std::min<std::uint64_t>(kWindowBytes, size - at));
     sorted.resize(window.size());
     TRY(read_whole(from, at, window));
@@ -185,8 +186,8 @@ Result<void> PackedFile::pack(const File& from, const SegmentIndex& index, File&
     }
     TRY(out.add(map));
     Bytes rest = sorted;
-    for (std::size_t piece = 0; piece < kWindowPieces; ++piece) {
-      const std::size_t bytes = std::min(kPieceBytes, rest.size());
+    for (std::size_t chunk = 0; chunk < kWindowChunks; ++chunk) {
+      const std::size_t bytes = std::min(kChunkBytes, rest.size());
       TRY(out.add(rest.first(bytes)));
       rest = rest.subspan(bytes);
     }
@@ -197,23 +198,24 @@ Result<void> PackedFile::pack(const File& from, const SegmentIndex& index, File&
 
 // ---------------------------------------------------------------- opening
 
-PackedFile::PackedFile(std::unique_ptr<File> file, std::uint64_t stored_bytes, Table table)
+CompressedFile::CompressedFile(std::unique_ptr<File> file, std::uint64_t stored_bytes, Table table)
     : file_(std::move(file)), stored_bytes_(stored_bytes), table_(std::move(table)) {}
 
-Result<void> PackedFile::refuse() {
+Result<void> CompressedFile::refuse() {
   return fail(Errc::kUnsupported, "a packed segment cannot be changed");
 }
 
-Result<std::optional<PackedFile::Table>> PackedFile::read_table(const File& file, Copy copy) {
+Result<std::optional<CompressedFile::Table>> CompressedFile::read_table(const File& file,
+                                                                        Copy copy) {
   TRY_ASSIGN(size, file.size());
   if (size < kHeadBytes) return std::nullopt;
   std::array<std::byte, kHeadBytes> head{};
   TRY(file.read_at(copy == Copy::kFront ? 0 : size - kHeadBytes, head));
   Table table{.segment_bytes = load_le<std::uint64_t>(head, 8), .parts = {}};
-  if (load_le<std::uint32_t>(head) != kPackedMagic ||
-      load_le<std::uint32_t>(head, 4) != kPackedVersion ||
+  if (load_le<std::uint32_t>(head) != kCompressedMagic ||
+      load_le<std::uint32_t>(head, 4) != kCompressedVersion ||
       load_le<std::uint32_t>(head, 20) != crc32c(Bytes(head).first(20)) ||
-      table.segment_bytes > kPackedSegmentMax ||
+      table.segment_bytes > kCompressedSegmentMax ||
       table_bytes(table.segment_bytes) > size - kHeadBytes) {
     return std::nullopt;
   }
@@ -232,7 +234,7 @@ Result<std::optional<PackedFile::Table>> PackedFile::read_table(const File& file
   return table;
 }
 
-Result<std::unique_ptr<File>> PackedFile::unpack(std::unique_ptr<File> file) {
+Result<std::unique_ptr<File>> CompressedFile::wrap_if_compressed(std::unique_ptr<File> file) {
   std::array<std::byte, sizeof kSegmentMagic> magic{};
   if (file->read_at(0, magic) && load_le<std::uint32_t>(magic) == kSegmentMagic) return file;
   // One copy that cannot be read must not hide the other.
@@ -243,52 +245,52 @@ Result<std::unique_ptr<File>> PackedFile::unpack(std::unique_ptr<File> file) {
   }
   if (!table) return file;
   TRY_ASSIGN(size, file->size());
-  return std::unique_ptr<File>(new PackedFile(std::move(file), size, std::move(*table)));
+  return std::unique_ptr<File>(new CompressedFile(std::move(file), size, std::move(*table)));
 }
 
 Result<std::unique_ptr<File>> open_segment(Directory& directory, std::string_view name) {
   TRY_ASSIGN(file, directory.open(name, OpenMode::kRead));
-  return PackedFile::unpack(std::move(file));
+  return CompressedFile::wrap_if_compressed(std::move(file));
 }
 
 // ---------------------------------------------------------------- reading
 
-std::vector<PackedFile::Run> PackedFile::runs_of(Bytes map, std::size_t window_bytes) {
+std::vector<CompressedFile::Run> CompressedFile::runs_of(Bytes map, std::size_t window_bytes) {
   const auto whole = static_cast<std::uint32_t>(window_bytes);
   if (map.empty()) return {{.end = whole, .sorted_end = whole}};
   // No segment has more shards.
   constexpr std::int64_t kRanksMax = std::int64_t{1} << 22;
   // First the bytes of each rank; then where the next run of each goes.
-  std::vector<std::uint32_t> places;
+  std::vector<std::uint32_t> positions;
   std::uint64_t sum = 0;
   for (RecordCursor in(map); !in.at_end();) {
     const std::int64_t rank = in.varint();
     const std::int64_t bytes = in.varint();
     if (in.broken() || rank < 0 || rank > kRanksMax || bytes <= 0 || bytes > whole) return {};
-    places.resize(std::max(places.size(), static_cast<std::size_t>(rank) + 1));
-    places[static_cast<std::size_t>(rank)] += static_cast<std::uint32_t>(bytes);
+    positions.resize(std::max(positions.size(), static_cast<std::size_t>(rank) + 1));
+    positions[static_cast<std::size_t>(rank)] += static_cast<std::uint32_t>(bytes);
     sum += static_cast<std::uint64_t>(bytes);
   }
   if (sum != whole) return {};
   std::uint32_t next = 0;
-  for (std::uint32_t& place : places) next += std::exchange(place, next);
+  for (std::uint32_t& position : positions) next += std::exchange(position, next);
   std::vector<Run> runs;
   std::uint32_t end = 0;
   for (RecordCursor in(map); !in.at_end();) {
-    std::uint32_t& place = places[static_cast<std::size_t>(in.varint())];
+    std::uint32_t& position = positions[static_cast<std::size_t>(in.varint())];
     const auto bytes = static_cast<std::uint32_t>(in.varint());
     end += bytes;
-    place += bytes;
-    runs.push_back({.end = end, .sorted_end = place});
+    position += bytes;
+    runs.push_back({.end = end, .sorted_end = position});
   }
   return runs;
 }
 
-std::size_t PackedFile::window_bytes(std::uint64_t window) const {
+std::size_t CompressedFile::window_bytes(std::uint64_t window) const {
   return std::min<std::uint64_t>(kWindowBytes, table_.segment_bytes - window * kWindowBytes);
 }
 
-Result<std::optional<Payload>> PackedFile::read_part(const Stored& part) const {
+Result<std::optional<Payload>> CompressedFile::read_part(const Stored& part) const {
   const auto buffer = std::make_shared_for_overwrite<std::byte[]>(part.bytes);
   const std::span<std::byte> bytes(buffer.get(), part.bytes);
   TRY_ASSIGN(count, file_->read_at(part.position, bytes));
@@ -296,10 +298,10 @@ Result<std::optional<Payload>> PackedFile::read_part(const Stored& part) const {
   return Payload(buffer, bytes);
 }
 
-Result<void> PackedFile::enter(std::uint64_t window) const {
+Result<void> CompressedFile::enter(std::uint64_t window) const {
   if (window_.number == window) return {};
   window_.number.reset();
-  window_.unpacked = {};
+  window_.decompressed = {};
   window_.runs.clear();
   const Stored& part = table_.parts[window * kWindowParts];
   if (part.bytes == 0) {
@@ -315,29 +317,30 @@ Result<void> PackedFile::enter(std::uint64_t window) const {
   return {};
 }
 
-Result<void> PackedFile::read_piece(std::uint64_t window, std::size_t piece,
-                                    std::span<std::byte> out) const {
-  TRY_ASSIGN(stored, read_part(table_.parts[window * kWindowParts + 1 + piece]));
+Result<void> CompressedFile::read_chunk(std::uint64_t window, std::size_t chunk,
+                                        std::span<std::byte> out) const {
+  TRY_ASSIGN(stored, read_part(table_.parts[window * kWindowParts + 1 + chunk]));
   if (!stored || !decompress_exactly(stored->bytes(), out)) std::ranges::fill(out, std::byte{0});
   return {};
 }
 
-Result<void> PackedFile::read_sorted(std::uint64_t window, std::size_t at,
-                                     std::span<std::byte> out) const {
+Result<void> CompressedFile::read_sorted(std::uint64_t window, std::size_t at,
+                                         std::span<std::byte> out) const {
   while (!out.empty()) {
-    const std::size_t piece = at / kPieceBytes;
-    const std::size_t piece_bytes =
-        std::min(kPieceBytes, window_bytes(window) - piece * kPieceBytes);
-    const std::size_t skipped = at % kPieceBytes;
-    const std::size_t count = std::min(out.size(), piece_bytes - skipped);
-    if (count == piece_bytes) {
-      TRY(read_piece(window, piece, out.first(count)));
+    const std::size_t chunk = at / kChunkBytes;
+    const std::size_t chunk_bytes =
+        std::min(kChunkBytes, window_bytes(window) - chunk * kChunkBytes);
+    const std::size_t skipped = at % kChunkBytes;
+    const std::size_t count = std::min(out.size(), chunk_bytes - skipped);
+    if (count == chunk_bytes) {
+      TRY(read_chunk(window, chunk, out.first(count)));
     } else {
-      std::unique_ptr<std::byte[]>& kept = window_.pieces.at(piece);
-      if (kept == nullptr) kept = std::make_unique_for_overwrite<std::byte[]>(kPieceBytes);
-      if (!window_.unpacked.at(piece)) TRY(read_piece(window, piece, {kept.get(), piece_bytes}));
-      window_.unpacked.at(piece) = true;
-      std::ranges::copy(Bytes(kept.get(), piece_bytes).subspan(skipped, count), out.begin());
+      std::unique_ptr<std::byte[]>& cached = window_.chunks.at(chunk);
+      if (cached == nullptr) cached = std::make_unique_for_overwrite<std::byte[]>(kChunkBytes);
+      if (!window_.decompressed.at(chunk))
+        TRY(read_chunk(window, chunk, {cached.get(), chunk_bytes}));
+      window_.decompressed.at(chunk) = true;
+      std::ranges::copy(Bytes(cached.get(), chunk_bytes).subspan(skipped, count), out.begin());
     }
     at += count;
     out = out.subspan(count);
@@ -345,7 +348,8 @@ Result<void> PackedFile::read_sorted(std::uint64_t window, std::size_t at,
   return {};
 }
 
-Result<std::size_t> PackedFile::read_at(std::uint64_t position, std::span<std::byte> out) const {
+Result<std::size_t> CompressedFile::read_at(std::uint64_t position,
+                                            std::span<std::byte> out) const {
   if (position >= table_.segment_bytes) return 0;
   const std::size_t all = std::min<std::uint64_t>(out.size(), table_.segment_bytes - position);
   out = out.first(all);
@@ -368,25 +372,25 @@ Result<std::size_t> PackedFile::read_at(std::uint64_t position, std::span<std::b
   return all;
 }
 
-Result<std::vector<PackedFile::Range>> PackedFile::check() const {
-  std::vector<Range> damaged;
+Result<std::vector<CompressedFile::Range>> CompressedFile::check() const {
+  std::vector<Range> corrupt;
   const std::uint64_t copy_bytes = kHeadBytes + table_bytes(table_.segment_bytes);
   std::uint64_t end = first_part_at(table_.segment_bytes);
   TRY_ASSIGN(front, read_table(*file_, Copy::kFront));
   std::vector<std::byte> padding(end - copy_bytes);
   TRY(file_->read_at(copy_bytes, padding));
   const bool zeros = std::ranges::all_of(padding, [](std::byte b) { return b == std::byte{0}; });
-  if (!front || !zeros) damaged.push_back({.position = 0, .bytes = end});
+  if (!front || !zeros) corrupt.push_back({.position = 0, .bytes = end});
   for (const Stored& part : table_.parts) {
     TRY_ASSIGN(stored, read_part(part));
-    if (!stored) damaged.push_back({.position = part.position, .bytes = part.bytes});
+    if (!stored) corrupt.push_back({.position = part.position, .bytes = part.bytes});
     end += part.bytes;
   }
   TRY_ASSIGN(back, read_table(*file_, Copy::kBack));
   if (!back || end + copy_bytes != stored_bytes_) {
-    damaged.push_back({.position = end, .bytes = copy_bytes});
+    corrupt.push_back({.position = end, .bytes = copy_bytes});
   }
-  return damaged;
+  return corrupt;
 }
 
 }  // namespace lignum::storage

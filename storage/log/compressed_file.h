@@ -31,20 +31,21 @@ namespace lignum::storage {
 //
 // A piece that fails its checksum reads as zeros, and so does a window whose map fails it. Its
 // frames then fail theirs, so packed segments need no repair of their own. Safe from any thread.
-class PackedFile final : public File {
+class CompressedFile final : public File {
  public:
-  static constexpr std::size_t kPieceBytes = std::size_t{128} << 10;
-  static constexpr std::size_t kWindowPieces = 16;
-  static constexpr std::size_t kWindowBytes = kWindowPieces * kPieceBytes;
+  static constexpr std::size_t kChunkBytes = std::size_t{128} << 10;
+  static constexpr std::size_t kWindowChunks = 16;
+  static constexpr std::size_t kWindowBytes = kWindowChunks * kChunkBytes;
 
   // Returns `file` itself unless it is packed and one copy of its table is sound. kIo if the disk
   // does not let it find out.
-  [[nodiscard]] static Result<std::unique_ptr<File>> unpack(std::unique_ptr<File> file);
+  [[nodiscard]] static Result<std::unique_ptr<File>> wrap_if_compressed(std::unique_ptr<File> file);
 
   // Packs the segment `from`, whose frames `index` lists, into the empty file `to`. Does not sync
-  // it. `go_on` is asked before each window, and its error ends the work.
-  [[nodiscard]] static Result<void> pack(const File& from, const SegmentIndex& index, File& to,
-                                         const std::function<Result<void>()>& go_on);
+  // it. `check_cancelled` is asked before each window, and its error ends the work.
+  [[nodiscard]] static Result<void> compress_segment(
+      const File& from, const SegmentIndex& index, File& to,
+      const std::function<Result<void>()>& check_cancelled);
   // Returns about how many bytes pack() would write, from a sample.
   [[nodiscard]] static Result<std::uint64_t> estimate(const File& from);
 
@@ -75,7 +76,7 @@ class PackedFile final : public File {
   };
   struct Table {
     std::uint64_t segment_bytes = 0;
-    // For each window its map and kWindowPieces pieces. A map without bytes: nothing was moved.
+    // For each window its map and kWindowChunks pieces. A map without bytes: nothing was moved.
     std::vector<Stored> parts;
   };
   // Bytes of a window that have stayed together, and where they are among its sorted bytes.
@@ -88,12 +89,12 @@ class PackedFile final : public File {
     std::optional<std::uint64_t> number;
     // Empty if the map is damaged.
     std::vector<Run> runs;
-    std::array<std::unique_ptr<std::byte[]>, kWindowPieces> pieces;
-    std::array<bool, kWindowPieces> unpacked{};
+    std::array<std::unique_ptr<std::byte[]>, kWindowChunks> chunks;
+    std::array<bool, kWindowChunks> decompressed{};
   };
   enum class Copy : std::uint8_t { kFront, kBack };
 
-  PackedFile(std::unique_ptr<File> file, std::uint64_t stored_bytes, Table table);
+  CompressedFile(std::unique_ptr<File> file, std::uint64_t stored_bytes, Table table);
   [[nodiscard]] static Result<void> refuse();
   // Returns nothing unless this copy is sound.
   [[nodiscard]] static Result<std::optional<Table>> read_table(const File& file, Copy copy);
@@ -106,7 +107,7 @@ class PackedFile final : public File {
   // Fills `out` from the sorted bytes of the window, from `at` on.
   [[nodiscard]] Result<void> read_sorted(std::uint64_t window, std::size_t at,
                                          std::span<std::byte> out) const REQUIRES(mutex_);
-  [[nodiscard]] Result<void> read_piece(std::uint64_t window, std::size_t piece,
+  [[nodiscard]] Result<void> read_chunk(std::uint64_t window, std::size_t chunk,
                                         std::span<std::byte> out) const;
 
   const std::unique_ptr<File> file_;
@@ -116,12 +117,13 @@ class PackedFile final : public File {
   mutable Window window_ GUARDED_BY(mutex_);
 };
 
-// Opens a segment to read it, packed or not. Fails as Directory::open() and PackedFile::unpack().
+// Opens a segment to read it, packed or not. Fails as Directory::open() and
+// CompressedFile::unpack().
 [[nodiscard]] Result<std::unique_ptr<File>> open_segment(Directory& directory,
                                                          std::string_view name);
 // Null unless the file is packed.
-[[nodiscard]] inline const PackedFile* as_packed(const File& file) {
-  return dynamic_cast<const PackedFile*>(&file);
+[[nodiscard]] inline const CompressedFile* as_compressed(const File& file) {
+  return dynamic_cast<const CompressedFile*>(&file);
 }
 
 }  // namespace lignum::storage

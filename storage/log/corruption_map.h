@@ -36,7 +36,7 @@
 namespace lignum::storage {
 
 // A frame that passed all checks, or another known position of the log.
-struct SoundFrame {
+struct IntactFrame {
   enum class Kind : std::uint8_t {
     kEntry,
     kSkip,
@@ -46,50 +46,50 @@ struct SoundFrame {
   Index first;
   Hash128 chain_before;
   // Not set for kPlace.
-  LogMark after;
+  LogPosition after;
   Location location;
 };
 
-struct SurveyedSegment {
+struct ScannedSegment {
   SegmentRecord record;
   // Null if the file is missing.
   SegmentPtr segment;
   // True if everything that the manifest lists is present. For the active segment: everything that
   // was flushed.
-  bool sound = true;
+  bool intact = true;
   // True if it is unknown how far the log reached in this segment.
   bool open_ended = false;
   // True if the disk could not read a part of the file. A later read may succeed.
   bool refused = false;
   // Names file and byte position of the first problem.
-  std::string trouble;
+  std::string error;
   // In ascending order. Empty for a sound sealed segment, unless make() was asked for its frames.
-  std::vector<SoundFrame> frames;
+  std::vector<IntactFrame> frames;
 };
 
-class LogSurvey {
+class CorruptionMap {
  public:
   // Reads the log. kCorrupt if the manifest is lost or belongs to another group; kIo. `directory`
   // must outlive the survey. The segment that contains the entry after `frames_after` lists its
   // frames even if it is sound.
-  [[nodiscard]] static Result<LogSurvey> make(Directory& directory,
-                                              const SegmentedLogOptions& options,
-                                              const LogEvidence& evidence,
-                                              std::optional<Index> frames_after = std::nullopt);
+  [[nodiscard]] static Result<CorruptionMap> make(Directory& directory,
+                                                  const SegmentedLogOptions& options,
+                                                  const LogEvidence& evidence,
+                                                  std::optional<Index> frames_after = std::nullopt);
 
   // In log order; the last one is active.
-  [[nodiscard]] const std::vector<SurveyedSegment>& segments() const { return segments_; }
-  [[nodiscard]] bool sound() const;
+  [[nodiscard]] const std::vector<ScannedSegment>& segments() const { return segments_; }
+  [[nodiscard]] bool intact() const;
   // True if the disk could not read a part of some segment, so that another survey may find more.
   [[nodiscard]] bool refused() const;
 
-  // Reads the sound items after `after` up to `to`, as Log::read_kept(): about `bytes_max` bytes,
-  // at least one item if there is one. Reads from disk.
-  [[nodiscard]] Result<std::vector<KeptItem>> read_kept(Index after, Index to,
-                                                        std::size_t bytes_max) const;
+  // Reads the sound items after `after` up to `to`, as Log::read_retained(): about `bytes_max`
+  // bytes, at least one item if there is one. Reads from disk.
+  [[nodiscard]] Result<std::vector<RetainedItem>> read_retained(Index after, Index to,
+                                                                std::size_t bytes_max) const;
 
  private:
-  std::vector<SurveyedSegment> segments_;
+  std::vector<ScannedSegment> segments_;
   std::shared_ptr<FooterCache> footers_ = std::make_shared<FooterCache>();
 };
 

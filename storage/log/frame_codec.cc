@@ -64,8 +64,8 @@ std::size_t body_bytes(FrameKind kind) {
   switch (kind) {
     case FrameKind::kEntry:
       return kEntryHeaderBytes;
-    case FrameKind::kMarker:
-      return kMarkerBytes;
+    case FrameKind::kSyncMarker:
+      return kSyncMarkerBytes;
     case FrameKind::kSkip:
       return kSkipBytes;
   }
@@ -131,7 +131,7 @@ Hash128 chain_after(const EntryHeader& header) {
   return group_chain(bytes);
 }
 
-LogMark mark_after(const EntryHeader& header) {
+LogPosition position_after(const EntryHeader& header) {
   return {.id = header.id(), .chain = chain_after(header), .append_time = header.append_time};
 }
 
@@ -148,13 +148,13 @@ std::size_t encode_entry(const Envelope& envelope, const Entry& entry, Out out) 
   return total;
 }
 
-std::size_t encode_marker(const Envelope& envelope, const Marker& marker, Out out) {
+std::size_t encode_sync_marker(const Envelope& envelope, const SyncMarker& marker, Out out) {
   const Out body = out.subspan(kEnvelopeBytes);
   store_le<std::uint64_t>(body, 0, marker.group.value());
   store_le<std::uint64_t>(body, 8, marker.last.value());
   store_hash(body, 16, marker.chain);
   seal_envelope(envelope, out);
-  return frame_bytes(kMarkerBytes, 0);
+  return frame_bytes(kSyncMarkerBytes, 0);
 }
 
 std::size_t encode_skip(const Envelope& envelope, const Skip& skip, Out out) {
@@ -196,10 +196,10 @@ std::optional<Frame> decode_frame(Bytes bytes, SegmentId segment, std::uint64_t 
     payload = header.payload_bytes;
     if (payload > kPayloadBytesMax) return std::nullopt;
     frame.body = header;
-  } else if (kind == FrameKind::kMarker) {
-    frame.body = Marker{.group = GroupIncarnation(load_le<std::uint64_t>(in)),
-                        .last = Index(load_le<std::uint64_t>(in, 8)),
-                        .chain = load_hash(in, 16)};
+  } else if (kind == FrameKind::kSyncMarker) {
+    frame.body = SyncMarker{.group = GroupIncarnation(load_le<std::uint64_t>(in)),
+                            .last = Index(load_le<std::uint64_t>(in, 8)),
+                            .chain = load_hash(in, 16)};
   } else {
     frame.body = Skip{.group = GroupIncarnation(load_le<std::uint64_t>(in)),
                       .first = Index(load_le<std::uint64_t>(in, 8)),

@@ -46,17 +46,17 @@ inline constexpr std::size_t kEnvelopeBytes = 56;
 // fields is in frame_codec.cc.
 inline constexpr std::size_t kEntryHeaderBytes = 104;
 // Body of a marker: group incarnation u64, last index u64, chain 16 bytes.
-inline constexpr std::size_t kMarkerBytes = 32;
+inline constexpr std::size_t kSyncMarkerBytes = 32;
 // Body of a skip: group incarnation u64, first index u64, last index u64, last term u64, chain
 // before 16 bytes, chain after 16 bytes, append time of the last entry i64.
 inline constexpr std::size_t kSkipBytes = 72;
 
 static_assert(kEnvelopeBytes % kFrameAlignment == 0);
 static_assert(kEntryHeaderBytes % kFrameAlignment == 0);
-static_assert(kMarkerBytes % kFrameAlignment == 0);
+static_assert(kSyncMarkerBytes % kFrameAlignment == 0);
 static_assert(kSkipBytes % kFrameAlignment == 0);
 
-enum class FrameKind : std::uint8_t { kEntry = 1, kMarker = 2, kSkip = 3 };
+enum class FrameKind : std::uint8_t { kEntry = 1, kSyncMarker = 2, kSkip = 3 };
 
 // Largest payload of one entry: the largest batch.
 inline constexpr std::size_t kPayloadBytesMax = std::size_t{8} << 20;
@@ -94,7 +94,7 @@ struct Envelope {
 };
 
 // States that everything before it is flushed, and the last entry of the log at that point.
-struct Marker {
+struct SyncMarker {
   GroupIncarnation group;
   Index last;
   Hash128 chain;
@@ -112,7 +112,7 @@ struct Skip {
 
 struct Frame {
   Envelope envelope;
-  std::variant<EntryHeader, Marker, Skip> body;
+  std::variant<EntryHeader, SyncMarker, Skip> body;
   // Length of the whole frame, payload and padding included.
   std::size_t bytes = 0;
 
@@ -125,12 +125,13 @@ void encode_entry_header(const EntryHeader& header, std::span<std::byte, kEntryH
 [[nodiscard]] Hash128 chain_after(const EntryHeader& header);
 
 // Returns the position in the log after an entry with this header.
-[[nodiscard]] LogMark mark_after(const EntryHeader& header);
+[[nodiscard]] LogPosition position_after(const EntryHeader& header);
 
 // Each writes a whole frame, padding included, to the front of `out` and returns its length. `out`
 // must have room for frame_bytes().
 std::size_t encode_entry(const Envelope& envelope, const Entry& entry, std::span<std::byte> out);
-std::size_t encode_marker(const Envelope& envelope, const Marker& marker, std::span<std::byte> out);
+std::size_t encode_sync_marker(const Envelope& envelope, const SyncMarker& marker,
+                               std::span<std::byte> out);
 std::size_t encode_skip(const Envelope& envelope, const Skip& skip, std::span<std::byte> out);
 
 // Decodes the frame at the front of `bytes`. Returns nothing if the magic number or CRC is wrong,

@@ -35,7 +35,7 @@ namespace lignum::storage {
 namespace {
 
 constexpr std::size_t kStepBytes = std::size_t{1} << 20;
-constexpr std::size_t kFreshFindersFew = 64;
+constexpr std::size_t kInMemoryIndexesFew = 64;
 
 std::vector<Location> locations_of(std::span<const IndexEntry> entries) {
   std::vector<Location> all;
@@ -60,7 +60,7 @@ class SegmentJob : public IdleJob {
   virtual void complete(Segment& segment) = 0;
 
  protected:
-  [[nodiscard]] Result<void> go_on() const {
+  [[nodiscard]] Result<void> check_cancelled() const {
     if (!cancelled()) return {};
     return fail(Errc::kShuttingDown, "the log is being closed");
   }
@@ -69,7 +69,7 @@ class SegmentJob : public IdleJob {
   Result<void> read(const File& file, std::span<const Location> rest,
                     const std::function<void(const Entry&)>& visit) const {
     while (!rest.empty()) {
-      TRY(go_on());
+      TRY(check_cancelled());
       Segment::Reading reading = segment_->read(file, rest, kStepBytes);
       if (reading.error) return std::unexpected(std::move(*reading.error));
       for (const Entry& entry : reading.entries) visit(entry);
@@ -78,10 +78,10 @@ class SegmentJob : public IdleJob {
     return {};
   }
 
-  Result<std::vector<std::byte>> build_finder(std::span<const Location> entries,
-                                              const Hash128& key) const {
+  Result<std::vector<std::byte>> build_search_index(std::span<const Location> entries,
+                                                    const Hash128& key) const {
     TRY_ASSIGN(file, segment_->open());
-    FinderWriter writer(options_.finder_memory_bytes);
+    SearchIndexWriter writer(options_.search_index_memory_bytes);
     TRY(read(*file, entries, [&](const Entry& entry) {
       if (entry.header.kind == EntryKind::kBatch) writer.add(entry, options_.describe);
     }));
@@ -99,7 +99,7 @@ class SegmentJob : public IdleJob {
     }
     auto file = directory_.open(unfinished_name(), OpenMode::kCreate);
     Result<void> outcome = file ? fill(**file) : std::unexpected(file.error());
-    if (outcome) outcome = go_on();
+    if (outcome) outcome = check_cancelled();
     if (!outcome) (void)directory_.remove(unfinished_name());
     return outcome;
   }
@@ -119,22 +119,22 @@ class SegmentJob : public IdleJob {
 };
 
 // Builds the finder of a sealed segment. It is not synced: its checksums tell if a crash tore it.
-class FinderJob final : public SegmentJob {
+class SearchIndexJob final : public SegmentJob {
  public:
-  FinderJob(const LogFiles& files, const Segment& segment)
-      : SegmentJob(files, segment), key_(finder_key(segment)) {}
+  SearchIndexJob(const LogFiles& files, const Segment& segment)
+      : SegmentJob(files, segment), key_(search_index_key(segment)) {}
 
   Result<void> run() override {
-    TRY(go_on());
+    TRY(check_cancelled());
     TRY_ASSIGN(index, segment_->load_index());
-    TRY_ASSIGN(finder, build_finder(locations_of(index->entries()), key_));
-    bytes_ = finder.size();
-    return write_unfinished(bytes_, [&](File& file) { return file.write_at(0, finder); });
+    TRY_ASSIGN(search_index, build_search_index(locations_of(index->entries()), key_));
+    bytes_ = search_index.size();
+    return write_unfinished(bytes_, [&](File& file) { return file.write_at(0, search_index); });
   }
   Result<void> publish() override {
-    return rename_unfinished({}, finder_file_name(segment_->id()));
+    return rename_unfinished({}, search_index_file_name(segment_->id()));
   }
-  void complete(Segment& segment) override { segment.set_finder(bytes_); }
+  void complete(Segment& segment) override { segment.set_search_index(bytes_); }
 
  private:
   const Hash128 key_;
@@ -142,50 +142,52 @@ class FinderJob final : public SegmentJob {
 };
 
 // Builds a finder in memory for some entries of the active segment.
-class FreshFinderJob final : public SegmentJob {
+class InMemoryIndexJob final : public SegmentJob {
  public:
-  FreshFinderJob(const LogFiles& files, const Segment& segment, std::span<const IndexEntry> entries)
+  InMemoryIndexJob(const LogFiles& files, const Segment& segment,
+                   std::span<const IndexEntry> entries)
       : SegmentJob(files, segment), entries_(locations_of(entries)), last_(entries.back().index) {}
 
   Result<void> run() override {
-    TRY(go_on());
-    TRY_ASSIGN(finder, build_finder(entries_, kFreshFinderKey));
-    finder.shrink_to_fit();
-    finder_ = Payload(std::move(finder));
+    TRY(check_cancelled());
+    TRY_ASSIGN(search_index, build_search_index(entries_, kInMemoryIndexKey));
+    search_index.shrink_to_fit();
+    search_index_ = Payload(std::move(search_index));
     return {};
   }
   Result<void> publish() override { return {}; }
   void complete(Segment& segment) override {
-    segment.extras().fresh_finders.push_back(finder_);
-    segment.extras().fresh_until = last_;
+    segment.extras().in_memory_indexes.push_back(search_index_);
+    segment.extras().in_memory_indexed_until = last_;
   }
 
  private:
   const std::vector<Location> entries_;
   const Index last_;
-  Payload finder_;
+  Payload search_index_;
 };
 
 // Replaces a sealed segment by its packed form, unless that would save less than a fifth.
-class PackJob final : public SegmentJob {
+class CompressJob final : public SegmentJob {
  public:
   using SegmentJob::SegmentJob;
 
   Result<void> run() override {
-    TRY(go_on());
+    TRY(check_cancelled());
     TRY_ASSIGN(plain, segment_->open());
-    if (const PackedFile* const packed = as_packed(*plain)) {
-      packed_bytes_ = packed->stored_bytes();
+    if (const CompressedFile* const compressed = as_compressed(*plain)) {
+      compressed_bytes_ = compressed->stored_bytes();
       return {};
     }
     TRY_ASSIGN(size, plain->size());
-    TRY_ASSIGN(estimate, PackedFile::estimate(*plain));
+    TRY_ASSIGN(estimate, CompressedFile::estimate(*plain));
     if (estimate > size - size / 5) return {};
     TRY_ASSIGN(index, segment_->load_index());
     // Damage is not packed: one bad byte more would cost a whole piece.
     TRY(read(*plain, locations_of(index->entries()), [](const Entry& /*entry*/) {}));
     TRY(write_unfinished(estimate, [&](File& file) -> Result<void> {
-      TRY(PackedFile::pack(*plain, *index, file, [this] { return go_on(); }));
+      TRY(CompressedFile::compress_segment(*plain, *index, file,
+                                           [this] { return check_cancelled(); }));
       TRY(file.sync());
       return compare(*plain, size);
     }));
@@ -195,7 +197,7 @@ class PackJob final : public SegmentJob {
 
   Result<void> publish() override {
     if (!written_) return {};
-    Result<void> prepared = options_.before_packing();
+    Result<void> prepared = options_.before_compression();
     // The new file must exist for good before it takes the place of the old one. Whether the rename
     // survives a crash does not matter.
     if (prepared) prepared = directory_.sync();
@@ -203,34 +205,34 @@ class PackJob final : public SegmentJob {
   }
 
   void complete(Segment& segment) override {
-    segment.extras().packed_bytes = packed_bytes_;
-    segment.extras().packing_tried = true;
+    segment.extras().compressed_bytes = compressed_bytes_;
+    segment.extras().compression_tried = true;
   }
 
  private:
   // Reads the packed file back, around the page cache.
   Result<void> compare(const File& plain, std::uint64_t size) {
     TRY_ASSIGN(stored, directory_.open(unfinished_name(), OpenMode::kWriteDirect));
-    TRY_ASSIGN(unpacked, PackedFile::unpack(std::move(stored)));
-    const PackedFile* const packed = as_packed(*unpacked);
-    bool same = packed != nullptr && packed->size() == size;
+    TRY_ASSIGN(decompressed, CompressedFile::wrap_if_compressed(std::move(stored)));
+    const CompressedFile* const compressed = as_compressed(*decompressed);
+    bool same = compressed != nullptr && compressed->size() == size;
     std::vector<std::byte> before(std::min<std::uint64_t>(kStepBytes, size));
     std::vector<std::byte> after(before.size());
     for (std::uint64_t at = 0; same && at < size; at += kStepBytes) {
-      TRY(go_on());
+      TRY(check_cancelled());
       TRY(plain.read_at(at, before));
-      TRY(packed->read_at(at, after));
+      TRY(compressed->read_at(at, after));
       same = before == after;
     }
     if (!same) {
       return fail(Errc::kIo,
                   fmt::format("{}: its packed copy reads back with other bytes", segment_->path()));
     }
-    packed_bytes_ = packed->stored_bytes();
+    compressed_bytes_ = compressed->stored_bytes();
     return {};
   }
 
-  std::optional<std::uint64_t> packed_bytes_;
+  std::optional<std::uint64_t> compressed_bytes_;
   bool written_ = false;
 };
 
@@ -242,42 +244,42 @@ bool is_settled(const Segment& segment, Index applied) {
 
 }  // namespace
 
-bool IdleJobs::wants_finder(const Segment& segment) const {
-  return files_.options.describe && segment.record().sealed && !segment.extras().given_up &&
-         !segment.shards().empty() && !segment.has_finder();
+bool IdleJobs::wants_search_index(const Segment& segment) const {
+  return files_.options.describe && segment.record().sealed && !segment.extras().job_failed &&
+         !segment.shards().empty() && !segment.has_search_index();
 }
 
-bool IdleJobs::wants_packing(const Segment& segment) const {
+bool IdleJobs::wants_compression(const Segment& segment) const {
   const Segment::Extras& extras = segment.extras();
-  return files_.options.before_packing && segment.record().sealed && !extras.given_up &&
-         !extras.packing_tried;
+  return files_.options.before_compression && segment.record().sealed && !extras.job_failed &&
+         !extras.compression_tried;
 }
 
 std::unique_ptr<IdleJob> IdleJobs::take_idle(Index applied) {
   for (const SegmentPtr& segment : std::views::reverse(contents_.segments)) {
-    if (wants_finder(*segment) && is_settled(*segment, applied)) {
-      return std::make_unique<FinderJob>(files_, *segment);
+    if (wants_search_index(*segment) && is_settled(*segment, applied)) {
+      return std::make_unique<SearchIndexJob>(files_, *segment);
     }
   }
-  if (auto job = take_fresh(applied)) return job;
+  if (auto job = take_in_memory_index_job(applied)) return job;
   for (const SegmentPtr& segment : contents_.segments) {
-    if (wants_packing(*segment) && is_settled(*segment, applied)) {
-      return std::make_unique<PackJob>(files_, *segment);
+    if (wants_compression(*segment) && is_settled(*segment, applied)) {
+      return std::make_unique<CompressJob>(files_, *segment);
     }
   }
   return nullptr;
 }
 
-std::unique_ptr<IdleJob> IdleJobs::take_fresh(Index applied) {
+std::unique_ptr<IdleJob> IdleJobs::take_in_memory_index_job(Index applied) {
   const Segment& active = *contents_.active();
-  if (!files_.options.describe || active.extras().given_up) return nullptr;
+  if (!files_.options.describe || active.extras().job_failed) return nullptr;
   // Those of an ordinary segment take a fortieth of the default.
   std::size_t held = 0;
-  for (const Payload& finder : active.extras().fresh_finders) held += finder.size();
-  if (held >= files_.options.finder_memory_bytes / 8) return nullptr;
+  for (const Payload& search_index : active.extras().in_memory_indexes) held += search_index.size();
+  if (held >= files_.options.search_index_memory_bytes / 8) return nullptr;
   const std::vector<IndexEntry>& all = contents_.active_index.entries();
-  const auto from =
-      std::ranges::upper_bound(all, active.extras().fresh_until, {}, &IndexEntry::index);
+  const auto from = std::ranges::upper_bound(all, active.extras().in_memory_indexed_until, {},
+                                             &IndexEntry::index);
   const auto to =
       std::ranges::upper_bound(all, std::min(applied, contents_.durable), {}, &IndexEntry::index);
   if (from >= to) return nullptr;
@@ -288,10 +290,10 @@ std::unique_ptr<IdleJob> IdleJobs::take_fresh(Index applied) {
   // A segment that fills so fast is sealed soon, and would be read twice.
   const bool fills_fast = end > seen + files_.options.segment_bytes_max / 16;
   // In a pause less is worth a finder, as long as that does not make too many.
-  const bool pauses = end == seen && active.extras().fresh_finders.size() < kFreshFindersFew;
-  const std::size_t least = files_.options.fresh_finder_bytes / (pauses ? 16 : 1);
+  const bool pauses = end == seen && active.extras().in_memory_indexes.size() < kInMemoryIndexesFew;
+  const std::size_t least = files_.options.in_memory_index_bytes / (pauses ? 16 : 1);
   if (fills_fast || end - from->position < least) return nullptr;
-  return std::make_unique<FreshFinderJob>(files_, active, std::span(from, to));
+  return std::make_unique<InMemoryIndexJob>(files_, active, std::span(from, to));
 }
 
 Result<void> IdleJobs::complete_idle(IdleJob& job, const Result<void>& outcome) {
@@ -304,7 +306,7 @@ Result<void> IdleJobs::complete_idle(IdleJob& job, const Result<void>& outcome) 
   } else if (outcome) {
     done.complete(**found);
   } else if (!is_shortage(outcome.error())) {
-    (*found)->extras().given_up = true;
+    (*found)->extras().job_failed = true;
     return outcome;
   }
   return {};
@@ -314,9 +316,9 @@ void IdleJobs::add_to(Log::Usage& usage) const {
   for (const SegmentPtr& segment : contents_.segments) {
     const Segment::Extras& extras = segment->extras();
     usage.disk_bytes +=
-        extras.packed_bytes.value_or(segment->record().file_bytes) + extras.finder_bytes;
-    usage.finder_bytes += extras.finder_bytes;
-    if (wants_finder(*segment) || wants_packing(*segment)) ++usage.waiting_segments;
+        extras.compressed_bytes.value_or(segment->record().file_bytes) + extras.search_index_bytes;
+    usage.search_index_bytes += extras.search_index_bytes;
+    if (wants_search_index(*segment) || wants_compression(*segment)) ++usage.waiting_segments;
   }
 }
 

@@ -38,13 +38,14 @@ class IdleJobs {
   void add_to(Log::Usage& usage) const;
 
  private:
-  [[nodiscard]] bool wants_finder(const Segment& segment) const;
-  [[nodiscard]] bool wants_packing(const Segment& segment) const;
-  [[nodiscard]] std::unique_ptr<IdleJob> take_fresh(Index applied);
+  [[nodiscard]] bool wants_search_index(const Segment& segment) const;
+  [[nodiscard]] bool wants_compression(const Segment& segment) const;
+  [[nodiscard]] std::unique_ptr<IdleJob> take_in_memory_index_job(Index applied);
 
   const LogFiles& files_;
   LogContents& contents_;
-  // The active segment when take_fresh() last looked at it, and where its applied entries ended.
+  // The active segment when take_in_memory_index_job() last looked at it, and where its applied
+  // entries ended.
   SegmentId seen_segment_;
   std::uint64_t seen_end_ = 0;
 };

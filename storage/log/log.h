@@ -38,7 +38,7 @@ class FlushJob {
 };
 
 // Why a read returned less than was asked for.
-struct ReadTrouble {
+struct ReadError {
   // kCorrupt, which names file and byte, kIo or kTooManyFiles.
   Error error;
   // Set by reads of a shard, except for a shortage: the unreadable offsets [from, to).
@@ -59,11 +59,11 @@ class ReadPlan {
   // verified. Fails only if the first entry cannot be read. Called once.
   virtual Result<std::vector<Entry>> run() = 0;
   // After run(): why it stopped early, if it did.
-  [[nodiscard]] virtual const std::optional<ReadTrouble>& trouble() const = 0;
+  [[nodiscard]] virtual const std::optional<ReadError>& error() const = 0;
 };
 
 // Whether append() can take more bytes now.
-enum class Room : std::uint8_t {
+enum class SpaceStatus : std::uint8_t {
   kReady,
   kPreparing,  // a segment is being prepared; ask again soon
   kNoSpace,    // the disk is full: refuse appends, continue to serve reads and trims
@@ -82,8 +82,8 @@ struct ShardReadOptions {
 
 // Each reads from disk, may run on any thread and is called once. It keeps the segments that it
 // needs open. Fails with kCorrupt (naming file and byte) or kIo.
-using KeptRead = std::move_only_function<Result<std::vector<KeptItem>>()>;
-using MarkSearch = std::move_only_function<Result<std::optional<LogMark>>()>;
+using RetainedRead = std::move_only_function<Result<std::vector<RetainedItem>>()>;
+using PositionSearch = std::move_only_function<Result<std::optional<LogPosition>>()>;
 
 // What a search (log_search.h) has found.
 struct SearchResult {
@@ -116,8 +116,8 @@ class IdleJob {
   std::atomic<bool> cancelled_ = false;
 };
 
-class BatchJudge;
-class LogStage;
+class BatchCollector;
+class StagedLog;
 
 class Log {
  public:
@@ -132,10 +132,10 @@ class Log {
 
   // Called before `bytes` of entries (headers included) are admitted: reports whether there is room
   // for them. Starts to prepare a segment if one will be needed.
-  [[nodiscard]] virtual Room room(std::size_t bytes) = 0;
+  [[nodiscard]] virtual SpaceStatus space(std::size_t bytes) = 0;
   // The same for a small entry that frees space (a trim, a dropped shard). It may use half of the
   // reserve for the node's own entries, so that a full disk does not refuse it.
-  [[nodiscard]] virtual Room upkeep_room(std::size_t bytes) = 0;
+  [[nodiscard]] virtual SpaceStatus housekeeping_space(std::size_t bytes) = 0;
   // Stages entries. Their indexes must continue last(), and each header's previous_chain must equal
   // the chain so far (CHECKed). The caller must have called room().
   virtual void append(std::span<const Entry> entries) = 0;
@@ -163,15 +163,16 @@ class Log {
   [[nodiscard]] virtual Result<void> truncate_after(Index last_kept) = 0;
 
   // Returns null if nothing is staged, or if it is better to gather more while earlier jobs run. At
-  // most kFlushesOutMax jobs are out. They must be run one after the other, in the order in which
-  // they were taken, and none after a failed one.
-  static constexpr std::size_t kFlushesOutMax = 2;
+  // most kFlushesInFlightMax jobs are out. They must be run one after the other, in the order in
+  // which they were taken, and none after a failed one.
+  static constexpr std::size_t kFlushesInFlightMax = 2;
   [[nodiscard]] virtual std::unique_ptr<FlushJob> take_flush() = 0;
   // Called on the lane after `job` ran successfully, in the order in which jobs were taken.
   virtual void complete_flush(std::unique_ptr<FlushJob> job) = 0;
   // Stages a marker frame that covers durable(), unless one is already there. Called when the log
-  // has been idle for kMarkerDelayMs, and at shutdown. Returns true if there is something to flush.
-  virtual bool stage_marker() = 0;
+  // has been idle for kSyncMarkerDelayMs, and at shutdown. Returns true if there is something to
+  // flush.
+  virtual bool stage_sync_marker() = 0;
 
   // Removes the prepared segment. Called when the log has been idle for a while.
   virtual void release_spare() = 0;
@@ -188,7 +189,7 @@ class Log {
                                                              const ShardReadOptions& options) = 0;
   // Searches the same entries, and returns those that `judge` wants.
   [[nodiscard]] virtual SearchPlan search_shard(ShardKey shard, const ShardReadOptions& options,
-                                                std::shared_ptr<BatchJudge> judge) = 0;
+                                                std::shared_ptr<BatchCollector> collector) = 0;
   // Returns the first offset of the first entry of the shard whose append time is at or after
   // `time`, or nothing if there is no such entry.
   [[nodiscard]] virtual std::optional<Offset> find_time(ShardKey shard, TimeUs time) const = 0;
@@ -207,10 +208,10 @@ class Log {
   // Returns a job that deletes sealed segments without live data and rewrites those that are less
   // than half live, or null if there is nothing to do. The job may run on any thread.
   //
-  // Only segments at or below `durable_image` are cleaned. Data counts as dead only if the state of
-  // that image does not need it: a replica that starts from the image must find all records in the
-  // log that the state promises to readers.
-  [[nodiscard]] virtual std::unique_ptr<FlushJob> take_clean(Index durable_image) = 0;
+  // Only segments at or below `durable_snapshot_file` are cleaned. Data counts as dead only if the
+  // state of that image does not need it: a replica that starts from the image must find all
+  // records in the log that the state promises to readers.
+  [[nodiscard]] virtual std::unique_ptr<FlushJob> take_clean(Index durable_snapshot_file) = 0;
   // Called on the lane after `job` ran. If it failed, the log is unchanged.
   virtual void complete_clean(std::unique_ptr<FlushJob> job, bool ok) = 0;
 
@@ -227,24 +228,26 @@ class Log {
   // ---- Snapshots: sending a log with holes to another replica, and replacing this log by one.
 
   // Returns the ends of sealed segments, newest first, at most `count_max`.
-  [[nodiscard]] virtual std::vector<LogMark> boundaries(std::size_t count_max) const = 0;
+  [[nodiscard]] virtual std::vector<LogPosition> boundaries(std::size_t count_max) const = 0;
   // Finds the first of `known` (newest first) that is also a position of this log. Both logs are
   // then equal up to that position. Returns nothing if no such position can be confirmed.
-  [[nodiscard]] virtual MarkSearch find_mark(std::vector<LogMark> known) = 0;
+  [[nodiscard]] virtual PositionSearch find_position(std::vector<LogPosition> known) = 0;
   // Reads the remaining entries and holes of (after, to] in order. Returns about `bytes_max` bytes,
   // but at least one item; two holes never follow each other. `to` must be durable, above `after`,
   // and not inside a hole.
-  [[nodiscard]] virtual KeptRead read_kept(Index after, Index to, std::size_t bytes_max) = 0;
+  [[nodiscard]] virtual RetainedRead read_retained(Index after, Index to,
+                                                   std::size_t bytes_max) = 0;
   // Begins a staged log that continues this one at `after` (one of boundaries(), or index 0) and
   // later replaces the rest of it. This log is unchanged until take_restore().
-  [[nodiscard]] virtual std::unique_ptr<LogStage> begin_stage(const LogMark& after) = 0;
-  // Must be called on the lane before every LogStage::add().
-  virtual void extend(LogStage& stage) = 0;
+  [[nodiscard]] virtual std::unique_ptr<StagedLog> begin_stage(const LogPosition& after) = 0;
+  // Must be called on the lane before every StagedLog::add().
+  virtual void extend(StagedLog& stage) = 0;
   // Returns a job that replaces everything after stage->after() by the staged entries. The stage
   // must be finished, everything flushed and no job of any kind running (CHECKed). The switch is
   // atomic: after a crash the log is either the old one or the new one. Until complete_restore()
   // this object still shows the old log, and nothing may be appended or truncated.
-  [[nodiscard]] virtual std::unique_ptr<FlushJob> take_restore(std::unique_ptr<LogStage> stage) = 0;
+  [[nodiscard]] virtual std::unique_ptr<FlushJob> take_restore(
+      std::unique_ptr<StagedLog> stage) = 0;
   // Called on the lane after `job` ran successfully.
   virtual void complete_restore(std::unique_ptr<FlushJob> job) = 0;
 
@@ -256,7 +259,7 @@ class Log {
     std::uint64_t wasteful_segments = 0;
     // What segments and finders take on the disk, and the finders' part of that.
     std::uint64_t disk_bytes = 0;
-    std::uint64_t finder_bytes = 0;
+    std::uint64_t search_index_bytes = 0;
     // Sealed segments that still have to get a finder, or to be packed.
     std::uint64_t waiting_segments = 0;
   };
@@ -271,6 +274,6 @@ class Log {
 };
 
 // How long a log must be idle before its marker is written.
-inline constexpr std::uint32_t kMarkerDelayMs = 10;
+inline constexpr std::uint32_t kSyncMarkerDelayMs = 10;
 
 }  // namespace lignum::storage

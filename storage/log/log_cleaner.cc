@@ -60,14 +60,14 @@ class Copier {
     }
     std::sort(alive.begin(), alive.end(),
               [](const Location& a, const Location& b) { return a.position < b.position; });
-    mark_ = source_.record().before;
+    log_position_ = source_.record().before;
     constexpr std::size_t kReadBytes = std::size_t{1} << 20;
     for (std::span<const Location> rest = alive; !rest.empty();) {
-      TRY_ASSIGN(entries, source_.read_sound(rest, kReadBytes));
+      TRY_ASSIGN(entries, source_.read_intact(rest, kReadBytes));
       for (const Entry& entry : entries) TRY(add(entry));
       rest = rest.subspan(entries.size());
     }
-    if (mark_.id.index < source_.record().after.id.index) {
+    if (log_position_.id.index < source_.record().after.id.index) {
       skip_to(source_.record().after);
     }
     return {};
@@ -112,23 +112,23 @@ class Copier {
     return std::span(frames_).last(bytes);
   }
 
-  void skip_to(const LogMark& to) {
+  void skip_to(const LogPosition& to) {
     const Envelope local = envelope(FrameKind::kSkip);
     encode_skip(local,
                 {.group = source_.owner().group,
-                 .first = mark_.id.index.next(),
+                 .first = log_position_.id.index.next(),
                  .last = to.id,
-                 .chain_before = mark_.chain,
+                 .chain_before = log_position_.chain,
                  .chain_after = to.chain,
                  .append_time = to.append_time},
                 grow(frame_bytes(kSkipBytes, 0)));
-    mark_ = to;
+    log_position_ = to;
   }
 
   Result<void> add(const Entry& entry) {
     const EntryHeader& header = entry.header;
-    if (mark_.id.index.next() != header.index) {
-      TRY_ASSIGN(before, mark_before(source_, *source_index_, header));
+    if (log_position_.id.index.next() != header.index) {
+      TRY_ASSIGN(before, position_before(source_, *source_index_, header));
       skip_to(before);
     }
     const Envelope local = envelope(FrameKind::kEntry);
@@ -136,7 +136,7 @@ class Copier {
     encode_entry(local, entry, grow(bytes));
     index_.add(header, static_cast<std::uint32_t>(local.position),
                static_cast<std::uint32_t>(bytes));
-    mark_ = mark_after(header);
+    log_position_ = position_after(header);
     return {};
   }
 
@@ -145,7 +145,7 @@ class Copier {
   const std::map<ShardKey, Offset>& starts_;
   NodeIncarnation node_;
   std::shared_ptr<const SegmentIndex> source_index_;
-  LogMark mark_;
+  LogPosition log_position_;
   std::vector<std::byte> frames_;
   SegmentIndex index_;
 };
@@ -174,15 +174,15 @@ class CleanJob final : public FlushJob {
   Result<void> run() override {
     // If a segment cannot be copied, it stays as it is and the others are still cleaned. The error
     // is returned only if no other target is left.
-    Result<void> trouble;
+    Result<void> error;
     std::erase_if(targets, [&](const Target& target) {
       if (!target.copy) return false;
       auto copied = copy(*target.segment, *target.copy);
       if (copied) return false;
-      trouble = std::move(copied);
+      error = std::move(copied);
       return true;
     });
-    if (targets.empty()) return trouble;
+    if (targets.empty()) return error;
     reserved = false;
     if (auto listed = manifest_->edit([this](Manifest& manifest) { change(manifest); }); !listed) {
       // If the sync of the directory failed, the new manifest may be in effect and name the copies,
@@ -200,7 +200,7 @@ class CleanJob final : public FlushJob {
   Result<void> copy(const Segment& source, SegmentId id) {
     Copier copier(source, id, starts_, options_.node);
     TRY(copier.gather());
-    TRY(check_room(copier.record().file_bytes));
+    TRY(check_space(copier.record().file_bytes));
     const std::string name = segment_file_name(id);
     TRY_ASSIGN(file, directory_.open(name, OpenMode::kCreate));
     auto written = copier.write(*file, {.group = options_.group,
@@ -221,7 +221,7 @@ class CleanJob final : public FlushJob {
 
   // A copy soon frees more space than it takes, so it may use half of the space that segment
   // preparation leaves free.
-  Result<void> check_room(std::uint64_t bytes) const {
+  Result<void> check_space(std::uint64_t bytes) const {
     TRY_ASSIGN(free, directory_.free_bytes());
     const std::uint64_t left = options_.free_bytes_min / 2;
     if (free >= bytes + left) return {};
@@ -262,11 +262,11 @@ class CleanJob final : public FlushJob {
 }  // namespace
 
 void LogCleaner::set_shard_start(ShardKey shard, Offset start, Index at) {
-  CHECK(told_starts_.empty() || told_starts_.back().at <= at);
+  CHECK(start_updates_.empty() || start_updates_.back().at <= at);
   Offset& known = starts_[shard];
   if (known >= start) return;
   known = start;
-  told_starts_.push_back({.at = at, .shard = shard, .start = start});
+  start_updates_.push_back({.at = at, .shard = shard, .start = start});
 }
 
 std::optional<std::uint64_t> LogCleaner::bytes_below(const Segment& segment, ShardKey shard,
@@ -297,24 +297,25 @@ std::uint64_t LogCleaner::live_bytes(const Segment& segment, const Starts& start
   return bytes;
 }
 
-std::unique_ptr<FlushJob> LogCleaner::take_clean(Index durable_image) {
-  if (clean_out_ || buggify(Buggify::kStorageNothingToClean)) return nullptr;
-  for (; !told_starts_.empty() && told_starts_.front().at <= durable_image;
-       told_starts_.pop_front()) {
-    const ToldStart& told = told_starts_.front();
-    Offset& known = imaged_starts_[told.shard];
-    known = std::max(known, told.start);
+std::unique_ptr<FlushJob> LogCleaner::take_clean(Index durable_snapshot_file) {
+  if (clean_in_flight_ || buggify(Buggify::kStorageNothingToClean)) return nullptr;
+  for (; !start_updates_.empty() && start_updates_.front().at <= durable_snapshot_file;
+       start_updates_.pop_front()) {
+    const StartUpdate& update = start_updates_.front();
+    Offset& known = snapshot_starts_[update.shard];
+    known = std::max(known, update.start);
   }
-  auto job =
-      std::make_unique<CleanJob>(files_.directory, files_.manifest, files_.options, imaged_starts_);
+  auto job = std::make_unique<CleanJob>(files_.directory, files_.manifest, files_.options,
+                                        snapshot_starts_);
   for (const SegmentPtr& segment : contents_.segments) {
     const SegmentRecord& record = segment->record();
     // Stop at a segment whose footer is still being flushed: the manifest does not list it as
     // sealed yet, even if all its entries are durable.
-    if (!record.sealed || segment->index_resident() || record.after.id.index > durable_image) {
+    if (!record.sealed || segment->index_resident() ||
+        record.after.id.index > durable_snapshot_file) {
       break;
     }
-    const std::uint64_t live = live_bytes(*segment, imaged_starts_);
+    const std::uint64_t live = live_bytes(*segment, snapshot_starts_);
     if (live == 0) {
       job->targets.push_back({.segment = segment, .copy = std::nullopt});
     } else if (is_sparse(*segment, live)) {
@@ -322,13 +323,13 @@ std::unique_ptr<FlushJob> LogCleaner::take_clean(Index durable_image) {
     }
   }
   if (job->targets.empty()) return nullptr;
-  clean_out_ = true;
+  clean_in_flight_ = true;
   return job;
 }
 
 void LogCleaner::complete_clean(std::unique_ptr<FlushJob> job, bool ok) {
-  CHECK(clean_out_);
-  clean_out_ = false;
+  CHECK(clean_in_flight_);
+  clean_in_flight_ = false;
   auto& clean = dynamic_cast<CleanJob&>(*job);
   // Without the prepared manifest file, the next roll could fail and end the process. Preparing a
   // new segment also prepares that file, or reports why it cannot.
@@ -354,13 +355,13 @@ void LogCleaner::complete_clean(std::unique_ptr<FlushJob> job, bool ok) {
 void LogCleaner::forget_dropped_shards() {
   const std::vector<ShardKey> held = contents_.shards();
   std::set<ShardKey> needed(held.begin(), held.end());
-  for (const ToldStart& told : told_starts_) needed.insert(told.shard);
+  for (const StartUpdate& update : start_updates_) needed.insert(update.shard);
   const auto gone = [&needed](const Starts::value_type& known) {
     return known.second == Offset(std::numeric_limits<std::uint64_t>::max()) &&
            !needed.contains(known.first);
   };
   std::erase_if(starts_, gone);
-  std::erase_if(imaged_starts_, gone);
+  std::erase_if(snapshot_starts_, gone);
 }
 
 Log::Usage LogCleaner::usage() const {

@@ -26,19 +26,21 @@ class LogCleaner {
       : files_(files), contents_(contents), spares_(spares) {}
 
   void set_shard_start(ShardKey shard, Offset start, Index at);
-  [[nodiscard]] std::unique_ptr<FlushJob> take_clean(Index durable_image);
+  [[nodiscard]] std::unique_ptr<FlushJob> take_clean(Index durable_snapshot_file);
   void complete_clean(std::unique_ptr<FlushJob> job, bool ok);
   [[nodiscard]] Log::Usage usage() const;
   [[nodiscard]] std::optional<std::uint64_t> shard_bytes_below(ShardKey shard, Offset offset) const;
 
   // A job was taken and is not completed.
-  [[nodiscard]] bool busy() const { return clean_out_; }
+  [[nodiscard]] bool busy() const { return clean_in_flight_; }
   // Starts of shards that are remembered: none of a dropped shard for long after its last entry.
-  [[nodiscard]] std::size_t starts_known() const { return starts_.size() + imaged_starts_.size(); }
+  [[nodiscard]] std::size_t starts_known() const {
+    return starts_.size() + snapshot_starts_.size();
+  }
 
  private:
   using Starts = std::map<ShardKey, Offset>;
-  struct ToldStart {
+  struct StartUpdate {
     Index at;
     ShardKey shard;
     Offset start;
@@ -57,9 +59,9 @@ class LogCleaner {
   // Where each shard begins: as far as was told; as the image says up to which the log was cleaned
   // last; and what was told since, in the order of `at`.
   Starts starts_;
-  Starts imaged_starts_;
-  std::deque<ToldStart> told_starts_;
-  bool clean_out_ = false;
+  Starts snapshot_starts_;
+  std::deque<StartUpdate> start_updates_;
+  bool clean_in_flight_ = false;
 };
 
 }  // namespace lignum::storage

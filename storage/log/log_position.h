@@ -12,16 +12,16 @@ namespace lignum::storage {
 
 // A position in the log: the last entry before it, and the values that the next entry must
 // continue.
-struct LogMark {
+struct LogPosition {
   LogId id;
   Hash128 chain;
   TimeUs append_time = 0;
-  friend bool operator==(const LogMark&, const LogMark&) = default;
+  friend bool operator==(const LogPosition&, const LogPosition&) = default;
 };
 
 // One item of a log from which the cleaner removed entries: either an entry, or a hole.
-struct KeptItem {
-  std::optional<LogMark> skip_to;
+struct RetainedItem {
+  std::optional<LogPosition> skip_to;
   Entry entry;  // not used if skip_to is set
 };
 

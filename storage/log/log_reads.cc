@@ -44,7 +44,7 @@ using Query = std::variant<IndexRange, ShardRange>;
 struct Found {
   std::vector<Location> locations;
   // For a query by shard: the offsets of each location.
-  std::vector<ReadTrouble::Offsets> offsets;
+  std::vector<ReadError::Offsets> offsets;
   // True if the segment has more matches. Then nothing from a later segment may be returned with
   // these.
   bool more = false;
@@ -90,16 +90,16 @@ Found locate(const SegmentIndex& index, const ShardRange& range, std::size_t byt
 }
 
 // Returns the offsets that a query cannot find because the segment's footer is unreadable.
-std::optional<ReadTrouble::Offsets> unfindable(const Segment& /*segment*/,
-                                               const IndexRange& /*range*/) {
+std::optional<ReadError::Offsets> unfindable(const Segment& /*segment*/,
+                                             const IndexRange& /*range*/) {
   return std::nullopt;
 }
 
-std::optional<ReadTrouble::Offsets> unfindable(const Segment& segment, const ShardRange& range) {
+std::optional<ReadError::Offsets> unfindable(const Segment& segment, const ShardRange& range) {
   const auto found = segment.shards().find(range.shard);
   if (found == segment.shards().end()) return std::nullopt;
-  return ReadTrouble::Offsets{.from = std::max(range.options.from, found->second.first),
-                              .to = found->second.end};
+  return ReadError::Offsets{.from = std::max(range.options.from, found->second.first),
+                            .to = found->second.end};
 }
 
 // True if the segment may contain matches.
@@ -119,11 +119,11 @@ class CachedPlan final : public ReadPlan {
   explicit CachedPlan(std::vector<Entry> entries) : entries_(std::move(entries)) {}
   [[nodiscard]] bool in_memory() const override { return true; }
   Result<std::vector<Entry>> run() override { return std::move(entries_); }
-  [[nodiscard]] const std::optional<ReadTrouble>& trouble() const override { return trouble_; }
+  [[nodiscard]] const std::optional<ReadError>& error() const override { return error_; }
 
  private:
   std::vector<Entry> entries_;
-  std::optional<ReadTrouble> trouble_;
+  std::optional<ReadError> error_;
 };
 
 // Reads matches from sealed segments, using their footers, and then the frames of the active
@@ -146,21 +146,21 @@ class DiskPlan final : public ReadPlan {
   Result<std::vector<Entry>> run() override {
     std::vector<Entry> entries;
     read_all(entries);
-    if (trouble_ && entries.empty()) return std::unexpected(trouble_->error);
+    if (error_ && entries.empty()) return std::unexpected(error_->error);
     return entries;
   }
-  [[nodiscard]] const std::optional<ReadTrouble>& trouble() const override { return trouble_; }
+  [[nodiscard]] const std::optional<ReadError>& error() const override { return error_; }
 
  private:
   void read_all(std::vector<Entry>& entries) {
     for (const SegmentPtr& segment : sealed_) {
       const auto index = footers_->get(*segment);
       if (!index) {
-        trouble_ = ReadTrouble{
-            .error = index.error(),
-            .offsets =
-                std::visit([&](const auto& range) { return unfindable(*segment, range); }, query_)};
-        if (is_shortage(index.error())) trouble_->offsets.reset();
+        error_ =
+            ReadError{.error = index.error(),
+                      .offsets = std::visit(
+                          [&](const auto& range) { return unfindable(*segment, range); }, query_)};
+        if (is_shortage(index.error())) error_->offsets.reset();
         return;
       }
       const Found found = std::visit(
@@ -179,9 +179,8 @@ class DiskPlan final : public ReadPlan {
     if (more.error) {
       // Want of descriptors says nothing of what lies there.
       const bool shortage = is_shortage(*more.error);
-      trouble_ =
-          ReadTrouble{.error = std::move(*more.error),
-                      .offsets = shortage ? std::nullopt : unreadable(segment, found, count)};
+      error_ = ReadError{.error = std::move(*more.error),
+                         .offsets = shortage ? std::nullopt : unreadable(segment, found, count)};
     }
     for (std::size_t i = 0; i < count; ++i) {
       bytes_left_ -= std::min<std::size_t>(bytes_left_, found.locations[i].bytes);
@@ -192,10 +191,10 @@ class DiskPlan final : public ReadPlan {
 
   // Returns the offsets from location `first`, which cannot be read, to the next readable one. So a
   // reader can skip them in one step.
-  static std::optional<ReadTrouble::Offsets> unreadable(const Segment& segment, const Found& found,
-                                                        std::size_t first) {
+  static std::optional<ReadError::Offsets> unreadable(const Segment& segment, const Found& found,
+                                                      std::size_t first) {
     if (found.offsets.empty()) return std::nullopt;
-    ReadTrouble::Offsets offsets = found.offsets[first];
+    ReadError::Offsets offsets = found.offsets[first];
     const std::span<const Location> locations = found.locations;
     for (std::size_t next = first + 1; next < locations.size(); ++next) {
       if (!segment.read(locations.subspan(next, 1), 1).error) break;
@@ -210,7 +209,7 @@ class DiskPlan final : public ReadPlan {
   std::vector<SegmentPtr> sealed_;
   SegmentPtr active_;
   Found found_;
-  std::optional<ReadTrouble> trouble_;
+  std::optional<ReadError> error_;
 };
 
 template <class Range>
@@ -285,7 +284,7 @@ Index LogContents::first_index() const {
 }
 
 std::optional<LogId> LogContents::id_at(Index index) const {
-  if (index > mark.id.index || index.next() < first_index()) return std::nullopt;
+  if (index > position.id.index || index.next() < first_index()) return std::nullopt;
   // Find the last segment that begins at or before `index`.
   const auto after = std::partition_point(
       segments.begin(), segments.end(),
@@ -331,9 +330,8 @@ std::shared_ptr<const SegmentIndex> LogContents::index_of(const SegmentPtr& segm
 std::optional<Offset> LogContents::find_time(ShardKey shard, TimeUs time) const {
   const auto first_since = [time](const std::vector<ShardEntry>& batches) -> std::optional<Offset> {
     const auto at =
-        std::partition_point(batches.begin(), batches.end(), [time](const ShardEntry& batch) {
-          return batch.append_time < time;
-        });
+        std::partition_point(batches.begin(), batches.end(),
+                             [time](const ShardEntry& batch) { return batch.append_time < time; });
     return at == batches.end() ? std::nullopt : std::optional(at->base);
   };
   for (const SegmentPtr& segment : segments) {
@@ -378,12 +376,12 @@ Index LogContents::index_at(TimeUs time) const {
   for (const SegmentPtr& segment : segments) {
     const SegmentRecord& record = segment->record();
     if (record.sealed && record.after.append_time <= time) continue;
-    if (!record.sealed) return active_index.first_after(time).value_or(mark.id.index.next());
+    if (!record.sealed) return active_index.first_after(time).value_or(position.id.index.next());
     const auto index = index_of(segment);
     if (index == nullptr) return record.before.id.index.next();
     if (const auto first = index->first_after(time)) return *first;
   }
-  return mark.id.index.next();
+  return position.id.index.next();
 }
 
 std::vector<ShardKey> LogContents::shards() const {
@@ -396,18 +394,18 @@ std::vector<ShardKey> LogContents::shards() const {
   return {found.begin(), found.end()};
 }
 
-std::vector<LogMark> LogContents::boundaries(std::size_t count_max) const {
-  std::vector<LogMark> marks;
-  for (auto at = segments.rbegin(); at != segments.rend() && marks.size() < count_max; ++at) {
+std::vector<LogPosition> LogContents::boundaries(std::size_t count_max) const {
+  std::vector<LogPosition> positions;
+  for (auto at = segments.rbegin(); at != segments.rend() && positions.size() < count_max; ++at) {
     const bool listed = (*at)->record().sealed && !(*at)->index_resident();
-    if (listed) marks.push_back((*at)->record().after);
+    if (listed) positions.push_back((*at)->record().after);
   }
-  return marks;
+  return positions;
 }
 
-MarkSearch LogContents::find_mark(std::vector<LogMark> known) const {
-  KeptSource source = kept_source();
-  for (const LogMark& each : known) {
+PositionSearch LogContents::find_position(std::vector<LogPosition> known) const {
+  RetainedSource source = retained_source();
+  for (const LogPosition& each : known) {
     const auto at =
         std::ranges::lower_bound(active_index.entries(), each.id.index, {}, &IndexEntry::index);
     const bool here = at != active_index.entries().end() && at->index == each.id.index;
@@ -416,14 +414,14 @@ MarkSearch LogContents::find_mark(std::vector<LogMark> known) const {
     }
   }
   return [source = std::move(source), known = std::move(known)] {
-    return find_known_mark(source, known);
+    return find_known_position(source, known);
   };
 }
 
-KeptRead LogContents::read_kept(Index after, Index to, std::size_t bytes_max) const {
+RetainedRead LogContents::read_retained(Index after, Index to, std::size_t bytes_max) const {
   CHECK(after < to);
   CHECK(to <= durable);
-  KeptSource source = kept_source();
+  RetainedSource source = retained_source();
   std::size_t bytes = 0;
   const Index from = std::max(after, source.active_before.id.index).next();
   auto at = std::ranges::lower_bound(active_index.entries(), from, {}, &IndexEntry::index);
@@ -432,17 +430,17 @@ KeptRead LogContents::read_kept(Index after, Index to, std::size_t bytes_max) co
     source.found.push_back({.position = at->position, .bytes = at->bytes});
   }
   return [source = std::move(source), after, to, bytes_max] {
-    return read_kept_items(source, after, to, bytes_max);
+    return read_retained_items(source, after, to, bytes_max);
   };
 }
 
-KeptSource LogContents::kept_source() const {
-  KeptSource source{.sealed = segments,
-                    .active = active(),
-                    .active_before = active()->record().before,
-                    .found = {},
-                    .candidates = {},
-                    .footers = footers};
+RetainedSource LogContents::retained_source() const {
+  RetainedSource source{.sealed = segments,
+                        .active = active(),
+                        .active_before = active()->record().before,
+                        .found = {},
+                        .candidates = {},
+                        .footers = footers};
   source.sealed.pop_back();
   return source;
 }

@@ -63,14 +63,14 @@ struct LogContents {
                                                      const ShardReadOptions& options) const;
   // In log_search.cc.
   [[nodiscard]] SearchPlan search_shard(ShardKey shard, const ShardReadOptions& options,
-                                        std::shared_ptr<BatchJudge> judge) const;
+                                        std::shared_ptr<BatchCollector> collector) const;
   [[nodiscard]] std::optional<Offset> find_time(ShardKey shard, TimeUs time) const;
   [[nodiscard]] std::optional<TimeUs> append_time_at(ShardKey shard, Offset offset) const;
   [[nodiscard]] Index index_at(TimeUs time) const;
   [[nodiscard]] std::vector<ShardKey> shards() const;
-  [[nodiscard]] std::vector<LogMark> boundaries(std::size_t count_max) const;
-  [[nodiscard]] MarkSearch find_mark(std::vector<LogMark> known) const;
-  [[nodiscard]] KeptRead read_kept(Index after, Index to, std::size_t bytes_max) const;
+  [[nodiscard]] std::vector<LogPosition> boundaries(std::size_t count_max) const;
+  [[nodiscard]] PositionSearch find_position(std::vector<LogPosition> known) const;
+  [[nodiscard]] RetainedRead read_retained(Index after, Index to, std::size_t bytes_max) const;
 
   // In log order; the last one is active.
   std::vector<SegmentPtr> segments;
@@ -79,11 +79,11 @@ struct LogContents {
   std::shared_ptr<FooterCache> footers = std::make_shared<FooterCache>();
   TailCache cache;
   // The end of the log, and how much of it is flushed.
-  LogMark mark;
+  LogPosition position;
   Index durable;
 
  private:
-  [[nodiscard]] KeptSource kept_source() const;
+  [[nodiscard]] RetainedSource retained_source() const;
   // Null if the footer cannot be read.
   [[nodiscard]] std::shared_ptr<const SegmentIndex> index_of(const SegmentPtr& segment) const;
 };

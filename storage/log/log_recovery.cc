@@ -55,15 +55,15 @@ class LogRecovery {
   Result<void> open_sealed(const SegmentRecord& record);
   Result<void> open_active(const SegmentRecord& record);
   // Fails if the bytes after the last good frame are damage, not a torn tail.
-  Result<void> judge(const TailScan& scan) const;
+  Result<void> check_tail(const TailScan& scan) const;
   Result<void> cut(const TailScan& scan);
   static Result<void> write_again(File& file, Bytes bytes, const TailScan& scan);
   // Makes the names of files durable before new entries depend on them. After a kill, the
   // manifest's name may exist only in the page cache. If the previous process stopped because a
   // sync of the directory failed, a later sync does not write the name again; only another rename
   // does.
-  Result<void> settle_names(const Manifest& manifest);
-  Result<void> remove_debris(const Manifest& manifest);
+  Result<void> sync_file_names(const Manifest& manifest);
+  Result<void> remove_orphan_files(const Manifest& manifest);
 
   Directory& directory_;
   const SegmentedLogOptions& options_;
@@ -89,7 +89,7 @@ Result<SegmentedLog::Opened> LogRecovery::run() {
                                             directory_.path(), kManifestName));
   }
   ManifestFile::Loaded loaded = std::move(*found);
-  if (loaded.remark) report_.remarks.push_back(*loaded.remark);
+  if (loaded.warning) report_.warnings.push_back(*loaded.warning);
   const Manifest manifest = loaded.file->current();
   TRY(check_identity(manifest));
   log_ =
@@ -97,7 +97,7 @@ Result<SegmentedLog::Opened> LogRecovery::run() {
   log_->truncation_ = manifest.truncation;
   log_->spares_.skip_to(manifest.next_segment);
   TRY(open_segments(manifest));
-  TRY(settle_names(manifest));
+  TRY(sync_file_names(manifest));
   return SegmentedLog::Opened{.log = std::move(log_), .report = std::move(report_)};
 }
 
@@ -133,8 +133,8 @@ Result<void> LogRecovery::open_segments(const Manifest& manifest) {
                                               directory_.path(), name, size, record.file_bytes));
     }
     Segment::Extras extras;
-    if (const PackedFile* const packed = as_packed(**file)) {
-      extras = {.packed_bytes = packed->stored_bytes(), .packing_tried = true};
+    if (const CompressedFile* const compressed = as_compressed(**file)) {
+      extras = {.compressed_bytes = compressed->stored_bytes(), .compression_tried = true};
     }
     log_->contents_.segments.push_back(
         std::make_shared<Segment>(options_.owner(), record, directory_, std::move(*file)));
@@ -180,8 +180,8 @@ Result<void> LogRecovery::open_sealed(const SegmentRecord& record) {
   segment->seal(record, index);
   segment->release();
   // The first search finds out whether it is sound.
-  const auto finder = segment->open_finder();
-  if (finder) segment->set_finder((*finder)->size().value_or(0));
+  const auto search_index = segment->open_search_index();
+  if (search_index) segment->set_search_index((*search_index)->size().value_or(0));
   return {};
 }
 
@@ -198,12 +198,12 @@ Result<void> LogRecovery::open_active(const SegmentRecord& record) {
   report_.scanned_bytes = size;
   log_->capacity_ = std::max<std::size_t>(record.file_bytes, size);
   TailScan scan = scan_tail(bytes, record, options_.incarnation);
-  TRY(judge(scan));
+  TRY(check_tail(scan));
   if (scan.torn()) TRY(cut(scan));
   const std::uint64_t end = scan.end;
-  log_->contents_.mark = scan.mark;
-  log_->contents_.durable = scan.mark.id.index;
-  log_->marked_end_ = scan.marked_end;
+  log_->contents_.position = scan.position;
+  log_->contents_.durable = scan.position.id.index;
+  log_->sync_marker_end_ = scan.sync_marker_end;
   log_->contents_.active_index = std::move(scan.index);
   if (!decode_segment_header(Bytes(bytes).first(kBlockBytes))) {
     const AlignedBuffer header = encode_segment_header({.group = options_.group,
@@ -213,7 +213,7 @@ Result<void> LogRecovery::open_active(const SegmentRecord& record) {
     TRY(file->write_at(0, header.bytes()));
     TRY(file->sync());
     if (end > kFramesStart) {
-      report_.remarks.push_back(
+      report_.warnings.push_back(
           fmt::format("{}: byte 0: the header block was damaged and has been rewritten; the "
                       "entries are whole",
                       active_path_));
@@ -235,23 +235,23 @@ Result<void> LogRecovery::write_again(File& file, Bytes bytes, const TailScan& s
   const std::uint64_t left = scan.end - std::min(at, scan.end);
   AlignedBuffer buffer = AlignedBuffer::for_overwrite(std::min<std::uint64_t>(kRewriteBytes, left));
   while (at < scan.end) {
-    const std::size_t kept = std::min<std::uint64_t>(kRewriteBytes, scan.end - at);
-    const std::size_t whole = round_up_to_block(kept);
-    std::ranges::copy(bytes.subspan(at, kept), buffer.span().begin());
-    std::ranges::fill(buffer.span().subspan(kept, whole - kept), std::byte{0});
+    const std::size_t retained = std::min<std::uint64_t>(kRewriteBytes, scan.end - at);
+    const std::size_t whole = round_up_to_block(retained);
+    std::ranges::copy(bytes.subspan(at, retained), buffer.span().begin());
+    std::ranges::fill(buffer.span().subspan(retained, whole - retained), std::byte{0});
     TRY(file.write_at(at, buffer.bytes().first(whole)));
     at += whole;
   }
   return file.sync();
 }
 
-Result<void> LogRecovery::judge(const TailScan& scan) const {
-  const Index next = scan.mark.id.index.next();
-  if (!scan.damage.empty()) {
+Result<void> LogRecovery::check_tail(const TailScan& scan) const {
+  const Index next = scan.position.id.index.next();
+  if (!scan.corruption.empty()) {
     return fail(Errc::kCorrupt,
                 fmt::format("{}: byte {}: entry {} fails its checksum, but {}: this is damage, not "
                             "a torn write; nothing was changed",
-                            active_path_, scan.end, next.value(), scan.damage));
+                            active_path_, scan.end, next.value(), scan.corruption));
   }
   if (evidence_.index < next) return {};
   return fail(Errc::kCorrupt,
@@ -266,7 +266,7 @@ Result<void> LogRecovery::cut(const TailScan& scan) {
   report_.torn = TornTail{.file = active_path_,
                           .position = scan.end,
                           .bytes = scan.content_end - scan.end,
-                          .index = scan.mark.id.index.next()};
+                          .index = scan.position.id.index.next()};
   // Overwrite the tail with zeros, so that no old frame can be mistaken for one of the entries that
   // will follow.
   TRY_ASSIGN(file, directory_.open(segment_file_name(active_.id), OpenMode::kReadWrite));
@@ -278,17 +278,17 @@ Result<void> LogRecovery::cut(const TailScan& scan) {
   return file->sync();
 }
 
-Result<void> LogRecovery::settle_names(const Manifest& manifest) {
-  const auto name_again = [this] { return log_->files_.manifest->edit([](Manifest&) {}); };
+Result<void> LogRecovery::sync_file_names(const Manifest& manifest) {
+  const auto rewrite_manifest = [this] { return log_->files_.manifest->edit([](Manifest&) {}); };
   const auto is_full = [](const Result<void>& named) {
     return !named && named.error().code() == Errc::kNoSpace;
   };
   // Replace the manifest first: the version on disk may still refer to files that this one does not
   // list. Remove them first only if the disk is full.
-  auto named = name_again();
+  auto named = rewrite_manifest();
   if (!named && !is_full(named)) return named;
-  TRY(remove_debris(manifest));
-  if (is_full(named)) named = name_again();
+  TRY(remove_orphan_files(manifest));
+  if (is_full(named)) named = rewrite_manifest();
   if (!is_full(named)) return named;
   // A full disk must not prevent the start, because only a running node can trim. Remove the
   // incomplete manifest, which takes space.
@@ -296,10 +296,10 @@ Result<void> LogRecovery::settle_names(const Manifest& manifest) {
   return directory_.sync();
 }
 
-Result<void> LogRecovery::remove_debris(const Manifest& manifest) {
+Result<void> LogRecovery::remove_orphan_files(const Manifest& manifest) {
   TRY_ASSIGN(names, directory_.list());
   for (const std::string& name : names) {
-    if (!is_debris(name, manifest)) continue;
+    if (!is_orphan_file(name, manifest)) continue;
     // Numbers of removed files are not used again.
     if (name.ends_with(kSegmentSuffix)) {
       const auto number = std::strtoull(name.c_str(), nullptr, 16);

@@ -32,7 +32,7 @@ namespace lignum::storage {
 namespace {
 
 // Disk space that a rebuild must leave free for live data.
-constexpr std::uint64_t kRoomLeft = std::uint64_t{64} << 20;
+constexpr std::uint64_t kFreeSpaceMargin = std::uint64_t{64} << 20;
 
 std::unexpected<Error> foreign(Index index) {
   return fail(Errc::kCorrupt,
@@ -44,11 +44,11 @@ std::unexpected<Error> foreign(Index index) {
 Result<std::unique_ptr<LogRepair>> LogRepair::begin(Directory& directory,
                                                     const SegmentedLogOptions& options,
                                                     const LogEvidence& evidence) {
-  TRY_ASSIGN(survey, LogSurvey::make(directory, options, evidence));
+  TRY_ASSIGN(corruption_map, CorruptionMap::make(directory, options, evidence));
   TRY_ASSIGN(manifest, ManifestFile::load(directory));
   auto repair = std::unique_ptr<LogRepair>(
       new LogRepair(directory, options, evidence, std::move(manifest.file),
-                    std::make_shared<const LogSurvey>(std::move(survey))));
+                    std::make_shared<const CorruptionMap>(std::move(corruption_map))));
   // Do not reuse the number of any existing file, whether the manifest lists it or not.
   TRY_ASSIGN(names, directory.list());
   for (const std::string& name : names) {
@@ -61,12 +61,12 @@ Result<std::unique_ptr<LogRepair>> LogRepair::begin(Directory& directory,
 
 LogRepair::LogRepair(Directory& directory, const SegmentedLogOptions& options,
                      const LogEvidence& evidence, std::unique_ptr<ManifestFile> manifest,
-                     std::shared_ptr<const LogSurvey> survey)
+                     std::shared_ptr<const CorruptionMap> corruption_map)
     : directory_(directory),
       options_(options),
       evidence_(evidence),
       manifest_(std::move(manifest)),
-      survey_(std::move(survey)),
+      corruption_map_(std::move(corruption_map)),
       next_number_(manifest_->current().next_segment) {}
 
 void LogRepair::discard() {
@@ -78,38 +78,38 @@ SegmentId LogRepair::take_number() {
   return std::exchange(next_number_, SegmentId(next_number_.value() + 1));
 }
 
-void LogRepair::begin_stage(const LogMark& after) {
-  stage_ = std::make_unique<LogStage>(LogStage::Parts{.directory = directory_,
-                                                      .group = options_.group,
-                                                      .incarnation = options_.incarnation,
-                                                      .node = options_.node,
-                                                      .segment_bytes = options_.segment_bytes_max},
-                                      after);
+void LogRepair::begin_stage(const LogPosition& after) {
+  stage_ = std::make_unique<StagedLog>(StagedLog::Deps{.directory = directory_,
+                                                       .group = options_.group,
+                                                       .incarnation = options_.incarnation,
+                                                       .node = options_.node,
+                                                       .segment_bytes = options_.segment_bytes_max},
+                                       after);
   frame_at_ = 0;
   ended_ = false;
 }
 
-Result<void> LogRepair::begin_anew(const LogMark& state) {
+Result<void> LogRepair::begin_rebuild(const LogPosition& state) {
   discard();
-  TRY_ASSIGN(survey, LogSurvey::make(directory_, options_, evidence_, state.id.index));
-  survey_ = std::make_shared<const LogSurvey>(std::move(survey));
-  anew_ = state;
+  TRY_ASSIGN(corruption_map, CorruptionMap::make(directory_, options_, evidence_, state.id.index));
+  corruption_map_ = std::make_shared<const CorruptionMap>(std::move(corruption_map));
+  rebuild_target_ = state;
   state_ = state;
-  const auto& segments = survey_->segments();
-  const auto behind = std::ranges::find_if(segments, [&](const SurveyedSegment& each) {
+  const auto& segments = corruption_map_->segments();
+  const auto following = std::ranges::find_if(segments, [&](const ScannedSegment& each) {
     return !each.record.sealed || each.record.after.id.index > state.id.index;
   });
-  segment_at_ = static_cast<std::size_t>(behind - segments.begin());
-  TRY(check_room());
+  segment_at_ = static_cast<std::size_t>(following - segments.begin());
+  TRY(check_space());
   begin_stage({});
   return {};
 }
 
 // The new segments exist beside the old ones until the switch, and other groups need space too.
-Result<void> LogRepair::check_room() const {
-  std::uint64_t bytes = kRoomLeft;
+Result<void> LogRepair::check_space() const {
+  std::uint64_t bytes = kFreeSpaceMargin;
   for (std::size_t at = 0; at <= segment_at_; ++at) {
-    bytes += survey_->segments()[at].record.file_bytes;
+    bytes += corruption_map_->segments()[at].record.file_bytes;
   }
   TRY_ASSIGN(free, directory_.free_bytes());
   if (free >= bytes) return {};
@@ -122,41 +122,42 @@ Index LogRepair::contained() const {
   return state_ ? std::max(state_->id.index, evidence_.index) : evidence_.index;
 }
 
-bool LogRepair::parts_from_state() const {
-  const LogMark& at = stage_->mark();
+bool LogRepair::diverges_from_state() const {
+  const LogPosition& at = stage_->position();
   if (segment().record.before.id == at.id) return segment().record.before.chain != at.chain;
-  const auto next = std::ranges::find(segment().frames, at.id.index.next(), &SoundFrame::first);
+  const auto next = std::ranges::find(segment().frames, at.id.index.next(), &IntactFrame::first);
   return next != segment().frames.end() && next->chain_before != at.chain;
 }
 
-Result<std::optional<MissingRange>> LogRepair::advance_anew() {
-  CHECK(anew_.has_value());
-  const LogMark& at = stage_->mark();
-  if (at.id.index < anew_->id.index) {
+Result<std::optional<MissingRange>> LogRepair::advance_rebuild() {
+  CHECK(rebuild_target_.has_value());
+  const LogPosition& at = stage_->position();
+  if (at.id.index < rebuild_target_->id.index) {
     return MissingRange{.after = at,
-                        .end = MissingRange::End{.index = anew_->id.index, .chain = anew_->chain}};
+                        .end = MissingRange::End{.index = rebuild_target_->id.index,
+                                                 .chain = rebuild_target_->chain}};
   }
-  if (parts_from_state()) {
-    segment_at_ = survey_->segments().size() - 1;
+  if (diverges_from_state()) {
+    segment_at_ = corruption_map_->segments().size() - 1;
   } else {
     TRY_ASSIGN(missing, copy_frames());
     if (missing) return missing;
   }
   TRY(replace_segments(0));
-  anew_.reset();
+  rebuild_target_.reset();
   ++segment_at_;
   return std::nullopt;
 }
 
 Result<std::optional<MissingRange>> LogRepair::advance() {
   wanted_.reset();
-  if (anew_) {
-    TRY_ASSIGN(missing, advance_anew());
+  if (rebuild_target_) {
+    TRY_ASSIGN(missing, advance_rebuild());
     wanted_ = missing;
     if (missing) return wanted_;
   }
-  while (segment_at_ < survey_->segments().size()) {
-    if (segment().sound) {
+  while (segment_at_ < corruption_map_->segments().size()) {
+    if (segment().intact) {
       ++segment_at_;
       continue;
     }
@@ -173,10 +174,10 @@ Result<std::optional<MissingRange>> LogRepair::advance() {
 }
 
 Result<std::optional<MissingRange>> LogRepair::copy_frames() {
-  const std::vector<SoundFrame>& frames = segment().frames;
+  const std::vector<IntactFrame>& frames = segment().frames;
   for (; frame_at_ < frames.size(); ++frame_at_) {
-    const SoundFrame& frame = frames[frame_at_];
-    const LogMark& at = stage_->mark();
+    const IntactFrame& frame = frames[frame_at_];
+    const LogPosition& at = stage_->position();
     if (frame.first > at.id.index.next()) {
       if (ended_) break;
       return MissingRange{.after = at,
@@ -185,8 +186,8 @@ Result<std::optional<MissingRange>> LogRepair::copy_frames() {
     }
     if (frame.first == at.id.index.next()) {
       if (frame.chain_before != at.chain) return foreign(at.id.index);
-      if (frame.kind != SoundFrame::Kind::kPlace) TRY(copy(frame));
-    } else if (frame.kind == SoundFrame::Kind::kSkip && frame.after.id.index > at.id.index) {
+      if (frame.kind != IntactFrame::Kind::kPlace) TRY(copy(frame));
+    } else if (frame.kind == IntactFrame::Kind::kSkip && frame.after.id.index > at.id.index) {
       // An accepted hole ends inside this one.
       TRY(copy(frame));
     }
@@ -194,35 +195,35 @@ Result<std::optional<MissingRange>> LogRepair::copy_frames() {
   return missing_at_end();
 }
 
-Result<void> LogRepair::copy(const SoundFrame& frame) {
-  KeptItem item;
-  if (frame.kind == SoundFrame::Kind::kSkip) {
+Result<void> LogRepair::copy(const IntactFrame& frame) {
+  RetainedItem item;
+  if (frame.kind == IntactFrame::Kind::kSkip) {
     item.skip_to = frame.after;
   } else {
-    TRY_ASSIGN(entries, segment().segment->read_sound({&frame.location, 1}, 1));
+    TRY_ASSIGN(entries, segment().segment->read_intact({&frame.location, 1}, 1));
     item.entry = std::move(entries.front());
   }
   return put({&item, 1});
 }
 
-Result<void> LogRepair::put(std::span<const KeptItem> items) {
-  const auto replayed = std::ranges::find_if(items, [this](const KeptItem& item) {
+Result<void> LogRepair::put(std::span<const RetainedItem> items) {
+  const auto replayed = std::ranges::find_if(items, [this](const RetainedItem& item) {
     return !item.skip_to && item.entry.header.index > contained();
   });
   const auto contained = static_cast<std::size_t>(replayed - items.begin());
   TRY(put_run(items.first(contained)));
-  if (replayed != items.end() && stage_->holed()) stage_->close_segment();
+  if (replayed != items.end() && stage_->has_hole()) stage_->close_segment();
   return put_run(items.subspan(contained));
 }
 
-Result<void> LogRepair::put_run(std::span<const KeptItem> items) {
+Result<void> LogRepair::put_run(std::span<const RetainedItem> items) {
   if (items.empty()) return {};
-  if (stage_->needs_segment()) stage_->give_segment(take_number());
+  if (stage_->needs_segment()) stage_->assign_segment(take_number());
   return stage_->add(items);
 }
 
 Result<std::optional<MissingRange>> LogRepair::missing_at_end() const {
-  const LogMark& at = stage_->mark();
+  const LogPosition& at = stage_->position();
   const SegmentRecord& record = segment().record;
   if (record.sealed) {
     if (at.id.index < record.after.id.index) {
@@ -239,23 +240,23 @@ Result<std::optional<MissingRange>> LogRepair::missing_at_end() const {
 
 // Shortens a hole that extends beyond the missing range. It must end at a position whose chain
 // value is known: the end of the segment, or the durable state.
-std::optional<LogMark> LogRepair::clipped(const LogMark& hole) const {
+std::optional<LogPosition> LogRepair::clipped(const LogPosition& hole) const {
   CHECK(wanted_.has_value());
   if (!wanted_->end) return std::nullopt;
-  LogMark to = hole;
-  if (anew_ && wanted_->end->index == anew_->id.index) {
-    if (to.id.index > anew_->id.index) to = *anew_;
+  LogPosition to = hole;
+  if (rebuild_target_ && wanted_->end->index == rebuild_target_->id.index) {
+    if (to.id.index > rebuild_target_->id.index) to = *rebuild_target_;
   } else if (to.id.index > wanted_->end->index) {
     const SegmentRecord& record = segment().record;
     if (record.sealed && record.after.id.index < to.id.index) to = record.after;
-    if (evidence_.mark && evidence_.mark->id.index < to.id.index) to = *evidence_.mark;
+    if (evidence_.position && evidence_.position->id.index < to.id.index) to = *evidence_.position;
     if (to.id.index < wanted_->end->index) return std::nullopt;
   }
   if (to.id.index > contained()) return std::nullopt;
   return to;
 }
 
-bool LogRepair::continues(const LogMark& at, const Entry& entry) const {
+bool LogRepair::continues(const LogPosition& at, const Entry& entry) const {
   const EntryHeader& header = entry.header;
   return header.group == options_.incarnation && header.index == at.id.index.next() &&
          header.term >= at.id.term && header.append_time > at.append_time &&
@@ -263,11 +264,11 @@ bool LogRepair::continues(const LogMark& at, const Entry& entry) const {
          payload_intact(header, entry.payload.bytes());
 }
 
-Result<LogRepair::Added> LogRepair::add(std::span<const KeptItem> items) {
+Result<LogRepair::Added> LogRepair::add(std::span<const RetainedItem> items) {
   CHECK(wanted_.has_value());
-  std::vector<KeptItem> taken;
-  LogMark at = stage_->mark();
-  for (const KeptItem& item : items) {
+  std::vector<RetainedItem> taken;
+  LogPosition at = stage_->position();
+  for (const RetainedItem& item : items) {
     if (wanted_->end && at.id.index >= wanted_->end->index) break;
     if (item.skip_to) {
       const bool forward = item.skip_to->id.index > at.id.index &&
@@ -280,7 +281,7 @@ Result<LogRepair::Added> LogRepair::add(std::span<const KeptItem> items) {
       taken.push_back({.skip_to = hole, .entry = {}});
     } else {
       if (!continues(at, item.entry)) return Added::kForeign;
-      at = mark_after(item.entry.header);
+      at = position_after(item.entry.header);
       taken.push_back(item);
     }
     if (wanted_->end && at.id.index == wanted_->end->index && at.chain != wanted_->end->chain) {
@@ -295,7 +296,7 @@ void LogRepair::end_here() { ended_ = !segment().record.sealed; }
 
 Result<SegmentRecord> LogRepair::make_active() {
   const SegmentRecord record{
-      .id = take_number(), .before = stage_->mark(), .file_bytes = options_.segment_bytes_min};
+      .id = take_number(), .before = stage_->position(), .file_bytes = options_.segment_bytes_min};
   TRY_ASSIGN(file, directory_.open(segment_file_name(record.id), OpenMode::kCreate));
   AlignedBuffer bytes(record.file_bytes);
   const AlignedBuffer header = encode_segment_header({.group = options_.group,
@@ -309,8 +310,8 @@ Result<SegmentRecord> LogRepair::make_active() {
 }
 
 Result<void> LogRepair::replace_segments(std::size_t from) {
-  const auto& surveyed = survey_->segments();
-  const SegmentId first = surveyed[from].record.id;
+  const auto& scanned = corruption_map_->segments();
+  const SegmentId first = scanned[from].record.id;
   const SegmentId last = segment().record.id;
   TRY(stage_->finish());
   std::vector<SegmentRecord> made = stage_->records();
@@ -326,8 +327,8 @@ Result<void> LogRepair::replace_segments(std::size_t from) {
     const auto end = std::ranges::find(manifest.segments, last, &SegmentRecord::id);
     CHECK(begin <= end);
     CHECK(end != manifest.segments.end());
-    const auto place = manifest.segments.erase(begin, std::next(end));
-    manifest.segments.insert(place, made.begin(), made.end());
+    const auto insert_at = manifest.segments.erase(begin, std::next(end));
+    manifest.segments.insert(insert_at, made.begin(), made.end());
     manifest.next_segment = std::max(manifest.next_segment, next_number_);
   });
   if (!switched) {
@@ -337,8 +338,8 @@ Result<void> LogRepair::replace_segments(std::size_t from) {
   // If the removal fails, the next start removes the file as debris.
   for (std::size_t at = from; at <= segment_at_; ++at) {
     // Others are still given what is sound in it.
-    if (surveyed[at].segment && !surveyed[at].segment->hold_open()) continue;
-    (void)directory_.remove(segment_file_name(surveyed[at].record.id));
+    if (scanned[at].segment && !scanned[at].segment->hold_open()) continue;
+    (void)directory_.remove(segment_file_name(scanned[at].record.id));
   }
   return {};
 }

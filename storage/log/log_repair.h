@@ -21,10 +21,10 @@
 // durable state does not contain go into another segment.
 //
 // If no member has the missing entries any more, the log is rebuilt up to a state of the group that
-// another member sent (begin_anew). That state contains everything that was committed until then.
-// All entries and holes up to it are added from the beginning. Entries of this log after it are
-// kept if they continue it. One edit of the manifest replaces all segments. The caller holds the
-// state and installs it once the log is complete (storage/node/snapshot_file_transfer.h).
+// another member sent (begin_rebuild). That state contains everything that was committed until
+// then. All entries and holes up to it are added from the beginning. Entries of this log after it
+// are kept if they continue it. One edit of the manifest replaces all segments. The caller holds
+// the state and installs it once the log is complete (storage/node/snapshot_file_transfer.h).
 //
 // Used while the log is not open; any thread, one call at a time. After an error, begin a new
 // repair: segments that are already replaced stay.
@@ -49,7 +49,7 @@ namespace lignum::storage {
 
 // The entries to add next.
 struct MissingRange {
-  LogMark after;
+  LogPosition after;
   // Last index of the range, and the group chain after it. Empty if it is unknown how far the log
   // reached.
   struct End {
@@ -61,7 +61,7 @@ struct MissingRange {
 
 class LogRepair {
  public:
-  // Surveys the log. `directory` must outlive the repair. kCorrupt or kIo as LogSurvey::make().
+  // Surveys the log. `directory` must outlive the repair. kCorrupt or kIo as CorruptionMap::make().
   [[nodiscard]] static Result<std::unique_ptr<LogRepair>> begin(Directory& directory,
                                                                 const SegmentedLogOptions& options,
                                                                 const LogEvidence& evidence);
@@ -69,7 +69,9 @@ class LogRepair {
   LogRepair(const LogRepair&) = delete;
   LogRepair& operator=(const LogRepair&) = delete;
 
-  [[nodiscard]] const std::shared_ptr<const LogSurvey>& survey() const { return survey_; }
+  [[nodiscard]] const std::shared_ptr<const CorruptionMap>& corruption_map() const {
+    return corruption_map_;
+  }
 
   // Continues the repair until entries are missing, and returns their range. Returns nothing when
   // the log is complete. kNoSpace or kIo; kCorrupt if the added entries do not lead to the sound
@@ -82,12 +84,12 @@ class LogRepair {
   };
   // Adds items that follow the start of the wanted range. Any number may be given; those after its
   // end are ignored. kNoSpace or kIo. Call advance() next.
-  [[nodiscard]] Result<Added> add(std::span<const KeptItem> items);
-  // True from begin_anew() until the new log has replaced the old one.
-  [[nodiscard]] bool making_anew() const { return anew_.has_value(); }
+  [[nodiscard]] Result<Added> add(std::span<const RetainedItem> items);
+  // True from begin_rebuild() until the new log has replaced the old one.
+  [[nodiscard]] bool is_rebuilding() const { return rebuild_target_.has_value(); }
   // Starts to rebuild the log up to `state`. kCorrupt or kIo as begin(); kNoSpace if the new log
   // does not fit beside the old one. Call advance() next.
-  [[nodiscard]] Result<void> begin_anew(const LogMark& state);
+  [[nodiscard]] Result<void> begin_rebuild(const LogPosition& state);
   // Ends the log after the last entry added. Call this only if a leader has confirmed that no
   // committed entry follows.
   void end_here();
@@ -100,47 +102,50 @@ class LogRepair {
 
  private:
   LogRepair(Directory& directory, const SegmentedLogOptions& options, const LogEvidence& evidence,
-            std::unique_ptr<ManifestFile> manifest, std::shared_ptr<const LogSurvey> survey);
+            std::unique_ptr<ManifestFile> manifest,
+            std::shared_ptr<const CorruptionMap> corruption_map);
 
-  [[nodiscard]] const SurveyedSegment& segment() const { return survey_->segments()[segment_at_]; }
-  void begin_stage(const LogMark& after);
-  Result<std::optional<MissingRange>> advance_anew();
+  [[nodiscard]] const ScannedSegment& segment() const {
+    return corruption_map_->segments()[segment_at_];
+  }
+  void begin_stage(const LogPosition& after);
+  Result<std::optional<MissingRange>> advance_rebuild();
   // True if this log's entries after the state have another history. They were never committed.
-  [[nodiscard]] bool parts_from_state() const;
+  [[nodiscard]] bool diverges_from_state() const;
   // Last entry that a durable state contains.
   [[nodiscard]] Index contained() const;
   // Copies sound frames. Returns the range that is missing before the next one.
   Result<std::optional<MissingRange>> copy_frames();
-  Result<void> copy(const SoundFrame& frame);
-  Result<void> put(std::span<const KeptItem> items);
-  Result<void> put_run(std::span<const KeptItem> items);
+  Result<void> copy(const IntactFrame& frame);
+  Result<void> put(std::span<const RetainedItem> items);
+  Result<void> put_run(std::span<const RetainedItem> items);
   // Returns the range that is missing after the last sound frame.
   [[nodiscard]] Result<std::optional<MissingRange>> missing_at_end() const;
   // Replaces the segments [from, segment_at_] of the survey by the staged ones.
   Result<void> replace_segments(std::size_t from);
   Result<SegmentRecord> make_active();
   // Returns the part of a hole that can be accepted, or nothing.
-  [[nodiscard]] std::optional<LogMark> clipped(const LogMark& hole) const;
-  [[nodiscard]] bool continues(const LogMark& at, const Entry& entry) const;
-  [[nodiscard]] Result<void> check_room() const;
+  [[nodiscard]] std::optional<LogPosition> clipped(const LogPosition& hole) const;
+  [[nodiscard]] bool continues(const LogPosition& at, const Entry& entry) const;
+  [[nodiscard]] Result<void> check_space() const;
   [[nodiscard]] SegmentId take_number();
 
   Directory& directory_;
   const SegmentedLogOptions options_;
   const LogEvidence evidence_;
   std::unique_ptr<ManifestFile> manifest_;
-  std::shared_ptr<const LogSurvey> survey_;
+  std::shared_ptr<const CorruptionMap> corruption_map_;
   SegmentId next_number_;
 
   std::size_t segment_at_ = 0;
   // The replacement of segment(), if that is damaged.
-  std::unique_ptr<LogStage> stage_;
+  std::unique_ptr<StagedLog> stage_;
   std::size_t frame_at_ = 0;
   std::optional<MissingRange> wanted_;
   // Set while the log is rebuilt up to this state.
-  std::optional<LogMark> anew_;
-  // The last state that was passed to begin_anew().
-  std::optional<LogMark> state_;
+  std::optional<LogPosition> rebuild_target_;
+  // The last state that was passed to begin_rebuild().
+  std::optional<LogPosition> state_;
   bool ended_ = false;
   bool disk_failed_ = false;
 };

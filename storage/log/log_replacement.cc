@@ -31,7 +31,7 @@ namespace {
 
 // Where a segment is cut so that it ends with an entry it holds.
 struct Cut {
-  LogMark mark;
+  LogPosition position;
   std::uint64_t frames_end = 0;
   // Of a sealed segment: its shorter self.
   std::shared_ptr<SegmentIndex> index{};
@@ -49,11 +49,11 @@ Result<Cut> cut_point(const Segment& segment, const SegmentIndex& index, Index l
   const auto gone = first_above(index, last_kept);
   CHECK(gone != index.entries().begin());
   CHECK(gone != index.entries().end());
-  const IndexEntry& kept = *std::prev(gone);
-  CHECK(kept.index == last_kept);
-  const Location place{.position = kept.position, .bytes = kept.bytes};
-  TRY_ASSIGN(entry, segment.read_sound({&place, 1}, 1));
-  return Cut{.mark = mark_after(entry.front().header), .frames_end = gone->position};
+  const IndexEntry& retained = *std::prev(gone);
+  CHECK(retained.index == last_kept);
+  const Location location{.position = retained.position, .bytes = retained.bytes};
+  TRY_ASSIGN(entry, segment.read_intact({&location, 1}, 1));
+  return Cut{.position = position_after(entry.front().header), .frames_end = gone->position};
 }
 
 Result<Cut> sealed_cut_point(FooterCache& footers, const SegmentPtr& segment, Index last_kept) {
@@ -68,7 +68,7 @@ Result<Cut> sealed_cut_point(FooterCache& footers, const SegmentPtr& segment, In
 
 SegmentPtr shortened(const Segment& sealed, Cut cut, Directory& directory) {
   SegmentRecord record = sealed.record();
-  record.after = cut.mark;
+  record.after = cut.position;
   record.frames_end = cut.frames_end;
   record.cut = true;
   auto shorter = std::make_shared<Segment>(sealed.owner(), record, directory);
@@ -85,7 +85,7 @@ bool stays(const SegmentRecord& record, Index after) {
 class Restore final : public FlushJob {
  public:
   Restore(Directory& directory, std::shared_ptr<ManifestFile> manifest,
-          std::unique_ptr<LogStage> staged)
+          std::unique_ptr<StagedLog> staged)
       : directory_(directory), manifest_(std::move(manifest)), stage(std::move(staged)) {}
 
   Result<void> run() override {
@@ -130,7 +130,7 @@ class Restore final : public FlushJob {
   std::shared_ptr<ManifestFile> manifest_;
 
  public:
-  std::unique_ptr<LogStage> stage;
+  std::unique_ptr<StagedLog> stage;
   SegmentHeader header;
   SegmentRecord active;
   std::uint64_t truncation = 0;
@@ -143,9 +143,9 @@ class Restore final : public FlushJob {
 }  // namespace
 
 Result<void> SegmentedLog::truncate_after(Index last_kept) {
-  CHECK(last_kept <= contents_.mark.id.index);
-  if (last_kept == contents_.mark.id.index) return {};
-  CHECK(flushes_out_ == 0);
+  CHECK(last_kept <= contents_.position.id.index);
+  if (last_kept == contents_.position.id.index) return {};
+  CHECK(flushes_in_flight_ == 0);
   CHECK(staged_ == nullptr);
   CHECK(!writer_->dirty());
   CHECK(last_kept.next() >= first_index());
@@ -172,15 +172,15 @@ Result<void> SegmentedLog::truncate_after(Index last_kept) {
   std::vector<SegmentPtr> removed;
   if (in_active) {
     contents_.active_index.truncate_after(last_kept);
-    contents_.mark = point.mark;
+    contents_.position = point.position;
     cut = seal_active(point.frames_end);
   } else {
-    const LogMark end = (*gone)->record().before;
+    const LogPosition end = (*gone)->record().before;
     removed.assign(gone, contents_.segments.end());
     for (const SegmentPtr& segment : removed) dropped.push_back(segment->id());
     contents_.segments.erase(gone, contents_.segments.end());
     contents_.active_index = {};
-    contents_.mark = in_sealed ? point.mark : end;
+    contents_.position = in_sealed ? point.position : end;
     if (in_sealed) {
       contents_.segments.back() =
           shortened(*contents_.active(), std::move(point), files_.directory);
@@ -201,9 +201,9 @@ Result<void> SegmentedLog::truncate_after(Index last_kept) {
   return {};
 }
 
-std::unique_ptr<LogStage> SegmentedLog::begin_stage(const LogMark& after) {
-  return std::make_unique<LogStage>(
-      LogStage::Parts{.directory = files_.directory,
+std::unique_ptr<StagedLog> SegmentedLog::begin_stage(const LogPosition& after) {
+  return std::make_unique<StagedLog>(
+      StagedLog::Deps{.directory = files_.directory,
                       .group = files_.options.group,
                       .incarnation = files_.options.incarnation,
                       .node = files_.options.node,
@@ -211,12 +211,12 @@ std::unique_ptr<LogStage> SegmentedLog::begin_stage(const LogMark& after) {
       after);
 }
 
-void SegmentedLog::extend(LogStage& stage) {
-  if (stage.needs_segment()) stage.give_segment(spares_.take_id());
+void SegmentedLog::extend(StagedLog& stage) {
+  if (stage.needs_segment()) stage.assign_segment(spares_.take_id());
 }
 
-std::unique_ptr<FlushJob> SegmentedLog::take_restore(std::unique_ptr<LogStage> stage) {
-  CHECK(flushes_out_ == 0);
+std::unique_ptr<FlushJob> SegmentedLog::take_restore(std::unique_ptr<StagedLog> stage) {
+  CHECK(flushes_in_flight_ == 0);
   CHECK(staged_ == nullptr);
   CHECK(!writer_->dirty());
   CHECK(!cleaner_.busy());
@@ -226,18 +226,19 @@ std::unique_ptr<FlushJob> SegmentedLog::take_restore(std::unique_ptr<LogStage> s
                  .incarnation = files_.options.incarnation,
                  .segment = number,
                  .node = files_.options.node};
-  job->active = {
-      .id = number, .before = job->stage->mark(), .file_bytes = files_.options.segment_bytes_min};
+  job->active = {.id = number,
+                 .before = job->stage->position(),
+                 .file_bytes = files_.options.segment_bytes_min};
   job->truncation = truncation_ + 1;
   job->next_segment = spares_.next_id();
-  ++flushes_out_;
+  ++flushes_in_flight_;
   spares_.on_flush_taken();
   return job;
 }
 
 void SegmentedLog::complete_restore(std::unique_ptr<FlushJob> job) {
-  CHECK(flushes_out_ == 1);
-  --flushes_out_;
+  CHECK(flushes_in_flight_ == 1);
+  --flushes_in_flight_;
   auto& restore = dynamic_cast<Restore&>(*job);
   const auto dropped =
       std::ranges::partition_point(contents_.segments, [&](const SegmentPtr& segment) {
@@ -252,8 +253,8 @@ void SegmentedLog::complete_restore(std::unique_ptr<FlushJob> job) {
   contents_.active_index = {};
   contents_.cache.clear();
   truncation_ = restore.truncation;
-  contents_.mark = restore.stage->mark();
-  contents_.durable = contents_.mark.id.index;
+  contents_.position = restore.stage->position();
+  contents_.durable = contents_.position.id.index;
   spares_.on_flushed(demand());
 }
 

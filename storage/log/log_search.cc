@@ -29,11 +29,11 @@ namespace lignum::storage {
 namespace {
 
 // Batches are gathered up to this size, and read at once.
-constexpr std::size_t kGatheredBytes = std::size_t{1} << 20;
+constexpr std::size_t kBatchedReadBytes = std::size_t{1} << 20;
 // What a batch costs that is not read: its place in the footer, and the decision.
 constexpr std::size_t kPassedBatchBytes = 128;
 // What it costs to open a finder.
-constexpr std::size_t kOpenedFinderBytes = std::size_t{8} << 10;
+constexpr std::size_t kOpenedSearchIndexBytes = std::size_t{8} << 10;
 // Limits for what the lane copies into one plan.
 constexpr std::size_t kPlannedSegmentsMax = 1024;
 constexpr std::size_t kPlannedBatchesMax = 32'768;
@@ -42,18 +42,19 @@ constexpr std::size_t kPlannedBatchesMax = 32'768;
 struct SearchedSegment {
   SegmentPtr segment;
   // The key of its finder on the disk, if it has one. Otherwise those in memory.
-  std::optional<Hash128> finder;
-  std::vector<Payload> fresh_finders;
+  std::optional<Hash128> search_index;
+  std::vector<Payload> in_memory_indexes;
   // Only of the active segment: the batches to search. Others have them in their footers.
   std::optional<std::vector<ShardEntry>> batches;
 };
 
 SearchedSegment searched_of(const SegmentPtr& segment) {
-  SearchedSegment searched{.segment = segment, .finder = {}, .fresh_finders = {}, .batches = {}};
-  if (segment->has_finder()) {
-    searched.finder = finder_key(*segment);
+  SearchedSegment searched{
+      .segment = segment, .search_index = {}, .in_memory_indexes = {}, .batches = {}};
+  if (segment->has_search_index()) {
+    searched.search_index = search_index_key(*segment);
   } else {
-    searched.fresh_finders = segment->extras().fresh_finders;
+    searched.in_memory_indexes = segment->extras().in_memory_indexes;
   }
   return searched;
 }
@@ -61,8 +62,8 @@ SearchedSegment searched_of(const SegmentPtr& segment) {
 // One search. Methods that return a bool return false if it has to end.
 class ShardSearch {
  public:
-  ShardSearch(const ShardReadOptions& options, BatchJudge& judge)
-      : options_(options), judge_(judge), next_(options.from) {}
+  ShardSearch(const ShardReadOptions& options, BatchCollector& collector)
+      : options_(options), collector_(collector), next_(options.from) {}
 
   [[nodiscard]] SearchResult take() { return std::move(result_); }
 
@@ -70,7 +71,7 @@ class ShardSearch {
     const EntryHeader& header = entry.header;
     if (header.base_offset > next_) return false;
     next_ = header.base_offset + header.record_count;
-    if ((header.level_mask & options_.level_mask) != 0) return look(std::move(entry));
+    if ((header.level_mask & options_.level_mask) != 0) return collect(std::move(entry));
     result_.last = {.end = next_, .append_time = header.append_time};
     return true;
   }
@@ -81,69 +82,69 @@ class ShardSearch {
     shard_ = shard;
     index_.reset();
     file_.reset();
-    if (searched.finder) {
-      auto file = searched.segment->open_finder();
-      if (file && !use(Finder(std::move(*file), *searched.finder, shard))) return false;
-      if (!file && !is_shortage(file.error())) searched.segment->lose_finder();
+    if (searched.search_index) {
+      auto file = searched.segment->open_search_index();
+      if (file && !use(SearchIndex(std::move(*file), *searched.search_index, shard))) return false;
+      if (!file && !is_shortage(file.error())) searched.segment->lose_search_index();
     }
-    for (const Payload& fresh : searched.fresh_finders) {
-      if (!use(Finder(fresh, kFreshFinderKey, shard))) return false;
+    for (const Payload& in_memory : searched.in_memory_indexes) {
+      if (!use(SearchIndex(in_memory, kInMemoryIndexKey, shard))) return false;
     }
     const Offset end = searched.batches ? options_.below : searched.segment->shards().at(shard).end;
     return walk(end, nullptr);
   }
 
  private:
-  [[nodiscard]] bool has_room() const {
+  [[nodiscard]] bool has_capacity() const {
     const std::size_t most = result_.wanted.empty() ? kSearchBytesMax : options_.bytes_max;
     const bool few = result_.wanted.size() < kSearchBatchesMax;
     // Every search gets somewhere.
-    return !result_.last || (work_ < most && few && !judge_.full());
+    return !result_.last || (work_ < most && few && !collector_.full());
   }
 
-  bool use(Finder finder) {
-    const std::optional<FinderSummary>& summary = finder.summary();
-    bool goes_on = true;
+  bool use(SearchIndex search_index) {
+    const std::optional<SearchIndexSummary>& summary = search_index.summary();
+    bool continues = true;
     if (summary && summary->first <= next_ && next_ < summary->end) {
-      const bool matters = judge_.begin(finder);
+      const bool matters = collector_.begin(search_index);
       if (!summary->whole || summary->end > options_.below ||
-          (matters && !tally_at_once(finder, *summary))) {
-        goes_on = walk(summary->end, &finder);
+          (matters && !count_immediately(search_index, *summary))) {
+        continues = walk(summary->end, &search_index);
       } else {
         next_ = summary->end;
         result_.last = {.end = next_, .append_time = summary->last_append};
       }
-      judge_.end();
+      collector_.end();
     }
-    if (finder.damaged()) searched_->segment->lose_finder();
-    work_ += kOpenedFinderBytes + finder.work();
-    return goes_on && has_room();
+    if (search_index.corrupt()) searched_->segment->lose_search_index();
+    work_ += kOpenedSearchIndexBytes + search_index.work();
+    return continues && has_capacity();
   }
 
   // With small batches, or many shards, the footer is far larger than the columns of one shard. It
   // is not needed if the judge can tally all of them as one batch. Returns false if nothing was
   // done.
-  bool tally_at_once(Finder& finder, const FinderSummary& summary) {
+  bool count_immediately(SearchIndex& search_index, const SearchIndexSummary& summary) {
     constexpr std::uint64_t kFooterBytesPerRecord = 16;
     const Segment& segment = *searched_->segment;
     const std::uint64_t records = summary.end - summary.first;
-    if (!searched_->finder || next_ != summary.first ||
+    if (!searched_->search_index || next_ != summary.first ||
         segment.record().footer_bytes < kFooterBytesPerRecord * records ||
-        finder.batches().empty()) {
+        search_index.batches().empty()) {
       return false;
     }
-    const FinderBatch all{.base = summary.first,
-                          .count = static_cast<std::uint32_t>(records),
-                          .block = finder.blocks(),
-                          .earliest = summary.earliest,
-                          .latest = summary.latest};
+    const SearchIndexBatch all{.base = summary.first,
+                               .count = static_cast<std::uint32_t>(records),
+                               .block = search_index.blocks(),
+                               .earliest = summary.earliest,
+                               .latest = summary.latest};
     // The judge may want only some append times.
     for (const TimeUs time : {segment.shards().at(shard_).first_time, summary.last_append}) {
       const ShardEntry batch{
           .base = all.base, .count = all.count, .level_mask = summary.levels, .append_time = time};
-      if (judge_.need(batch, all) != BatchJudge::Need::kTally) return false;
+      if (collector_.need(batch, all) != BatchCollector::Need::kIndexOnly) return false;
     }
-    judge_.tally();
+    collector_.collect_from_index();
     return true;
   }
 
@@ -161,11 +162,12 @@ class ShardSearch {
   }
 
   // Goes through the batches from next_ to `end`.
-  bool walk(Offset end, Finder* finder) {
+  bool walk(Offset end, SearchIndex* search_index) {
     end = std::min(end, options_.below);
     if (next_ >= end) return true;
     const std::span<const ShardEntry> all = batches();
-    const auto described = finder == nullptr ? std::span<const FinderBatch>() : finder->batches();
+    const auto described =
+        search_index == nullptr ? std::span<const SearchIndexBatch>() : search_index->batches();
     auto at = std::ranges::partition_point(
         all, [this](const ShardEntry& batch) { return batch.base + batch.count <= next_; });
     auto seen = described.begin();
@@ -173,30 +175,30 @@ class ShardSearch {
       while (seen != described.end() && seen->base < at->base) ++seen;
       const bool known =
           seen != described.end() && seen->base == at->base && seen->count == at->count;
-      BatchJudge::Need need = BatchJudge::Need::kNothing;
+      BatchCollector::Need need = BatchCollector::Need::kNothing;
       if ((at->level_mask & options_.level_mask) != 0) {
-        need = known ? judge_.need(*at, *seen) : BatchJudge::Need::kRecords;
+        need = known ? collector_.need(*at, *seen) : BatchCollector::Need::kRecords;
       }
       if (!serve(*at, need)) return false;
     }
     return read_gathered() && next_ >= end;
   }
 
-  bool serve(const ShardEntry& batch, BatchJudge::Need need) {
+  bool serve(const ShardEntry& batch, BatchCollector::Need need) {
     next_ = batch.base + batch.count;
-    if (need == BatchJudge::Need::kRecords) {
+    if (need == BatchCollector::Need::kRecords) {
       gathered_.push_back({.position = batch.position, .bytes = batch.bytes});
       gathered_bytes_ += batch.bytes;
-      return gathered_bytes_ < std::min(kGatheredBytes, options_.bytes_max) || read_gathered();
+      return gathered_bytes_ < std::min(kBatchedReadBytes, options_.bytes_max) || read_gathered();
     }
-    if (need == BatchJudge::Need::kTally) {
+    if (need == BatchCollector::Need::kIndexOnly) {
       if (!read_gathered()) return false;
-      judge_.tally();
+      collector_.collect_from_index();
     }
     work_ += kPassedBatchBytes;
     (gathered_.empty() ? result_.last : after_gathered_) = {.end = next_,
                                                             .append_time = batch.append_time};
-    return !gathered_.empty() || has_room();
+    return !gathered_.empty() || has_capacity();
   }
 
   bool read_gathered() {
@@ -206,7 +208,7 @@ class ShardSearch {
     if (file_ == nullptr) return false;
     Segment::Reading reading = segment.read(*file_, gathered_, gathered_bytes_);
     for (Entry& entry : reading.entries) {
-      if (!look(std::move(entry))) return false;
+      if (!collect(std::move(entry))) return false;
     }
     if (reading.entries.size() < gathered_.size()) return false;
     if (after_gathered_ && after_gathered_->end == next_) result_.last = after_gathered_;
@@ -215,18 +217,18 @@ class ShardSearch {
     return true;
   }
 
-  bool look(Entry entry) {
+  bool collect(Entry entry) {
     const EntryHeader& header = entry.header;
-    const BatchJudge::Verdict verdict = judge_.look(entry);
+    const BatchCollector::Verdict verdict = collector_.collect(entry);
     work_ += kPassedBatchBytes + std::max(verdict.bytes, entry.payload.size());
     result_.last = {.end = header.base_offset + header.record_count,
                     .append_time = header.append_time};
     if (verdict.wanted) result_.wanted.push_back(std::move(entry));
-    return has_room();
+    return has_capacity();
   }
 
   const ShardReadOptions options_;
-  BatchJudge& judge_;
+  BatchCollector& collector_;
   SearchResult result_;
   // The first offset that is not decided. Batches before it may still wait in gathered_.
   Offset next_;
@@ -246,27 +248,28 @@ class ShardSearch {
 
 }  // namespace
 
-Hash128 finder_key(const Segment& segment) {
+Hash128 search_index_key(const Segment& segment) {
   const SegmentRecord& record = segment.record();
-  const std::array<std::uint64_t, 7> facts = {
+  const std::array<std::uint64_t, 7> traits = {
       segment.owner().group.value(), segment.id().value(),   record.before.chain.low,
       record.before.chain.high,      record.after.chain.low, record.after.chain.high,
       segment.entry_bytes()};
-  std::array<std::byte, sizeof facts> bytes{};
-  for (std::size_t i = 0; i < facts.size(); ++i) store_le<std::uint64_t>(bytes, 8 * i, facts.at(i));
+  std::array<std::byte, sizeof traits> bytes{};
+  for (std::size_t i = 0; i < traits.size(); ++i)
+    store_le<std::uint64_t>(bytes, 8 * i, traits.at(i));
   return group_chain(bytes);
 }
 
 SearchPlan LogContents::search_shard(ShardKey shard, const ShardReadOptions& options,
-                                     std::shared_ptr<BatchJudge> judge) const {
+                                     std::shared_ptr<BatchCollector> collector) const {
   ShardReadOptions all_levels = options;
   all_levels.level_mask = kLevelMaskAll;
   auto cached = cache.read(shard, all_levels);
   // To ask a finder is faster than to look at records, even in memory.
-  if (cached &&
-      (cached->empty() || cached->front().header.index > active()->extras().fresh_until)) {
-    return [entries = std::move(*cached), options, judge = std::move(judge)]() mutable {
-      return search_entries(std::move(entries), options, *judge);
+  if (cached && (cached->empty() ||
+                 cached->front().header.index > active()->extras().in_memory_indexed_until)) {
+    return [entries = std::move(*cached), options, collector = std::move(collector)]() mutable {
+      return search_entries(std::move(entries), options, *collector);
     };
   }
   std::vector<SearchedSegment> searched;
@@ -288,8 +291,8 @@ SearchPlan LogContents::search_shard(ShardKey shard, const ShardReadOptions& opt
     searched.back().batches.emplace(from, from + count);
   }
   return [searched = std::move(searched), footers = footers, shard, options,
-          judge = std::move(judge)] {
-    ShardSearch search(options, *judge);
+          collector = std::move(collector)] {
+    ShardSearch search(options, *collector);
     for (const SearchedSegment& segment : searched) {
       if (!search.add(segment, *footers, shard)) break;
     }
@@ -298,8 +301,8 @@ SearchPlan LogContents::search_shard(ShardKey shard, const ShardReadOptions& opt
 }
 
 SearchResult search_entries(std::vector<Entry> entries, const ShardReadOptions& options,
-                            BatchJudge& judge) {
-  ShardSearch search(options, judge);
+                            BatchCollector& collector) {
+  ShardSearch search(options, collector);
   for (Entry& entry : entries) {
     if (!search.add(std::move(entry))) break;
   }

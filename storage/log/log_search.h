@@ -23,25 +23,25 @@ namespace lignum::storage {
 //
 // Every batch up to SearchResult::last is either left out because nothing was needed of it, or goes
 // to exactly one of tally() and look(). No later batch does. So a judge may count.
-class BatchJudge {
+class BatchCollector {
  public:
-  virtual ~BatchJudge() = default;
+  virtual ~BatchCollector() = default;
 
   // The next batches are described by `finder`, which has a summary. Returns false if nothing is
   // needed of any batch that it has seen.
-  virtual bool begin(Finder& finder) = 0;
+  virtual bool begin(SearchIndex& search_index) = 0;
   // The finder is about to be destroyed.
   virtual void end() = 0;
 
   enum class Need : std::uint8_t {
     kNothing,
-    kTally,    // what the finder has is enough
-    kRecords,  // it has to be read
+    kIndexOnly,  // what the finder has is enough
+    kRecords,    // it has to be read
   };
   // Changes no result.
-  [[nodiscard]] virtual Need need(const ShardEntry& batch, const FinderBatch& described) = 0;
-  // For the batch of the last need(), which was kTally.
-  virtual void tally() {}
+  [[nodiscard]] virtual Need need(const ShardEntry& batch, const SearchIndexBatch& described) = 0;
+  // For the batch of the last need(), which was kIndexOnly.
+  virtual void collect_from_index() {}
 
   struct Verdict {
     // The batch is returned.
@@ -49,7 +49,7 @@ class BatchJudge {
     // How many bytes had to be looked at.
     std::size_t bytes = 0;
   };
-  [[nodiscard]] virtual Verdict look(const Entry& batch) = 0;
+  [[nodiscard]] virtual Verdict collect(const Entry& batch) = 0;
   // The search should end here.
   [[nodiscard]] virtual bool full() const { return false; }
 };
@@ -62,12 +62,13 @@ inline constexpr std::size_t kSearchBytesMax = std::size_t{32} << 20;
 inline constexpr std::size_t kSearchBatchesMax = 4096;
 
 // The key of the finders that are in memory only.
-inline constexpr Hash128 kFreshFinderKey{};
+inline constexpr Hash128 kInMemoryIndexKey{};
 // The key of a sealed segment's finder. It changes with any of its entries.
-[[nodiscard]] Hash128 finder_key(const Segment& segment);
+[[nodiscard]] Hash128 search_index_key(const Segment& segment);
 
 // Searches batches that are in memory: all those of one shard from options.from on.
 [[nodiscard]] SearchResult search_entries(std::vector<Entry> entries,
-                                          const ShardReadOptions& options, BatchJudge& judge);
+                                          const ShardReadOptions& options,
+                                          BatchCollector& collector);
 
 }  // namespace lignum::storage

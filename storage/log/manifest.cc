@@ -34,8 +34,8 @@ namespace {
 constexpr std::size_t kCopyHeaderBytes = 16;
 constexpr std::size_t kCrcFrom = 8;
 constexpr std::size_t kBodyFixedBytes = 40;
-constexpr std::size_t kMarkBytes = 40;
-constexpr std::size_t kRecordBytes = 48 + 2 * kMarkBytes;
+constexpr std::size_t kLogPositionBytes = 40;
+constexpr std::size_t kRecordBytes = 48 + 2 * kLogPositionBytes;
 constexpr std::uint64_t kSealedFlag = 1;
 constexpr std::uint64_t kHolesFlag = 2;
 constexpr std::uint64_t kCutFlag = 4;
@@ -49,12 +49,12 @@ class Put {
     store_le<std::uint64_t>(out_, at_, value);
     at_ += sizeof(value);
   }
-  void mark(const LogMark& mark) {
-    u64(mark.id.term.value());
-    u64(mark.id.index.value());
-    u64(mark.chain.low);
-    u64(mark.chain.high);
-    u64(static_cast<std::uint64_t>(mark.append_time));
+  void position(const LogPosition& position) {
+    u64(position.id.term.value());
+    u64(position.id.index.value());
+    u64(position.chain.low);
+    u64(position.chain.high);
+    u64(static_cast<std::uint64_t>(position.append_time));
   }
 
  private:
@@ -71,14 +71,14 @@ class Get {
     at_ += sizeof(value);
     return value;
   }
-  LogMark mark() {
-    LogMark mark;
-    mark.id.term = Term(u64());
-    mark.id.index = Index(u64());
-    mark.chain.low = u64();
-    mark.chain.high = u64();
-    mark.append_time = static_cast<TimeUs>(u64());
-    return mark;
+  LogPosition position() {
+    LogPosition position;
+    position.id.term = Term(u64());
+    position.id.index = Index(u64());
+    position.chain.low = u64();
+    position.chain.high = u64();
+    position.append_time = static_cast<TimeUs>(u64());
+    return position;
   }
 
  private:
@@ -108,11 +108,11 @@ AlignedBuffer encode(const Manifest& manifest) {
   put.u64(manifest.segments.size());
   for (const SegmentRecord& record : manifest.segments) {
     put.u64(record.id.value());
-    put.mark(record.before);
+    put.position(record.before);
     put.u64(record.file_bytes);
     put.u64((record.sealed ? kSealedFlag : 0) | (record.holes ? kHolesFlag : 0) |
             (record.cut ? kCutFlag : 0));
-    put.mark(record.after);
+    put.position(record.after);
     put.u64(record.frames_end);
     put.u64(record.footer_at);
     put.u64(record.footer_bytes);
@@ -150,13 +150,13 @@ std::optional<DecodedCopy> decode(Bytes in) {
   for (std::uint64_t i = 0; i < count; ++i) {
     SegmentRecord record;
     record.id = SegmentId(get.u64());
-    record.before = get.mark();
+    record.before = get.position();
     record.file_bytes = get.u64();
     const std::uint64_t flags = get.u64();
     record.sealed = (flags & kSealedFlag) != 0;
     record.holes = (flags & kHolesFlag) != 0;
     record.cut = (flags & kCutFlag) != 0;
-    record.after = get.mark();
+    record.after = get.position();
     record.frames_end = get.u64();
     record.footer_at = get.u64();
     record.footer_bytes = get.u64();
@@ -178,21 +178,21 @@ std::string segment_file_name(SegmentId id) {
   return fmt::format("{:016x}{}", id.value(), kSegmentSuffix);
 }
 
-std::string finder_file_name(SegmentId id) {
-  return fmt::format("{:016x}{}", id.value(), kFinderSuffix);
+std::string search_index_file_name(SegmentId id) {
+  return fmt::format("{:016x}{}", id.value(), kSearchIndexSuffix);
 }
 
 std::string unfinished_file_name(SegmentId id) {
   return fmt::format("{:016x}{}", id.value(), kUnfinishedSuffix);
 }
 
-bool is_debris(const std::string& name, const Manifest& manifest) {
-  if (!name.ends_with(kSegmentSuffix) && !name.ends_with(kFinderSuffix)) {
+bool is_orphan_file(const std::string& name, const Manifest& manifest) {
+  if (!name.ends_with(kSegmentSuffix) && !name.ends_with(kSearchIndexSuffix)) {
     return name == kManifestSpareName || name.ends_with(kUnfinishedSuffix);
   }
   const SegmentId id(std::strtoull(name.c_str(), nullptr, 16));
   return std::ranges::find(manifest.segments, id, &SegmentRecord::id) == manifest.segments.end() ||
-         (name != segment_file_name(id) && name != finder_file_name(id));
+         (name != segment_file_name(id) && name != search_index_file_name(id));
 }
 
 Result<ManifestRead> read_manifest(Directory& directory) {
@@ -227,12 +227,12 @@ Result<ManifestFile::Loaded> ManifestFile::load(Directory& directory) {
   TRY_ASSIGN(found, read_manifest(directory));
   Loaded loaded{
       .file = std::unique_ptr<ManifestFile>(new ManifestFile(directory, std::move(found.manifest))),
-      .remark = std::nullopt};
+      .warning = std::nullopt};
   if (found.good.size() < 2) {
     const auto healed = loaded.file->edit([](Manifest&) {});
     // One copy is enough to open the log on a full disk. The next edit writes both.
     if (!healed && healed.error().code() != Errc::kNoSpace) return std::unexpected(healed.error());
-    loaded.remark = fmt::format(
+    loaded.warning = fmt::format(
         "{}/{}: one of two copies was damaged and {}", directory.path(), kManifestName,
         healed ? "has been rewritten" : "stays so until there is room for another file");
   }
@@ -279,7 +279,7 @@ Result<void> ManifestFile::prepare(std::size_t bytes) {
 
 Result<void> ManifestFile::store(const Manifest& manifest) {
   // The next start will look for the manifest at this path.
-  TRY(directory_.check_place());
+  TRY(directory_.check_path());
   const AlignedBuffer bytes = encode(manifest);
   std::unique_ptr<File> file = std::move(spare_);
   if (file == nullptr || spare_bytes_ < bytes.size()) {

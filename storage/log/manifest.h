@@ -30,7 +30,7 @@ inline constexpr const char* kManifestName = "manifest";
 struct SegmentRecord {
   SegmentId id;
   // The position in the log before the segment's first entry.
-  LogMark before;
+  LogPosition before;
   // The file must be at least this long.
   std::uint64_t file_bytes = 0;
   // The fields from here on are set only for sealed segments.
@@ -40,7 +40,7 @@ struct SegmentRecord {
   // The log was truncated to `after`. The file may still contain removed frames after frames_end,
   // and the footer may list them.
   bool cut = false;
-  LogMark after;
+  LogPosition after;
   std::uint64_t frames_end = 0;
   std::uint64_t footer_at = 0;
   std::uint64_t footer_bytes = 0;
@@ -59,14 +59,14 @@ struct Manifest {
 };
 
 inline constexpr std::string_view kSegmentSuffix = ".seg";
-inline constexpr std::string_view kFinderSuffix = ".find";
+inline constexpr std::string_view kSearchIndexSuffix = ".find";
 // Of a finder or a packed segment that is being written.
 inline constexpr std::string_view kUnfinishedSuffix = ".part";
 [[nodiscard]] std::string segment_file_name(SegmentId id);
-[[nodiscard]] std::string finder_file_name(SegmentId id);
+[[nodiscard]] std::string search_index_file_name(SegmentId id);
 [[nodiscard]] std::string unfinished_file_name(SegmentId id);
 // True for a file that a log has made, and that is no part of the log which `manifest` describes.
-[[nodiscard]] bool is_debris(const std::string& name, const Manifest& manifest);
+[[nodiscard]] bool is_orphan_file(const std::string& name, const Manifest& manifest);
 
 // The result of read_manifest().
 struct ManifestRead {
@@ -92,7 +92,7 @@ class ManifestFile {
   struct Loaded {
     std::unique_ptr<ManifestFile> file;
     // Set if one of the two copies was bad or unreadable. Says whether the file was rewritten.
-    std::optional<std::string> remark;
+    std::optional<std::string> warning;
   };
   // Loads the manifest as read_manifest() does, and rewrites the file if one copy is bad.
   // `directory` must outlive the object.

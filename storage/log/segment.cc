@@ -30,11 +30,11 @@ namespace {
 // Frames of other shards between two wanted ones are read along rather than skipped, up to this.
 constexpr std::size_t kReadGapMax = std::size_t{16} << 10;
 // In a packed segment they lie in other pieces. This much allows for a marker.
-constexpr std::size_t kPackedReadGapMax = 128;
+constexpr std::size_t kCompressedReadGapMax = 128;
 // One read is not larger, unless a single frame is.
 constexpr std::size_t kReadBytesMax = std::size_t{1} << 20;
 
-std::unexpected<Error> damage(const Segment& segment, std::uint64_t position) {
+std::unexpected<Error> corruption(const Segment& segment, std::uint64_t position) {
   return fail(Errc::kCorrupt, fmt::format("{}: byte {}: the entry there fails its checksum",
                                           segment.path(), position));
 }
@@ -76,14 +76,14 @@ Result<std::shared_ptr<const File>> Segment::open() const {
   return fail(Errc::kCorrupt, fmt::format("{}: a segment of the log is missing", path_));
 }
 
-void Segment::set_finder(std::uint64_t bytes) {
-  extras_.finder_bytes = bytes;
-  extras_.fresh_finders = {};
-  finder_lost_ = false;
+void Segment::set_search_index(std::uint64_t bytes) {
+  extras_.search_index_bytes = bytes;
+  extras_.in_memory_indexes = {};
+  search_index_lost_ = false;
 }
 
-Result<std::unique_ptr<File>> Segment::open_finder() const {
-  return directory_.open(finder_file_name(id_), OpenMode::kRead);
+Result<std::unique_ptr<File>> Segment::open_search_index() const {
+  return directory_.open(search_index_file_name(id_), OpenMode::kRead);
 }
 
 Result<void> Segment::hold_open() {
@@ -95,7 +95,7 @@ Result<void> Segment::hold_open() {
 
 void remove_segment_file(Directory& directory, const SegmentPtr& segment) {
   // It has values of the records in clear text.
-  (void)directory.remove(finder_file_name(segment->id()));
+  (void)directory.remove(search_index_file_name(segment->id()));
   // Only who holds a segment can hand it on, so one holder stays one.
   if (segment.use_count() > 1 && !segment->hold_open()) return;
   (void)directory.remove(segment_file_name(segment->id()));
@@ -141,9 +141,9 @@ Result<Entry> Segment::entry_in(const Payload& block, std::uint64_t begin,
                                 const Location& at) const {
   const std::size_t offset = at.position - begin;
   const auto frame = decode_frame(block.bytes().subspan(offset, at.bytes), id_, at.position);
-  if (!frame || frame->bytes != at.bytes) return damage(*this, at.position);
+  if (!frame || frame->bytes != at.bytes) return corruption(*this, at.position);
   const auto* header = std::get_if<EntryHeader>(&frame->body);
-  if (header == nullptr) return damage(*this, at.position);
+  if (header == nullptr) return corruption(*this, at.position);
   if (header->group != owner_.group || frame->envelope.node != owner_.node) {
     return fail(Errc::kCorrupt,
                 fmt::format("{}: byte {}: the entry there is one of another group or node: was a "
@@ -152,7 +152,7 @@ Result<Entry> Segment::entry_in(const Payload& block, std::uint64_t begin,
   }
   Entry entry{.header = *header,
               .payload = block.slice(offset + frame->payload_at(), header->payload_bytes)};
-  if (!payload_intact(*header, entry.payload.bytes())) return damage(*this, at.position);
+  if (!payload_intact(*header, entry.payload.bytes())) return corruption(*this, at.position);
   return entry;
 }
 
@@ -164,7 +164,7 @@ Segment::Reading Segment::read(std::span<const Location> locations, std::size_t 
 
 Segment::Reading Segment::read(const File& file, std::span<const Location> locations,
                                std::size_t bytes_max) const {
-  const std::size_t gap_max = as_packed(file) == nullptr ? kReadGapMax : kPackedReadGapMax;
+  const std::size_t gap_max = as_compressed(file) == nullptr ? kReadGapMax : kCompressedReadGapMax;
   Reading reading;
   std::size_t taken = 0;
   std::size_t first = 0;
@@ -207,8 +207,8 @@ Segment::Reading Segment::read(const File& file, std::span<const Location> locat
   return reading;
 }
 
-Result<std::vector<Entry>> Segment::read_sound(std::span<const Location> locations,
-                                               std::size_t bytes_max) const {
+Result<std::vector<Entry>> Segment::read_intact(std::span<const Location> locations,
+                                                std::size_t bytes_max) const {
   Reading reading = read(locations, bytes_max);
   if (reading.error) return std::unexpected(std::move(*reading.error));
   return std::move(reading.entries);

@@ -54,15 +54,16 @@ class Segment {
   // What idle jobs (idle_jobs.h) have made of it.
   struct Extras {
     // The size of its file, if that is packed.
-    std::optional<std::uint64_t> packed_bytes{};
-    bool packing_tried = false;
+    std::optional<std::uint64_t> compressed_bytes{};
+    bool compression_tried = false;
     // The size of its finder on the disk; 0 if it has none.
-    std::uint64_t finder_bytes = 0;
-    // Until it has one: finders in memory, in log order, for its entries up to `fresh_until`.
-    std::vector<Payload> fresh_finders{};
-    Index fresh_until{};
+    std::uint64_t search_index_bytes = 0;
+    // Until it has one: finders in memory, in log order, for its entries up to
+    // `in_memory_indexed_until`.
+    std::vector<Payload> in_memory_indexes{};
+    Index in_memory_indexed_until{};
     // A job has failed. No other one is tried until the log is opened again.
-    bool given_up = false;
+    bool job_failed = false;
   };
 
   // `directory` outlives the segment. With `file` it is open until release(); without one it is
@@ -88,12 +89,14 @@ class Segment {
   // These four are for the lane alone.
   [[nodiscard]] Extras& extras() { return extras_; }
   [[nodiscard]] const Extras& extras() const { return extras_; }
-  void set_finder(std::uint64_t bytes);
-  [[nodiscard]] bool has_finder() const { return extras_.finder_bytes != 0 && !finder_lost_; }
+  void set_search_index(std::uint64_t bytes);
+  [[nodiscard]] bool has_search_index() const {
+    return extras_.search_index_bytes != 0 && !search_index_lost_;
+  }
   // Fails as Directory::open().
-  [[nodiscard]] Result<std::unique_ptr<File>> open_finder() const;
+  [[nodiscard]] Result<std::unique_ptr<File>> open_search_index() const;
   // The finder is missing or damaged, and has to be built again.
-  void lose_finder() { finder_lost_ = true; }
+  void lose_search_index() { search_index_lost_ = true; }
 
   // By the lane, before anybody else sees the segment as sealed. The footer may still be on its
   // way to the disk: `index` stays in memory until release().
@@ -128,8 +131,8 @@ class Segment {
   // kCorrupt if the file is missing, kIo or kTooManyFiles.
   [[nodiscard]] Result<std::shared_ptr<const File>> open() const EXCLUDES(mutex_);
   // As read(); fails where one of them cannot be read.
-  [[nodiscard]] Result<std::vector<Entry>> read_sound(std::span<const Location> locations,
-                                                      std::size_t bytes_max) const;
+  [[nodiscard]] Result<std::vector<Entry>> read_intact(std::span<const Location> locations,
+                                                       std::size_t bytes_max) const;
   // `out.size()` bytes from `position`; kCorrupt when the file is too short.
   [[nodiscard]] Result<void> read_exactly(std::uint64_t position, std::span<std::byte> out) const;
 
@@ -147,7 +150,7 @@ class Segment {
   std::map<ShardKey, ShardSummary> shards_;
   std::uint64_t entry_bytes_ = 0;
   Extras extras_;
-  std::atomic<bool> finder_lost_ = false;
+  std::atomic<bool> search_index_lost_ = false;
   mutable Mutex mutex_;
   std::shared_ptr<const SegmentIndex> resident_ GUARDED_BY(mutex_);
   std::shared_ptr<const File> file_ GUARDED_BY(mutex_);

@@ -32,7 +32,7 @@ struct LaterFrame {
 
 // Returns the position of the last valid frame after `after`, and the highest flushed position that
 // any of them states.
-std::optional<LaterFrame> evidence_behind(Bytes bytes, SegmentId segment, std::uint64_t after) {
+std::optional<LaterFrame> evidence_after(Bytes bytes, SegmentId segment, std::uint64_t after) {
   std::optional<LaterFrame> found;
   const SegmentFrames frames{.file = bytes, .segment = segment};
   // The rest of the file is zeros.
@@ -51,7 +51,7 @@ std::optional<LaterFrame> evidence_behind(Bytes bytes, SegmentId segment, std::u
 void take_frames(TailScan& scan, const SegmentFrames& frames, GroupIncarnation incarnation) {
   while (const auto found = frames.at(scan.end, frames.file.size())) {
     // Frames of an earlier, removed tail do not continue the chain.
-    if (group_of(found->frame) != incarnation || !found->follows(scan.mark)) return;
+    if (group_of(found->frame) != incarnation || !found->follows(scan.position)) return;
     if (const EntryHeader* const header = found->entry()) {
       if (!found->intact()) return;
       scan.index.add(*header, static_cast<std::uint32_t>(scan.end),
@@ -59,9 +59,9 @@ void take_frames(TailScan& scan, const SegmentFrames& frames, GroupIncarnation i
     } else if (found->after) {
       return;  // an active segment has no skips
     } else {
-      scan.marked_end = found->end();
+      scan.sync_marker_end = found->end();
     }
-    scan.mark = found->after.value_or(scan.mark);
+    scan.position = found->after.value_or(scan.position);
     scan.flushed = std::max(scan.flushed, found->frame.envelope.flushed);
     scan.end = found->end();
   }
@@ -78,13 +78,13 @@ std::optional<FoundFrame> SegmentFrames::at(std::uint64_t position, std::uint64_
     found.payload = file.subspan(position + frame->payload_at(), header->payload_bytes);
     found.first = header->index;
     found.chain_before = header->previous_chain;
-    found.after = mark_after(*header);
+    found.after = position_after(*header);
   } else if (const auto* const skip = std::get_if<Skip>(&frame->body)) {
     found.first = skip->first;
     found.chain_before = skip->chain_before;
     found.after = {.id = skip->last, .chain = skip->chain_after, .append_time = skip->append_time};
   } else {
-    const auto& marker = std::get<Marker>(frame->body);
+    const auto& marker = std::get<SyncMarker>(frame->body);
     found.first = marker.last.next();
     found.chain_before = marker.chain;
   }
@@ -101,7 +101,7 @@ std::uint64_t SegmentFrames::next(std::uint64_t position, std::uint64_t end) con
 }
 
 std::string proof_of_flush(Bytes bytes, SegmentId segment, std::uint64_t position) {
-  const auto later = evidence_behind(bytes, segment, position);
+  const auto later = evidence_after(bytes, segment, position);
   const bool flushed_past = later && later->flushed > position;
   const bool too_far = later && later->position - position > kInFlightWindowMax;
   if (flushed_past) return fmt::format("byte {} was flushed after it", later->flushed);
@@ -123,12 +123,12 @@ std::uint64_t content_end(Bytes bytes, std::uint64_t from) {
 
 TailScan scan_tail(Bytes bytes, const SegmentRecord& record, GroupIncarnation incarnation) {
   TailScan scan;
-  scan.mark = record.before;
+  scan.position = record.before;
   scan.end = kFramesStart;
   scan.flushed = kFramesStart;
   take_frames(scan, {.file = bytes, .segment = record.id}, incarnation);
   scan.content_end = content_end(bytes, scan.end);
-  scan.damage = proof_of_flush(bytes, record.id, scan.end);
+  scan.corruption = proof_of_flush(bytes, record.id, scan.end);
   return scan;
 }
 

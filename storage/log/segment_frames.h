@@ -31,13 +31,13 @@ struct FoundFrame {
   Index first;
   Hash128 chain_before;
   // The position in the log after it. Empty for a marker.
-  std::optional<LogMark> after;
+  std::optional<LogPosition> after;
 
   [[nodiscard]] std::uint64_t end() const { return position + frame.bytes; }
   // Null for a marker and a skip.
   [[nodiscard]] const EntryHeader* entry() const { return std::get_if<EntryHeader>(&frame.body); }
-  [[nodiscard]] bool follows(const LogMark& mark) const {
-    return first == mark.id.index.next() && chain_before == mark.chain;
+  [[nodiscard]] bool follows(const LogPosition& previous) const {
+    return first == previous.id.index.next() && chain_before == previous.chain;
   }
   // False for an entry whose payload fails its checksum.
   [[nodiscard]] bool intact() const {
@@ -61,19 +61,19 @@ struct TailScan {
   // The good frames, from the first one up to the first bad position.
   SegmentIndex index;
   // The position in the log after them, and in the file.
-  LogMark mark;
+  LogPosition position;
   std::uint64_t end = 0;
   // Everything below this position was flushed, as the frames state. At least kFramesStart.
   std::uint64_t flushed = 0;
   // End of the newest marker; 0 if there is none.
-  std::uint64_t marked_end = 0;
+  std::uint64_t sync_marker_end = 0;
   // Position after the last byte that is not zero; `end` if only zeros follow.
   std::uint64_t content_end = 0;
   // If not empty: later bytes prove that the bytes at `end` were once flushed, so this is damage.
   // The text says which bytes prove it.
-  std::string damage;
+  std::string corruption;
 
-  [[nodiscard]] bool torn() const { return damage.empty() && content_end > end; }
+  [[nodiscard]] bool torn() const { return corruption.empty() && content_end > end; }
 };
 
 // `bytes` is the whole file of the active segment, and `record` its entry in the manifest.

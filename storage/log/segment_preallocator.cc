@@ -31,8 +31,9 @@ std::size_t bytes_for(std::size_t needed) { return kFramesStart + needed + 2 * k
 
 }  // namespace
 
-SegmentPreparation::SegmentPreparation(Directory& directory, std::shared_ptr<ManifestFile> manifest,
-                                       BackgroundRunner runner, Plan plan, Done done)
+SegmentPreallocator::SegmentPreallocator(Directory& directory,
+                                         std::shared_ptr<ManifestFile> manifest,
+                                         BackgroundRunner runner, Plan plan, Done done)
     : directory_(directory),
       manifest_(std::move(manifest)),
       runner_(std::move(runner)),
@@ -41,32 +42,32 @@ SegmentPreparation::SegmentPreparation(Directory& directory, std::shared_ptr<Man
   CHECK(plan_.bytes % kBlockBytes == 0);
 }
 
-void SegmentPreparation::start(bool flushing) {
+void SegmentPreallocator::start(bool flushing) {
   flushing_ = flushing;
   run([this] { return make_file(); });
 }
 
-void SegmentPreparation::on_flushed(std::size_t flush_bytes, std::size_t room, bool flushing) {
+void SegmentPreallocator::on_flushed(std::size_t flush_bytes, std::size_t space, bool flushing) {
   flushing_ = flushing;
   if (running_) return;
   // Ready when three quarters of the room are used: rates change.
   const std::uint64_t flushes =
-      std::max<std::uint64_t>(room / 4 * 3 / std::max<std::size_t>(flush_bytes, 1), 1);
-  const std::size_t piece = round_up_to_block((plan_.bytes - filled_) / flushes);
-  go_on(hurried_ ? kPieceMax : std::clamp(piece, kPieceMin, kPieceMax));
+      std::max<std::uint64_t>(space / 4 * 3 / std::max<std::size_t>(flush_bytes, 1), 1);
+  const std::size_t chunk = round_up_to_block((plan_.bytes - filled_) / flushes);
+  continue_with(expedited_ ? kChunkMax : std::clamp(chunk, kChunkMin, kChunkMax));
 }
 
-void SegmentPreparation::hurry() {
-  hurried_ = true;
-  if (!running_) go_on(kPieceMax);
+void SegmentPreallocator::expedite() {
+  expedited_ = true;
+  if (!running_) continue_with(kChunkMax);
 }
 
-void SegmentPreparation::abandon() {
+void SegmentPreallocator::abandon() {
   finishing_ = true;
   done_ = nullptr;
 }
 
-void SegmentPreparation::run(std::move_only_function<Result<void>()> work) {
+void SegmentPreallocator::run(std::move_only_function<Result<void>()> work) {
   CHECK(!running_);
   running_ = true;
   runner_(
@@ -77,10 +78,10 @@ void SegmentPreparation::run(std::move_only_function<Result<void>()> work) {
           (void)self->directory_.remove(self->plan_.file_name);
         return outcome;
       },
-      [self = shared_from_this()](const Result<void>& outcome) { self->on_ran(outcome); });
+      [self = shared_from_this()](const Result<void>& outcome) { self->on_step_done(outcome); });
 }
 
-void SegmentPreparation::on_ran(const Result<void>& outcome) {
+void SegmentPreallocator::on_step_done(const Result<void>& outcome) {
   running_ = false;
   ++steps_;
   if (!outcome || finishing_) {
@@ -88,29 +89,29 @@ void SegmentPreparation::on_ran(const Result<void>& outcome) {
     if (done_) std::exchange(done_, nullptr)(outcome);
     return;
   }
-  if (hurried_) return go_on(kPieceMax);
-  if (filled_ == plan_.bytes || !flushing_) go_on(kPieceIdle);
+  if (expedited_) return continue_with(kChunkMax);
+  if (filled_ == plan_.bytes || !flushing_) continue_with(kChunkIdle);
 }
 
-void SegmentPreparation::go_on(std::size_t piece) {
+void SegmentPreallocator::continue_with(std::size_t chunk) {
   if (finishing_) return;
   if (filled_ == plan_.bytes) {
     finishing_ = true;
     return run([this] { return finish(); });
   }
   const std::size_t from = filled_;
-  const std::size_t bytes = std::min(piece, plan_.bytes - filled_);
+  const std::size_t bytes = std::min(chunk, plan_.bytes - filled_);
   filled_ += bytes;
   run([this, from, bytes] { return write_zeros(from, bytes); });
 }
 
-Result<void> SegmentPreparation::fit_disk() {
+Result<void> SegmentPreallocator::shrink_to_free_space() {
   TRY_ASSIGN(free, directory_.free_bytes());
-  if (free < plan_.bytes + plan_.free_bytes_min && plan_.bytes_least != 0) {
+  if (free < plan_.bytes + plan_.free_bytes_min && plan_.bytes_min != 0) {
     // A part of what there is: other groups need some, too.
     const std::uint64_t left = free - std::min(free, plan_.free_bytes_min);
     plan_.bytes = std::clamp<std::size_t>(left / kShareOfRest / kBlockBytes * kBlockBytes,
-                                          plan_.bytes_least, plan_.bytes);
+                                          plan_.bytes_min, plan_.bytes);
   }
   if (free < plan_.bytes + plan_.free_bytes_min) {
     return fail(Errc::kNoSpace,
@@ -120,9 +121,9 @@ Result<void> SegmentPreparation::fit_disk() {
   return {};
 }
 
-Result<void> SegmentPreparation::make_file() {
-  TRY(directory_.check_place());
-  TRY(fit_disk());
+Result<void> SegmentPreallocator::make_file() {
+  TRY(directory_.check_path());
+  TRY(shrink_to_free_space());
   TRY(manifest_->reserve());
   // Not a file that was there before: that would be a segment of the log.
   TRY_ASSIGN(made, directory_.open(plan_.file_name, OpenMode::kCreate));
@@ -140,12 +141,12 @@ Result<void> SegmentPreparation::make_file() {
   return {};
 }
 
-Result<void> SegmentPreparation::write_zeros(std::size_t from, std::size_t bytes) {
-  static const AlignedBuffer kZeros(kPieceMax);
+Result<void> SegmentPreallocator::write_zeros(std::size_t from, std::size_t bytes) {
+  static const AlignedBuffer kZeros(kChunkMax);
   return file_->write_at(from, kZeros.bytes().first(bytes));
 }
 
-Result<void> SegmentPreparation::finish() {
+Result<void> SegmentPreallocator::finish() {
   // Whoever changed the list meanwhile used up what was reserved.
   TRY(manifest_->reserve());
   TRY(file_->sync());
@@ -173,22 +174,22 @@ SegmentId SpareSegments::take_id() {
   return std::exchange(next_id_, SegmentId(next_id_.value() + 1));
 }
 
-Room SpareSegments::room(std::size_t needed, const Demand& demand) {
+SpaceStatus SpareSegments::space(std::size_t needed, const Demand& demand) {
   // In good time; where that failed, retry() comes before the segment is needed.
   const bool soon = demand.available < demand.capacity / 2 && !error_;
   if (!spare_ && (soon || demand.available < needed)) prepare(needed, demand);
-  if (buggify(Buggify::kStorageNotPrepared)) return Room::kPreparing;
-  if (demand.available >= needed) return Room::kReady;
+  if (buggify(Buggify::kStorageNotPrepared)) return SpaceStatus::kPreparing;
+  if (demand.available >= needed) return SpaceStatus::kReady;
   if (spare_ && spare_->bytes < bytes_for(needed)) {
     release();
     prepare(needed, demand);
   }
-  if (spare_) return Room::kReady;
+  if (spare_) return SpaceStatus::kReady;
   // A copy: it may end at once.
-  if (const auto preparation = preparing_) preparation->hurry();
-  if (spare_) return Room::kReady;
-  if (!error_) return Room::kPreparing;
-  return error_->code() == Errc::kNoSpace ? Room::kNoSpace : Room::kFailed;
+  if (const auto preparation = preparing_) preparation->expedite();
+  if (spare_) return SpaceStatus::kReady;
+  if (!error_) return SpaceStatus::kPreparing;
+  return error_->code() == Errc::kNoSpace ? SpaceStatus::kNoSpace : SpaceStatus::kFailed;
 }
 
 void SpareSegments::release() {
@@ -231,20 +232,20 @@ void SpareSegments::prepare(std::size_t needed, const Demand& demand) {
   const SegmentedLogOptions& options = files_.options;
   const SegmentId id = take_id();
   const bool zeroed = demand.flush_bytes < options.reserve_from_bytes;
-  const std::size_t least =
+  const std::size_t minimum =
       std::max(options.segment_bytes_min, round_up_to_block(bytes_for(needed)));
   const std::size_t grown =
       std::min(std::max(demand.capacity, options.segment_bytes_min) * kSegmentGrowth,
                options.segment_bytes_max);
-  preparing_ = std::make_shared<SegmentPreparation>(
+  preparing_ = std::make_shared<SegmentPreallocator>(
       files_.directory, files_.manifest, options.background,
-      SegmentPreparation::Plan{.id = id,
-                               .bytes = std::max(grown, least),
-                               .bytes_least = least,
-                               .blocks = zeroed ? SegmentPreparation::Blocks::kZeroed
-                                                : SegmentPreparation::Blocks::kReserved,
-                               .free_bytes_min = options.free_bytes_min,
-                               .file_name = segment_file_name(id)},
+      SegmentPreallocator::Plan{.id = id,
+                                .bytes = std::max(grown, minimum),
+                                .bytes_min = minimum,
+                                .blocks = zeroed ? SegmentPreallocator::Blocks::kZeroed
+                                                 : SegmentPreallocator::Blocks::kReserved,
+                                .free_bytes_min = options.free_bytes_min,
+                                .file_name = segment_file_name(id)},
       [this](const Result<void>& outcome) { prepared(outcome); });
   const auto preparation = preparing_;
   preparation->start(demand.flushing);

@@ -41,7 +41,7 @@ inline constexpr std::size_t kReserveFromBytes = std::size_t{32} << 10;
 inline constexpr std::size_t kTailCacheBytes = std::size_t{8} << 20;
 
 // The active segment gets another finder when so many of its bytes have none.
-inline constexpr std::size_t kFreshFinderBytes = std::size_t{1} << 20;
+inline constexpr std::size_t kInMemoryIndexBytes = std::size_t{1} << 20;
 
 struct SegmentedLogOptions {
   GroupId group;
@@ -58,11 +58,11 @@ struct SegmentedLogOptions {
   std::uint64_t free_bytes_min = std::uint64_t{16} << 20;
   // Without it no finders are built. Called on the thread of idle jobs.
   DescribeBatch describe{};
-  std::size_t fresh_finder_bytes = kFreshFinderBytes;
-  std::size_t finder_memory_bytes = FinderWriter::kMemoryBytes;
+  std::size_t in_memory_index_bytes = kInMemoryIndexBytes;
+  std::size_t search_index_memory_bytes = SearchIndexWriter::kMemoryBytes;
   // Without it nothing is packed. Called each time before a packed segment takes its place, on the
   // thread that publishes; after an error it does not.
-  std::function<Result<void>()> before_packing{};
+  std::function<Result<void>()> before_compression{};
 
   [[nodiscard]] SegmentOwner owner() const { return {.group = incarnation, .node = node}; }
 };
@@ -87,7 +87,7 @@ struct LogFiles {
 // and large ones when the segment is waited for.
 //
 // Owned by a log and called on its lane; the work runs on whatever thread the runner has.
-class SegmentPreparation final : public std::enable_shared_from_this<SegmentPreparation> {
+class SegmentPreallocator final : public std::enable_shared_from_this<SegmentPreallocator> {
  public:
   enum class Blocks : std::uint8_t {
     kZeroed,
@@ -97,7 +97,7 @@ class SegmentPreparation final : public std::enable_shared_from_this<SegmentPrep
     SegmentId id;
     std::size_t bytes = 0;
     // What it may be cut to where the disk is nearly full; 0: it is not cut.
-    std::size_t bytes_least = 0;
+    std::size_t bytes_min = 0;
     Blocks blocks = Blocks::kZeroed;
     // Nothing is made unless this much would stay free beside it.
     std::uint64_t free_bytes_min = 0;
@@ -107,16 +107,16 @@ class SegmentPreparation final : public std::enable_shared_from_this<SegmentPrep
   using Done = std::function<void(Result<void>)>;
 
   // `directory` outlives the work that was begun.
-  SegmentPreparation(Directory& directory, std::shared_ptr<ManifestFile> manifest,
-                     BackgroundRunner runner, Plan plan, Done done);
+  SegmentPreallocator(Directory& directory, std::shared_ptr<ManifestFile> manifest,
+                      BackgroundRunner runner, Plan plan, Done done);
 
   void start(bool flushing);
   void on_flush_taken() { flushing_ = true; }
   // A flush has completed. On average one has `flush_bytes`, and `room` is left to write to before
   // the segment is needed. `flushing`: another is out already.
-  void on_flushed(std::size_t flush_bytes, std::size_t room, bool flushing);
+  void on_flushed(std::size_t flush_bytes, std::size_t space, bool flushing);
   // The segment is waited for.
-  void hurry();
+  void expedite();
   // Nobody wants it any more: nothing more is begun, and `done` is not called. What was made is
   // debris.
   void abandon();
@@ -129,18 +129,18 @@ class SegmentPreparation final : public std::enable_shared_from_this<SegmentPrep
   [[nodiscard]] std::unique_ptr<File> take_reader() { return std::move(reader_); }
 
   // Bounds of a piece, and its size where nothing else asks for another.
-  static constexpr std::size_t kPieceMin = std::size_t{64} << 10;
-  static constexpr std::size_t kPieceIdle = std::size_t{128} << 10;
-  static constexpr std::size_t kPieceMax = std::size_t{1} << 20;
+  static constexpr std::size_t kChunkMin = std::size_t{64} << 10;
+  static constexpr std::size_t kChunkIdle = std::size_t{128} << 10;
+  static constexpr std::size_t kChunkMax = std::size_t{1} << 20;
 
  private:
   void run(std::move_only_function<Result<void>()> work);
-  void on_ran(const Result<void>& outcome);
-  void go_on(std::size_t piece);
-  void write_piece(std::size_t bytes);
+  void on_step_done(const Result<void>& outcome);
+  void continue_with(std::size_t chunk);
+  void write_chunk(std::size_t bytes);
   // On a background thread.
   Result<void> make_file();
-  Result<void> fit_disk();
+  Result<void> shrink_to_free_space();
   Result<void> write_zeros(std::size_t from, std::size_t bytes);
   Result<void> finish();
 
@@ -157,7 +157,7 @@ class SegmentPreparation final : public std::enable_shared_from_this<SegmentPrep
   bool running_ = false;
   std::uint64_t steps_ = 0;
   bool finishing_ = false;
-  bool hurried_ = false;
+  bool expedited_ = false;
   bool flushing_ = false;
 };
 
@@ -196,7 +196,7 @@ class SpareSegments {
   void skip_to(SegmentId id) { next_id_ = std::max(next_id_, id); }
 
   // As Log::room(), for frames and their part of the footer of `needed` bytes.
-  [[nodiscard]] Room room(std::size_t needed, const Demand& demand);
+  [[nodiscard]] SpaceStatus space(std::size_t needed, const Demand& demand);
   [[nodiscard]] bool ready() const { return spare_.has_value(); }
   [[nodiscard]] std::optional<Spare> take() { return std::exchange(spare_, std::nullopt); }
   // Removes the spare that is ready.
@@ -221,7 +221,7 @@ class SpareSegments {
   const LogFiles& files_;
   SegmentId next_id_;
   std::optional<Spare> spare_;
-  std::shared_ptr<SegmentPreparation> preparing_;
+  std::shared_ptr<SegmentPreallocator> preparing_;
   std::optional<Error> error_;
   // Of the preparations that are over.
   std::uint64_t steps_before_ = 0;

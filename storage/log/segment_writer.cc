@@ -35,7 +35,7 @@ SegmentWriter::SegmentWriter(std::shared_ptr<File> file, std::uint64_t end, Byte
   std::copy(partial.begin(), partial.end(), buffer_.span().begin());
 }
 
-std::span<std::byte> SegmentWriter::room(std::size_t bytes) {
+std::span<std::byte> SegmentWriter::space(std::size_t bytes) {
   const std::size_t used = end_ - start_;
   if (buffer_.size() < used + bytes) {
     auto larger = AlignedBuffer::for_overwrite(std::max(used + bytes, 2 * buffer_.size()));

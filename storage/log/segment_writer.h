@@ -47,7 +47,7 @@ class SegmentWriter {
 
   // Room for a frame at end(), valid until the next call; the caller writes every byte of it, and
   // advance() makes it part of the segment.
-  [[nodiscard]] std::span<std::byte> room(std::size_t bytes);
+  [[nodiscard]] std::span<std::byte> space(std::size_t bytes);
   void advance(std::size_t bytes);
   // Everything staged, as one write; the partial block stays staged too.
   [[nodiscard]] BlockWrite take();

@@ -139,7 +139,7 @@ Result<void> SegmentedLog::create(Directory& directory, const SegmentedLogOption
   return {};
 }
 
-std::size_t SegmentedLog::active_room(std::size_t reserve) const {
+std::size_t SegmentedLog::active_space(std::size_t reserve) const {
   const std::size_t used =
       writer_->end() + contents_.active_index.encoded_bytes() + kBlockBytes + reserve;
   return used < capacity_ ? capacity_ - used : 0;
@@ -147,20 +147,20 @@ std::size_t SegmentedLog::active_room(std::size_t reserve) const {
 
 SpareSegments::Demand SegmentedLog::demand() const {
   return {.capacity = capacity_,
-          .available = active_room(kSegmentReserve),
+          .available = active_space(kSegmentReserve),
           .flush_bytes = flush_bytes_,
-          .flushing = flushes_out_ != 0};
+          .flushing = flushes_in_flight_ != 0};
 }
 
-Room SegmentedLog::room(std::size_t bytes) {
-  return spares_.room(bytes + kEntryOverhead, demand());
+SpaceStatus SegmentedLog::space(std::size_t bytes) {
+  return spares_.space(bytes + kEntryOverhead, demand());
 }
 
-Room SegmentedLog::upkeep_room(std::size_t bytes) {
-  const Room usual = room(bytes);
+SpaceStatus SegmentedLog::housekeeping_space(std::size_t bytes) {
+  const SpaceStatus usual = space(bytes);
   const bool small = bytes + kEntryOverhead <= kSmallEntryBytes;
-  if (usual == Room::kReady || !small) return usual;
-  return active_room(kSegmentReserve / 2) >= bytes + kEntryOverhead ? Room::kReady : usual;
+  if (usual == SpaceStatus::kReady || !small) return usual;
+  return active_space(kSegmentReserve / 2) >= bytes + kEntryOverhead ? SpaceStatus::kReady : usual;
 }
 
 Envelope SegmentedLog::envelope(FrameKind kind) const {
@@ -183,23 +183,23 @@ void SegmentedLog::append(std::span<const Entry> entries) {
 }
 
 void SegmentedLog::append_one(const Entry& entry) {
-  CHECK(entry.header.index == contents_.mark.id.index.next());
-  CHECK(entry.header.previous_chain == contents_.mark.chain);
-  CHECK(entry.header.term >= contents_.mark.id.term);
+  CHECK(entry.header.index == contents_.position.id.index.next());
+  CHECK(entry.header.previous_chain == contents_.position.chain);
+  CHECK(entry.header.term >= contents_.position.id.term);
   const std::size_t frame = frame_bytes(kEntryHeaderBytes, entry.payload.size());
   // Ordinary entries leave the reserve to those that must not fail.
   const bool small = frame <= kSmallEntryBytes;
-  const bool roomy = active_room(kSegmentReserve) >= frame + kFooterBytesPerEntry;
+  const bool has_headroom = active_space(kSegmentReserve) >= frame + kFooterBytesPerEntry;
   const bool early =
       spares_.ready() && writer_->end() > kFramesStart && buggify(Buggify::kStorageEarlyRoll);
-  if (early || (!roomy && (spares_.ready() || !small || !fits(frame)))) roll();
+  if (early || (!has_headroom && (spares_.ready() || !small || !fits(frame)))) roll();
   const std::uint64_t position = writer_->end();
-  encode_entry(envelope(FrameKind::kEntry), entry, writer_->room(frame));
+  encode_entry(envelope(FrameKind::kEntry), entry, writer_->space(frame));
   writer_->advance(frame);
   contents_.active_index.add(entry.header, static_cast<std::uint32_t>(position),
                              static_cast<std::uint32_t>(frame));
   if (entry.header.kind == EntryKind::kBatch) contents_.cache.add(entry);
-  contents_.mark = mark_after(entry.header);
+  contents_.position = position_after(entry.header);
 }
 
 void SegmentedLog::roll() {
@@ -218,7 +218,7 @@ SegmentRecord SegmentedLog::seal_active(std::uint64_t frames_end) {
   auto index = std::make_shared<const SegmentIndex>(std::exchange(contents_.active_index, {}));
   const std::vector<std::byte> footer = index->encode(files_.options.incarnation, record.id);
   record.sealed = true;
-  record.after = contents_.mark;
+  record.after = contents_.position;
   record.frames_end = frames_end;
   record.cut = frames_end < writer_->end();
   record.footer_at = round_up_to_block(writer_->end());
@@ -256,7 +256,7 @@ SpareSegments::Spare SegmentedLog::unprepared_segment() {
 void SegmentedLog::begin_segment(std::function<void(Manifest&)> change) {
   std::optional<SpareSegments::Spare> ready = spares_.take();
   SpareSegments::Spare spare = ready ? *std::move(ready) : unprepared_segment();
-  const SegmentRecord next{.id = spare.id, .before = contents_.mark, .file_bytes = spare.bytes};
+  const SegmentRecord next{.id = spare.id, .before = contents_.position, .file_bytes = spare.bytes};
   staged_->edit(
       [change = std::move(change), next, upcoming = spares_.next_id()](Manifest& manifest) {
         change(manifest);
@@ -279,15 +279,15 @@ void SegmentedLog::activate(const SegmentRecord& record, SpareSegments::Spare fi
   writer_ = std::make_unique<SegmentWriter>(std::move(files.writer), kFramesStart, Bytes());
   capacity_ = record.file_bytes;
   flushed_end_ = kFramesStart;
-  marked_end_ = 0;
+  sync_marker_end_ = 0;
 }
 
 std::unique_ptr<FlushJob> SegmentedLog::take_flush() {
   if (staged_ == nullptr && !writer_->dirty()) return nullptr;
-  if (flushes_out_ == kFlushesOutMax) return nullptr;
+  if (flushes_in_flight_ == kFlushesInFlightMax) return nullptr;
   const bool early = writer_->pending() >= files_.options.early_flush_bytes ||
                      buggify(Buggify::kStorageEarlyFlush);
-  if (flushes_out_ != 0 && !early) return nullptr;
+  if (flushes_in_flight_ != 0 && !early) return nullptr;
   auto job = staged_ != nullptr ? std::move(staged_)
                                 : std::make_unique<LogFlush>(files_.directory, files_.manifest);
   flush_bytes_ += writer_->pending() / kFlushAverage;
@@ -296,17 +296,17 @@ std::unique_ptr<FlushJob> SegmentedLog::take_flush() {
     job->write(writer_->take());
     job->sync(writer_->file());
   }
-  job->durable = contents_.mark.id.index;
+  job->durable = contents_.position.id.index;
   job->active = contents_.active()->id();
   job->flushed_end = writer_->end();
-  ++flushes_out_;
+  ++flushes_in_flight_;
   spares_.on_flush_taken();
   return job;
 }
 
 void SegmentedLog::complete_flush(std::unique_ptr<FlushJob> job) {
-  CHECK(flushes_out_ != 0);
-  --flushes_out_;
+  CHECK(flushes_in_flight_ != 0);
+  --flushes_in_flight_;
   auto& flush = dynamic_cast<LogFlush&>(*job);
   contents_.durable = flush.durable;
   if (flush.active == contents_.active()->id()) flushed_end_ = flush.flushed_end;
@@ -315,19 +315,20 @@ void SegmentedLog::complete_flush(std::unique_ptr<FlushJob> job) {
   spares_.on_flushed(demand());
 }
 
-bool SegmentedLog::stage_marker() {
-  if (flushes_out_ != 0 || staged_ != nullptr || writer_->dirty()) return false;
-  const std::size_t frame = frame_bytes(kMarkerBytes, 0);
+bool SegmentedLog::stage_sync_marker() {
+  if (flushes_in_flight_ != 0 || staged_ != nullptr || writer_->dirty()) return false;
+  const std::size_t frame = frame_bytes(kSyncMarkerBytes, 0);
   if (buggify(Buggify::kStorageMarkerDelayed)) return false;
-  if (writer_->end() == marked_end_ || writer_->end() == kFramesStart || !fits(frame)) return false;
-  encode_marker(envelope(FrameKind::kMarker),
-                {.group = files_.options.incarnation,
-                 .last = contents_.mark.id.index,
-                 .chain = contents_.mark.chain},
-                writer_->room(frame));
+  if (writer_->end() == sync_marker_end_ || writer_->end() == kFramesStart || !fits(frame))
+    return false;
+  encode_sync_marker(envelope(FrameKind::kSyncMarker),
+                     {.group = files_.options.incarnation,
+                      .last = contents_.position.id.index,
+                      .chain = contents_.position.chain},
+                     writer_->space(frame));
   writer_->advance(frame);
   writer_->drop_spare();
-  marked_end_ = writer_->end();
+  sync_marker_end_ = writer_->end();
   return true;
 }
 

@@ -67,7 +67,7 @@ struct LogEvidence {
   // A noun phrase for messages, such as "the checkpoint".
   std::string source;
   // The same place in full, where it is known: what repair may restore up to (log_repair.h).
-  std::optional<LogMark> mark = std::nullopt;
+  std::optional<LogPosition> position = std::nullopt;
   // How far the log was durable when it was last open in this process; not all of it is committed.
   // A repair that finds less asks how far the log reaches.
   Index flushed{};
@@ -84,7 +84,7 @@ struct TornTail {
 struct RecoveryReport {
   std::optional<TornTail> torn;
   // One sentence each: a damaged manifest copy that was rewritten, debris that was removed.
-  std::vector<std::string> remarks;
+  std::vector<std::string> warnings;
   std::uint64_t scanned_bytes = 0;
 };
 
@@ -105,12 +105,12 @@ class SegmentedLog final : public Log {
   static Result<Opened> open(Directory& directory, const SegmentedLogOptions& options,
                              const LogEvidence& evidence = {});
   // Writing.
-  [[nodiscard]] Room room(std::size_t bytes) override;
-  [[nodiscard]] Room upkeep_room(std::size_t bytes) override;
+  [[nodiscard]] SpaceStatus space(std::size_t bytes) override;
+  [[nodiscard]] SpaceStatus housekeeping_space(std::size_t bytes) override;
   void append(std::span<const Entry> entries) override;
   [[nodiscard]] std::unique_ptr<FlushJob> take_flush() override;
   void complete_flush(std::unique_ptr<FlushJob> job) override;
-  bool stage_marker() override;
+  bool stage_sync_marker() override;
   [[nodiscard]] std::optional<Error> sync_error() const override {
     return files_.directory.sync_error();
   }
@@ -121,9 +121,9 @@ class SegmentedLog final : public Log {
 
   // Replacing the end of the log: log_replacement.cc.
   [[nodiscard]] Result<void> truncate_after(Index last_kept) override;
-  [[nodiscard]] std::unique_ptr<LogStage> begin_stage(const LogMark& after) override;
-  void extend(LogStage& stage) override;
-  [[nodiscard]] std::unique_ptr<FlushJob> take_restore(std::unique_ptr<LogStage> stage) override;
+  [[nodiscard]] std::unique_ptr<StagedLog> begin_stage(const LogPosition& after) override;
+  void extend(StagedLog& stage) override;
+  [[nodiscard]] std::unique_ptr<FlushJob> take_restore(std::unique_ptr<StagedLog> stage) override;
   void complete_restore(std::unique_ptr<FlushJob> job) override;
 
   // Preparing.
@@ -140,9 +140,9 @@ class SegmentedLog final : public Log {
 
   // Reading.
   [[nodiscard]] Index first_index() const override { return contents_.first_index(); }
-  [[nodiscard]] LogId last() const override { return contents_.mark.id; }
-  [[nodiscard]] Hash128 last_chain() const override { return contents_.mark.chain; }
-  [[nodiscard]] TimeUs last_append_time() const override { return contents_.mark.append_time; }
+  [[nodiscard]] LogId last() const override { return contents_.position.id; }
+  [[nodiscard]] Hash128 last_chain() const override { return contents_.position.chain; }
+  [[nodiscard]] TimeUs last_append_time() const override { return contents_.position.append_time; }
   [[nodiscard]] Index durable() const override { return contents_.durable; }
   [[nodiscard]] std::optional<LogId> id_at(Index index) const override {
     return contents_.id_at(index);
@@ -156,8 +156,8 @@ class SegmentedLog final : public Log {
     return contents_.read_shard(shard, options);
   }
   [[nodiscard]] SearchPlan search_shard(ShardKey shard, const ShardReadOptions& options,
-                                        std::shared_ptr<BatchJudge> judge) override {
-    return contents_.search_shard(shard, options, std::move(judge));
+                                        std::shared_ptr<BatchCollector> collector) override {
+    return contents_.search_shard(shard, options, std::move(collector));
   }
   [[nodiscard]] std::optional<Offset> find_time(ShardKey shard, TimeUs time) const override {
     return contents_.find_time(shard, time);
@@ -167,22 +167,22 @@ class SegmentedLog final : public Log {
   }
   [[nodiscard]] Index index_at(TimeUs time) const override { return contents_.index_at(time); }
   [[nodiscard]] std::vector<ShardKey> shards() const override { return contents_.shards(); }
-  [[nodiscard]] std::vector<LogMark> boundaries(std::size_t count_max) const override {
+  [[nodiscard]] std::vector<LogPosition> boundaries(std::size_t count_max) const override {
     return contents_.boundaries(count_max);
   }
-  [[nodiscard]] MarkSearch find_mark(std::vector<LogMark> known) override {
-    return contents_.find_mark(std::move(known));
+  [[nodiscard]] PositionSearch find_position(std::vector<LogPosition> known) override {
+    return contents_.find_position(std::move(known));
   }
-  [[nodiscard]] KeptRead read_kept(Index after, Index to, std::size_t bytes_max) override {
-    return contents_.read_kept(after, to, bytes_max);
+  [[nodiscard]] RetainedRead read_retained(Index after, Index to, std::size_t bytes_max) override {
+    return contents_.read_retained(after, to, bytes_max);
   }
 
   // Cleaning.
   void set_shard_start(ShardKey shard, Offset start, Index at) override {
     cleaner_.set_shard_start(shard, start, at);
   }
-  [[nodiscard]] std::unique_ptr<FlushJob> take_clean(Index durable_image) override {
-    return cleaner_.take_clean(durable_image);
+  [[nodiscard]] std::unique_ptr<FlushJob> take_clean(Index durable_snapshot_file) override {
+    return cleaner_.take_clean(durable_snapshot_file);
   }
   void complete_clean(std::unique_ptr<FlushJob> job, bool ok) override {
     cleaner_.complete_clean(std::move(job), ok);
@@ -212,7 +212,7 @@ class SegmentedLog final : public Log {
   // One that the next flush makes, where none could be prepared.
   [[nodiscard]] SpareSegments::Spare unprepared_segment();
   // Bytes that entries may still take in the active segment, `reserve` left aside.
-  [[nodiscard]] std::size_t active_room(std::size_t reserve) const;
+  [[nodiscard]] std::size_t active_space(std::size_t reserve) const;
   [[nodiscard]] bool fits(std::size_t frame) const;
   void append_one(const Entry& entry);
   [[nodiscard]] Envelope envelope(FrameKind kind) const;
@@ -236,11 +236,11 @@ class SegmentedLog final : public Log {
   std::size_t capacity_ = 0;
   // Of the active segment: known flushed, and end of the newest marker.
   std::uint64_t flushed_end_ = kFramesStart;
-  std::uint64_t marked_end_ = 0;
+  std::uint64_t sync_marker_end_ = 0;
   std::uint64_t truncation_ = 0;
   // Staged operations that come before the writer's own bytes, in order.
   std::unique_ptr<LogFlush> staged_;
-  std::size_t flushes_out_ = 0;
+  std::size_t flushes_in_flight_ = 0;
   // Of late: a moving average.
   std::size_t flush_bytes_ = 0;
 };

@@ -27,42 +27,42 @@ std::vector<IndexEntry>::const_iterator first_not_below(const SegmentIndex& inde
   return std::ranges::lower_bound(index.entries(), wanted, {}, &IndexEntry::index);
 }
 
-Result<LogMark> mark_at(const Segment& segment, const Location& at) {
-  TRY_ASSIGN(entries, segment.read_sound({&at, 1}, 1));
-  return mark_after(entries.front().header);
+Result<LogPosition> position_at(const Segment& segment, const Location& at) {
+  TRY_ASSIGN(entries, segment.read_intact({&at, 1}, 1));
+  return position_after(entries.front().header);
 }
 
 // Collects items and tracks the last index that they cover.
-class Gatherer {
+class ItemCollector {
  public:
-  Gatherer(Index after, std::size_t bytes_max) : at_(after), bytes_left_(bytes_max) {}
+  ItemCollector(Index after, std::size_t bytes_max) : at_(after), bytes_left_(bytes_max) {}
 
   [[nodiscard]] Index at() const { return at_; }
   [[nodiscard]] std::size_t bytes_left() const { return bytes_left_; }
   [[nodiscard]] bool full() const { return bytes_left_ == 0; }
 
-  void skip_to(const LogMark& mark) {
-    if (mark.id.index <= at_) return;
+  void skip_to(const LogPosition& position) {
+    if (position.id.index <= at_) return;
     if (items_.empty() || !items_.back().skip_to) items_.emplace_back();
-    items_.back().skip_to = mark;
-    at_ = mark.id.index;
+    items_.back().skip_to = position;
+    at_ = position.id.index;
   }
   void add(Entry entry, std::size_t frame) {
     at_ = entry.header.index;
     items_.push_back({.skip_to = std::nullopt, .entry = std::move(entry)});
     bytes_left_ -= std::min(bytes_left_, frame);
   }
-  [[nodiscard]] std::vector<KeptItem> take() { return std::move(items_); }
+  [[nodiscard]] std::vector<RetainedItem> take() { return std::move(items_); }
 
  private:
   Index at_;
   std::size_t bytes_left_;
-  std::vector<KeptItem> items_;
+  std::vector<RetainedItem> items_;
 };
 
 // Adds the items of `segment` in (items.at(), to]. Returns false if the segment has more of them.
 Result<bool> gather_sealed(const Segment& segment, const SegmentIndex& index, Index to,
-                           Gatherer& items) {
+                           ItemCollector& items) {
   std::vector<Location> wanted;
   std::size_t bytes = 0;
   auto at = first_not_below(index, items.at().next());
@@ -75,10 +75,10 @@ Result<bool> gather_sealed(const Segment& segment, const SegmentIndex& index, In
   for (std::size_t next = 0; next < wanted.size();) {
     const std::vector<Location> rest(wanted.begin() + static_cast<std::ptrdiff_t>(next),
                                      wanted.end());
-    TRY_ASSIGN(entries, segment.read_sound(rest, items.bytes_left()));
+    TRY_ASSIGN(entries, segment.read_intact(rest, items.bytes_left()));
     for (Entry& entry : entries) {
       if (entry.header.index != items.at().next()) {
-        TRY_ASSIGN(before, mark_before(segment, index, entry.header));
+        TRY_ASSIGN(before, position_before(segment, index, entry.header));
         items.skip_to(before);
       }
       items.add(std::move(entry), wanted[next++].bytes);
@@ -88,8 +88,8 @@ Result<bool> gather_sealed(const Segment& segment, const SegmentIndex& index, In
   return all;
 }
 
-std::optional<LogMark> boundary_at(const KeptSource& source, Index index) {
-  if (index == Index(0)) return LogMark{};
+std::optional<LogPosition> boundary_at(const RetainedSource& source, Index index) {
+  if (index == Index(0)) return LogPosition{};
   for (const SegmentPtr& segment : source.sealed) {
     if (segment->record().before.id.index == index) return segment->record().before;
     if (segment->record().after.id.index == index) return segment->record().after;
@@ -99,7 +99,7 @@ std::optional<LogMark> boundary_at(const KeptSource& source, Index index) {
 }
 
 // Returns the position in the log after `index`, or nothing if it is inside a hole.
-Result<std::optional<LogMark>> known_at(const KeptSource& source, Index index) {
+Result<std::optional<LogPosition>> known_at(const RetainedSource& source, Index index) {
   if (auto boundary = boundary_at(source, index)) return boundary;
   for (const SegmentPtr& segment : source.sealed) {
     const SegmentRecord& record = segment->record();
@@ -107,22 +107,22 @@ Result<std::optional<LogMark>> known_at(const KeptSource& source, Index index) {
     TRY_ASSIGN(entries, source.footers->get(*segment));
     const auto at = first_not_below(*entries, index);
     if (at == entries->entries().end() || at->index > index.next()) return std::nullopt;
-    const Location place{.position = at->position, .bytes = at->bytes};
+    const Location location{.position = at->position, .bytes = at->bytes};
     if (at->index == index) {
-      TRY_ASSIGN(mark, mark_at(*segment, place));
-      return mark;
+      TRY_ASSIGN(position, position_at(*segment, location));
+      return position;
     }
-    TRY_ASSIGN(next, segment->read_sound({&place, 1}, 1));
-    TRY_ASSIGN(mark, mark_before(*segment, *entries, next.front().header));
-    return mark;
+    TRY_ASSIGN(next, segment->read_intact({&location, 1}, 1));
+    TRY_ASSIGN(position, position_before(*segment, *entries, next.front().header));
+    return position;
   }
   return std::nullopt;
 }
 
 }  // namespace
 
-Result<LogMark> mark_before(const Segment& source, const SegmentIndex& index,
-                            const EntryHeader& header) {
+Result<LogPosition> position_before(const Segment& source, const SegmentIndex& index,
+                                    const EntryHeader& header) {
   const Index wanted(header.index.value() - 1);
   const auto own = first_not_below(index, header.index);
   if (own == index.entries().end() || own->index != header.index) {
@@ -136,11 +136,12 @@ Result<LogMark> mark_before(const Segment& source, const SegmentIndex& index,
   std::vector<std::byte> bytes(frame_bytes(entry ? kEntryHeaderBytes : kSkipBytes, 0));
   TRY(source.read_exactly(position, bytes));
   const auto frame = decode_frame(bytes, source.id(), position);
-  std::optional<LogMark> found;
+  std::optional<LogPosition> found;
   if (const auto* before = frame ? std::get_if<EntryHeader>(&frame->body) : nullptr) {
-    found = mark_after(*before);
+    found = position_after(*before);
   } else if (const auto* skip = frame ? std::get_if<Skip>(&frame->body) : nullptr) {
-    found = LogMark{.id = skip->last, .chain = skip->chain_after, .append_time = skip->append_time};
+    found =
+        LogPosition{.id = skip->last, .chain = skip->chain_after, .append_time = skip->append_time};
   }
   if (found && frame && group_of(*frame) == source.owner().group && found->id.index == wanted &&
       found->chain == header.previous_chain)
@@ -149,9 +150,9 @@ Result<LogMark> mark_before(const Segment& source, const SegmentIndex& index,
                                           source.path(), position));
 }
 
-Result<std::vector<KeptItem>> read_kept_items(const KeptSource& source, Index after, Index to,
-                                              std::size_t bytes_max) {
-  Gatherer items(after, std::max<std::size_t>(bytes_max, 1));
+Result<std::vector<RetainedItem>> read_retained_items(const RetainedSource& source, Index after,
+                                                      Index to, std::size_t bytes_max) {
+  ItemCollector items(after, std::max<std::size_t>(bytes_max, 1));
   for (const SegmentPtr& segment : source.sealed) {
     const SegmentRecord& record = segment->record();
     if (record.after.id.index <= items.at()) continue;
@@ -165,7 +166,7 @@ Result<std::vector<KeptItem>> read_kept_items(const KeptSource& source, Index af
   if (items.full() || items.at() >= to) return items.take();
   if (source.active_before.id.index <= to) items.skip_to(source.active_before);
   if (source.found.empty()) return items.take();
-  TRY_ASSIGN(entries, source.active->read_sound(source.found, items.bytes_left()));
+  TRY_ASSIGN(entries, source.active->read_intact(source.found, items.bytes_left()));
   for (std::size_t i = 0; i < entries.size(); ++i) {
     if (entries[i].header.index != items.at().next()) {
       return fail(Errc::kCorrupt,
@@ -178,20 +179,20 @@ Result<std::vector<KeptItem>> read_kept_items(const KeptSource& source, Index af
   return items.take();
 }
 
-Result<std::optional<LogMark>> find_known_mark(const KeptSource& source,
-                                               const std::vector<LogMark>& known) {
-  for (const LogMark& mark : known) {
-    std::optional<LogMark> here;
+Result<std::optional<LogPosition>> find_known_position(const RetainedSource& source,
+                                                       const std::vector<LogPosition>& known) {
+  for (const LogPosition& position : known) {
+    std::optional<LogPosition> here;
     const auto active =
-        std::ranges::find(source.candidates, mark, &std::pair<LogMark, Location>::first);
+        std::ranges::find(source.candidates, position, &std::pair<LogPosition, Location>::first);
     if (active != source.candidates.end()) {
-      TRY_ASSIGN(read, mark_at(*source.active, active->second));
+      TRY_ASSIGN(read, position_at(*source.active, active->second));
       here = read;
     } else {
-      TRY_ASSIGN(found, known_at(source, mark.id.index));
+      TRY_ASSIGN(found, known_at(source, position.id.index));
       here = found;
     }
-    if (here == mark) return mark;
+    if (here == position) return position;
   }
   return std::nullopt;
 }

@@ -22,25 +22,28 @@ namespace lignum::storage {
 
 // Returns the position in the log before the entry of `header`, which is stored in `source`. Reads
 // it from the frame before the entry: another entry, or a skip. kCorrupt or kIo.
-[[nodiscard]] Result<LogMark> mark_before(const Segment& source, const SegmentIndex& index,
-                                          const EntryHeader& header);
+[[nodiscard]] Result<LogPosition> position_before(const Segment& source, const SegmentIndex& index,
+                                                  const EntryHeader& header);
 
 // The segments of a log, collected on the lane for a read on another thread: the sealed segments,
 // and the wanted frames of the active one.
-struct KeptSource {
+struct RetainedSource {
   std::vector<SegmentPtr> sealed;  // in log order
   SegmentPtr active;
-  LogMark active_before;
-  std::vector<Location> found;  // for read_kept: consecutive entries after active_before or `after`
-  // For find_mark: marks that may match an entry of the active segment, and where that entry is.
-  std::vector<std::pair<LogMark, Location>> candidates;
+  LogPosition active_before;
+  std::vector<Location>
+      found;  // for read_retained: consecutive entries after active_before or `after`
+  // For find_position: marks that may match an entry of the active segment, and where that entry
+  // is.
+  std::vector<std::pair<LogPosition, Location>> candidates;
   std::shared_ptr<FooterCache> footers;
 };
 
-// Implement Log::read_kept and Log::find_mark.
-[[nodiscard]] Result<std::vector<KeptItem>> read_kept_items(const KeptSource& source, Index after,
-                                                            Index to, std::size_t bytes_max);
-[[nodiscard]] Result<std::optional<LogMark>> find_known_mark(const KeptSource& source,
-                                                             const std::vector<LogMark>& known);
+// Implement Log::read_retained and Log::find_position.
+[[nodiscard]] Result<std::vector<RetainedItem>> read_retained_items(const RetainedSource& source,
+                                                                    Index after, Index to,
+                                                                    std::size_t bytes_max);
+[[nodiscard]] Result<std::optional<LogPosition>> find_known_position(
+    const RetainedSource& source, const std::vector<LogPosition>& known);
 
 }  // namespace lignum::storage

@@ -30,27 +30,27 @@ constexpr std::uint64_t kFreeBytesMin = std::uint64_t{16} << 20;
 
 }  // namespace
 
-Envelope LogStage::envelope(FrameKind kind, std::uint64_t position) const {
+Envelope StagedLog::envelope(FrameKind kind, std::uint64_t position) const {
   return {.kind = kind,
-          .node = parts_.node,
+          .node = deps_.node,
           .segment = record_.id,
           .position = position,
           .truncation = 0,
           .flushed = 0};
 }
 
-Result<void> LogStage::add(std::span<const KeptItem> items) {
+Result<void> StagedLog::add(std::span<const RetainedItem> items) {
   if (file_ && full()) TRY(seal_segment());
   if (!file_) TRY(open_segment());
   std::vector<std::byte> frames;
-  for (const KeptItem& item : items) TRY(put(item, frames));
-  TRY(file_->write_at(position_, frames));
-  position_ += frames.size();
+  for (const RetainedItem& item : items) TRY(put(item, frames));
+  TRY(file_->write_at(file_offset_, frames));
+  file_offset_ += frames.size();
   return {};
 }
 
-Result<void> LogStage::put(const KeptItem& item, std::vector<std::byte>& frames) {
-  const std::uint64_t position = position_ + frames.size();
+Result<void> StagedLog::put(const RetainedItem& item, std::vector<std::byte>& frames) {
+  const std::uint64_t position = file_offset_ + frames.size();
   const auto grow = [&frames](std::size_t bytes) {
     frames.resize(frames.size() + bytes);
     return std::span(frames).last(bytes);
@@ -59,27 +59,27 @@ Result<void> LogStage::put(const KeptItem& item, std::vector<std::byte>& frames)
     return fail(Errc::kCorrupt, fmt::format("entry {} of a snapshot {}", index.value(), what));
   };
   if (item.skip_to) {
-    const LogMark& to = *item.skip_to;
-    if (to.id.index <= mark_.id.index || to.id.term < mark_.id.term ||
-        to.append_time < mark_.append_time) {
+    const LogPosition& to = *item.skip_to;
+    if (to.id.index <= log_position_.id.index || to.id.term < log_position_.id.term ||
+        to.append_time < log_position_.append_time) {
       return refuse(to.id.index, "ends a hole that leads backwards");
     }
     encode_skip(envelope(FrameKind::kSkip, position),
-                {.group = parts_.incarnation,
-                 .first = mark_.id.index.next(),
+                {.group = deps_.incarnation,
+                 .first = log_position_.id.index.next(),
                  .last = to.id,
-                 .chain_before = mark_.chain,
+                 .chain_before = log_position_.chain,
                  .chain_after = to.chain,
                  .append_time = to.append_time},
                 grow(frame_bytes(kSkipBytes, 0)));
     record_.holes = true;
-    mark_ = to;
+    log_position_ = to;
     return {};
   }
   const EntryHeader& header = item.entry.header;
-  if (header.group != parts_.incarnation || header.index != mark_.id.index.next() ||
-      header.term < mark_.id.term || header.append_time <= mark_.append_time ||
-      header.previous_chain != mark_.chain) {
+  if (header.group != deps_.incarnation || header.index != log_position_.id.index.next() ||
+      header.term < log_position_.id.term || header.append_time <= log_position_.append_time ||
+      header.previous_chain != log_position_.chain) {
     return refuse(header.index, "does not continue the chain of those before it");
   }
   if (header.payload_bytes != item.entry.payload.size() ||
@@ -89,39 +89,39 @@ Result<void> LogStage::put(const KeptItem& item, std::vector<std::byte>& frames)
   const std::size_t bytes = frame_bytes(kEntryHeaderBytes, item.entry.payload.size());
   encode_entry(envelope(FrameKind::kEntry, position), item.entry, grow(bytes));
   index_.add(header, static_cast<std::uint32_t>(position), static_cast<std::uint32_t>(bytes));
-  mark_ = mark_after(header);
+  log_position_ = position_after(header);
   return {};
 }
 
-Result<void> LogStage::open_segment() {
+Result<void> StagedLog::open_segment() {
   CHECK(number_.has_value());
-  TRY_ASSIGN(free, parts_.directory.free_bytes());
-  if (free < parts_.segment_bytes + kFreeBytesMin) {
+  TRY_ASSIGN(free, deps_.directory.free_bytes());
+  if (free < deps_.segment_bytes + kFreeBytesMin) {
     return fail(Errc::kNoSpace,
                 fmt::format("{}: {} bytes are free; a segment of a snapshot, of {}, "
                             "must leave {}",
-                            parts_.directory.path(), free, parts_.segment_bytes, kFreeBytesMin));
+                            deps_.directory.path(), free, deps_.segment_bytes, kFreeBytesMin));
   }
-  record_ = {.id = *number_, .before = mark_};
+  record_ = {.id = *number_, .before = log_position_};
   number_.reset();
   index_ = {};
   closed_ = false;
-  position_ = kFramesStart;
-  TRY_ASSIGN(file, parts_.directory.open(segment_file_name(record_.id), OpenMode::kCreate));
+  file_offset_ = kFramesStart;
+  TRY_ASSIGN(file, deps_.directory.open(segment_file_name(record_.id), OpenMode::kCreate));
   file_ = std::move(file);
-  const AlignedBuffer header = encode_segment_header({.group = parts_.group,
-                                                      .incarnation = parts_.incarnation,
+  const AlignedBuffer header = encode_segment_header({.group = deps_.group,
+                                                      .incarnation = deps_.incarnation,
                                                       .segment = record_.id,
-                                                      .node = parts_.node});
+                                                      .node = deps_.node});
   return file_->write_at(0, header.bytes());
 }
 
-Result<void> LogStage::seal_segment() {
-  const std::vector<std::byte> footer = index_.encode(parts_.incarnation, record_.id);
+Result<void> StagedLog::seal_segment() {
+  const std::vector<std::byte> footer = index_.encode(deps_.incarnation, record_.id);
   record_.sealed = true;
-  record_.after = mark_;
-  record_.frames_end = position_;
-  record_.footer_at = round_up_to_block(position_);
+  record_.after = log_position_;
+  record_.frames_end = file_offset_;
+  record_.footer_at = round_up_to_block(file_offset_);
   record_.footer_bytes = footer.size();
   AlignedBuffer block(footer.size());
   std::ranges::copy(footer, block.span().begin());
@@ -133,16 +133,16 @@ Result<void> LogStage::seal_segment() {
   return {};
 }
 
-Result<void> LogStage::finish() {
+Result<void> StagedLog::finish() {
   if (file_) TRY(seal_segment());
-  return parts_.directory.sync();
+  return deps_.directory.sync();
 }
 
-void LogStage::discard() {
+void StagedLog::discard() {
   const bool open = std::exchange(file_, nullptr) != nullptr;
-  if (open) (void)parts_.directory.remove(segment_file_name(record_.id));
+  if (open) (void)deps_.directory.remove(segment_file_name(record_.id));
   for (const SegmentRecord& record : std::exchange(records_, {})) {
-    (void)parts_.directory.remove(segment_file_name(record.id));
+    (void)deps_.directory.remove(segment_file_name(record.id));
   }
 }
 

@@ -30,9 +30,9 @@
 
 namespace lignum::storage {
 
-class LogStage {
+class StagedLog {
  public:
-  struct Parts {
+  struct Deps {
     // Must outlive the stage.
     Directory& directory;
     GroupId group;
@@ -41,22 +41,23 @@ class LogStage {
     // When a segment reaches this size, the next items go into a new one.
     std::size_t segment_bytes = 0;
   };
-  LogStage(const Parts& parts, const LogMark& after) : parts_(parts), after_(after), mark_(after) {}
+  StagedLog(const Deps& deps, const LogPosition& after)
+      : deps_(deps), after_(after), log_position_(after) {}
 
-  [[nodiscard]] const LogMark& after() const { return after_; }
+  [[nodiscard]] const LogPosition& after() const { return after_; }
   // Position after the last item added.
-  [[nodiscard]] const LogMark& mark() const { return mark_; }
-  // True if the next add() starts a new segment and needs a number for it (give_segment).
+  [[nodiscard]] const LogPosition& position() const { return log_position_; }
+  // True if the next add() starts a new segment and needs a number for it (assign_segment).
   [[nodiscard]] bool needs_segment() const { return !number_ && (!file_ || full()); }
   // True if the current segment contains a hole.
-  [[nodiscard]] bool holed() const { return file_ && record_.holes; }
+  [[nodiscard]] bool has_hole() const { return file_ && record_.holes; }
   // Makes the next add() start a new segment.
   void close_segment() { closed_ = true; }
-  void give_segment(SegmentId number) { number_ = number; }
+  void assign_segment(SegmentId number) { number_ = number; }
 
   // Writes items that follow mark(). kCorrupt if they do not continue it; kNoSpace or kIo. After a
   // failure only discard() may be called.
-  [[nodiscard]] Result<void> add(std::span<const KeptItem> items);
+  [[nodiscard]] Result<void> add(std::span<const RetainedItem> items);
   // Makes all segments durable. Nothing may be added afterwards.
   [[nodiscard]] Result<void> finish();
   // Removes the files. If that fails, the next start removes them as debris.
@@ -66,22 +67,22 @@ class LogStage {
   [[nodiscard]] const std::vector<SegmentRecord>& records() const { return records_; }
 
  private:
-  [[nodiscard]] bool full() const { return closed_ || position_ >= parts_.segment_bytes; }
+  [[nodiscard]] bool full() const { return closed_ || file_offset_ >= deps_.segment_bytes; }
   Result<void> open_segment();
   Result<void> seal_segment();
-  Result<void> put(const KeptItem& item, std::vector<std::byte>& frames);
+  Result<void> put(const RetainedItem& item, std::vector<std::byte>& frames);
   [[nodiscard]] Envelope envelope(FrameKind kind, std::uint64_t position) const;
 
-  const Parts parts_;
-  const LogMark after_;
-  LogMark mark_;
+  const Deps deps_;
+  const LogPosition after_;
+  LogPosition log_position_;
   std::vector<SegmentRecord> records_;
   std::optional<SegmentId> number_;
   // The segment that is being written.
   std::unique_ptr<File> file_;
   SegmentRecord record_;
   SegmentIndex index_;
-  std::uint64_t position_ = 0;
+  std::uint64_t file_offset_ = 0;
   bool closed_ = false;
 };
 

@@ -50,10 +50,10 @@ std::span<std::byte> block_of(AlignedBuffer& buffer, std::size_t number) {
   return buffer.span().subspan(number * kBlockBytes, kBlockBytes);
 }
 
-std::string damage_at(std::uint64_t position, GroupId group,
-                      const std::vector<RefusedBlock>& refused) {
+std::string corruption_at(std::uint64_t position, GroupId group,
+                          const std::vector<UnreadableBlock>& refused) {
   const bool unread =
-      std::ranges::find(refused, position, &RefusedBlock::position) != refused.end();
+      std::ranges::find(refused, position, &UnreadableBlock::position) != refused.end();
   return "bytes " + std::to_string(position) + " to " + std::to_string(position + kBlockBytes - 1) +
          " (group " + std::to_string(group.value()) + ") " +
          (unread ? "cannot be read" : "are damaged");
@@ -229,7 +229,7 @@ Result<HardStateFile::GroupRecord> HardStateFile::read_group(GroupId group) cons
       ++slots.at(slot).unreadable;
       const auto position = hard_state_position(group, slot, copy);
       record.bad.push_back(position);
-      record.loaded.damage.push_back(path_ + ": " + damage_at(position, group, refused));
+      record.loaded.corruption.push_back(path_ + ": " + corruption_at(position, group, refused));
     }
   }
   record.hidden = !refused.empty() && (!slots[0].best || !slots[1].best);
@@ -288,7 +288,7 @@ Result<HardStateFile::Loaded> HardStateFile::load(GroupId group) const {
   return loaded_of(group, found->second);
 }
 
-Result<void> HardStateFile::read_hidden(GroupId group) {
+Result<void> HardStateFile::reread_unreadable_group(GroupId group) {
   {
     const MutexLock lock(mutex_);
     while (flushing_) changed_.wait(mutex_);
@@ -306,7 +306,7 @@ Result<void> HardStateFile::read_hidden(GroupId group) {
   return {};
 }
 
-Result<void> HardStateFile::make_room(GroupId group) {
+Result<void> HardStateFile::make_space(GroupId group) {
   CHECK(group.value() < kHardStateGroupsMax);
   {
     const MutexLock lock(mutex_);
@@ -328,8 +328,8 @@ Result<HardStateFile::Loaded> HardStateFile::loaded_of(GroupId group, const Grou
   if (!record.lost && !record.hidden) return record.loaded;
   std::string message = "the hard state of group " + std::to_string(group.value()) +
                         (record.hidden ? " may stand in what the disk does not read" : " is lost");
-  for (const std::string& damage : record.loaded.damage) {
-    message += "; " + damage;
+  for (const std::string& corruption : record.loaded.corruption) {
+    message += "; " + corruption;
   }
   return fail(record.hidden ? Errc::kIo : Errc::kCorrupt, std::move(message));
 }

@@ -64,7 +64,7 @@ class HardStateFile {
     // The caller uses term = max(state, last entry).
     bool torn = false;
     // One sentence for each bad block, with file and byte position.
-    std::vector<std::string> damage;
+    std::vector<std::string> corruption;
   };
 
   // Creates the file of a new node and makes it durable. kAlreadyExists if the file exists.
@@ -111,12 +111,12 @@ class HardStateFile {
 
   // Reads a group again whose load() fails with kIo, and repairs it if the disk can read it now.
   // Does nothing for other groups.
-  [[nodiscard]] Result<void> read_hidden(GroupId group) EXCLUDES(mutex_);
+  [[nodiscard]] Result<void> reread_unreadable_group(GroupId group) EXCLUDES(mutex_);
 
   // Makes the file large enough for `group`, so that store() needs no more space. Called before a
   // replica is created, because a store() that fails stops the process. kNoSpace changes nothing,
   // and the call may be repeated. After other errors every store() fails.
-  [[nodiscard]] Result<void> make_room(GroupId group) EXCLUDES(mutex_);
+  [[nodiscard]] Result<void> make_space(GroupId group) EXCLUDES(mutex_);
 
   // Writes and flushes both copies; the state is durable when this returns ok. Also repairs a group
   // whose load() fails with kCorrupt: a new incarnation starts with its first vote.

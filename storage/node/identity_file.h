@@ -35,10 +35,10 @@ inline constexpr std::uint32_t kDataFormatVersionMembers = 6;
 // 9: consumer groups; 10: moves of shards; 11: topic settings.
 inline constexpr std::uint32_t kDataFormatVersionCommands = 11;
 // A node raises its version to this before it packs its first segment.
-inline constexpr std::uint32_t kDataFormatVersionPacked = 8;
+inline constexpr std::uint32_t kDataFormatVersionCompressed = 8;
 // This build reads all versions from kDataFormatVersion to this one.
 inline constexpr std::uint32_t kDataFormatVersionNewest =
-    std::max({kDataFormatVersionMembers, kDataFormatVersionCommands, kDataFormatVersionPacked});
+    std::max({kDataFormatVersionMembers, kDataFormatVersionCommands, kDataFormatVersionCompressed});
 // Largest number of members in an identity.
 inline constexpr std::size_t kIdentityMembersMax = 64;
 

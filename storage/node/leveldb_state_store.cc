@@ -151,7 +151,7 @@ Result<StateDigest> LevelDbStateStore::open_database() {
   return digest;
 }
 
-Result<void> LevelDbStateStore::open_again() {
+Result<void> LevelDbStateStore::reopen() {
   if (database_ != nullptr) return {};
   TRY_ASSIGN(found, open_database());
   if (found != digest_ && found != attempted_) {
@@ -191,7 +191,7 @@ Result<StateDigest> LevelDbStateStore::verify() {
 }
 
 Result<void> LevelDbStateStore::write(const std::vector<StateWrite>& batch) {
-  TRY(open_again());
+  TRY(reopen());
   // If a key occurs twice, the last change counts.
   std::map<std::string_view, const std::optional<std::string>*> changes;
   for (const StateWrite& change : batch) {
@@ -230,7 +230,7 @@ Result<void> LevelDbStateStore::write(const std::vector<StateWrite>& batch) {
 Result<void> LevelDbStateStore::scan(
     std::string_view prefix,
     const std::function<Result<void>(std::string_view key, std::string_view value)>& visit) {
-  TRY(open_again());
+  TRY(reopen());
   const std::unique_ptr<leveldb::Iterator> pair(database_->NewIterator(verified_reads()));
   for (pair->Seek(slice_of(prefix)); pair->Valid(); pair->Next()) {
     const std::string_view key = view_of(pair->key());

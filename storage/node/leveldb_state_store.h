@@ -70,7 +70,7 @@ class LevelDbStateStore final : public StateStore {
   // Opens the database and reads all of it. Leaves it closed after an error.
   [[nodiscard]] Result<StateDigest> open_database();
   [[nodiscard]] Result<StateDigest> verify();
-  [[nodiscard]] Result<void> open_again();
+  [[nodiscard]] Result<void> reopen();
 
   const std::string path_;
   leveldb::Env& environment_;

@@ -80,7 +80,7 @@ std::optional<std::vector<LocalReplica>> decode(Bytes bytes) {
 }  // namespace
 
 Result<std::optional<std::vector<LocalReplica>>> load_replica_list(Directory& root) {
-  bool damaged = false;
+  bool corrupt = false;
   for (const char* const name : {kReplicasFileName, kReplicasCopyName}) {
     TRY_ASSIGN(exists, root.exists(name));
     if (!exists) continue;
@@ -90,9 +90,9 @@ Result<std::optional<std::vector<LocalReplica>>> load_replica_list(Directory& ro
     TRY_ASSIGN(count, file->read_at(0, bytes));
     bytes.resize(count);
     if (auto replicas = decode(bytes)) return replicas;
-    damaged = true;
+    corrupt = true;
   }
-  if (!damaged) return std::nullopt;
+  if (!corrupt) return std::nullopt;
   return fail(Errc::kCorrupt,
               fmt::format("{}/{}: the list of this node's replicas is damaged, and so is its copy; "
                           "nothing was changed. Restore the file from a copy, or remove the node "

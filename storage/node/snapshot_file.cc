@@ -45,7 +45,7 @@ std::uint32_t header_crc(std::array<std::byte, kHeaderBytes> header) {
   return crc32c(header);
 }
 
-std::array<std::byte, kHeaderBytes> encode_header(const ImageInfo& info) {
+std::array<std::byte, kHeaderBytes> encode_header(const SnapshotFileInfo& info) {
   std::array<std::byte, kHeaderBytes> header{};
   store_le<std::uint32_t>(header, 0, kMagic);
   store_le<std::uint32_t>(header, 4, kVersion);
@@ -62,57 +62,57 @@ std::array<std::byte, kHeaderBytes> encode_header(const ImageInfo& info) {
 
 // The CRC also covers the image, the position and the length, so a chunk is not accepted in another
 // place.
-std::uint32_t chunk_crc(std::uint32_t image_crc, std::uint64_t position, Bytes chunk) {
-  std::array<std::byte, 16> place{};
-  store_le<std::uint64_t>(place, 0, position);
-  store_le<std::uint64_t>(place, 8, chunk.size());
-  return crc32c(chunk, crc32c(place, image_crc));
+std::uint32_t chunk_crc(std::uint32_t snapshot_file_crc, std::uint64_t position, Bytes chunk) {
+  std::array<std::byte, 16> prefix{};
+  store_le<std::uint64_t>(prefix, 0, position);
+  store_le<std::uint64_t>(prefix, 8, chunk.size());
+  return crc32c(chunk, crc32c(prefix, snapshot_file_crc));
 }
 
-bool is_image_name(std::string_view name) {
+bool is_snapshot_file_name(std::string_view name) {
   return name.size() == kNamePrefix.size() + kIndexDigits && name.starts_with(kNamePrefix) &&
          std::ranges::all_of(name.substr(kNamePrefix.size()),
                              [](char digit) { return digit >= '0' && digit <= '9'; });
 }
 
-Result<void> remove_old_images(Directory& directory) {
-  TRY_ASSIGN(names, list_images(directory));
-  if (names.size() <= kImagesKept) {
+Result<void> remove_old_snapshot_files(Directory& directory) {
+  TRY_ASSIGN(names, list_snapshot_files(directory));
+  if (names.size() <= kSnapshotFilesRetained) {
     return {};
   }
-  for (const std::string& name : std::span(names).subspan(kImagesKept)) {
+  for (const std::string& name : std::span(names).subspan(kSnapshotFilesRetained)) {
     TRY(directory.remove(name));
   }
   return directory.sync();
 }
 
 // Reads an image from front to back and verifies every byte before it is used.
-class ImageReader {
+class SnapshotFileReader {
  public:
-  ImageReader(std::unique_ptr<File> file, std::string path)
+  SnapshotFileReader(std::unique_ptr<File> file, std::string path)
       : file_(std::move(file)), path_(std::move(path)) {}
 
-  Result<ImageInfo> read_header() {
+  Result<SnapshotFileInfo> read_header() {
     std::array<std::byte, kHeaderBytes> header{};
     TRY_ASSIGN(count, file_->read_at(0, header));
     if (count < kHeaderBytes || load_le<std::uint32_t>(header, 0) != kMagic ||
         load_le<std::uint32_t>(header, kHeaderCrcAt) != header_crc(header)) {
-      return damaged(0, "the header");
+      return corrupt(0, "the header");
     }
     if (load_le<std::uint32_t>(header, 4) != kVersion) {
       return fail(Errc::kUnsupported, path_ + ": image version " +
                                           std::to_string(load_le<std::uint32_t>(header, 4)) +
                                           ", this build reads version " + std::to_string(kVersion));
     }
-    image_crc_ = load_le<std::uint32_t>(header, kHeaderCrcAt);
+    snapshot_file_crc_ = load_le<std::uint32_t>(header, kHeaderCrcAt);
     position_ = kHeaderBytes;
-    return ImageInfo{.group = GroupId(load_le<std::uint32_t>(header, 8)),
-                     .incarnation = GroupIncarnation(load_le<std::uint64_t>(header, 16)),
-                     .applied = {.term = Term(load_le<std::uint64_t>(header, 24)),
-                                 .index = Index(load_le<std::uint64_t>(header, 32))},
-                     .chain = {.low = load_le<std::uint64_t>(header, 40),
-                               .high = load_le<std::uint64_t>(header, 48)},
-                     .append_time = load_le<std::int64_t>(header, 56)};
+    return SnapshotFileInfo{.group = GroupId(load_le<std::uint32_t>(header, 8)),
+                            .incarnation = GroupIncarnation(load_le<std::uint64_t>(header, 16)),
+                            .applied = {.term = Term(load_le<std::uint64_t>(header, 24)),
+                                        .index = Index(load_le<std::uint64_t>(header, 32))},
+                            .chain = {.low = load_le<std::uint64_t>(header, 40),
+                                      .high = load_le<std::uint64_t>(header, 48)},
+                            .append_time = load_le<std::int64_t>(header, 56)};
   }
 
   // Returns the next verified chunk. Returns an empty one at the end of the image, which is
@@ -121,36 +121,36 @@ class ImageReader {
     std::array<std::byte, kChunkHeadBytes> head{};
     TRY_ASSIGN(head_bytes, file_->read_at(position_, head));
     if (head_bytes < kChunkHeadBytes) {
-      return damaged(position_, "the image ends early");
+      return corrupt(position_, "the image ends early");
     }
     const auto length = load_le<std::uint32_t>(head, 0);
     const bool end = length == 0;
     TRY_ASSIGN(file_bytes, file_->size());
     const std::size_t wanted = end ? kEndBytes - kChunkHeadBytes : length;
-    if (wanted > kImageChunkMax || wanted > file_bytes - position_ - kChunkHeadBytes) {
-      return damaged(position_, "a chunk's length");
+    if (wanted > kSnapshotFileChunkMax || wanted > file_bytes - position_ - kChunkHeadBytes) {
+      return corrupt(position_, "a chunk's length");
     }
     chunk_.resize(wanted);
     TRY_ASSIGN(chunk_bytes, file_->read_at(position_ + kChunkHeadBytes, chunk_));
     if (chunk_bytes != wanted ||
-        load_le<std::uint32_t>(head, 4) != chunk_crc(image_crc_, position_, chunk_)) {
-      return damaged(position_, "a chunk");
+        load_le<std::uint32_t>(head, 4) != chunk_crc(snapshot_file_crc_, position_, chunk_)) {
+      return corrupt(position_, "a chunk");
     }
     if (end && load_le<std::uint64_t>(chunk_, 0) != pairs_) {
-      return damaged(position_, "the end");
+      return corrupt(position_, "the end");
     }
     position_ += kChunkHeadBytes + wanted;
     if (!end) {
       return chunk_;
     }
     if (position_ != file_bytes) {
-      return damaged(position_, "the end");
+      return corrupt(position_, "the end");
     }
     return Bytes{};
   }
 
   // Passes the pairs of a chunk to `visit`, in order.
-  Result<void> read_pairs(Bytes chunk, const ImageVisitor& visit) {
+  Result<void> read_pairs(Bytes chunk, const SnapshotFileVisitor& visit) {
     ByteCursor cursor(chunk);
     while (!cursor.at_end()) {
       const auto key_bytes = cursor.read_le<std::uint32_t>();
@@ -158,7 +158,7 @@ class ImageReader {
       const auto key = cursor.read_bytes(key_bytes.value_or(0));
       const auto value = cursor.read_bytes(value_bytes.value_or(0));
       if (!value_bytes || !key || !value) {
-        return damaged(position_, "a pair of a chunk that ends");
+        return corrupt(position_, "a pair of a chunk that ends");
       }
       ++pairs_;
       TRY(visit(text_of(*key), text_of(*value)));
@@ -174,55 +174,56 @@ class ImageReader {
   static std::string_view text_of(Bytes bytes) {
     return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
   }
-  [[nodiscard]] std::unexpected<Error> damaged(std::uint64_t position,
+  [[nodiscard]] std::unexpected<Error> corrupt(std::uint64_t position,
                                                std::string_view what) const {
     return fail(Errc::kCorrupt, fmt::format("{}: {} at byte {} is damaged", path_, what, position));
   }
 
   std::unique_ptr<File> file_;
   std::string path_;
-  std::uint32_t image_crc_ = 0;
+  std::uint32_t snapshot_file_crc_ = 0;
   std::uint64_t position_ = 0;
   std::uint64_t pairs_ = 0;
   std::vector<std::byte> chunk_;
 };
 
-Result<ImageReader> open_image(Directory& directory, std::string_view name) {
+Result<SnapshotFileReader> open_snapshot_file(Directory& directory, std::string_view name) {
   TRY_ASSIGN(file, directory.open(name, OpenMode::kRead));
-  return ImageReader(std::move(file), directory.path() + "/" + std::string(name));
+  return SnapshotFileReader(std::move(file), directory.path() + "/" + std::string(name));
 }
 
 }  // namespace
 
-Result<std::unique_ptr<ImageWriter>> ImageWriter::create(Directory& directory,
-                                                         const ImageInfo& info) {
-  TRY_ASSIGN(leftover, directory.exists(kImageTemporaryName));
+Result<std::unique_ptr<SnapshotFileWriter>> SnapshotFileWriter::create(
+    Directory& directory, const SnapshotFileInfo& info) {
+  TRY_ASSIGN(leftover, directory.exists(kSnapshotFileTemporaryName));
   if (leftover) {
-    TRY(directory.remove(kImageTemporaryName));
+    TRY(directory.remove(kSnapshotFileTemporaryName));
   }
-  TRY_ASSIGN(file, directory.open(kImageTemporaryName, OpenMode::kCreate));
-  std::unique_ptr<ImageWriter> writer(new ImageWriter(directory, std::move(file), info));
+  TRY_ASSIGN(file, directory.open(kSnapshotFileTemporaryName, OpenMode::kCreate));
+  std::unique_ptr<SnapshotFileWriter> writer(
+      new SnapshotFileWriter(directory, std::move(file), info));
   const auto header = encode_header(info);
   TRY(writer->file_->write_at(0, header));
-  writer->image_crc_ = load_le<std::uint32_t>(header, kHeaderCrcAt);
+  writer->snapshot_file_crc_ = load_le<std::uint32_t>(header, kHeaderCrcAt);
   writer->position_ = kHeaderBytes;
   return writer;
 }
 
-ImageWriter::~ImageWriter() {
+SnapshotFileWriter::~SnapshotFileWriter() {
   if (named_) return;
   file_.reset();
-  (void)directory_.remove(kImageTemporaryName);
+  (void)directory_.remove(kSnapshotFileTemporaryName);
 }
 
-Result<void> ImageWriter::add(std::string_view key, std::string_view value) {
+Result<void> SnapshotFileWriter::add(std::string_view key, std::string_view value) {
   CHECK(pairs_ == 0 || key > last_key_);
   const std::size_t bytes = kPairHeadBytes + key.size() + value.size();
-  if (bytes > kImageChunkMax) {
+  if (bytes > kSnapshotFileChunkMax) {
     return fail(Errc::kTooLarge, fmt::format("a state pair of {} bytes is over the limit of {}",
-                                             bytes, kImageChunkMax));
+                                             bytes, kSnapshotFileChunkMax));
   }
-  if (chunk_.size() + bytes > kImageChunkMax) {
+  if (chunk_.size() + bytes > kSnapshotFileChunkMax) {
     TRY(flush_chunk());
   }
   const std::size_t at = chunk_.size();
@@ -235,15 +236,16 @@ Result<void> ImageWriter::add(std::string_view key, std::string_view value) {
   }
   last_key_ = key;
   ++pairs_;
-  const bool large = chunk_.size() >= kImageChunkBytes || buggify(Buggify::kStorageSmallChunk);
+  const bool large =
+      chunk_.size() >= kSnapshotFileChunkBytes || buggify(Buggify::kStorageSmallChunk);
   return large ? flush_chunk() : Result<void>();
 }
 
-Result<void> ImageWriter::write_chunk(ChunkKind kind) {
+Result<void> SnapshotFileWriter::write_chunk(ChunkKind kind) {
   std::array<std::byte, kChunkHeadBytes> head{};
   store_le<std::uint32_t>(head, 0,
                           kind == ChunkKind::kEnd ? 0 : static_cast<std::uint32_t>(chunk_.size()));
-  store_le<std::uint32_t>(head, 4, chunk_crc(image_crc_, position_, chunk_));
+  store_le<std::uint32_t>(head, 4, chunk_crc(snapshot_file_crc_, position_, chunk_));
   TRY(file_->write_at(position_, head));
   TRY(file_->write_at(position_ + kChunkHeadBytes, chunk_));
   position_ += kChunkHeadBytes + chunk_.size();
@@ -251,42 +253,44 @@ Result<void> ImageWriter::write_chunk(ChunkKind kind) {
   return {};
 }
 
-Result<void> ImageWriter::flush_chunk() {
+Result<void> SnapshotFileWriter::flush_chunk() {
   return chunk_.empty() ? Result<void>() : write_chunk(ChunkKind::kPairs);
 }
 
-Result<void> ImageWriter::finish() {
+Result<void> SnapshotFileWriter::finish() {
   TRY(flush_chunk());
   chunk_.resize(kEndBytes - kChunkHeadBytes);
   store_le<std::uint64_t>(chunk_, 0, pairs_);
   TRY(write_chunk(ChunkKind::kEnd));
   TRY(file_->sync());
   file_.reset();
-  TRY(directory_.rename(kImageTemporaryName, image_name(info_.applied.index)));
+  TRY(directory_.rename(kSnapshotFileTemporaryName, snapshot_file_name(info_.applied.index)));
   named_ = true;
   TRY(directory_.sync());
-  return remove_old_images(directory_);
+  return remove_old_snapshot_files(directory_);
 }
 
-std::string image_name(Index index) { return fmt::format("{}{:020}", kNamePrefix, index.value()); }
+std::string snapshot_file_name(Index index) {
+  return fmt::format("{}{:020}", kNamePrefix, index.value());
+}
 
-Index image_index(std::string_view name) {
+Index snapshot_file_index(std::string_view name) {
   const std::string_view digits = name.substr(std::min(kNamePrefix.size(), name.size()));
   std::uint64_t index = 0;
   std::from_chars(digits.data(), digits.data() + digits.size(), index);
   return Index(index);
 }
 
-Result<std::vector<std::string>> list_images(const Directory& directory) {
+Result<std::vector<std::string>> list_snapshot_files(const Directory& directory) {
   TRY_ASSIGN(names, directory.list());
-  std::erase_if(names, [](const std::string& name) { return !is_image_name(name); });
+  std::erase_if(names, [](const std::string& name) { return !is_snapshot_file_name(name); });
   std::ranges::reverse(names);
   return names;
 }
 
-Result<ImageInfo> read_image(Directory& directory, std::string_view name,
-                             const ImageVisitor& visit) {
-  TRY_ASSIGN(reader, open_image(directory, name));
+Result<SnapshotFileInfo> read_snapshot_file(Directory& directory, std::string_view name,
+                                            const SnapshotFileVisitor& visit) {
+  TRY_ASSIGN(reader, open_snapshot_file(directory, name));
   TRY_ASSIGN(info, reader.read_header());
   for (;;) {
     TRY_ASSIGN(chunk, reader.next_chunk());
@@ -297,9 +301,9 @@ Result<ImageInfo> read_image(Directory& directory, std::string_view name,
   }
 }
 
-Result<ImageCheck> check_image(Directory& directory, std::string_view name) {
-  TRY_ASSIGN(reader, open_image(directory, name));
-  ImageCheck check;
+Result<SnapshotFileCheck> check_snapshot_file(Directory& directory, std::string_view name) {
+  TRY_ASSIGN(reader, open_snapshot_file(directory, name));
+  SnapshotFileCheck check;
   TRY_ASSIGN(size, reader.file_bytes());
   check.file_bytes = size;
   const auto run = [&]() -> Result<void> {
@@ -316,12 +320,12 @@ Result<ImageCheck> check_image(Directory& directory, std::string_view name) {
   const auto whole = run();
   check.good_bytes = reader.position();
   if (!whole && whole.error().code() != Errc::kCorrupt) return std::unexpected(whole.error());
-  if (!whole) check.damage = whole.error().message();
+  if (!whole) check.corruption = whole.error().message();
   return check;
 }
 
-Result<ImageInfo> read_image_info(Directory& directory, std::string_view name) {
-  TRY_ASSIGN(reader, open_image(directory, name));
+Result<SnapshotFileInfo> read_snapshot_file_info(Directory& directory, std::string_view name) {
+  TRY_ASSIGN(reader, open_snapshot_file(directory, name));
   return reader.read_header();
 }
 

@@ -7,8 +7,8 @@
 //   end             a chunk of length 0 with the number of pairs
 //
 // An image is written under a temporary name, synced and renamed, and the directory is synced. So
-// it is either complete or missing. The newest kImagesKept images are kept. docs/log_format.md
-// describes the bytes.
+// it is either complete or missing. The newest kSnapshotFilesRetained images are kept.
+// docs/log_format.md describes the bytes.
 
 #include <cstddef>
 #include <cstdint>
@@ -24,45 +24,47 @@
 
 namespace lignum::storage {
 
-inline constexpr std::size_t kImagesKept = 2;
+inline constexpr std::size_t kSnapshotFilesRetained = 2;
 // Name of the file while it is being written.
-inline constexpr const char* kImageTemporaryName = "image.tmp";
-// A chunk ends when it reaches kImageChunkBytes. A single pair may be larger, up to kImageChunkMax.
-inline constexpr std::size_t kImageChunkBytes = std::size_t{64} << 10;
-inline constexpr std::size_t kImageChunkMax = std::size_t{16} << 20;
+inline constexpr const char* kSnapshotFileTemporaryName = "image.tmp";
+// A chunk ends when it reaches kSnapshotFileChunkBytes. A single pair may be larger, up to
+// kSnapshotFileChunkMax.
+inline constexpr std::size_t kSnapshotFileChunkBytes = std::size_t{64} << 10;
+inline constexpr std::size_t kSnapshotFileChunkMax = std::size_t{16} << 20;
 
 // The group and log position that an image belongs to.
-struct ImageInfo {
+struct SnapshotFileInfo {
   GroupId group;
   GroupIncarnation incarnation;
   // The last entry that the state contains, and the group chain and append time at that entry.
   LogId applied;
   Hash128 chain;
   TimeUs append_time = 0;
-  friend bool operator==(const ImageInfo&, const ImageInfo&) = default;
+  friend bool operator==(const SnapshotFileInfo&, const SnapshotFileInfo&) = default;
 };
 
 // Writes one image. May be used on any thread, one at a time. If it is destroyed before finish()
 // succeeds, it removes the unfinished file to free the disk space. After a crash, the next create()
 // replaces that file.
-class ImageWriter {
+class SnapshotFileWriter {
  public:
-  ~ImageWriter();
-  ImageWriter(const ImageWriter&) = delete;
-  ImageWriter& operator=(const ImageWriter&) = delete;
+  ~SnapshotFileWriter();
+  SnapshotFileWriter(const SnapshotFileWriter&) = delete;
+  SnapshotFileWriter& operator=(const SnapshotFileWriter&) = delete;
 
   // `directory` must outlive the writer.
-  [[nodiscard]] static Result<std::unique_ptr<ImageWriter>> create(Directory& directory,
-                                                                   const ImageInfo& info);
+  [[nodiscard]] static Result<std::unique_ptr<SnapshotFileWriter>> create(
+      Directory& directory, const SnapshotFileInfo& info);
   // Adds a pair. Keys must be added in ascending order (CHECKed). kTooLarge if the pair exceeds
-  // kImageChunkMax. After kIo or kNoSpace, destroy the writer; no image was created.
+  // kSnapshotFileChunkMax. After kIo or kNoSpace, destroy the writer; no image was created.
   [[nodiscard]] Result<void> add(std::string_view key, std::string_view value);
   // Makes the image durable under its name and then removes all images except the newest
-  // kImagesKept. If only the removal fails, its error is returned, but the image is durable.
+  // kSnapshotFilesRetained. If only the removal fails, its error is returned, but the image is
+  // durable.
   [[nodiscard]] Result<void> finish();
 
  private:
-  ImageWriter(Directory& directory, std::unique_ptr<File> file, const ImageInfo& info)
+  SnapshotFileWriter(Directory& directory, std::unique_ptr<File> file, const SnapshotFileInfo& info)
       : directory_(directory), file_(std::move(file)), info_(info) {}
   enum class ChunkKind : std::uint8_t { kPairs, kEnd };
   [[nodiscard]] Result<void> write_chunk(ChunkKind kind);
@@ -70,10 +72,10 @@ class ImageWriter {
 
   Directory& directory_;
   std::unique_ptr<File> file_;
-  ImageInfo info_;
+  SnapshotFileInfo info_;
   std::string last_key_;
   std::vector<std::byte> chunk_;
-  std::uint32_t image_crc_ = 0;
+  std::uint32_t snapshot_file_crc_ = 0;
   std::uint64_t position_ = 0;
   std::uint64_t pairs_ = 0;
   // The file has been renamed to its final name.
@@ -81,37 +83,41 @@ class ImageWriter {
 };
 
 // Returns the name of the image that contains the entries up to `index`.
-[[nodiscard]] std::string image_name(Index index);
+[[nodiscard]] std::string snapshot_file_name(Index index);
 
-// Returns the index in a name that list_images() returned.
-[[nodiscard]] Index image_index(std::string_view name);
+// Returns the index in a name that list_snapshot_files() returned.
+[[nodiscard]] Index snapshot_file_index(std::string_view name);
 
 // Returns the names of the images in `directory`, newest first.
-[[nodiscard]] Result<std::vector<std::string>> list_images(const Directory& directory);
+[[nodiscard]] Result<std::vector<std::string>> list_snapshot_files(const Directory& directory);
 
-using ImageVisitor = std::function<Result<void>(std::string_view key, std::string_view value)>;
+using SnapshotFileVisitor =
+    std::function<Result<void>(std::string_view key, std::string_view value)>;
 
 // Verifies an image and calls `visit` for every pair in key order. The views are valid only during
 // the call. Each chunk is verified before its pairs are visited, so after a failure some pairs have
 // already been visited, and the caller must discard them. kCorrupt names file and byte; errors of
 // `visit` are returned.
-[[nodiscard]] Result<ImageInfo> read_image(Directory& directory, std::string_view name,
-                                           const ImageVisitor& visit);
+[[nodiscard]] Result<SnapshotFileInfo> read_snapshot_file(Directory& directory,
+                                                          std::string_view name,
+                                                          const SnapshotFileVisitor& visit);
 
-// The result of check_image().
-struct ImageCheck {
-  ImageInfo info;
+// The result of check_snapshot_file().
+struct SnapshotFileCheck {
+  SnapshotFileInfo info;
   std::uint64_t file_bytes = 0;
   // Number of bytes from the start of the file that are intact. `damage` describes the problem
   // after them; it is empty if the whole file is intact.
   std::uint64_t good_bytes = 0;
-  std::string damage;
+  std::string corruption;
 };
 // Reads the whole image. Damage is reported in the result, not as an error. kUnsupported for
 // another version; kIo.
-[[nodiscard]] Result<ImageCheck> check_image(Directory& directory, std::string_view name);
+[[nodiscard]] Result<SnapshotFileCheck> check_snapshot_file(Directory& directory,
+                                                            std::string_view name);
 
-// Reads and verifies only the header. Errors as read_image().
-[[nodiscard]] Result<ImageInfo> read_image_info(Directory& directory, std::string_view name);
+// Reads and verifies only the header. Errors as read_snapshot_file().
+[[nodiscard]] Result<SnapshotFileInfo> read_snapshot_file_info(Directory& directory,
+                                                               std::string_view name);
 
 }  // namespace lignum::storage

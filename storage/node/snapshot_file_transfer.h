@@ -26,7 +26,7 @@
 
 namespace lignum::storage {
 
-inline constexpr const char* kImagePartName = "image.part";
+inline constexpr const char* kSnapshotFilePartName = "image.part";
 
 using PairVisit = std::function<Result<void>(std::string_view key, std::string_view value)>;
 // Returns the log entry at an index, or nothing if the log has none. Fails if the log cannot be
@@ -34,41 +34,41 @@ using PairVisit = std::function<Result<void>(std::string_view key, std::string_v
 using EntryLookup = std::function<Result<std::optional<LogId>>(Index)>;
 
 // A verified image. The open file stays readable when a newer image replaces it.
-class ImageSource {
+class SnapshotFileSource {
  public:
   // Opens the newest intact image of this incarnation and passes its pairs to `visit`. Returns null
   // if there is none; fails with kIo. `begin` is called before each image that is tried: the caller
   // must then discard the pairs of a damaged image before it.
-  [[nodiscard]] static Result<std::unique_ptr<ImageSource>> open_newest(
+  [[nodiscard]] static Result<std::unique_ptr<SnapshotFileSource>> open_newest(
       Directory& directory, GroupIncarnation incarnation, const std::function<void()>& begin,
       const PairVisit& visit);
 
-  [[nodiscard]] const ImageInfo& info() const { return info_; }
+  [[nodiscard]] const SnapshotFileInfo& info() const { return info_; }
   [[nodiscard]] std::uint64_t bytes() const { return bytes_; }
   // Returns up to `bytes_max` bytes from position `from`, fewer at the end of the image.
   [[nodiscard]] Result<std::vector<std::byte>> read(std::uint64_t from,
                                                     std::size_t bytes_max) const;
 
  private:
-  ImageSource(std::unique_ptr<File> file, const ImageInfo& info, std::uint64_t bytes)
+  SnapshotFileSource(std::unique_ptr<File> file, const SnapshotFileInfo& info, std::uint64_t bytes)
       : file_(std::move(file)), info_(info), bytes_(bytes) {}
 
   std::unique_ptr<File> file_;
-  ImageInfo info_;
+  SnapshotFileInfo info_;
   std::uint64_t bytes_ = 0;
 };
 
 // The image that is being received.
-class StagedImage {
+class StagedSnapshotFile {
  public:
   // Creates the file and replaces an earlier one.
-  [[nodiscard]] static Result<std::unique_ptr<StagedImage>> create(Directory& directory);
+  [[nodiscard]] static Result<std::unique_ptr<StagedSnapshotFile>> create(Directory& directory);
   [[nodiscard]] Result<void> append(Bytes bytes);
   // Makes the file durable, then reads it back and verifies every checksum.
-  [[nodiscard]] Result<ImageInfo> finish(const PairVisit& visit);
+  [[nodiscard]] Result<SnapshotFileInfo> finish(const PairVisit& visit);
 
  private:
-  StagedImage(Directory& directory, std::unique_ptr<File> file)
+  StagedSnapshotFile(Directory& directory, std::unique_ptr<File> file)
       : directory_(directory), file_(std::move(file)) {}
 
   Directory& directory_;
@@ -77,16 +77,17 @@ class StagedImage {
 };
 
 // Reads the staged image again, after finish() has verified it.
-[[nodiscard]] Result<ImageInfo> read_staged_image(Directory& directory, const PairVisit& visit);
+[[nodiscard]] Result<SnapshotFileInfo> read_staged_snapshot_file(Directory& directory,
+                                                                 const PairVisit& visit);
 // Called after the log has been switched. Durably renames the staged image to the image of `index`
 // and removes all other images.
-[[nodiscard]] Result<void> install_staged_image(Directory& directory, Index index);
+[[nodiscard]] Result<void> install_staged_snapshot_file(Directory& directory, Index index);
 // Called at start: finishes or removes an interrupted transfer. If the image is intact and `id_at`
 // finds its entry in the log, it becomes a regular image, and its index is returned. It is
 // rewritten first, because it may never have been synced. Otherwise it is removed. After an error
 // the file stays for the next start.
-[[nodiscard]] Result<std::optional<Index>> settle_staged_image(Directory& directory,
-                                                               GroupIncarnation incarnation,
-                                                               const EntryLookup& id_at);
+[[nodiscard]] Result<std::optional<Index>> settle_staged_snapshot_file(Directory& directory,
+                                                                       GroupIncarnation incarnation,
+                                                                       const EntryLookup& id_at);
 
 }  // namespace lignum::storage

@@ -32,14 +32,14 @@ namespace {
 
 constexpr std::string_view kTemporaryEnd = ".lignum-tmp";
 
-struct Place {
-  std::string folder;
+struct ObjectPath {
+  std::string directory_path;
   std::string file;
 };
 
-Place place_of(const std::string& name) {
+ObjectPath location_of(const std::string& name) {
   const std::size_t slash = name.rfind('/');
-  return {.folder = name.substr(0, slash), .file = name.substr(slash + 1)};
+  return {.directory_path = name.substr(0, slash), .file = name.substr(slash + 1)};
 }
 
 bool is_object(std::string_view file) { return !file.contains('.'); }
@@ -61,8 +61,8 @@ std::unexpected<Error> file_error(const std::string& path, std::error_code error
 }
 
 // The bytes are durable under a temporary name first, and then under the right one.
-Result<void> write_file(const std::string& folder, const std::string& name, Bytes bytes) {
-  TRY_ASSIGN(directory, open_posix_directory(folder));
+Result<void> write_file(const std::string& directory_path, const std::string& name, Bytes bytes) {
+  TRY_ASSIGN(directory, open_posix_directory(directory_path));
   const std::string temporary = temporary_name();
   TRY_ASSIGN(file, directory->open(temporary, OpenMode::kCreate));
   auto written = file->write_at(0, bytes);
@@ -75,21 +75,22 @@ Result<void> write_file(const std::string& folder, const std::string& name, Byte
 
 // What root writes belongs to the owner of the cluster's folder, or else of the store. Otherwise
 // one backup with sudo would lock the node out of its own backups.
-Result<void> write_as_owner(const std::string& root, const Place& place, Bytes bytes) {
-  const std::string folder = root + "/" + place.folder;
-  const std::string cluster = root + "/" + place.folder.substr(0, place.folder.find('/'));
+Result<void> write_as_owner(const std::string& root, const ObjectPath& location, Bytes bytes) {
+  const std::string directory_path = root + "/" + location.directory_path;
+  const std::string cluster =
+      root + "/" + location.directory_path.substr(0, location.directory_path.find('/'));
   struct stat owner{};
   const bool is_known = ::stat(cluster.c_str(), &owner) == 0 || ::stat(root.c_str(), &owner) == 0;
   if (::geteuid() == 0 && is_known && owner.st_uid != 0) {
     // For this thread only.
     const int group = ::setfsgid(owner.st_gid);
     ::setfsuid(owner.st_uid);
-    auto written = write_file(folder, place.file, bytes);
+    auto written = write_file(directory_path, location.file, bytes);
     ::setfsuid(0);
     ::setfsgid(static_cast<gid_t>(group));
     if (written || written.error().code() != Errc::kPermissionDenied) return written;
   }
-  return write_file(folder, place.file, bytes);
+  return write_file(directory_path, location.file, bytes);
 }
 
 }  // namespace
@@ -100,9 +101,9 @@ Result<void> DirectoryStore::check_root() const {
   return fail(Errc::kUnavailable, root_ + " is gone; is the disk mounted?");
 }
 
-Result<std::vector<std::string>> DirectoryStore::names_in(std::string_view folder) const {
+Result<std::vector<std::string>> DirectoryStore::names_in(std::string_view directory_path) const {
   TRY(check_root());
-  const std::string path = fmt::format("{}/{}", root_, folder);
+  const std::string path = fmt::format("{}/{}", root_, directory_path);
   std::vector<std::string> names;
   std::error_code error;
   for (std::filesystem::directory_iterator each(path, error), end; !error && each != end;
@@ -114,12 +115,12 @@ Result<std::vector<std::string>> DirectoryStore::names_in(std::string_view folde
   return names;
 }
 
-Result<StoredObjects> DirectoryStore::list(std::string_view folder) {
-  TRY_ASSIGN(names, names_in(folder));
+Result<StoredObjects> DirectoryStore::list(std::string_view directory_path) {
+  TRY_ASSIGN(names, names_in(directory_path));
   StoredObjects objects;
   for (const std::string& name : names) {
     if (!is_object(name)) continue;
-    const auto object = find(fmt::format("{}/{}", folder, name));
+    const auto object = find(fmt::format("{}/{}", directory_path, name));
     if (object) objects.emplace(name, *object);
     // Somebody may remove old backups meanwhile.
     if (!object && object.error().code() != Errc::kNotFound) return std::unexpected(object.error());
@@ -127,7 +128,7 @@ Result<StoredObjects> DirectoryStore::list(std::string_view folder) {
   return objects;
 }
 
-Result<std::vector<std::string>> DirectoryStore::folders() {
+Result<std::vector<std::string>> DirectoryStore::directories() {
   TRY_ASSIGN(names, names_in(""));
   std::erase_if(names, [](const std::string& name) { return !is_object(name); });
   return names;
@@ -135,15 +136,15 @@ Result<std::vector<std::string>> DirectoryStore::folders() {
 
 Result<StoredObject> DirectoryStore::find(const std::string& name) {
   const std::string path = root_ + "/" + name;
-  struct stat facts{};
-  if (::stat(path.c_str(), &facts) != 0) {
+  struct stat info{};
+  if (::stat(path.c_str(), &info) != 0) {
     const std::error_code error(errno, std::generic_category());
     TRY(check_root());
     return file_error(path, error);
   }
-  if (!S_ISREG(facts.st_mode)) return fail(Errc::kNotFound, path + " is not a file");
-  return StoredObject{.bytes = static_cast<std::uint64_t>(facts.st_size),
-                      .written = facts.st_mtim.tv_sec * 1'000'000 + facts.st_mtim.tv_nsec / 1000};
+  if (!S_ISREG(info.st_mode)) return fail(Errc::kNotFound, path + " is not a file");
+  return StoredObject{.bytes = static_cast<std::uint64_t>(info.st_size),
+                      .written = info.st_mtim.tv_sec * 1'000'000 + info.st_mtim.tv_nsec / 1000};
 }
 
 Result<std::vector<std::byte>> DirectoryStore::get(const std::string& name) {
@@ -152,9 +153,9 @@ Result<std::vector<std::byte>> DirectoryStore::get(const std::string& name) {
   if (object.bytes > kObjectBytesMax) {
     return fail(Errc::kCorrupt, fmt::format("{}/{} is damaged: it is too large", root_, name));
   }
-  const Place place = place_of(name);
-  TRY_ASSIGN(directory, open_posix_directory(root_ + "/" + place.folder));
-  TRY_ASSIGN(file, directory->open(place.file, OpenMode::kRead));
+  const ObjectPath location = location_of(name);
+  TRY_ASSIGN(directory, open_posix_directory(root_ + "/" + location.directory_path));
+  TRY_ASSIGN(file, directory->open(location.file, OpenMode::kRead));
   std::vector<std::byte> bytes(object.bytes);
   const auto read = file->read_at(0, bytes);
   // A bad sector is damage of this object; the others may be sound.
@@ -165,22 +166,23 @@ Result<std::vector<std::byte>> DirectoryStore::get(const std::string& name) {
 
 Result<void> DirectoryStore::put(const std::string& name, Bytes bytes) {
   TRY(check_root());
-  const Place place = place_of(name);
-  TRY(write_as_owner(root_, place, bytes));
+  const ObjectPath location = location_of(name);
+  TRY(write_as_owner(root_, location, bytes));
   TRY_ASSIGN(object, find(name));
-  if (tidy_.insert(place.folder).second) remove_leftovers(place.folder, object.written);
-  TRY_ASSIGN(kept, get(name));
-  if (std::ranges::equal(kept, bytes)) return {};
+  if (tidy_.insert(location.directory_path).second)
+    remove_stale_temp_files(location.directory_path, object.written);
+  TRY_ASSIGN(stored, get(name));
+  if (std::ranges::equal(stored, bytes)) return {};
   return fail(Errc::kIo,
               fmt::format("{}/{} has other bytes than were written; check that disk", root_, name));
 }
 
-void DirectoryStore::remove_leftovers(const std::string& folder, TimeUs now) {
-  for (const std::string& file : names_in(folder).value_or(std::vector<std::string>())) {
+void DirectoryStore::remove_stale_temp_files(const std::string& directory_path, TimeUs now) {
+  for (const std::string& file : names_in(directory_path).value_or(std::vector<std::string>())) {
     if (!file.ends_with(kTemporaryEnd)) continue;
-    const std::string name = fmt::format("{}/{}", folder, file);
+    const std::string name = fmt::format("{}/{}", directory_path, file);
     const auto object = find(name);
-    if (object && object->written + kUnfinishedForUs < now) static_cast<void>(remove(name));
+    if (object && object->written + kUnfinishedExpiryUs < now) static_cast<void>(remove(name));
   }
 }
 

@@ -20,7 +20,7 @@ inline constexpr std::uint64_t kObjectBytesMax = std::uint64_t{1} << 30;
 
 // An unfinished backup that has written nothing for so long counts as dead. Objects that no backup
 // names are kept as long: they may belong to one that is being made.
-inline constexpr TimeUs kUnfinishedForUs = TimeUs{3} * 24 * 3600 * 1'000'000;
+inline constexpr TimeUs kUnfinishedExpiryUs = TimeUs{3} * 24 * 3600 * 1'000'000;
 
 struct StoredObject {
   std::uint64_t bytes = 0;
@@ -28,7 +28,7 @@ struct StoredObject {
   TimeUs written = 0;
   // It is in an archive storage class, such as S3 Glacier, which get() cannot read directly.
   bool archived = false;
-  // Only noncurrent versions of it exist. See BackupStore::include_old_versions().
+  // Only noncurrent versions of it exist. See ObjectStore::include_old_versions().
   bool deleted = false;
 };
 using StoredObjects = std::map<std::string, StoredObject>;
@@ -44,15 +44,15 @@ struct StorePolicy {
 // Where backups are kept: objects with names like "folder/name", of letters, digits, '-' and '/'.
 // An object is either complete or not there. Used by one thread; every method blocks. After an
 // error of put() or remove() the change may or may not have happened.
-class BackupStore {
+class ObjectStore {
  public:
-  virtual ~BackupStore() = default;
+  virtual ~ObjectStore() = default;
   // Returns the objects whose names begin with `folder` and "/", by the rest of the name. Objects
   // in folders within it are left out. A missing folder is empty. The newest objects may be
   // missing.
-  [[nodiscard]] virtual Result<StoredObjects> list(std::string_view folder) = 0;
+  [[nodiscard]] virtual Result<StoredObjects> list(std::string_view directory) = 0;
   // Returns the names of the folders at the top.
-  [[nodiscard]] virtual Result<std::vector<std::string>> folders() = 0;
+  [[nodiscard]] virtual Result<std::vector<std::string>> directories() = 0;
   // These two know also the newest objects. kNotFound if there is no such object.
   [[nodiscard]] virtual Result<StoredObject> find(const std::string& name) = 0;
   [[nodiscard]] virtual Result<std::vector<std::byte>> get(const std::string& name) = 0;

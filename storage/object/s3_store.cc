@@ -158,7 +158,7 @@ Xml child_of(const Xml& tree, const char* path) {
 }
 
 // Says what a lifecycle rule does to current objects below `prefix`. Empty if it does no harm.
-std::string_view harm_of_rule(const Xml& rule, const std::string& prefix) {
+std::string_view risk_of_rule(const Xml& rule, const std::string& prefix) {
   const std::string scope =
       rule.get("Prefix", rule.get("Filter.Prefix", rule.get("Filter.And.Prefix", "")));
   // Backups have no tags.
@@ -214,7 +214,7 @@ std::size_t track_header_end(const char* data, std::size_t /*unit*/, std::size_t
   return size;
 }
 
-class S3Store final : public BackupStore {
+class S3Store final : public ObjectStore {
  public:
   S3Store(S3Options options, const std::atomic<bool>& stop)
       : options_(std::move(options)), stop_(stop) {
@@ -224,8 +224,8 @@ class S3Store final : public BackupStore {
     CHECK(curl_ != nullptr);
   }
 
-  Result<StoredObjects> list(std::string_view folder) override;
-  Result<std::vector<std::string>> folders() override;
+  Result<StoredObjects> list(std::string_view directory) override;
+  Result<std::vector<std::string>> directories() override;
   Result<StoredObject> find(const std::string& name) override;
   Result<std::vector<std::byte>> get(const std::string& name) override;
   Result<void> put(const std::string& name, Bytes bytes) override;
@@ -241,7 +241,7 @@ class S3Store final : public BackupStore {
   // "https://host", and the bucket where that is not a part of the host.
   [[nodiscard]] std::string bucket_url() const;
   // For messages.
-  [[nodiscard]] std::string place(const std::string& name) const {
+  [[nodiscard]] std::string location(const std::string& name) const {
     return fmt::format("s3://{}/{}{}", options_.bucket, options_.prefix, name);
   }
   [[nodiscard]] Error not_understood() const {
@@ -369,7 +369,7 @@ Result<S3Reply> S3Store::exchange(const S3Request& request) {
   if (stop_) return fail(Errc::kCancelled, "interrupted");
   const std::string why = details[0] != 0 ? details.data() : curl_easy_strerror(ended);
   if (ended == CURLE_WRITE_ERROR) {
-    return fail(Errc::kCorrupt, place(request.name) + " is damaged: it is too large");
+    return fail(Errc::kCorrupt, location(request.name) + " is damaged: it is too large");
   }
   if (ended == CURLE_PEER_FAILED_VERIFICATION || ended == CURLE_SSL_CACERT_BADFILE) {
     return fail(Errc::kPermissionDenied,
@@ -390,7 +390,7 @@ std::string S3Store::header(const char* name) const {
 }
 
 Error S3Store::explain(const S3Request& request, const S3Reply& reply) const {
-  const std::string what = place(request.name);
+  const std::string what = location(request.name);
   if (reply.code == "NoSuchBucket") {
     // In the middle of a backup this is no missing object, but a failure of the store.
     return {request.name.empty() ? Errc::kNotFound : Errc::kIo,
@@ -415,15 +415,15 @@ Error S3Store::explain(const S3Request& request, const S3Reply& reply) const {
   if (const auto advice = advice_for(reply.code)) {
     return {Errc::kPermissionDenied, fmt::format("{}: {}", what, *advice)};
   }
-  const std::string said = reply.code.empty() ? fmt::format("HTTP status {}", reply.status)
-                                              : fmt::format("{}: {}", reply.code, reply.message);
-  const std::string_view verb = request.name.empty() ? "LIST" : request.method;
+  const std::string stated = reply.code.empty() ? fmt::format("HTTP status {}", reply.status)
+                                                : fmt::format("{}: {}", reply.code, reply.message);
+  const std::string_view operation = request.name.empty() ? "LIST" : request.method;
   if (reply.status == 401 || reply.status == 403) {
     return {Errc::kPermissionDenied,
-            fmt::format("the key {} may not {} {} ({})", options_.key_id, verb, what, said)};
+            fmt::format("the key {} may not {} {} ({})", options_.key_id, operation, what, stated)};
   }
   return {may_pass(reply) ? Errc::kUnavailable : Errc::kIo,
-          fmt::format("{} {} failed ({})", verb, what, said)};
+          fmt::format("{} {} failed ({})", operation, what, stated)};
 }
 
 Result<std::vector<std::byte>> S3Store::send(const S3Request& request) {
@@ -445,7 +445,7 @@ Result<std::vector<std::byte>> S3Store::send(const S3Request& request) {
         attempt >= (reached_ ? kRequestAttempts : kFirstAttempts)) {
       return std::unexpected(error);
     }
-    pause_unless(stop_, pause);
+    sleep_unless_stopped(stop_, pause);
   }
 }
 
@@ -477,8 +477,8 @@ Result<StoredObject> S3Store::listed_object(const Xml& element) const {
                       .archived = is_archive_class(element.get("StorageClass", ""))};
 }
 
-Result<StoredObjects> S3Store::list(std::string_view folder) {
-  const std::string prefix = fmt::format("{}{}/", options_.prefix, folder);
+Result<StoredObjects> S3Store::list(std::string_view directory) {
+  const std::string prefix = fmt::format("{}{}/", options_.prefix, directory);
   StoredObjects objects;
   const auto add = [&](const std::string& kind, const Xml& element) -> Result<void> {
     if (kind != "Contents" && kind != "Version") return {};
@@ -496,7 +496,7 @@ Result<StoredObjects> S3Store::list(std::string_view folder) {
   return objects;
 }
 
-Result<std::vector<std::string>> S3Store::folders() {
+Result<std::vector<std::string>> S3Store::directories() {
   std::set<std::string> names;
   const auto add = [&](const std::string& kind, const Xml& element) -> Result<void> {
     if (kind != "CommonPrefixes") return {};
@@ -534,9 +534,9 @@ Result<void> S3Store::put(const std::string& name, Bytes bytes) {
   expires_ = expires_ || !header("x-amz-expiration").empty();
   if (header("ETag").contains(as_hex(md5))) return {};
   // With some kinds of encryption the tag is not the MD5.
-  TRY_ASSIGN(kept, get(name));
-  if (std::ranges::equal(kept, bytes)) return {};
-  return fail(Errc::kIo, place(name) + " has other bytes than were written");
+  TRY_ASSIGN(stored, get(name));
+  if (std::ranges::equal(stored, bytes)) return {};
+  return fail(Errc::kIo, location(name) + " has other bytes than were written");
 }
 
 Result<void> S3Store::remove(const std::string& name) {
@@ -565,16 +565,16 @@ Result<Xml> S3Store::bucket_setting(const std::string& name) {
 // A key that may not read these settings gets only the warning that follows from its writes.
 std::vector<std::string> S3Store::lifecycle_warnings() {
   std::vector<std::string> warnings;
-  const auto warn = [&](std::string_view rule, std::string_view harm) {
+  const auto warn = [&](std::string_view rule, std::string_view risk) {
     warnings.push_back(fmt::format(
         "{} of the bucket {}, but a restore also needs the old objects that a backup reuses; "
         "exclude {} from it",
-        rule, harm, place("")));
+        rule, risk, location("")));
   };
   const Xml lifecycle = bucket_setting("lifecycle").value_or(Xml());
   for (const auto& [kind, rule] : child_of(lifecycle, "LifecycleConfiguration")) {
-    const std::string_view harm = harm_of_rule(rule, options_.prefix);
-    if (!harm.empty()) warn(fmt::format("the lifecycle rule '{}'", rule.get("ID", "")), harm);
+    const std::string_view risk = risk_of_rule(rule, options_.prefix);
+    if (!risk.empty()) warn(fmt::format("the lifecycle rule '{}'", rule.get("ID", "")), risk);
   }
   if (warnings.empty() && expires_) warn("a lifecycle rule", "deletes objects by age");
   return warnings;
@@ -660,7 +660,7 @@ S3Store::OldVersion S3Store::get_old_version(const std::string& name,
 
 }  // namespace
 
-Result<std::unique_ptr<BackupStore>> open_s3_store(S3Options options,
+Result<std::unique_ptr<ObjectStore>> open_s3_store(S3Options options,
                                                    const std::atomic<bool>& stop) {
   auto store = std::make_unique<S3Store>(std::move(options), stop);
   TRY(store->now());

@@ -31,7 +31,7 @@ struct S3Options {
 // Requests are signed by libcurl (Signature Version 4). One that gets no reply, or a reply that
 // says to try again, is repeated for about half a minute; then it fails with kUnavailable. When
 // `stop` becomes true, requests end with kCancelled within a second. It must outlive the store.
-[[nodiscard]] Result<std::unique_ptr<BackupStore>> open_s3_store(S3Options options,
+[[nodiscard]] Result<std::unique_ptr<ObjectStore>> open_s3_store(S3Options options,
                                                                  const std::atomic<bool>& stop);
 
 }  // namespace lignum::storage

@@ -164,7 +164,7 @@ Result<void> check_store_url(const std::string& url) {
               "backups are in a directory, such as /mnt/backup, or in s3://BUCKET/PATH");
 }
 
-Result<std::unique_ptr<BackupStore>> open_store(const std::string& url,
+Result<std::unique_ptr<ObjectStore>> open_store(const std::string& url,
                                                 const std::atomic<bool>& stop) {
   TRY(check_store_url(url));
   if (url.starts_with(kS3Scheme)) {

@@ -20,7 +20,7 @@ namespace lignum::storage {
 // For S3 it reads the variables AWS_*: from the environment, else from the file that
 // LIGNUM_BACKUP_ENV names, by default /etc/lignum/backup.env. kPermissionDenied if there are no
 // credentials, or if everybody can read that file. No thread may change the environment meanwhile.
-[[nodiscard]] Result<std::unique_ptr<BackupStore>> open_store(const std::string& url,
+[[nodiscard]] Result<std::unique_ptr<ObjectStore>> open_store(const std::string& url,
                                                               const std::atomic<bool>& stop);
 
 }  // namespace lignum::storage

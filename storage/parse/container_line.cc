@@ -42,7 +42,7 @@ std::optional<ContainerLine> read_cri(std::string_view line) {
   const auto time = read_time(time_text, 0);
   if (!time || (tag != "F" && tag != "P")) return std::nullopt;
   line.remove_prefix(std::min(tag_bytes + 1, line.size()));
-  return ContainerLine{.mark = {.time = *time, .from_stderr = *from_stderr, .attributes = {}},
+  return ContainerLine{.prefix = {.time = *time, .from_stderr = *from_stderr, .attributes = {}},
                        .text = std::string(line),
                        .is_cut = tag == "P"};
 }
@@ -64,14 +64,14 @@ std::optional<ContainerLine> read_docker(std::string_view line) {
     } else if (member.name == "time") {
       time = read_time(member.text(), 0);
     } else if (member.name == "attrs") {
-      read.mark.attributes = member.written;
+      read.prefix.attributes = member.written;
     } else {
       return std::nullopt;
     }
   }
   if (!has_text || !from_stderr || !time) return std::nullopt;
-  read.mark.from_stderr = *from_stderr;
-  read.mark.time = *time;
+  read.prefix.from_stderr = *from_stderr;
+  read.prefix.time = *time;
   read.is_cut = !read.text.ends_with('\n');
   if (!read.is_cut) read.text.pop_back();
   return read;
@@ -91,32 +91,33 @@ std::optional<ContainerLine> read_container_line(std::string_view line) {
   return line.front() >= '0' && line.front() <= '9' ? read_cri(line) : std::nullopt;
 }
 
-std::optional<ContainerPlace> container_of(std::string_view path) {
+std::optional<ContainerLocation> container_of(std::string_view path) {
   constexpr std::string_view kPods = "/pods/";
   constexpr std::string_view kContainers = "/containers/";
-  ContainerPlace place;
+  ContainerLocation location;
   // None of the names in Kubernetes has an underscore.
   if (const std::size_t pods = path.rfind(kPods); pods != std::string_view::npos) {
     std::string_view rest = path.substr(pods + kPods.size());
     std::string_view pod = take_until(rest, '/');
-    place.container = take_until(rest, '/');
-    place.space = take_until(pod, '_');
-    place.pod = take_until(pod, '_');
+    location.container = take_until(rest, '/');
+    location.space = take_until(pod, '_');
+    location.pod = take_until(pod, '_');
     if (pod.empty() || rest.find_first_not_of("0123456789") != rest.find(".log")) {
       return std::nullopt;
     }
   } else if (const std::size_t at = path.rfind(kContainers); at != std::string_view::npos) {
     std::string_view rest = path.substr(at + kContainers.size());
-    place.pod = take_until(rest, '_');
-    place.space = take_until(rest, '_');
+    location.pod = take_until(rest, '_');
+    location.space = take_until(rest, '_');
     const std::size_t dash = rest.rfind('-');
     if (dash == std::string_view::npos) return std::nullopt;
-    place.container = rest.substr(0, dash);
+    location.container = rest.substr(0, dash);
     rest.remove_prefix(dash + 1);
     if (!is_container_id(take_until(rest, '.'))) return std::nullopt;
   }
-  if (place.space.empty() || place.pod.empty() || place.container.empty()) return std::nullopt;
-  return place;
+  if (location.space.empty() || location.pod.empty() || location.container.empty())
+    return std::nullopt;
+  return location;
 }
 
 }  // namespace lignum::storage

@@ -16,7 +16,7 @@
 namespace lignum::storage {
 
 // What the runtime adds to a line.
-struct ContainerMark {
+struct ContainerPrefix {
   // When the runtime got the line.
   TimeUs time = 0;
   bool from_stderr = false;
@@ -25,7 +25,7 @@ struct ContainerMark {
 };
 
 struct ContainerLine {
-  ContainerMark mark;
+  ContainerPrefix prefix;
   // What the program wrote, without the end of the line.
   std::string text;
   // The next line of the same output continues this one.
@@ -35,7 +35,7 @@ struct ContainerLine {
 [[nodiscard]] std::optional<ContainerLine> read_container_line(std::string_view line);
 
 // Where a container runs in Kubernetes.
-struct ContainerPlace {
+struct ContainerLocation {
   std::string_view space;  // the namespace
   std::string_view pod;
   std::string_view container;
@@ -43,6 +43,6 @@ struct ContainerPlace {
 // From the path of a log file: .../pods/NAMESPACE_POD_UID/CONTAINER/0.log, also after a rotation,
 // or
 // .../containers/POD_NAMESPACE_CONTAINER-ID.log. The result points into `path`.
-[[nodiscard]] std::optional<ContainerPlace> container_of(std::string_view path);
+[[nodiscard]] std::optional<ContainerLocation> container_of(std::string_view path);
 
 }  // namespace lignum::storage

@@ -117,12 +117,12 @@ std::vector<JsonMember> parts_of(const JsonMember& member) {
                                           : std::vector<JsonMember>();
 }
 
-class RoleFinder {
+class RoleResolver {
  public:
-  RoleFinder(std::span<const JsonMember> members, const RoleOptions& options)
+  RoleResolver(std::span<const JsonMember> members, const FieldMappingOptions& options)
       : members_(members), options_(options) {}
 
-  MemberRoles find() {
+  FieldMapping find() {
     collect();
     for (const Candidate& candidate : candidates_.at(index(Role::kMessage))) {
       if (!is_message(members_[candidate.member])) continue;
@@ -134,9 +134,10 @@ class RoleFinder {
       roles_.time = time_of(member);
       if (roles_.time) roles_.time_member = candidate.member;
       if (roles_.time) break;
-      if (!candidate.vague && member.written != "null") doubt(Doubt::Kind::kTime, member);
+      if (!candidate.vague && member.written != "null")
+        mapping_warning(MappingWarning::Kind::kTime, member);
     }
-    if (roles_.time) roles_.doubt.reset();
+    if (roles_.time) roles_.mapping_warning.reset();
     find_level();
     return std::move(roles_);
   }
@@ -164,7 +165,7 @@ class RoleFinder {
   }
 
   void find_level() {
-    std::optional<Doubt> earlier = std::exchange(roles_.doubt, std::nullopt);
+    std::optional<MappingWarning> earlier = std::exchange(roles_.mapping_warning, std::nullopt);
     for (const Candidate& candidate : candidates_.at(index(Role::kLevel))) {
       const JsonMember& member = members_[candidate.member];
       // Another role has it already.
@@ -175,10 +176,10 @@ class RoleFinder {
       break;
     }
     // Serilog leaves out the level of information.
-    if (!roles_.level && !roles_.doubt && has("@t") && (has("@m") || has("@mt"))) {
+    if (!roles_.level && !roles_.mapping_warning && has("@t") && (has("@m") || has("@mt"))) {
       roles_.level = Level::kInfo;
     }
-    if (roles_.level || !roles_.doubt) roles_.doubt = std::move(earlier);
+    if (roles_.level || !roles_.mapping_warning) roles_.mapping_warning = std::move(earlier);
   }
 
   [[nodiscard]] bool has(std::string_view name) const {
@@ -212,13 +213,13 @@ class RoleFinder {
     std::optional<Level> level;
     if (const auto number = whole_number(word)) {
       const auto scale = scale_of(member, *number);
-      if (!scale) doubt(Doubt::Kind::kScale, member);
+      if (!scale) mapping_warning(MappingWarning::Kind::kScale, member);
       if (!scale) return std::nullopt;
       level = level_from_number(*number, *scale);
     } else {
       level = level_from_word(word);
     }
-    if (!level) doubt(Doubt::Kind::kLevel, member);
+    if (!level) mapping_warning(MappingWarning::Kind::kLevel, member);
     return level;
   }
 
@@ -257,15 +258,16 @@ class RoleFinder {
            time->written.find_first_not_of("0123456789") == std::string_view::npos;
   }
 
-  void doubt(Doubt::Kind kind, const JsonMember& member) {
-    if (!roles_.doubt) roles_.doubt = {.kind = kind, .written = std::string(member.written)};
+  void mapping_warning(MappingWarning::Kind kind, const JsonMember& member) {
+    if (!roles_.mapping_warning)
+      roles_.mapping_warning = {.kind = kind, .written = std::string(member.written)};
   }
 
   const std::span<const JsonMember> members_;
-  const RoleOptions& options_;
+  const FieldMappingOptions& options_;
   // By role.
   std::array<std::vector<Candidate>, 3> candidates_;
-  MemberRoles roles_;
+  FieldMapping roles_;
 };
 
 }  // namespace
@@ -278,8 +280,8 @@ MemberRole role_of(std::string_view name) {
   return best == end || best->second.vague ? MemberRole::kNone : best->second.role;
 }
 
-MemberRoles find_roles(std::span<const JsonMember> members, const RoleOptions& options) {
-  return RoleFinder(members, options).find();
+FieldMapping map_fields(std::span<const JsonMember> members, const FieldMappingOptions& options) {
+  return RoleResolver(members, options).find();
 }
 
 }  // namespace lignum::storage

@@ -23,7 +23,7 @@ enum class MemberRole : std::uint8_t { kMessage, kLevel, kTime, kNone };
 // What a member of this name usually is.
 [[nodiscard]] MemberRole role_of(std::string_view name);
 
-struct RoleOptions {
+struct FieldMappingOptions {
   // Looked for before the usual names.
   std::optional<std::string> message;
   std::optional<std::string> level;
@@ -35,7 +35,7 @@ struct RoleOptions {
 };
 
 // A member that should be the level or the time, but is neither.
-struct Doubt {
+struct MappingWarning {
   enum class Kind : std::uint8_t {
     kLevel,
     kTime,
@@ -45,10 +45,10 @@ struct Doubt {
   Kind kind = Kind::kLevel;
   // The value as it is written.
   std::string written;
-  friend bool operator==(const Doubt&, const Doubt&) = default;
+  friend bool operator==(const MappingWarning&, const MappingWarning&) = default;
 };
 
-struct MemberRoles {
+struct FieldMapping {
   // Indexes of members.
   std::optional<std::size_t> message;
   std::optional<std::size_t> level_member;
@@ -56,9 +56,9 @@ struct MemberRoles {
   std::optional<Level> level;
   std::optional<TimeUs> time;
   // Why the level or the time is missing.
-  std::optional<Doubt> doubt;
+  std::optional<MappingWarning> mapping_warning;
 };
-[[nodiscard]] MemberRoles find_roles(std::span<const JsonMember> members,
-                                     const RoleOptions& options);
+[[nodiscard]] FieldMapping map_fields(std::span<const JsonMember> members,
+                                      const FieldMappingOptions& options);
 
 }  // namespace lignum::storage

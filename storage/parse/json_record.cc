@@ -82,11 +82,13 @@ class Reader {
 
 }  // namespace
 
-OutsideRecord read_members(std::span<const JsonMember> members, const RoleOptions& options) {
+JsonRecord read_members(std::span<const JsonMember> members, const FieldMappingOptions& options) {
   const Reader reader(members);
-  MemberRoles roles = find_roles(members, options);
-  OutsideRecord record{
-      .level = roles.level, .time = roles.time, .fields = {}, .doubt = std::move(roles.doubt)};
+  FieldMapping roles = map_fields(members, options);
+  JsonRecord record{.level = roles.level,
+                    .time = roles.time,
+                    .fields = {},
+                    .mapping_warning = std::move(roles.mapping_warning)};
   for (std::size_t i = 0; i < members.size(); ++i) {
     const JsonMember& member = members[i];
     if (i == roles.message) {
@@ -96,11 +98,12 @@ OutsideRecord read_members(std::span<const JsonMember> members, const RoleOption
                                .value = reader.value_of(member)});
     }
   }
-  const bool odd_level = record.doubt && record.doubt->kind != Doubt::Kind::kTime;
-  if (!record.message || record.level || odd_level) return record;
-  const LineFacts facts = read_line(*record.message, options);
-  record.level = facts.level;
-  if (!record.time) record.time = facts.time;
+  const bool unknown_level =
+      record.mapping_warning && record.mapping_warning->kind != MappingWarning::Kind::kTime;
+  if (!record.message || record.level || unknown_level) return record;
+  const LineInfo info = read_line(*record.message, options);
+  record.level = info.level;
+  if (!record.time) record.time = info.time;
   return record;
 }
 

@@ -15,24 +15,24 @@
 
 namespace lignum::storage {
 
-struct OutsideField {
+struct JsonRecordField {
   std::string name;
   std::string value;
 };
 
-struct OutsideRecord {
+struct JsonRecord {
   // None: no member has it, and the object as a whole is the value.
   std::optional<std::string> message;
   std::optional<Level> level;
   std::optional<TimeUs> time;
   // All other members in their order: text as it is, other values as they are written. A name
   // "level" becomes "level_", because records have no such field.
-  std::vector<OutsideField> fields;
+  std::vector<JsonRecordField> fields;
   // Why it has no level or no time, although a member should be one; the member is a field.
-  std::optional<Doubt> doubt;
+  std::optional<MappingWarning> mapping_warning;
 };
 // If no member is the level, the beginning of the message is looked at, as read_line() does.
-[[nodiscard]] OutsideRecord read_members(std::span<const JsonMember> members,
-                                         const RoleOptions& options);
+[[nodiscard]] JsonRecord read_members(std::span<const JsonMember> members,
+                                      const FieldMappingOptions& options);
 
 }  // namespace lignum::storage

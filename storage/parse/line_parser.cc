@@ -98,9 +98,9 @@ class Pattern {
   struct Match {
     std::array<re2::StringPiece, 4> groups;
     [[nodiscard]] std::string_view group(int number) const {
-      const re2::StringPiece& piece = groups.at(static_cast<std::size_t>(number));
-      return number == 0 || piece.data() == nullptr ? std::string_view()
-                                                    : std::string_view(piece.data(), piece.size());
+      const re2::StringPiece& part = groups.at(static_cast<std::size_t>(number));
+      return number == 0 || part.data() == nullptr ? std::string_view()
+                                                   : std::string_view(part.data(), part.size());
     }
     std::size_t length = 0;
   };
@@ -197,23 +197,23 @@ std::vector<JsonMember> logfmt_members(std::string_view text) {
 
 class LineReader {
  public:
-  explicit LineReader(const RoleOptions& options) : options_(options) {}
+  explicit LineReader(const FieldMappingOptions& options) : options_(options) {}
 
-  LineFacts read(std::string_view line) {
+  LineInfo read(std::string_view line) {
     read_priority(line);
     if (!read_members(line)) {
       const std::string_view head = line.substr(0, std::min(line.find('\n'), kHeadBytes));
       if (!read_special(head) && !read_timed(head)) read_untimed(head);
     }
-    return facts_;
+    return info_;
   }
 
  private:
   void set(std::optional<Level> level) {
-    if (!facts_.level) facts_.level = level;
+    if (!info_.level) info_.level = level;
   }
   void set(std::optional<TimeUs> time) {
-    if (!facts_.time) facts_.time = time;
+    if (!info_.time) info_.time = time;
   }
 
   // <13>: syslog; <3>: what a systemd service writes.
@@ -241,7 +241,7 @@ class LineReader {
       members = logfmt_members(line);
     }
     if (members.empty()) return false;
-    const MemberRoles roles = find_roles(members, options_);
+    const FieldMapping roles = map_fields(members, options_);
     set(roles.level);
     set(roles.time);
     return true;
@@ -268,7 +268,7 @@ class LineReader {
     const std::size_t bracket = head.starts_with('[') ? 1 : 0;
     std::string_view rest = head.substr(bracket);
     const auto written = leading_time(rest);
-    if (written && written->has_clock) {
+    if (written && written->has_time_of_day) {
       set(moment_of(*written, options_.now));
       rest.remove_prefix(written->length);
       read_after_time(rest, written->microsecond != 0);
@@ -286,7 +286,7 @@ class LineReader {
   void read_after_time(std::string_view rest, bool has_fraction) {
     if (const auto container = patterns().container.match(rest)) {
       rest.remove_prefix(container->length);
-      const LineFacts inner = LineReader(options_).read(rest);
+      const LineInfo inner = LineReader(options_).read(rest);
       return set(inner.level);
     }
     if (const auto level = level_after_time(rest, has_fraction)) return set(level);
@@ -317,16 +317,16 @@ class LineReader {
       rest.remove_prefix(between->length);
     }
     const auto written = leading_time(rest);
-    if (written && written->has_clock) set(moment_of(*written, options_.now));
+    if (written && written->has_time_of_day) set(moment_of(*written, options_.now));
   }
 
-  const RoleOptions& options_;
-  LineFacts facts_;
+  const FieldMappingOptions& options_;
+  LineInfo info_;
 };
 
 }  // namespace
 
-LineFacts read_line(std::string_view line, const RoleOptions& options) {
+LineInfo read_line(std::string_view line, const FieldMappingOptions& options) {
   constexpr std::size_t kColoredBytes = 4 * kHeadBytes;
   if (!may_have_colors(line.substr(0, kColoredBytes))) return LineReader(options).read(line);
   const std::string plain = without_colors(line);

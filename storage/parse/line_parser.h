@@ -22,14 +22,14 @@ namespace lignum::storage {
   return text.find("\x1b[") != std::string_view::npos;
 }
 
-struct LineFacts {
+struct LineInfo {
   std::optional<Level> level;
   std::optional<TimeUs> time;
 };
 
 // `line` may have several lines; the first one counts. It may also be a JSON object, or name=value
 // pairs (logfmt), which `options` are for.
-[[nodiscard]] LineFacts read_line(std::string_view line, const RoleOptions& options);
+[[nodiscard]] LineInfo read_line(std::string_view line, const FieldMappingOptions& options);
 
 // An upper bound for the temporary memory that is needed to parse a line as JSON or logfmt, here or
 // with json_members.h.

@@ -27,7 +27,9 @@
 
 namespace lignum::query {
 
-bool in_a_word(char c) { return std::isalnum(static_cast<unsigned char>(c)) != 0 || c == '_'; }
+bool is_word_character(char c) {
+  return std::isalnum(static_cast<unsigned char>(c)) != 0 || c == '_';
+}
 
 namespace {
 
@@ -77,7 +79,7 @@ bool NumberRange::contains(const Number& number) const {
 
 namespace {
 
-re2::StringPiece piece_of(std::string_view text) { return {text.data(), text.size()}; }
+re2::StringPiece literal_of(std::string_view text) { return {text.data(), text.size()}; }
 
 bool has_one_of(std::string_view pattern, std::span<const std::string_view> signs) {
   return std::ranges::any_of(signs, [&](std::string_view sign) { return pattern.contains(sign); });
@@ -129,8 +131,8 @@ Condition Condition::equals(std::string_view text) {
   Condition condition;
   Glob parts = split_at_stars(text);
   condition.needles_ = needles_of(parts);
-  // The same piece has to be in a WrittenPair with this value, which is normalized.
-  if (normalized(text, Case::kExact) == text) condition.piece_ = longest_piece(text);
+  // The same piece has to be in a InlinePair with this value, which is normalized.
+  if (normalized(text, Case::kExact) == text) condition.literal_ = longest_literal(text);
   if (parts.size() > 1) {
     condition.what_ = std::move(parts);
   } else {
@@ -148,7 +150,7 @@ Condition Condition::within(NumberRange range) {
 Condition Condition::contains(Phrase phrase) {
   Condition condition;
   condition.needles_ = phrase.needles();
-  condition.piece_ = phrase.piece();
+  condition.literal_ = phrase.literal();
   condition.what_ = std::move(phrase);
   return condition;
 }
@@ -161,7 +163,7 @@ Result<Condition> Condition::pattern(std::string_view pattern) {
   re2::RE2::Options options(re2::RE2::Quiet);
   options.set_max_mem(kPatternBytesMax);
   options.set_case_sensitive(case_of_pattern(pattern) == Case::kExact);
-  auto compiled = std::make_shared<const re2::RE2>(piece_of(pattern), options);
+  auto compiled = std::make_shared<const re2::RE2>(literal_of(pattern), options);
   if (!compiled->ok()) return fail(Errc::kInvalidArgument, compiled->error());
   Condition condition;
   if (!looks_around(pattern)) condition.around_ = compiled;
@@ -169,10 +171,10 @@ Result<Condition> Condition::pattern(std::string_view pattern) {
   return condition;
 }
 
-Condition Condition::contains(WrittenPair pair) {
+Condition Condition::contains(InlinePair pair) {
   Condition condition;
   condition.needles_ = pair.needles();
-  condition.piece_ = pair.piece();
+  condition.literal_ = pair.literal();
   condition.what_ = std::move(pair);
   return condition;
 }
@@ -192,7 +194,7 @@ bool Condition::holds(std::string_view value) const {
     Number number;
     return read_number(value, number) && range->contains(number);
   }
-  if (const auto* pair = std::get_if<WrittenPair>(&what_)) return pair->is_in(value);
+  if (const auto* pair = std::get_if<InlinePair>(&what_)) return pair->is_in(value);
   return true;
 }
 
@@ -204,13 +206,13 @@ bool Condition::may_hold_in(std::string_view text) const {
 
 std::vector<Span> Condition::find_all(std::string_view text) const {
   if (const auto* phrase = std::get_if<Phrase>(&what_)) return phrase->find_all(text);
-  if (const auto* pair = std::get_if<WrittenPair>(&what_)) return pair->find_all(text);
+  if (const auto* pair = std::get_if<InlinePair>(&what_)) return pair->find_all(text);
   std::vector<Span> spans;
   const auto* const pattern = std::get_if<Pattern>(&what_);
   re2::StringPiece match;
   for (std::size_t at = 0;
        pattern != nullptr && at < text.size() &&
-       (*pattern)->Match(piece_of(text), at, text.size(), re2::RE2::UNANCHORED, &match, 1);) {
+       (*pattern)->Match(literal_of(text), at, text.size(), re2::RE2::UNANCHORED, &match, 1);) {
     const auto begin = static_cast<std::size_t>(match.data() - text.data());
     if (!match.empty()) spans.push_back({.begin = begin, .end = begin + match.size()});
     at = begin + std::max<std::size_t>(match.size(), 1);

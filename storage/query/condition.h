@@ -28,7 +28,7 @@ namespace lignum::query {
 inline constexpr std::size_t kPatternBytesMax = std::size_t{1} << 19;
 
 // ASCII letters, digits and '_'.
-[[nodiscard]] bool in_a_word(char c);
+[[nodiscard]] bool is_word_character(char c);
 
 // A number and its digits as they are written. Numbers that round to the same double are compared
 // by their digits. Without digits they are equal.
@@ -74,16 +74,16 @@ class Condition {
   // kInvalidArgument says what is wrong with it.
   [[nodiscard]] static Result<Condition> pattern(std::string_view pattern);
   // The pair is somewhere in the value.
-  [[nodiscard]] static Condition contains(WrittenPair pair);
+  [[nodiscard]] static Condition contains(InlinePair pair);
 
   [[nodiscard]] bool holds(std::string_view value) const;
   // False if the condition holds for no part of `text`. May be true without a reason.
   [[nodiscard]] bool may_hold_in(std::string_view text) const;
   // Words of every value for which it holds. May be empty.
-  [[nodiscard]] const std::vector<Word>& needles() const { return needles_; }
+  [[nodiscard]] const std::vector<TokenHash>& needles() const { return needles_; }
   // A part of every such value, in lower case, unless the value has a backslash or
-  // may_hide_pieces() is true for it. Empty if none is known.
-  [[nodiscard]] const std::string& piece() const { return piece_; }
+  // may_hide_literals() is true for it. Empty if none is known.
+  [[nodiscard]] const std::string& literal() const { return literal_; }
   // True if every value is right.
   [[nodiscard]] bool is_anything() const { return std::holds_alternative<std::monostate>(what_); }
   // Null unless the condition is within().
@@ -91,8 +91,8 @@ class Condition {
   // True for phrases, patterns and values with a '*', which cost more than a comparison.
   [[nodiscard]] bool is_pattern() const;
   // True for phrases and pairs, which are also found in text with JSON escapes.
-  [[nodiscard]] bool sees_through_escapes() const {
-    return std::holds_alternative<Phrase>(what_) || std::holds_alternative<WrittenPair>(what_);
+  [[nodiscard]] bool matches_escaped_text() const {
+    return std::holds_alternative<Phrase>(what_) || std::holds_alternative<InlinePair>(what_);
   }
   // Returns the parts of `text` to highlight, in ascending order. None for whole values.
   [[nodiscard]] std::vector<Span> find_all(std::string_view text) const;
@@ -102,11 +102,11 @@ class Condition {
   // The texts around the stars; at least two.
   using Glob = std::vector<std::string>;
 
-  std::variant<std::monostate, std::string, Glob, NumberRange, Pattern, Phrase, WrittenPair> what_;
+  std::variant<std::monostate, std::string, Glob, NumberRange, Pattern, Phrase, InlinePair> what_;
   // Matches every text that has a value for which the condition holds. May be null.
   Pattern around_;
-  std::string piece_;
-  std::vector<Word> needles_;
+  std::string literal_;
+  std::vector<TokenHash> needles_;
 };
 
 // The tree of a query: `parse` builds it, `matches` evaluates it.
@@ -130,7 +130,7 @@ struct Node {
   Condition condition = {};
   // Of a field: decides for a record that has no value with this name. Its text may have both, as
   // in "GET /cart?id=7".
-  std::optional<WrittenPair> written = {};
+  std::optional<InlinePair> written = {};
   // Compares a whole value: several of one field mean either.
   bool equality = false;
 };

@@ -66,48 +66,48 @@ const Spelling* operator_at(std::string_view text) {
 
 bool is_bare_name(std::string_view text) {
   const auto fits = [](char c) {
-    return in_a_word(c) || static_cast<unsigned char>(c) >= 0x80 || c == '@' || c == '$';
+    return is_word_character(c) || static_cast<unsigned char>(c) >= 0x80 || c == '@' || c == '$';
   };
   const auto continues = [&](char c) { return fits(c) || c == '.' || c == '-' || c == '/'; };
   return !text.empty() && fits(text.front()) && (text.front() < '0' || text.front() > '9') &&
          fits(text.back()) && std::ranges::all_of(text, continues);
 }
 
-bool Scanner::sees_space() const { return at_end() || is_space_at(text_, at_); }
+bool QueryLexer::next_is_space() const { return at_end() || is_space_at(text_, at_); }
 
-void Scanner::skip_space() { at_ = after_space(text_, at_); }
+void QueryLexer::skip_space() { at_ = after_space(text_, at_); }
 
-bool Scanner::take(char c) {
-  const bool there = sees(c);
+bool QueryLexer::take(char c) {
+  const bool there = next_is(c);
   at_ += there ? 1 : 0;
   return there;
 }
 
-bool Scanner::ends_word(std::size_t at) const {
+bool QueryLexer::ends_word(std::size_t at) const {
   return at == text_.size() || is_space_at(text_, at) || text_[at] == '(' || text_[at] == ')' ||
          text_[at] == '"' || (in_braces_ && (text_[at] == ',' || text_[at] == '}'));
 }
 
-std::size_t Scanner::length_of(Words words, std::size_t at) const {
+std::size_t QueryLexer::length_of(Words words, std::size_t at) const {
   for (const std::string_view word : words) {
     if (text_.substr(at).starts_with(word) && ends_word(at + word.size())) return word.size();
   }
   return 0;
 }
 
-bool Scanner::sees_word(Words words) {
+bool QueryLexer::next_is_word(Words words) {
   skip_space();
   return length_of(words, at_) > 0;
 }
 
-bool Scanner::take_word(Words words) {
+bool QueryLexer::take_word(Words words) {
   skip_space();
   const std::size_t length = length_of(words, at_);
   at_ += length;
   return length > 0;
 }
 
-std::optional<Scanner::Found> Scanner::comparator_at(std::size_t at) const {
+std::optional<QueryLexer::Found> QueryLexer::comparator_at(std::size_t at) const {
   const std::size_t begin = after_space(text_, at);
   const Spelling* const found = operator_at(text_.substr(begin));
   if (found == nullptr) return std::nullopt;
@@ -121,14 +121,14 @@ std::optional<Scanner::Found> Scanner::comparator_at(std::size_t at) const {
   return Found{.comparator = {.meaning = found->meaning, .spaced = value > end}, .value = value};
 }
 
-std::optional<Comparator> Scanner::take_comparator() {
+std::optional<Comparator> QueryLexer::take_comparator() {
   const auto found = comparator_at(at_);
   if (!found) return std::nullopt;
   at_ = found->value;
   return found->comparator;
 }
 
-Result<Text> Scanner::left_side() {
+Result<Text> QueryLexer::left_side() {
   if (is_quote(text_[at_])) return in_quotes();
   std::size_t end = at_;
   while (!ends_word(end)) ++end;
@@ -142,11 +142,11 @@ Result<Text> Scanner::left_side() {
   return bare(has_name ? at_ + length : end);
 }
 
-Result<Text> Scanner::right_side(std::size_t begin) {
-  if (sees_space() || sees(')')) {
+Result<Text> QueryLexer::right_side(std::size_t begin) {
+  if (next_is_space() || next_is(')')) {
     return refuse(begin, "a pattern is missing after this, as in ~\"time.?out\"");
   }
-  if (sees('(')) {
+  if (next_is('(')) {
     return refuse(
         at_,
         "a value comes here; alternatives are written (host:web1 OR host:web2), and text with "
@@ -158,9 +158,9 @@ Result<Text> Scanner::right_side(std::size_t begin) {
   return bare(end);
 }
 
-Result<Text> Scanner::bare(std::size_t end) {
+Result<Text> QueryLexer::bare(std::size_t end) {
   const std::size_t begin = std::exchange(at_, end);
-  if (sees('(') || sees('"')) {
+  if (next_is('(') || next_is('"')) {
     return refuse(begin,
                   "text with quotes or parentheses in it needs quotes around it, as in \"main()\" "
                   "or 'say \"hi\"'");
@@ -171,7 +171,7 @@ Result<Text> Scanner::bare(std::size_t end) {
 
 // A backslash keeps the quote, or another backslash, from having a meaning. Before any other
 // character it stands for itself, because patterns have many.
-Result<Text> Scanner::in_quotes() {
+Result<Text> QueryLexer::in_quotes() {
   const std::size_t begin = at_;
   const char quote = text_[at_++];
   Text text{.begin = begin};
@@ -186,18 +186,18 @@ Result<Text> Scanner::in_quotes() {
   return text;
 }
 
-std::unexpected<Error> Scanner::refuse(std::size_t place, std::string_view why) const {
+std::unexpected<Error> QueryLexer::refuse(std::size_t position, std::string_view why) const {
   constexpr std::size_t kShownMax = 30;
-  if (place == text_.size()) {
+  if (position == text_.size()) {
     return fail(Errc::kInvalidArgument, fmt::format("at the end: {}", why));
   }
-  const auto characters = std::ranges::count_if(text_.substr(0, place), [](char c) {
+  const auto characters = std::ranges::count_if(text_.substr(0, position), [](char c) {
     return (static_cast<unsigned char>(c) & 0xC0U) != 0x80U;
   });
-  std::size_t end = place;
-  while (end < text_.size() && !is_space_at(text_, end) && end - place < kShownMax) ++end;
+  std::size_t end = position;
+  while (end < text_.size() && !is_space_at(text_, end) && end - position < kShownMax) ++end;
   return fail(Errc::kInvalidArgument, fmt::format("character {} ('{}'): {}", characters + 1,
-                                                  text_.substr(place, end - place), why));
+                                                  text_.substr(position, end - position), why));
 }
 
 }  // namespace lignum::query

@@ -38,22 +38,22 @@ struct Text {
 };
 
 // Splits a query into words, texts and operators, from left to right. Places are byte positions.
-class Scanner {
+class QueryLexer {
  public:
-  explicit Scanner(std::string_view text) : text_(text) {}
+  explicit QueryLexer(std::string_view text) : text_(text) {}
 
-  [[nodiscard]] std::size_t place() const { return at_; }
+  [[nodiscard]] std::size_t position() const { return at_; }
   [[nodiscard]] bool at_end() const { return at_ == text_.size(); }
   // True if `c` is the next character.
-  [[nodiscard]] bool sees(char c) const { return !at_end() && text_[at_] == c; }
+  [[nodiscard]] bool next_is(char c) const { return !at_end() && text_[at_] == c; }
   // True if a space, or the end, is next.
-  [[nodiscard]] bool sees_space() const;
+  [[nodiscard]] bool next_is_space() const;
   void skip_space();
   bool take(char c);
 
   using Words = std::initializer_list<std::string_view>;
   // Both skip the space before the word.
-  [[nodiscard]] bool sees_word(Words words);
+  [[nodiscard]] bool next_is_word(Words words);
   bool take_word(Words words);
 
   // Inside of braces, a ',' or '}' ends a word.
@@ -67,7 +67,7 @@ class Scanner {
   [[nodiscard]] Result<Text> right_side(std::size_t begin);
 
   // An error such as: character 7 ('wran'): <why>
-  [[nodiscard]] std::unexpected<Error> refuse(std::size_t place, std::string_view why) const;
+  [[nodiscard]] std::unexpected<Error> refuse(std::size_t position, std::string_view why) const;
 
  private:
   struct Found {

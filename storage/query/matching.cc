@@ -59,7 +59,7 @@ std::string_view path_below(std::string_view path, std::string_view name) {
 }
 
 // Judges a value. Called for one after the other until it returns true.
-using Judge = std::function<bool(std::string_view value)>;
+using ValueMatcher = std::function<bool(std::string_view value)>;
 
 std::string text_of(const json::value& value) {
   if (const json::string* text = value.if_string()) return {text->data(), text->size()};
@@ -69,25 +69,25 @@ std::string text_of(const json::value& value) {
 }
 
 // `name` begins with kLabelPrefix.
-bool label_holds(const ReadRecord& record, std::string_view name, const Judge& judge) {
+bool label_holds(const ReadRecord& record, std::string_view name, const ValueMatcher& matcher) {
   name.remove_prefix(kLabelPrefix.size());
   const auto field = std::ranges::find_if(record.fields, [name](const FieldView& each) {
     return each.name.size() + 1 >= name.size() && label_name(each.name) == name;
   });
-  return field != record.fields.end() && judge(field->value);
+  return field != record.fields.end() && matcher(field->value);
 }
 
-bool holds_below(const json::value& value, std::string_view path, const Judge& judge) {
+bool holds_below(const json::value& value, std::string_view path, const ValueMatcher& matcher) {
   if (const json::array* elements = value.if_array()) {
     return std::ranges::any_of(
-        *elements, [&](const json::value& element) { return holds_below(element, path, judge); });
+        *elements, [&](const json::value& element) { return holds_below(element, path, matcher); });
   }
-  if (path.empty()) return judge(text_of(value));
+  if (path.empty()) return matcher(text_of(value));
   const json::object* members = value.if_object();
   if (members == nullptr) return false;
   return std::ranges::any_of(*members, [&](const json::key_value_pair& member) {
     const auto rest = path_below(path, {member.key().data(), member.key().size()});
-    return rest.data() != nullptr && holds_below(member.value(), rest, judge);
+    return rest.data() != nullptr && holds_below(member.value(), rest, matcher);
   });
 }
 
@@ -158,20 +158,21 @@ class Evaluation {
   }
 
   // True if the judge says so for one of the values that `name` stands for.
-  bool any_value(std::string_view name, const Judge& judge) {
-    if (name == kLineName) return judge(characters(record_.value));
-    if (name.starts_with(kLabelPrefix)) return label_holds(record_, name, judge);
-    if ((name == "msg" || name == "message") && judge(characters(record_.value))) return true;
-    if (name == "key" && record_.key && judge(characters(*record_.key))) return true;
+  bool any_value(std::string_view name, const ValueMatcher& matcher) {
+    if (name == kLineName) return matcher(characters(record_.value));
+    if (name.starts_with(kLabelPrefix)) return label_holds(record_, name, matcher);
+    if ((name == "msg" || name == "message") && matcher(characters(record_.value))) return true;
+    if (name == "key" && record_.key && matcher(characters(*record_.key))) return true;
     for (const FieldView& field : record_.fields) {
       const std::string_view rest = path_below(name, field.name);
       if (rest.data() == nullptr) continue;
-      if (rest.empty() && judge(field.value)) return true;
-      if (any_in_json(field.value, rest, judge)) return true;
+      if (rest.empty() && matcher(field.value)) return true;
+      if (any_in_json(field.value, rest, matcher)) return true;
     }
     const std::string_view message = characters(record_.value);
-    if (message.starts_with('{')) return any_in_json(message, name, judge);
-    return any_pair([&](const LogfmtPair& pair) { return pair.name == name && judge(pair.value); });
+    if (message.starts_with('{')) return any_in_json(message, name, matcher);
+    return any_pair(
+        [&](const LogfmtPair& pair) { return pair.name == name && matcher(pair.value); });
   }
 
   // The counterpart of any_value(), for all names.
@@ -210,7 +211,7 @@ class Evaluation {
       const std::optional<std::string> decoded = with_strings_unescaped(text);
       return decoded && has_escape_or_color(*decoded);
     };
-    if (!condition.sees_through_escapes() || !any_text(has_second_level)) return false;
+    if (!condition.matches_escaped_text() || !any_text(has_second_level)) return false;
     bool found = false;
     each_field_value([&](std::string_view name, std::string_view value) {
       found = found || (name != kPositionField && has_escape_or_color(value) &&
@@ -233,7 +234,7 @@ class Evaluation {
   // In prose such as "failed for id=7, retrying" the value of the logfmt pair includes the comma.
   bool has_punctuated_value(const Node& node) {
     if (!node.written) return false;
-    const WrittenPair& written = *node.written;
+    const InlinePair& written = *node.written;
     return any_pair([&](const LogfmtPair& pair) {
       return pair.name == node.name && !pair.quoted && written.is_punctuated_value(pair.value);
     });
@@ -248,13 +249,13 @@ class Evaluation {
            });
   }
 
-  bool any_in_json(std::string_view text, std::string_view path, const Judge& judge) {
+  bool any_in_json(std::string_view text, std::string_view path, const ValueMatcher& matcher) {
     const char opening = text.empty() ? '\0' : text.front();
     // An object itself is compared as the text that it is.
     if (opening != '[' && (opening != '{' || path.empty())) return false;
     if (!may_continue(text.size() + record_.fields.size())) return false;
     const json::value& value = parsed(text);
-    return !value.is_null() && holds_below(value, path, judge);
+    return !value.is_null() && holds_below(value, path, matcher);
   }
 
   // Null if it is no JSON.

@@ -68,7 +68,7 @@ class Parser {
     if (in_.at_end()) return Node();
     TRY_ASSIGN(root, any_of());
     if (in_.at_end()) return root;
-    return in_.refuse(in_.place(), "this ')' closes nothing; to look for it write \")\"");
+    return in_.refuse(in_.position(), "this ')' closes nothing; to look for it write \")\"");
   }
 
  private:
@@ -97,7 +97,7 @@ class Parser {
         close();
         continue;
       }
-      if (in_.at_end() || in_.sees(')') || in_.sees_word({"OR", "or", "||"})) break;
+      if (in_.at_end() || in_.next_is(')') || in_.next_is_word({"OR", "or", "||"})) break;
     }
     close();
     return joined(Node::Kind::kAll, std::move(parts));
@@ -105,21 +105,21 @@ class Parser {
 
   Result<Node> one_of_all() {
     in_.skip_space();
-    const std::size_t begin = in_.place();
-    if (in_.sees_word({"not"})) {
+    const std::size_t begin = in_.position();
+    if (in_.next_is_word({"not"})) {
       return in_.refuse(begin,
                         "write NOT to exclude something, or quotes to look for the word, as in "
                         "\"not found\"");
     }
     bool excludes = in_.take_word({"NOT"});
-    const bool is_dash = in_.sees('-');
-    if (!excludes && (is_dash || in_.sees('!'))) {
+    const bool is_dash = in_.next_is('-');
+    if (!excludes && (is_dash || in_.next_is('!'))) {
       in_.take(is_dash ? '-' : '!');
       excludes = true;
-      if (!is_dash && in_.sees('=')) {
+      if (!is_dash && in_.next_is('=')) {
         return in_.refuse(begin, "write -\"text\" to leave out records with a text");
       }
-      if (in_.sees_space() || in_.sees('-') || in_.sees('!')) {
+      if (in_.next_is_space() || in_.next_is('-') || in_.next_is('!')) {
         return in_.refuse(begin,
                           "one '-' directly before a word excludes it, as in -debug; to look "
                           "for a '-' write \"-\"");
@@ -131,11 +131,11 @@ class Parser {
 
   Result<Node> term() {
     in_.skip_space();
-    if (in_.at_end() || in_.sees(')') ||
-        in_.sees_word({"AND", "and", "&&", "OR", "or", "||", "NOT"})) {
-      return in_.refuse(in_.place(), "a word is missing here, as in 'timeout OR refused'");
+    if (in_.at_end() || in_.next_is(')') ||
+        in_.next_is_word({"AND", "and", "&&", "OR", "or", "||", "NOT"})) {
+      return in_.refuse(in_.position(), "a word is missing here, as in 'timeout OR refused'");
     }
-    const std::size_t begin = in_.place();
+    const std::size_t begin = in_.position();
     if (!in_.take('(')) return comparison();
     if (++depth_ > Query::kDepthMax) {
       return in_.refuse(begin, fmt::format("at most {} parentheses may be open", Query::kDepthMax));
@@ -150,12 +150,12 @@ class Parser {
   }
 
   Result<Node> comparison() {
-    const std::size_t begin = in_.place();
+    const std::size_t begin = in_.position();
     if (in_.take('~')) {
       TRY_ASSIGN(pattern, in_.right_side(begin));
       return with_pattern({.kind = Node::Kind::kText}, pattern);
     }
-    if (in_.sees('|')) return refuse_pipe();
+    if (in_.next_is('|')) return refuse_pipe();
     if (in_.take('{')) return members(begin);
     TRY_ASSIGN(name, in_.left_side());
     const auto comparator = in_.take_comparator();
@@ -174,7 +174,7 @@ class Parser {
     }
     if (in_braces_ && in_.take('{')) return members_of(name.characters, begin);
     TRY_ASSIGN(right, in_.right_side(begin));
-    if (in_.sees_word({"TO"}) && right.characters.starts_with('[')) {
+    if (in_.next_is_word({"TO"}) && right.characters.starts_with('[')) {
       return in_.refuse(right.begin, "a range of numbers is written like status:500..599");
     }
     if (name.characters == "_exists_") {
@@ -193,7 +193,7 @@ class Parser {
     std::vector<Node> parts;
     do {
       in_.skip_space();
-      if (in_.at_end() || in_.sees('}') || in_.sees(',')) break;
+      if (in_.at_end() || in_.next_is('}') || in_.next_is(',')) break;
       TRY_ASSIGN(part, comparison());
       parts.push_back(std::move(part));
       in_.skip_space();
@@ -217,9 +217,9 @@ class Parser {
   }
 
   [[nodiscard]] std::unexpected<Error> refuse_pipe() {
-    const std::size_t begin = in_.place();
+    const std::size_t begin = in_.position();
     in_.take('|');
-    const bool is_filter = in_.sees('=') || in_.sees('~');
+    const bool is_filter = in_.next_is('=') || in_.next_is('~');
     return in_.refuse(
         begin, is_filter ? "there are no pipes; write only the text, as in \"connection refused\", "
                            "or ~\"time.?out\" for a pattern"
@@ -242,9 +242,9 @@ class Parser {
     const bool may_be_text = compares_text && (name.bare || meaning == Operator::kHas) &&
                              !is_pattern && !right.characters.empty() && !name.characters.empty();
     if (may_be_text && node.condition.range() == nullptr) {
-      const WrittenPair pair(
+      const InlinePair pair(
           name.characters, right.characters,
-          meaning == Operator::kHas ? WrittenPair::Extent::kWords : WrittenPair::Extent::kWhole);
+          meaning == Operator::kHas ? InlinePair::Extent::kWords : InlinePair::Extent::kWhole);
       if (comparator.spaced) {
         node = as_text_too(std::move(node), pair);
       } else {
@@ -256,7 +256,7 @@ class Parser {
     return excludes ? negated(std::move(node)) : std::move(node);
   }
 
-  static Node as_text_too(Node field, const WrittenPair& pair) {
+  static Node as_text_too(Node field, const InlinePair& pair) {
     Node either{.kind = Node::Kind::kAny, .name = field.name};
     either.children.push_back(std::move(field));
     either.children.push_back({.kind = Node::Kind::kText, .condition = Condition::contains(pair)});
@@ -348,7 +348,7 @@ class Parser {
 
   // level=error, as a logger writes it, also finds this text in records without a level.
   static Node as_written_too(Node levels, const Text& right) {
-    const WrittenPair pair("level", right.characters, WrittenPair::Extent::kWhole);
+    const InlinePair pair("level", right.characters, InlinePair::Extent::kWhole);
     Node in_text{.kind = Node::Kind::kAll};
     in_text.children.push_back({.kind = Node::Kind::kLevels, .levels = level_bit(std::nullopt)});
     in_text.children.push_back({.kind = Node::Kind::kText, .condition = Condition::contains(pair)});
@@ -434,7 +434,7 @@ class Parser {
     return condition;
   }
 
-  Scanner in_;
+  QueryLexer in_;
   std::size_t size_ = 0;
   std::size_t depth_ = 0;
   std::size_t patterns_ = 0;

@@ -80,9 +80,9 @@ void skip_blanks(std::string_view& text) {
 // True if the value that has a word boundary at `at` goes on: web1.example.com, or a longer name in
 // a script without spaces.
 bool value_continues(std::string_view text, std::size_t at) {
-  const auto class_at = [text](std::size_t place) {
-    return place < text.size() ? class_of(character_at(text, place).code)
-                               : CharacterClass::kSeparator;
+  const auto class_at = [text](std::size_t position) {
+    return position < text.size() ? class_of(character_at(text, position).code)
+                                  : CharacterClass::kSeparator;
   };
   if (class_at(at) == CharacterClass::kUnspaced) {
     return class_before(text, at) == CharacterClass::kUnspaced;
@@ -127,11 +127,11 @@ std::vector<Span> Phrase::find_all(std::string_view text) const {
                   [this](std::string_view form, std::size_t from) { return find(form, from); });
 }
 
-std::string Phrase::piece() const {
+std::string Phrase::literal() const {
   std::string longest;
   for (const std::string& part : parts_) {
-    std::string piece = longest_piece(part);
-    if (piece.size() > longest.size()) longest = std::move(piece);
+    std::string literal = longest_literal(part);
+    if (literal.size() > longest.size()) longest = std::move(literal);
   }
   return longest;
 }
@@ -174,7 +174,7 @@ std::optional<std::size_t> Phrase::find_rest(std::string_view text, Span within)
 
 // ---------------------------------------------------------------- pairs
 
-WrittenPair::WrittenPair(std::string_view name, std::string_view value, Extent extent)
+InlinePair::InlinePair(std::string_view name, std::string_view value, Extent extent)
     : extent_(extent),
       letters_(extent == Extent::kWhole || case_of(name) == Case::kExact ? Case::kExact
                                                                          : case_of(value)),
@@ -183,16 +183,16 @@ WrittenPair::WrittenPair(std::string_view name, std::string_view value, Extent e
       written_value_(value),
       needles_(needles_of(std::array{value_ + ' ' + name_})) {}
 
-bool WrittenPair::is_in(std::string_view text) const {
+bool InlinePair::is_in(std::string_view text) const {
   return occurs_in(text, letters_, [this](std::string_view form) { return find(form, 0); });
 }
 
-std::vector<Span> WrittenPair::find_all(std::string_view text) const {
+std::vector<Span> InlinePair::find_all(std::string_view text) const {
   return spans_in(text, letters_,
                   [this](std::string_view form, std::size_t from) { return find(form, from); });
 }
 
-bool WrittenPair::is_punctuated_value(std::string_view token) const {
+bool InlinePair::is_punctuated_value(std::string_view token) const {
   constexpr auto kPunctuation = std::to_array<std::string_view>(
       {",", ";", ")", "]", "}", "'", "\"", "，", "。", "；", "、", "）"});
   skip_one_of(token, "'");
@@ -202,7 +202,7 @@ bool WrittenPair::is_punctuated_value(std::string_view token) const {
          std::ranges::any_of(kPunctuation, [token](auto sign) { return token.starts_with(sign); });
 }
 
-std::optional<Span> WrittenPair::find(std::string_view text, std::size_t from) const {
+std::optional<Span> InlinePair::find(std::string_view text, std::size_t from) const {
   // Both may consist of invisible characters.
   if (name_.empty() || value_.empty()) return std::nullopt;
   for (std::size_t at = position_of(name_, text, from); at != kNowhere;
@@ -215,7 +215,7 @@ std::optional<Span> WrittenPair::find(std::string_view text, std::size_t from) c
   return std::nullopt;
 }
 
-std::optional<std::size_t> WrittenPair::value_after(std::string_view text, std::size_t at) const {
+std::optional<std::size_t> InlinePair::value_after(std::string_view text, std::size_t at) const {
   std::string_view rest = text.substr(at);
   skip_one_of(rest, kQuotes);
   skip_blanks(rest);

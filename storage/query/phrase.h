@@ -35,9 +35,9 @@ class Phrase {
   // Returns the matches in ascending order, as positions in `text`.
   [[nodiscard]] std::vector<Span> find_all(std::string_view text) const;
   // Words of every text with a match. May be empty.
-  [[nodiscard]] const std::vector<Word>& needles() const { return needles_; }
-  // The longest_piece() of what is looked for.
-  [[nodiscard]] std::string piece() const;
+  [[nodiscard]] const std::vector<TokenHash>& needles() const { return needles_; }
+  // The longest_literal() of what is looked for.
+  [[nodiscard]] std::string literal() const;
 
  private:
   // `text` is normalized in both.
@@ -51,19 +51,19 @@ class Phrase {
   // No boundary is required there.
   bool open_start_ = false;
   bool open_end_ = false;
-  std::vector<Word> needles_;
+  std::vector<TokenHash> needles_;
 };
 
 // A name with its value in a text, as loggers write them: id=7, id: "7" or "id":7.
 //
 // The name and the value begin and end where words do. Immutable; may be used by several threads.
-class WrittenPair {
+class InlinePair {
  public:
   // Whether more of the value may follow: web1 is a word of web1.example.com, but not all of it.
   enum class Extent : std::uint8_t { kWords, kWhole };
 
   // Neither text is empty. The case has to be the same for kWhole, or if there is a capital letter.
-  WrittenPair(std::string_view name, std::string_view value, Extent extent);
+  InlinePair(std::string_view name, std::string_view value, Extent extent);
 
   [[nodiscard]] bool is_in(std::string_view text) const;
   // Returns the pairs in ascending order, as positions in `text`.
@@ -71,9 +71,9 @@ class WrittenPair {
   // True if the extent is kWhole and `token` is the value with the punctuation of prose: 7, or '7'.
   [[nodiscard]] bool is_punctuated_value(std::string_view token) const;
   // Words of every text that has the pair.
-  [[nodiscard]] const std::vector<Word>& needles() const { return needles_; }
-  // The longest_piece() of the value.
-  [[nodiscard]] std::string piece() const { return longest_piece(value_); }
+  [[nodiscard]] const std::vector<TokenHash>& needles() const { return needles_; }
+  // The longest_literal() of the value.
+  [[nodiscard]] std::string literal() const { return longest_literal(value_); }
 
  private:
   // `text` is normalized in both.
@@ -87,7 +87,7 @@ class WrittenPair {
   std::string name_;
   std::string value_;
   std::string written_value_;
-  std::vector<Word> needles_;
+  std::vector<TokenHash> needles_;
 };
 
 }  // namespace lignum::query

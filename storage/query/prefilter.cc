@@ -23,13 +23,13 @@ std::string_view as_text(Bytes bytes) {
 
 // A word is not stored as it reads if it has a colour in it, an escape of JSON, or a character that
 // normalization changes.
-bool may_hide_words(std::string_view text) {
-  return text.contains('\x1b') || text.contains('\\') || may_hide_pieces(text);
+bool may_hide_tokens(std::string_view text) {
+  return text.contains('\x1b') || text.contains('\\') || may_hide_literals(text);
 }
 
 // JSON's 1e3 is compared as 1000.
-bool may_be_a_number(std::string_view piece) {
-  return piece.find_first_not_of("0123456789einf") == std::string_view::npos;
+bool may_be_a_number(std::string_view literal) {
+  return literal.find_first_not_of("0123456789einf") == std::string_view::npos;
 }
 
 }  // namespace
@@ -38,35 +38,35 @@ Prefilter::Prefilter(const Node& root, Bytes records) : root_(root), records_(as
 
 bool Prefilter::may_match(Bytes some) { return may_match(root_, as_text(some)); }
 
-bool Prefilter::has_piece(const std::string& piece, std::string_view some) {
+bool Prefilter::has_literal(const std::string& literal, std::string_view some) {
   if (!may_continue(some.size())) return false;
-  if (small_.size() != records_.size()) {
-    small_.resize(records_.size());
-    std::ranges::transform(records_, small_.begin(), [](char c) {
+  if (lowercase_.size() != records_.size()) {
+    lowercase_.resize(records_.size());
+    std::ranges::transform(records_, lowercase_.begin(), [](char c) {
       return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
     });
-    is_odd_ = may_hide_words(records_);
+    needs_decoding_ = may_hide_tokens(records_);
   }
   const auto at = static_cast<std::size_t>(some.data() - records_.data());
-  return ::memmem(&small_[at], some.size(), piece.data(), piece.size()) != nullptr ||
-         (is_odd_ && may_hide_words(some));
+  return ::memmem(&lowercase_[at], some.size(), literal.data(), literal.size()) != nullptr ||
+         (needs_decoding_ && may_hide_tokens(some));
 }
 
 bool Prefilter::may_match(const Node& node, std::string_view some) {
   const auto child_may = [&](const Node& child) { return may_match(child, some); };
-  const std::string& piece = node.condition.piece();
+  const std::string& literal = node.condition.literal();
   switch (node.kind) {
     case Node::Kind::kAll:
       return std::ranges::all_of(node.children, child_may);
     case Node::Kind::kAny:
       return std::ranges::any_of(node.children, child_may);
     case Node::Kind::kText:
-      if (!piece.empty()) return has_piece(piece, some);
+      if (!literal.empty()) return has_literal(literal, some);
       return node.condition.may_hold_in(some) || some.contains("\x1b[");
     case Node::Kind::kField:
       if (node.name == kLineName && !node.written) return node.condition.may_hold_in(some);
       // A pair that is written in the text has the same value, and so the same piece.
-      return may_be_a_number(piece) || has_piece(piece, some);
+      return may_be_a_number(literal) || has_literal(literal, some);
     case Node::Kind::kNot:
     case Node::Kind::kLevels:
     case Node::Kind::kTime:

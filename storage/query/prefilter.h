@@ -23,13 +23,13 @@ class Prefilter {
 
  private:
   [[nodiscard]] bool may_match(const Node& node, std::string_view some);
-  [[nodiscard]] bool has_piece(const std::string& piece, std::string_view some);
+  [[nodiscard]] bool has_literal(const std::string& literal, std::string_view some);
 
   const Node& root_;
   const std::string_view records_;
   // records_ in lower case, once it is needed; and whether they have a byte that may hide a piece.
-  std::string small_;
-  bool is_odd_ = false;
+  std::string lowercase_;
+  bool needs_decoding_ = false;
 };
 
 }  // namespace lignum::query

@@ -63,14 +63,14 @@ LevelBounds levels_of(const Node& node) {
   return {};
 }
 
-Share share_of_times(const NumberRange& range, const BatchFacts& batch) {
+MatchExtent match_extent_of_times(const NumberRange& range, const BatchTraits& batch) {
   const Number earliest{.rounded = static_cast<double>(batch.earliest)};
   const Number latest{.rounded = static_cast<double>(batch.latest)};
   if (latest.rounded < range.low.rounded || earliest.rounded > range.high.rounded) {
-    return Share::kNone;
+    return MatchExtent::kNone;
   }
-  if (range.contains(earliest) && range.contains(latest)) return Share::kAll;
-  return batch.earliest == batch.latest ? Share::kNone : Share::kUnknown;
+  if (range.contains(earliest) && range.contains(latest)) return MatchExtent::kAll;
+  return batch.earliest == batch.latest ? MatchExtent::kNone : MatchExtent::kUnknown;
 }
 
 void collect_highlights(const Node& node, std::vector<Condition>& conditions) {
@@ -93,7 +93,7 @@ bool begins_like_a_time(std::string_view text) {
   return like("00:00") || like("0:00") || like("0000-00-00");
 }
 
-void collect_fields(const Node& node, bool excluded, std::vector<AskedField>& fields) {
+void collect_fields(const Node& node, bool excluded, std::vector<QueriedField>& fields) {
   const bool may_be_missing = excluded && node.condition.is_anything();
   const bool is_field = node.kind == Node::Kind::kField && node.name != "msg" &&
                         node.name != "message" && node.name != "key" && node.name != kLineName;
@@ -111,28 +111,29 @@ void collect_fields(const Node& node, bool excluded, std::vector<AskedField>& fi
 
 }  // namespace
 
-bool WordFacts::may_have_all(const std::vector<Word>& words) const {
-  return std::ranges::all_of(words, [this](Word word) { return may_have(word); });
+bool TokenFilter::may_have_all(const std::vector<TokenHash>& tokens) const {
+  return std::ranges::all_of(tokens, [this](TokenHash word) { return may_contain(word); });
 }
 
-Share share_of(const Node& node, const BatchFacts& batch) {
+MatchExtent match_extent_of(const Node& node, const BatchTraits& batch) {
   switch (node.kind) {
     case Node::Kind::kLevels:
-      if ((batch.levels & node.levels) == 0) return Share::kNone;
-      return (batch.levels & ~node.levels) == 0 ? Share::kAll : Share::kUnknown;
+      if ((batch.levels & node.levels) == 0) return MatchExtent::kNone;
+      return (batch.levels & ~node.levels) == 0 ? MatchExtent::kAll : MatchExtent::kUnknown;
     case Node::Kind::kTime:
-      return share_of_times(*node.condition.range(), batch);
+      return match_extent_of_times(*node.condition.range(), batch);
     case Node::Kind::kNot:
-      return opposite(share_of(node.children.front(), batch));
+      return opposite(match_extent_of(node.children.front(), batch));
     case Node::Kind::kAll:
     case Node::Kind::kAny: {
       // One child decides, or all of them agree.
-      const Share deciding = node.kind == Node::Kind::kAll ? Share::kNone : Share::kAll;
-      Share share = opposite(deciding);
+      const MatchExtent deciding =
+          node.kind == Node::Kind::kAll ? MatchExtent::kNone : MatchExtent::kAll;
+      MatchExtent share = opposite(deciding);
       for (const Node& child : node.children) {
-        const Share part = share_of(child, batch);
+        const MatchExtent part = match_extent_of(child, batch);
         if (part == deciding) return deciding;
-        if (part == Share::kUnknown) share = part;
+        if (part == MatchExtent::kUnknown) share = part;
       }
       return share;
     }
@@ -140,10 +141,10 @@ Share share_of(const Node& node, const BatchFacts& batch) {
     case Node::Kind::kField:
       break;
   }
-  const bool may_match = batch.words == nullptr ||
-                         batch.words->may_have_all(node.condition.needles()) ||
-                         (node.written && batch.words->may_have_all(node.written->needles()));
-  return may_match ? Share::kUnknown : Share::kNone;
+  const bool may_match = batch.tokens == nullptr ||
+                         batch.tokens->may_have_all(node.condition.needles()) ||
+                         (node.written && batch.tokens->may_have_all(node.written->needles()));
+  return may_match ? MatchExtent::kUnknown : MatchExtent::kNone;
 }
 
 Query::Query(Node root, std::string_view text)
@@ -180,12 +181,12 @@ bool Query::matches(const ReadRecord& record) const {
   return query::matches(parsed_->root, record);
 }
 
-Share Query::share_of(const BatchFacts& batch) const {
-  return query::share_of(parsed_->root, batch);
+MatchExtent Query::match_extent_of(const BatchTraits& batch) const {
+  return query::match_extent_of(parsed_->root, batch);
 }
 
-std::vector<AskedField> Query::asked_fields() const {
-  std::vector<AskedField> fields;
+std::vector<QueriedField> Query::queried_fields() const {
+  std::vector<QueriedField> fields;
   collect_fields(parsed_->root, false, fields);
   return fields;
 }

@@ -23,35 +23,35 @@
 namespace lignum::query {
 
 // Knows words (tokenizer.h) that no record of a batch has.
-class WordFacts {
+class TokenFilter {
  public:
-  virtual ~WordFacts() = default;
-  [[nodiscard]] virtual bool may_have(Word word) const = 0;
-  [[nodiscard]] bool may_have_all(const std::vector<Word>& words) const;
+  virtual ~TokenFilter() = default;
+  [[nodiscard]] virtual bool may_contain(TokenHash word) const = 0;
+  [[nodiscard]] bool may_have_all(const std::vector<TokenHash>& tokens) const;
 };
 
 // What is known of all records of a batch.
-struct BatchFacts {
+struct BatchTraits {
   // Event times.
   TimeMs earliest = 0;
   TimeMs latest = 0;
   // level_bit() of each level that occurs.
   std::uint32_t levels = 0;
   // Null if nothing is known of its words.
-  const WordFacts* words = nullptr;
+  const TokenFilter* tokens = nullptr;
 };
 // The records of a batch that match.
-enum class Share : std::uint8_t { kNone, kUnknown, kAll };
+enum class MatchExtent : std::uint8_t { kNone, kUnknown, kAll };
 // The records that do not.
-[[nodiscard]] inline Share opposite(Share share) {
-  if (share == Share::kUnknown) return share;
-  return share == Share::kAll ? Share::kNone : Share::kAll;
+[[nodiscard]] inline MatchExtent opposite(MatchExtent share) {
+  if (share == MatchExtent::kUnknown) return share;
+  return share == MatchExtent::kAll ? MatchExtent::kNone : MatchExtent::kAll;
 }
 // Says what is certain of a part of a query without looking at the records.
-[[nodiscard]] Share share_of(const Node& node, const BatchFacts& batch);
+[[nodiscard]] MatchExtent match_extent_of(const Node& node, const BatchTraits& batch);
 
 // A field that a query names, with what it is compared with.
-struct AskedField {
+struct QueriedField {
   std::string name;
   std::string value;
   // Only records without this value match.
@@ -85,12 +85,12 @@ class Query {
   // Bits of level_bit(): records with other levels never match.
   [[nodiscard]] std::uint32_t levels() const { return levels_; }
   // True if all records with levels() match.
-  [[nodiscard]] bool asks_only_levels() const { return only_levels_; }
+  [[nodiscard]] bool filters_only_levels() const { return only_levels_; }
   // Says what is certain without looking at the records.
-  [[nodiscard]] Share share_of(const BatchFacts& batch) const;
+  [[nodiscard]] MatchExtent match_extent_of(const BatchTraits& batch) const;
   // The fields by name, without those that no record needs to have: -user:*. A text that is a time
   // counts as the field _time.
-  [[nodiscard]] std::vector<AskedField> asked_fields() const;
+  [[nodiscard]] std::vector<QueriedField> queried_fields() const;
   // The conditions whose matches in a message are worth highlighting (Condition::find_all).
   [[nodiscard]] std::vector<Condition> highlights() const;
 

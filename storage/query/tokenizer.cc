@@ -21,25 +21,25 @@ namespace {
 constexpr std::size_t kNeedlesMax = 12;
 
 // For each ASCII byte of a word its small form; 0 for other bytes.
-constexpr std::array<std::uint8_t, 256> kSmall = [] {
-  std::array<std::uint8_t, 256> small{};
+constexpr std::array<std::uint8_t, 256> kLowercase = [] {
+  std::array<std::uint8_t, 256> lowercase{};
   for (const char c : std::string_view("abcdefghijklmnopqrstuvwxyz0123456789_")) {
     const auto byte = static_cast<std::uint8_t>(c);
-    small.at(byte) = byte;
-    if (c >= 'a') small.at(byte - 'a' + 'A') = byte;
+    lowercase.at(byte) = byte;
+    if (c >= 'a') lowercase.at(byte - 'a' + 'A') = byte;
   }
-  return small;
+  return lowercase;
 }();
 
-std::uint8_t small_of(char c) { return kSmall[static_cast<std::uint8_t>(c)]; }
-bool is_figure(char c) { return c >= '0' && c <= '9'; }
+std::uint8_t lowercase_of(char c) { return kLowercase[static_cast<std::uint8_t>(c)]; }
+bool is_digit_byte(char c) { return c >= '0' && c <= '9'; }
 bool is_high(char c) { return static_cast<std::uint8_t>(c) > 0x7F; }
 
 // FNV-1a, which needs no copy in lower case; then the last step of SplitMix64, because finders use
 // all bits.
-class WordHasher {
+class TokenHasher {
  public:
-  explicit WordHasher(std::vector<Word>& words) : words_(words) {}
+  explicit TokenHasher(std::vector<TokenHash>& tokens) : tokens_(tokens) {}
 
   void add(std::uint8_t byte) {
     hash_ = (hash_ ^ byte) * kPrime;
@@ -49,7 +49,7 @@ class WordHasher {
     if (!in_word_) return;
     hash_ = (hash_ ^ (hash_ >> 30U)) * 0xBF58476D1CE4E5B9;
     hash_ = (hash_ ^ (hash_ >> 27U)) * 0x94D049BB133111EB;
-    words_.push_back(hash_ ^ (hash_ >> 31U));
+    tokens_.push_back(hash_ ^ (hash_ >> 31U));
     hash_ = kBasis;
     in_word_ = false;
   }
@@ -58,20 +58,21 @@ class WordHasher {
   static constexpr std::uint64_t kBasis = 0xCBF29CE484222325;
   static constexpr std::uint64_t kPrime = 0x100000001B3;
 
-  std::vector<Word>& words_;
+  std::vector<TokenHash>& tokens_;
   std::uint64_t hash_ = kBasis;
   bool in_word_ = false;
 };
 
-bool is_between_figures(std::string_view text, std::size_t at) {
-  return at > 0 && is_figure(text[at - 1]) && at + 1 < text.size() && is_figure(text[at + 1]);
+bool is_between_digits(std::string_view text, std::size_t at) {
+  return at > 0 && is_digit_byte(text[at - 1]) && at + 1 < text.size() &&
+         is_digit_byte(text[at + 1]);
 }
 
-void split_into_words(std::string_view text, std::vector<Word>& words) {
-  WordHasher hasher(words);
+void tokenize_text(std::string_view text, std::vector<TokenHash>& tokens) {
+  TokenHasher hasher(tokens);
   for (std::size_t at = 0; at < text.size(); ++at) {
-    const std::uint8_t letter = small_of(text[at]);
-    if (letter != 0 && (letter != 't' || !is_between_figures(text, at))) {
+    const std::uint8_t letter = lowercase_of(text[at]);
+    if (letter != 0 && (letter != 't' || !is_between_digits(text, at))) {
       hasher.add(letter);
       continue;
     }
@@ -91,38 +92,38 @@ void split_into_words(std::string_view text, std::vector<Word>& words) {
   hasher.end_word();
 }
 
-void split_unicode_forms(std::string_view text, std::vector<Word>& words) {
-  split_into_words(text, words);
+void split_unicode_forms(std::string_view text, std::vector<TokenHash>& tokens) {
+  tokenize_text(text, tokens);
   if (is_ascii(text)) return;
   std::string buffer;
   for (const Case letters : {Case::kExact, Case::kFolded}) {
     const std::string_view form = normalized(text, letters, buffer);
-    if (form != text) split_into_words(form, words);
+    if (form != text) tokenize_text(form, tokens);
   }
 }
 
-void split_all_forms(std::string_view text, std::vector<Word>& words) {
-  split_unicode_forms(text, words);
-  if (const auto decoded = with_strings_unescaped(text)) split_unicode_forms(*decoded, words);
+void split_all_forms(std::string_view text, std::vector<TokenHash>& tokens) {
+  split_unicode_forms(text, tokens);
+  if (const auto decoded = with_strings_unescaped(text)) split_unicode_forms(*decoded, tokens);
 }
 
 }  // namespace
 
-void add_words(std::string_view text, std::vector<Word>& words) {
-  split_all_forms(text, words);
+void add_tokens(std::string_view text, std::vector<TokenHash>& tokens) {
+  split_all_forms(text, tokens);
   // A colour may begin in the middle of a word.
-  if (text.contains('\x1b')) split_all_forms(storage::without_colors(text), words);
+  if (text.contains('\x1b')) split_all_forms(storage::without_colors(text), tokens);
 }
 
-std::vector<Word> needles_of(std::span<const std::string> parts) {
-  const auto may_join = [](char c) { return small_of(c) != 0 || is_high(c); };
-  std::vector<Word> needles;
+std::vector<TokenHash> needles_of(std::span<const std::string> parts) {
+  const auto may_join = [](char c) { return lowercase_of(c) != 0 || is_high(c); };
+  std::vector<TokenHash> needles;
   for (std::size_t i = 0; i < parts.size(); ++i) {
     // What touches a wildcard may be a part of a word.
     std::string_view part = parts[i];
     while (i > 0 && !part.empty() && may_join(part.front())) part.remove_prefix(1);
     while (i + 1 < parts.size() && !part.empty() && may_join(part.back())) part.remove_suffix(1);
-    split_into_words(part, needles);
+    tokenize_text(part, needles);
   }
   needles.resize(std::min(needles.size(), kNeedlesMax));
   return needles;

@@ -81,7 +81,7 @@ bool is_ascii_word(std::int32_t code) {
   return (code >= 'a' && code <= 'z') || (code >= 'A' && code <= 'Z') ||
          (code >= '0' && code <= '9') || code == '_';
 }
-bool is_in_pieces(std::int32_t code) { return is_ascii_word(code) || kCommonHan.has(code); }
+bool is_literal_character(std::int32_t code) { return is_ascii_word(code) || kCommonHan.has(code); }
 
 // Returns where the character begins that includes the byte at `at`.
 std::size_t start_of_character(std::string_view text, std::size_t at) {
@@ -197,7 +197,7 @@ class Normalizer {
 };
 
 // `code` is a code point outside of ASCII.
-bool hides_pieces(std::int32_t code) {
+bool hides_literals(std::int32_t code) {
   // Frequent characters that need no lookup.
   constexpr CodeRange kGreekToHebrew{.first = 0x370, .last = 0x5FF};
   constexpr CodeRange kKana{.first = 0x3040, .last = 0x30FF};
@@ -209,7 +209,7 @@ bool hides_pieces(std::int32_t code) {
   const auto parts = decompose(code, Case::kFolded, buffer);
   // An accented letter is composed again.
   if (kLatinLetters.has(code) && is_mark(category_of(parts.back()))) return false;
-  return std::ranges::any_of(parts, is_in_pieces);
+  return std::ranges::any_of(parts, is_literal_character);
 }
 
 }  // namespace
@@ -326,23 +326,23 @@ bool is_boundary(std::string_view text, std::size_t at) {
   return next != CharacterClass::kWord || class_before(text, at) != CharacterClass::kWord;
 }
 
-std::string longest_piece(std::string_view text) {
+std::string longest_literal(std::string_view text) {
   std::string_view longest;
   for (std::size_t at = 0, begin = 0; at < text.size();) {
     const Character next = character_at(text, at);
     at += next.bytes;
-    if (!is_in_pieces(next.code)) begin = at;
+    if (!is_literal_character(next.code)) begin = at;
     if (at - begin > longest.size()) longest = text.substr(begin, at - begin);
   }
-  std::string piece(longest);
-  for (char& c : piece) c = ascii_lower(c);
-  return piece;
+  std::string literal(longest);
+  for (char& c : literal) c = ascii_lower(c);
+  return literal;
 }
 
-bool may_hide_pieces(std::string_view text) {
+bool may_hide_literals(std::string_view text) {
   for (std::size_t at = skip_ascii(text, 0); at < text.size();) {
     const Character next = character_at(text, at);
-    if (next.code != Character::kInvalid && hides_pieces(next.code)) return true;
+    if (next.code != Character::kInvalid && hides_literals(next.code)) return true;
     at = skip_ascii(text, at + next.bytes);
   }
   return false;

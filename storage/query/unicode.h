@@ -4,7 +4,8 @@
 // docs/query.md ("Words and case"); the character data comes from utf8proc.
 //
 // Text need not be valid UTF-8. All functions are pure and may be called from any thread. The
-// search index stores words by these rules, so a change requires a new storage::finder_version().
+// search index stores words by these rules, so a change requires a new
+// storage::search_index_version().
 
 #include <cstddef>
 #include <cstdint>
@@ -66,9 +67,9 @@ enum class CharacterClass : std::uint8_t {
 
 // Returns the longest run of ASCII word characters and common Han characters in `text`, in lower
 // case. May be empty.
-[[nodiscard]] std::string longest_piece(std::string_view text);
+[[nodiscard]] std::string longest_literal(std::string_view text);
 // False if every piece of the normalized forms of `text` is in `text` itself, apart from ASCII
 // case. True, for example, if it has a full-width digit or an invisible character.
-[[nodiscard]] bool may_hide_pieces(std::string_view text);
+[[nodiscard]] bool may_hide_literals(std::string_view text);
 
 }  // namespace lignum::query

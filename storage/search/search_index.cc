@@ -29,7 +29,7 @@ namespace {
 
 // No part of a finder that was written here is larger.
 constexpr std::uint64_t kPartBytesMax = std::uint64_t{256} << 20;
-constexpr std::uint64_t kFinderRecordsMax = std::uint64_t{1} << 27;
+constexpr std::uint64_t kSearchIndexRecordsMax = std::uint64_t{1} << 27;
 
 std::uint64_t next_number(RecordCursor& in) { return static_cast<std::uint64_t>(in.varint()); }
 
@@ -75,30 +75,30 @@ Bytes directory_entry(Bytes directory, ShardKey shard) {
 
 }  // namespace
 
-WordPlace place_of_word(std::uint64_t word, std::uint64_t pages) {
+TokenPosition position_of_token(std::uint64_t token, std::uint64_t pages) {
   // The rows take 63 bits of the word, so the page is chosen by another mixture of them.
   constexpr std::uint64_t kOdd = 0x9E3779B97F4A7C15;
-  WordPlace place{.page = ((word * kOdd) >> 32U) % pages};
-  for (std::uint16_t& row : place.rows) {
-    row = static_cast<std::uint16_t>(word % kFinderPageRows);
-    word /= kFinderPageRows;
+  TokenPosition location{.page = ((token * kOdd) >> 32U) % pages};
+  for (std::uint16_t& row : location.rows) {
+    row = static_cast<std::uint16_t>(token % kSearchIndexPageRows);
+    token /= kSearchIndexPageRows;
   }
-  return place;
+  return location;
 }
 
-std::uint32_t finder_checksum(const Hash128& key, std::uint64_t position, Bytes part) {
-  std::array<std::byte, 16> place{};
-  store_le<std::uint64_t>(place, 0, key.low);
-  store_le<std::uint64_t>(place, 8, position);
-  return crc32c(part, crc32c(place));
+std::uint32_t search_index_checksum(const Hash128& key, std::uint64_t position, Bytes part) {
+  std::array<std::byte, 16> location{};
+  store_le<std::uint64_t>(location, 0, key.low);
+  store_le<std::uint64_t>(location, 8, position);
+  return crc32c(part, crc32c(location));
 }
 
-Finder::Finder(Source source, const Hash128& key, ShardKey shard)
+SearchIndex::SearchIndex(Source source, const Hash128& key, ShardKey shard)
     : source_(std::move(source)), key_(key) {
   read_directory(shard);
 }
 
-Payload Finder::read(std::uint64_t position, std::size_t bytes) {
+Payload SearchIndex::read(std::uint64_t position, std::size_t bytes) {
   work_ += bytes;
   if (const auto* const memory = std::get_if<Payload>(&source_)) {
     if (position > memory->size()) return {};
@@ -109,44 +109,44 @@ Payload Finder::read(std::uint64_t position, std::size_t bytes) {
   return Payload(std::move(out));
 }
 
-std::optional<Payload> Finder::checked(std::uint64_t position, std::size_t bytes) {
+std::optional<Payload> SearchIndex::checked(std::uint64_t position, std::size_t bytes) {
   const std::size_t with_checksum = bytes + sizeof(std::uint32_t);
   const Payload all = bytes <= kPartBytesMax ? read(body_ + position, with_checksum) : Payload();
   if (!all.empty() && all.size() == with_checksum &&
       load_le<std::uint32_t>(all.bytes(), bytes) ==
-          finder_checksum(key_, position, all.bytes().first(bytes))) {
+          search_index_checksum(key_, position, all.bytes().first(bytes))) {
     return all.slice(0, bytes);
   }
-  damaged_ = true;
+  corrupt_ = true;
   return std::nullopt;
 }
 
-std::optional<std::vector<std::byte>> Finder::unpacked(const Part& part) {
+std::optional<std::vector<std::byte>> SearchIndex::decompressed(const Part& part) {
   const auto stored = checked(part.position, part.stored_bytes);
   if (stored && part.bytes <= kPartBytesMax) {
     work_ += part.bytes;
     std::vector<std::byte> bytes(part.bytes);
     if (decompress_exactly(stored->bytes(), bytes)) return bytes;
   }
-  damaged_ = true;
+  corrupt_ = true;
   return std::nullopt;
 }
 
-Finder::Part Finder::part_at(RecordCursor& in) {
+SearchIndex::Part SearchIndex::part_at(RecordCursor& in) {
   return {.position = next_number(in), .stored_bytes = next_number(in), .bytes = next_number(in)};
 }
 
-void Finder::read_directory(ShardKey shard) {
-  const Payload first = read(0, kFinderHeadBytes);
+void SearchIndex::read_directory(ShardKey shard) {
+  const Payload first = read(0, kSearchIndexHeadBytes);
   const Bytes head = first.bytes();
-  damaged_ = head.size() != kFinderHeadBytes || load_le<std::uint32_t>(head) != kFinderMagic ||
-             load_le<std::uint32_t>(head, 4) != finder_version() ||
-             load_le<std::uint64_t>(head, 8) != key_.low ||
-             load_le<std::uint64_t>(head, 16) != key_.high;
-  if (damaged_) return;
-  const auto directory = checked(kFinderHeadBytes, load_le<std::uint32_t>(head, 24));
+  corrupt_ =
+      head.size() != kSearchIndexHeadBytes || load_le<std::uint32_t>(head) != kSearchIndexMagic ||
+      load_le<std::uint32_t>(head, 4) != search_index_version() ||
+      load_le<std::uint64_t>(head, 8) != key_.low || load_le<std::uint64_t>(head, 16) != key_.high;
+  if (corrupt_) return;
+  const auto directory = checked(kSearchIndexHeadBytes, load_le<std::uint32_t>(head, 24));
   if (!directory) return;
-  body_ = kFinderHeadBytes + directory->size() + sizeof(std::uint32_t);
+  body_ = kSearchIndexHeadBytes + directory->size() + sizeof(std::uint32_t);
   RecordCursor in(directory->bytes());
   blocks_ = static_cast<std::uint32_t>(next_number(in));
   pages_ = next_number(in);
@@ -154,47 +154,48 @@ void Finder::read_directory(ShardKey shard) {
   if (found.empty() || in.broken() || pages_ == 0) return;
   RecordCursor entry(found);
   static_cast<void>(next_shard(entry));
-  const FinderSummary summary{.first = Offset(next_number(entry)),
-                              .end = Offset(next_number(entry)),
-                              .whole = next_number(entry) != 0,
-                              .last_append = entry.varint(),
-                              .earliest = entry.varint(),
-                              .latest = entry.varint(),
-                              .levels = static_cast<std::uint32_t>(next_number(entry))};
+  const SearchIndexSummary summary{.first = Offset(next_number(entry)),
+                                   .end = Offset(next_number(entry)),
+                                   .whole = next_number(entry) != 0,
+                                   .last_append = entry.varint(),
+                                   .earliest = entry.varint(),
+                                   .latest = entry.varint(),
+                                   .levels = static_cast<std::uint32_t>(next_number(entry))};
   shard_part_ = part_at(entry);
   if (!entry.broken()) summary_ = summary;
 }
 
-bool Finder::may_have(std::uint32_t block, std::uint64_t word) {
+bool SearchIndex::may_contain(std::uint32_t block, std::uint64_t token) {
   if (block == blocks_) {
     return std::ranges::any_of(std::views::iota(0U, blocks_),
-                               [&](std::uint32_t each) { return may_have(each, word); });
+                               [&](std::uint32_t each) { return may_contain(each, token); });
   }
-  const auto [found, is_new] = words_.try_emplace(word, (blocks_ + 7) / 8, std::byte{0xFF});
+  const auto [found, is_new] = tokens_.try_emplace(token, (blocks_ + 7) / 8, std::byte{0xFF});
   std::vector<std::byte>& bits = found->second;
   const auto is_set = [](Bytes bytes, std::size_t bit) {
     return (bytes[bit / 8] >> (bit % 8) & std::byte{1}) != std::byte{0};
   };
   if (!is_new) return is_set(bits, block);
-  const WordPlace place = place_of_word(word, pages_);
-  const std::size_t page_bytes = kFinderPageRows / 8 * blocks_;
-  const auto page = checked(place.page * (page_bytes + sizeof(std::uint32_t)), page_bytes);
+  const TokenPosition location = position_of_token(token, pages_);
+  const std::size_t page_bytes = kSearchIndexPageRows / 8 * blocks_;
+  const auto page = checked(location.page * (page_bytes + sizeof(std::uint32_t)), page_bytes);
   for (std::size_t each = 0; page && each < blocks_; ++each) {
-    const bool has_it = std::ranges::all_of(
-        place.rows, [&](std::size_t row) { return is_set(page->bytes(), row * blocks_ + each); });
+    const bool has_it = std::ranges::all_of(location.rows, [&](std::size_t row) {
+      return is_set(page->bytes(), row * blocks_ + each);
+    });
     if (!has_it) bits[each / 8] &= ~(std::byte{1} << (each % 8));
   }
   return is_set(bits, block);
 }
 
-std::span<const FinderBatch> Finder::batches() {
+std::span<const SearchIndexBatch> SearchIndex::batches() {
   if (batches_) return *batches_;
   batches_.emplace();
-  const auto bytes = summary_ ? unpacked(shard_part_) : std::nullopt;
+  const auto bytes = summary_ ? decompressed(shard_part_) : std::nullopt;
   if (!bytes) return {};
   RecordCursor in(*bytes);
-  std::vector<FinderBatch> batches;
-  FinderBatch batch;
+  std::vector<SearchIndexBatch> batches;
+  SearchIndexBatch batch;
   std::uint64_t records = 0;
   for (std::uint64_t left = next_number(in); left > 0 && !in.broken(); --left) {
     batch = {.base = batch.base + batch.count + next_number(in),
@@ -204,7 +205,7 @@ std::span<const FinderBatch> Finder::batches() {
              .earliest = next_time(in, batch.earliest)};
     batch.latest = next_time(in, batch.earliest);
     records += batch.count;
-    if (batch.block >= blocks_ || records > kFinderRecordsMax) return {};
+    if (batch.block >= blocks_ || records > kSearchIndexRecordsMax) return {};
     batches.push_back(batch);
   }
   if (next_number(in) != 0) {
@@ -221,18 +222,18 @@ std::span<const FinderBatch> Finder::batches() {
   return *batches_;
 }
 
-std::optional<FinderColumn> Finder::read_column(const Part& part) {
-  const auto bytes = unpacked(part);
+std::optional<SearchIndexColumn> SearchIndex::read_column(const Part& part) {
+  const auto bytes = decompressed(part);
   if (!bytes) return std::nullopt;
   RecordCursor in(*bytes);
-  FinderColumn column;
+  SearchIndexColumn column;
   for (std::uint64_t left = next_number(in); left > 0 && !in.broken(); --left) {
     column.values.push_back(next_text(in));
   }
   const Bytes low = in.take(in.varint());
   const Bytes high = in.remaining();
   if (in.broken() || low.size() > records_ || high.size() > low.size()) return std::nullopt;
-  column.codes.resize(records_, FinderColumn::kMissing);
+  column.codes.resize(records_, SearchIndexColumn::kMissing);
   std::ranges::transform(low, column.codes.begin(),
                          [](std::byte code) { return std::to_integer<std::uint16_t>(code); });
   for (std::size_t i = 0; i < high.size(); ++i) {
@@ -240,11 +241,11 @@ std::optional<FinderColumn> Finder::read_column(const Part& part) {
   }
   std::uint16_t highest = 0;
   for (const std::uint16_t code : column.codes) highest = std::max(highest, code);
-  if (highest >= FinderColumn::kFirst + column.values.size()) return std::nullopt;
+  if (highest >= SearchIndexColumn::kFirst + column.values.size()) return std::nullopt;
   return column;
 }
 
-const FinderColumn* Finder::column(std::string_view name) {
+const SearchIndexColumn* SearchIndex::column(std::string_view name) {
   const auto part = column_parts_.find(name);
   const bool is_absent = part == column_parts_.end();
   if (is_absent && !all_names_) return nullptr;
@@ -252,19 +253,20 @@ const FinderColumn* Finder::column(std::string_view name) {
   const std::string_view key = is_absent ? "" : name;
   auto known = columns_.find(key);
   if (known == columns_.end()) {
-    auto column = is_absent ? FinderColumn{.values = {},
-                                           .codes = std::vector(records_, FinderColumn::kMissing)}
-                            : read_column(part->second);
+    auto column =
+        is_absent ? SearchIndexColumn{.values = {},
+                                      .codes = std::vector(records_, SearchIndexColumn::kMissing)}
+                  : read_column(part->second);
     known = columns_.emplace(key, std::move(column)).first;
     work_ += records_;
   }
-  const std::optional<FinderColumn>& column = known->second;
+  const std::optional<SearchIndexColumn>& column = known->second;
   return column ? &*column : nullptr;
 }
 
-std::span<const TimeMs> Finder::times() {
+std::span<const TimeMs> SearchIndex::times() {
   const std::optional<Part> part = std::exchange(times_part_, std::nullopt);
-  const auto bytes = part ? unpacked(*part) : std::nullopt;
+  const auto bytes = part ? decompressed(*part) : std::nullopt;
   if (!bytes) return times_;
   RecordCursor in(*bytes);
   times_.resize(records_);

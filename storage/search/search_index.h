@@ -30,25 +30,26 @@
 
 namespace lignum::storage {
 
-inline constexpr std::uint32_t kFinderMagic = 0x444E464C;  // "LFND"
-// Magic u32, finder_version() u32, key 16 bytes, size of the directory u32.
-inline constexpr std::size_t kFinderHeadBytes = 28;
+inline constexpr std::uint32_t kSearchIndexMagic = 0x444E464C;  // "LFND"
+// Magic u32, search_index_version() u32, key 16 bytes, size of the directory u32.
+inline constexpr std::size_t kSearchIndexHeadBytes = 28;
 
 // The words are a Bloom filter for each block, stored so that a search reads one page for a word:
-// a page has kFinderPageRows rows, and a row has one bit for each block.
-inline constexpr std::size_t kFinderPageRows = 512;
-struct WordPlace {
+// a page has kSearchIndexPageRows rows, and a row has one bit for each block.
+inline constexpr std::size_t kSearchIndexPageRows = 512;
+struct TokenPosition {
   std::uint64_t page = 0;
   std::array<std::uint16_t, 7> rows{};
 };
 // `word` is a hash; `pages` is not 0.
-[[nodiscard]] WordPlace place_of_word(std::uint64_t word, std::uint64_t pages);
+[[nodiscard]] TokenPosition position_of_token(std::uint64_t token, std::uint64_t pages);
 
 // The checksum of a part. It also depends on the finder's key and on the part's place.
-[[nodiscard]] std::uint32_t finder_checksum(const Hash128& key, std::uint64_t position, Bytes part);
+[[nodiscard]] std::uint32_t search_index_checksum(const Hash128& key, std::uint64_t position,
+                                                  Bytes part);
 
 // The values of one name in the records of a shard.
-struct FinderColumn {
+struct SearchIndexColumn {
   // The record has no value with this name.
   static constexpr std::uint16_t kMissing = 0;
   // It has one that is not listed, or several.
@@ -57,12 +58,12 @@ struct FinderColumn {
   static constexpr std::uint16_t kFirst = 2;
 
   std::vector<std::string> values;
-  // One for each record; see FinderBatch::first_record.
+  // One for each record; see SearchIndexBatch::first_record.
   std::vector<std::uint16_t> codes;
 };
 
 // A batch that the builder has seen.
-struct FinderBatch {
+struct SearchIndexBatch {
   Offset base;
   std::uint32_t count = 0;
   // The place of its first record in the columns and times of its shard.
@@ -74,7 +75,7 @@ struct FinderBatch {
 };
 
 // All batches of a shard in a finder.
-struct FinderSummary {
+struct SearchIndexSummary {
   Offset first;
   Offset end;
   // The builder has seen every record from `first` to `end`.
@@ -87,27 +88,27 @@ struct FinderSummary {
 
 // Reads what a finder has about one shard, each part when it is first asked for. Results stay valid
 // as long as this object. Used by one thread.
-class Finder {
+class SearchIndex {
  public:
   using Source = std::variant<Payload, std::unique_ptr<File>>;
   // `key` names the entries that the finder has to describe.
-  Finder(Source source, const Hash128& key, ShardKey shard);
+  SearchIndex(Source source, const Hash128& key, ShardKey shard);
 
   // Empty if it has nothing of the shard, is damaged, or describes other entries. Then nothing else
   // may be asked.
-  [[nodiscard]] const std::optional<FinderSummary>& summary() const { return summary_; }
+  [[nodiscard]] const std::optional<SearchIndexSummary>& summary() const { return summary_; }
   [[nodiscard]] std::uint32_t blocks() const { return blocks_; }
   // False if no record of the block has the word; rarely true by mistake. blocks(): of any block.
-  [[nodiscard]] bool may_have(std::uint32_t block, std::uint64_t word);
+  [[nodiscard]] bool may_contain(std::uint32_t block, std::uint64_t token);
   // Ascending. Nothing is known of batches that are not listed.
-  [[nodiscard]] std::span<const FinderBatch> batches();
+  [[nodiscard]] std::span<const SearchIndexBatch> batches();
   // Null if unknown. Call batches() first.
-  [[nodiscard]] const FinderColumn* column(std::string_view name);
+  [[nodiscard]] const SearchIndexColumn* column(std::string_view name);
   // The event time of each record. Empty if unknown. Call batches() first.
   [[nodiscard]] std::span<const TimeMs> times();
 
   // A part has failed its checksum or could not be read.
-  [[nodiscard]] bool damaged() const { return damaged_; }
+  [[nodiscard]] bool corrupt() const { return corrupt_; }
   // Bytes that were read and unpacked so far.
   [[nodiscard]] std::size_t work() const { return work_; }
 
@@ -124,28 +125,28 @@ class Finder {
   [[nodiscard]] Payload read(std::uint64_t position, std::size_t bytes);
   // Both return nothing if the part is damaged.
   [[nodiscard]] std::optional<Payload> checked(std::uint64_t position, std::size_t bytes);
-  [[nodiscard]] std::optional<std::vector<std::byte>> unpacked(const Part& part);
-  [[nodiscard]] std::optional<FinderColumn> read_column(const Part& part);
+  [[nodiscard]] std::optional<std::vector<std::byte>> decompressed(const Part& part);
+  [[nodiscard]] std::optional<SearchIndexColumn> read_column(const Part& part);
 
   const Source source_;
   const Hash128 key_;
-  bool damaged_ = false;
+  bool corrupt_ = false;
   std::size_t work_ = 0;
   // Positions of pages and parts count from here.
   std::uint64_t body_ = 0;
   std::uint32_t blocks_ = 0;
   std::uint64_t pages_ = 0;
-  std::optional<FinderSummary> summary_;
+  std::optional<SearchIndexSummary> summary_;
   Part shard_part_;
   // For each word, a bit for each block.
-  std::map<std::uint64_t, std::vector<std::byte>> words_;
+  std::map<std::uint64_t, std::vector<std::byte>> tokens_;
 
-  std::optional<std::vector<FinderBatch>> batches_;
+  std::optional<std::vector<SearchIndexBatch>> batches_;
   std::uint32_t records_ = 0;
   // No record has a name that is not in column_parts_.
   bool all_names_ = false;
   std::map<std::string, Part, std::less<>> column_parts_;
-  std::map<std::string, std::optional<FinderColumn>, std::less<>> columns_;
+  std::map<std::string, std::optional<SearchIndexColumn>, std::less<>> columns_;
   std::optional<Part> times_part_;
   std::vector<TimeMs> times_;
 };

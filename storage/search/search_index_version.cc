@@ -10,7 +10,7 @@
 
 namespace lignum::storage {
 
-std::uint32_t finder_version() {
+std::uint32_t search_index_version() {
   // To be raised when the bytes change, or what counts as a word or a value.
   constexpr std::uint32_t kFormat = 3;
   const std::string_view unicode = utf8proc_unicode_version();

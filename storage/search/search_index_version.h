@@ -9,6 +9,6 @@ namespace lignum::storage {
 // The format's version in the low 16 bits, and in the high ones a checksum of the Unicode version.
 // The words of a finder depend on that, and it changes with the utf8proc library, without a new
 // build. Any thread.
-[[nodiscard]] std::uint32_t finder_version();
+[[nodiscard]] std::uint32_t search_index_version();
 
 }  // namespace lignum::storage

@@ -26,7 +26,7 @@ namespace {
 using Buffer = std::vector<std::byte>;
 
 // With 7 rows for a word this gives about one false hit in a thousand blocks.
-constexpr std::uint64_t kBitsPerWord = 16;
+constexpr std::uint64_t kBitsPerToken = 16;
 // What a listed value takes in memory beside its bytes.
 constexpr std::size_t kListedBytes = 80;
 
@@ -53,19 +53,20 @@ bool looks_like_a_number(std::string_view value) {
 }  // namespace
 
 // Parts, one after the other, each with its checksum.
-class FinderWriter::Parts {
+class SearchIndexWriter::PartBuilder {
  public:
-  explicit Parts(const Hash128& key, Buffer first = {}) : key_(key), bytes_(std::move(first)) {}
+  explicit PartBuilder(const Hash128& key, Buffer first = {})
+      : key_(key), bytes_(std::move(first)) {}
 
   void add(Bytes part) {
-    const std::uint32_t checksum = finder_checksum(key_, bytes_.size(), part);
+    const std::uint32_t checksum = search_index_checksum(key_, bytes_.size(), part);
     bytes_.insert(bytes_.end(), part.begin(), part.end());
     bytes_.resize(bytes_.size() + sizeof checksum);
     store_le<std::uint32_t>(bytes_, bytes_.size() - sizeof checksum, checksum);
   }
   // Compresses the part, and writes to `list` where it is.
-  Result<void> pack(Bytes part, Buffer& list) {
-    TRY_ASSIGN(stored, compress_quickly(part));
+  Result<void> add_compressed(Bytes part, Buffer& list) {
+    TRY_ASSIGN(stored, compress_fast(part));
     put_number(list, bytes_.size());
     put_number(list, stored.size());
     put_number(list, part.size());
@@ -79,11 +80,11 @@ class FinderWriter::Parts {
   Buffer bytes_;
 };
 
-void FinderWriter::add(const Entry& batch, const DescribeBatch& describe) {
+void SearchIndexWriter::add(const Entry& batch, const DescribeBatch& describe) {
   const EntryHeader& header = batch.header;
   const auto [at, is_new] = shards_.try_emplace(header.shard);
   Shard& shard = at->second;
-  FinderSummary& summary = shard.summary;
+  SearchIndexSummary& summary = shard.summary;
   if (is_new) {
     summary = {.first = header.base_offset,
                .end = header.base_offset,
@@ -113,58 +114,58 @@ void FinderWriter::add(const Entry& batch, const DescribeBatch& describe) {
                            .block = static_cast<std::uint32_t>(blocks_.size()),
                            .earliest = earliest,
                            .latest = latest});
-  memory_ += sizeof(FinderBatch);
+  memory_ += sizeof(SearchIndexBatch);
   block_bytes_ += batch.payload.size();
-  if (words_.size() >= kBlockWords || block_bytes_ >= kBlockBytesMax) end_block();
+  if (tokens_.size() >= kBlockTokens || block_bytes_ >= kBlockBytesMax) end_block();
 }
 
 // Once the memory is used up, these three do nothing, and add() drops the batch.
-void FinderWriter::begin_record(TimeMs event_time) {
+void SearchIndexWriter::begin_record(TimeMs event_time) {
   if (memory_ >= memory_max_) return;
   shard_->times.push_back(event_time);
   memory_ += sizeof(TimeMs);
   values_ = 0;
 }
 
-void FinderWriter::remember(std::uint64_t word) {
+void SearchIndexWriter::remember(std::uint64_t token) {
   const std::size_t mask = table_.size() - 1;
   // The word 0 cannot be in the table, so it is listed each time.
-  for (std::size_t at = word & mask; word != 0; at = (at + 1) & mask) {
-    if (table_[at] == word) return;
+  for (std::size_t at = token & mask; token != 0; at = (at + 1) & mask) {
+    if (table_[at] == token) return;
     if (table_[at] != 0) continue;
-    table_[at] = word;
+    table_[at] = token;
     break;
   }
-  words_.push_back(word);
+  tokens_.push_back(token);
 }
 
-void FinderWriter::add_words(std::span<const std::uint64_t> words) {
+void SearchIndexWriter::add_tokens(std::span<const std::uint64_t> tokens) {
   if (memory_ >= memory_max_) return;
-  for (const std::uint64_t word : words) {
-    remember(word);
-    if (2 * words_.size() <= table_.size()) continue;
-    if (memory_ + 2 * table_.size() * sizeof word >= memory_max_) {
+  for (const std::uint64_t token : tokens) {
+    remember(token);
+    if (2 * tokens_.size() <= table_.size()) continue;
+    if (memory_ + 2 * table_.size() * sizeof token >= memory_max_) {
       memory_ = memory_max_;
       return;
     }
     table_.assign(2 * table_.size(), 0);
-    for (const std::uint64_t known : std::exchange(words_, {})) remember(known);
+    for (const std::uint64_t known : std::exchange(tokens_, {})) remember(known);
   }
 }
 
-void FinderWriter::end_block() {
-  memory_ += words_.size() * sizeof(std::uint64_t);
-  blocks_.push_back(words_);
-  words_.clear();
-  table_.assign(4 * kBlockWords, 0);
+void SearchIndexWriter::end_block() {
+  memory_ += tokens_.size() * sizeof(std::uint64_t);
+  blocks_.push_back(tokens_);
+  tokens_.clear();
+  table_.assign(4 * kBlockTokens, 0);
   block_bytes_ = 0;
 }
 
-FinderWriter::Column* FinderWriter::column_for(std::string_view name) {
+SearchIndexWriter::Column* SearchIndexWriter::column_for(std::string_view name) {
   Shard& shard = *shard_;
-  const std::size_t place = values_++;
-  if (place < shard.recent.size() && shard.recent[place]->first == name) {
-    return &shard.recent[place]->second;
+  const std::size_t position = values_++;
+  if (position < shard.recent.size() && shard.recent[position]->first == name) {
+    return &shard.recent[position]->second;
   }
   auto found = shard.columns.find(name);
   if (found == shard.columns.end()) {
@@ -175,15 +176,15 @@ FinderWriter::Column* FinderWriter::column_for(std::string_view name) {
     found = shard.columns.emplace(name, Column()).first;
     memory_ += sizeof(Column) + kListedBytes + name.size();
   }
-  if (place < kColumnsMax) {
-    shard.recent.resize(std::max(shard.recent.size(), place + 1), found);
-    shard.recent[place] = found;
+  if (position < kColumnsMax) {
+    shard.recent.resize(std::max(shard.recent.size(), position + 1), found);
+    shard.recent[position] = found;
   }
   return &found->second;
 }
 
-std::uint16_t FinderWriter::code_for(Column& column, std::string_view value) {
-  if (column.too_many || value.size() > kValueBytesMax) return FinderColumn::kUnlisted;
+std::uint16_t SearchIndexWriter::code_for(Column& column, std::string_view value) {
+  if (column.too_many || value.size() > kValueBytesMax) return SearchIndexColumn::kUnlisted;
   if (const auto found = column.code_of.find(value); found != column.code_of.end()) {
     return found->second;
   }
@@ -191,16 +192,16 @@ std::uint16_t FinderWriter::code_for(Column& column, std::string_view value) {
   if (column.code_of.size() >= (column.only_numbers ? kNumbersMax : kValuesMax)) {
     column.too_many = true;
     column.code_of = {};
-    for (std::uint16_t& code : column.codes) code = std::min(code, FinderColumn::kUnlisted);
-    return FinderColumn::kUnlisted;
+    for (std::uint16_t& code : column.codes) code = std::min(code, SearchIndexColumn::kUnlisted);
+    return SearchIndexColumn::kUnlisted;
   }
-  const auto code = static_cast<std::uint16_t>(FinderColumn::kFirst + column.code_of.size());
+  const auto code = static_cast<std::uint16_t>(SearchIndexColumn::kFirst + column.code_of.size());
   column.code_of.emplace(value, code);
   memory_ += kListedBytes + value.size();
   return code;
 }
 
-void FinderWriter::add_value(std::string_view name, std::string_view value) {
+void SearchIndexWriter::add_value(std::string_view name, std::string_view value) {
   Column* const column = memory_ < memory_max_ ? column_for(name) : nullptr;
   if (column == nullptr) return;
   const std::size_t records = shard_->times.size();
@@ -208,34 +209,34 @@ void FinderWriter::add_value(std::string_view name, std::string_view value) {
     // A JSON message often repeats the fields.
     const auto known = column->code_of.find(value);
     const bool same = known != column->code_of.end() && known->second == column->codes.back();
-    if (!same) column->codes.back() = FinderColumn::kUnlisted;
+    if (!same) column->codes.back() = SearchIndexColumn::kUnlisted;
     return;
   }
   const std::uint16_t code = code_for(*column, value);
   memory_ += (records - column->codes.size()) * sizeof code;
   if (memory_ >= memory_max_) return;
-  column->codes.resize(records - 1, FinderColumn::kMissing);
+  column->codes.resize(records - 1, SearchIndexColumn::kMissing);
   column->codes.push_back(code);
 }
 
-std::uint64_t FinderWriter::write_pages(Parts& parts) const {
+std::uint64_t SearchIndexWriter::write_pages(PartBuilder& parts) const {
   // The size suits the block that the average word is in. Fuller ones have more false hits.
-  std::uint64_t words = 1;
+  std::uint64_t tokens = 1;
   std::uint64_t squares = 0;
   for (const auto& block : blocks_) {
-    words += block.size();
+    tokens += block.size();
     squares += block.size() * block.size();
   }
-  const std::size_t page_bytes = kFinderPageRows / 8 * blocks_.size();
-  const std::uint64_t pages =
-      1 + std::min(squares / words * kBitsPerWord / kFinderPageRows, memory_max_ / 4 / page_bytes);
+  const std::size_t page_bytes = kSearchIndexPageRows / 8 * blocks_.size();
+  const std::uint64_t pages = 1 + std::min(squares / tokens * kBitsPerToken / kSearchIndexPageRows,
+                                           memory_max_ / 4 / page_bytes);
   Buffer bits(pages * page_bytes);
   for (std::size_t block = 0; block < blocks_.size(); ++block) {
-    for (const std::uint64_t word : blocks_[block]) {
-      const WordPlace place = place_of_word(word, pages);
-      for (const std::size_t row : place.rows) {
+    for (const std::uint64_t token : blocks_[block]) {
+      const TokenPosition position = position_of_token(token, pages);
+      for (const std::size_t row : position.rows) {
         const std::size_t bit = row * blocks_.size() + block;
-        bits[place.page * page_bytes + bit / 8] |= std::byte{1} << (bit % 8);
+        bits[position.page * page_bytes + bit / 8] |= std::byte{1} << (bit % 8);
       }
     }
   }
@@ -245,11 +246,11 @@ std::uint64_t FinderWriter::write_pages(Parts& parts) const {
   return pages;
 }
 
-Result<Buffer> FinderWriter::write_shard(const Shard& shard, Parts& parts) {
+Result<Buffer> SearchIndexWriter::write_shard(const Shard& shard, PartBuilder& parts) {
   Buffer out;
   put_number(out, shard.batches.size());
-  FinderBatch before;
-  for (const FinderBatch& batch : shard.batches) {
+  SearchIndexBatch before;
+  for (const SearchIndexBatch& batch : shard.batches) {
     put_number(out, batch.base - (before.base + before.count));
     put_number(out, batch.count);
     put_number(out, batch.block - before.block);
@@ -263,35 +264,36 @@ Result<Buffer> FinderWriter::write_shard(const Shard& shard, Parts& parts) {
   Buffer part;
   TimeMs earlier = 0;
   for (const TimeMs time : shard.times) put_time(part, time, std::exchange(earlier, time));
-  TRY(parts.pack(part, out));
+  TRY(parts.add_compressed(part, out));
   put_number(out, shard.all_names ? 1 : 0);
   for (const auto& [name, column] : shard.columns) {
     std::vector<std::string_view> values(column.code_of.size());
-    for (const auto& [value, code] : column.code_of) values[code - FinderColumn::kFirst] = value;
+    for (const auto& [value, code] : column.code_of)
+      values[code - SearchIndexColumn::kFirst] = value;
     part.clear();
     put_number(part, values.size());
     for (const std::string_view value : values) put_text(part, value);
     put_number(part, column.codes.size());
     for (const std::uint16_t code : column.codes) part.push_back(static_cast<std::byte>(code));
-    if (FinderColumn::kFirst + values.size() > 256) {
+    if (SearchIndexColumn::kFirst + values.size() > 256) {
       for (const unsigned code : column.codes) part.push_back(static_cast<std::byte>(code >> 8U));
     }
     put_text(out, name);
-    TRY(parts.pack(part, out));
+    TRY(parts.add_compressed(part, out));
   }
   return out;
 }
 
-Result<Buffer> FinderWriter::encode(const Hash128& key) {
+Result<Buffer> SearchIndexWriter::encode(const Hash128& key) {
   if (blocks_.empty() || block_bytes_ > 0) end_block();
-  Parts body(key);
+  PartBuilder body(key);
   Buffer directory;
   put_number(directory, blocks_.size());
   put_number(directory, write_pages(body));
   std::vector<std::uint32_t> trailer;
   for (const auto& [name, shard] : shards_) {
     trailer.push_back(static_cast<std::uint32_t>(directory.size()));
-    const FinderSummary& summary = shard.summary;
+    const SearchIndexSummary& summary = shard.summary;
     put_number(directory, name.stream.value());
     put_number(directory, name.shard.value());
     put_number(directory, summary.first.value());
@@ -302,20 +304,20 @@ Result<Buffer> FinderWriter::encode(const Hash128& key) {
     append_varint(directory, summary.latest);
     put_number(directory, summary.levels);
     TRY_ASSIGN(part, write_shard(shard, body));
-    TRY(body.pack(part, directory));
+    TRY(body.add_compressed(part, directory));
   }
   trailer.push_back(static_cast<std::uint32_t>(shards_.size()));
   for (const std::uint32_t number : trailer) {
     directory.resize(directory.size() + sizeof number);
     store_le<std::uint32_t>(directory, directory.size() - sizeof number, number);
   }
-  Buffer head(kFinderHeadBytes);
-  store_le<std::uint32_t>(head, 0, kFinderMagic);
-  store_le<std::uint32_t>(head, 4, finder_version());
+  Buffer head(kSearchIndexHeadBytes);
+  store_le<std::uint32_t>(head, 0, kSearchIndexMagic);
+  store_le<std::uint32_t>(head, 4, search_index_version());
   store_le<std::uint64_t>(head, 8, key.low);
   store_le<std::uint64_t>(head, 16, key.high);
   store_le<std::uint32_t>(head, 24, static_cast<std::uint32_t>(directory.size()));
-  Parts front(key, std::move(head));
+  PartBuilder front(key, std::move(head));
   front.add(directory);
   Buffer all = front.take();
   const Buffer rest = body.take();

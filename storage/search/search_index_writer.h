@@ -17,19 +17,19 @@
 
 namespace lignum::storage {
 
-class FinderWriter;
+class SearchIndexWriter;
 
 // Tells the writer about each record of a batch. Returns false if the batch cannot be decoded.
-using DescribeBatch = std::function<bool(const Entry& batch, FinderWriter& writer)>;
+using DescribeBatch = std::function<bool(const Entry& batch, SearchIndexWriter& writer)>;
 
 // Builds a finder (search_index.h) from batches in the order of the log. Used by one thread.
 //
 // Memory is bounded: batches that come after `memory_max` bytes were gathered are not described,
 // and searches read them.
-class FinderWriter {
+class SearchIndexWriter {
  public:
   // A block ends after the batch with which it has so many different words, or bytes.
-  static constexpr std::size_t kBlockWords = 8192;
+  static constexpr std::size_t kBlockTokens = 8192;
   static constexpr std::size_t kBlockBytesMax = std::size_t{1} << 20;
   // A column lists no values if it has more than these; or than kNumbersMax, if all are numbers.
   static constexpr std::size_t kValuesMax = 1'000;
@@ -43,7 +43,7 @@ class FinderWriter {
   // Enough for a segment of ordinary records, also if their batches are compressed to a quarter.
   static constexpr std::size_t kMemoryBytes = std::size_t{64} << 20;
 
-  explicit FinderWriter(std::size_t memory_max = kMemoryBytes) : memory_max_(memory_max) {}
+  explicit SearchIndexWriter(std::size_t memory_max = kMemoryBytes) : memory_max_(memory_max) {}
 
   void add(const Entry& batch, const DescribeBatch& describe);
   // Returns the bytes of the finder. Called once. kInternal if the compression library fails.
@@ -52,7 +52,7 @@ class FinderWriter {
   // For DescribeBatch. The words and values that follow belong to this record.
   void begin_record(TimeMs event_time);
   // Hashes of words.
-  void add_words(std::span<const std::uint64_t> words);
+  void add_tokens(std::span<const std::uint64_t> tokens);
   void add_value(std::string_view name, std::string_view value);
 
  private:
@@ -71,22 +71,23 @@ class FinderWriter {
   };
   using Columns = std::map<std::string, Column, std::less<>>;
   struct Shard {
-    FinderSummary summary;
-    std::vector<FinderBatch> batches;
+    SearchIndexSummary summary;
+    std::vector<SearchIndexBatch> batches;
     std::vector<TimeMs> times;
     Columns columns;
     bool all_names = true;
     // The columns of the last record, in its order. The next one most often has the same.
     std::vector<Columns::iterator> recent;
   };
-  class Parts;
+  class PartBuilder;
 
   [[nodiscard]] Column* column_for(std::string_view name);
   [[nodiscard]] std::uint16_t code_for(Column& column, std::string_view value);
-  void remember(std::uint64_t word);
+  void remember(std::uint64_t token);
   void end_block();
-  [[nodiscard]] std::uint64_t write_pages(Parts& parts) const;
-  [[nodiscard]] static Result<std::vector<std::byte>> write_shard(const Shard& shard, Parts& parts);
+  [[nodiscard]] std::uint64_t write_pages(PartBuilder& parts) const;
+  [[nodiscard]] static Result<std::vector<std::byte>> write_shard(const Shard& shard,
+                                                                  PartBuilder& parts);
 
   const std::size_t memory_max_;
   std::map<ShardKey, Shard> shards_;
@@ -95,9 +96,9 @@ class FinderWriter {
   std::size_t values_ = 0;
   // The different words of each block that has ended, and of the current one.
   std::vector<std::vector<std::uint64_t>> blocks_;
-  std::vector<std::uint64_t> words_;
-  // words_ as a hash table with open addressing. 0 is a free place.
-  std::vector<std::uint64_t> table_ = std::vector<std::uint64_t>(4 * kBlockWords);
+  std::vector<std::uint64_t> tokens_;
+  // tokens_ as a hash table with open addressing. 0 is a free place.
+  std::vector<std::uint64_t> table_ = std::vector<std::uint64_t>(4 * kBlockTokens);
   std::size_t block_bytes_ = 0;
   std::size_t memory_ = 0;
 };

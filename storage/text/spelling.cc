@@ -34,8 +34,8 @@ std::size_t edits(std::string_view from, std::string_view to) {
 
 }  // namespace
 
-std::optional<std::string> nearest_word(std::string_view word,
-                                        const std::vector<std::string>& known) {
+std::optional<std::string> closest_match(std::string_view word,
+                                         const std::vector<std::string>& known) {
   constexpr std::size_t kWordBytesMax = 64;
   if (word.size() > kWordBytesMax) return std::nullopt;
   std::optional<std::string> nearest;

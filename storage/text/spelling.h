@@ -11,7 +11,7 @@ namespace lignum {
 
 // Returns the closest of `known` by number of edits (insert, delete, replace, swap neighbours).
 // Empty if more than a third of its letters differ.
-[[nodiscard]] std::optional<std::string> nearest_word(std::string_view word,
-                                                      const std::vector<std::string>& known);
+[[nodiscard]] std::optional<std::string> closest_match(std::string_view word,
+                                                       const std::vector<std::string>& known);
 
 }  // namespace lignum

@@ -93,7 +93,7 @@ class Scanner {
  public:
   explicit Scanner(std::string_view text) : text_(text) {}
 
-  std::optional<WrittenTime> scan(std::string_view format) {
+  std::optional<ParsedTime> scan(std::string_view format) {
     for (const char part : format) {
       if (!take(part)) return std::nullopt;
     }
@@ -131,9 +131,9 @@ class Scanner {
     at_ += count;
     return value;
   }
-  bool number_to(int& place, Range range) {
+  bool number_to(int& target, Range range) {
     const auto value = number(range);
-    if (value) place = *value;
+    if (value) target = *value;
     return value.has_value();
   }
 
@@ -189,7 +189,7 @@ class Scanner {
       case 'H':
       case 'M':
       case 'S':
-        time_.has_clock = true;
+        time_.has_time_of_day = true;
         return take_clock(part);
       default:
         return skip(part);
@@ -282,17 +282,17 @@ class Scanner {
 
   const std::string_view text_;
   std::size_t at_ = 0;
-  WrittenTime time_;
+  ParsedTime time_;
 };
 
-std::int64_t days_of(const WrittenTime& written, int year) {
+std::int64_t days_of(const ParsedTime& written, int year) {
   const std::chrono::year_month_day date(std::chrono::year(year),
                                          std::chrono::month(static_cast<unsigned>(written.month)),
                                          std::chrono::day(static_cast<unsigned>(written.day)));
   return std::chrono::sys_days(date).time_since_epoch().count();
 }
 
-bool exists(const WrittenTime& written, int year) {
+bool exists(const ParsedTime& written, int year) {
   const std::chrono::year_month_day date(std::chrono::year(year),
                                          std::chrono::month(static_cast<unsigned>(written.month)),
                                          std::chrono::day(static_cast<unsigned>(written.day)));
@@ -305,7 +305,7 @@ std::tm local_time(std::time_t seconds) {
   return broken;
 }
 
-std::optional<TimeUs> moment_in(const WrittenTime& written, int year) {
+std::optional<TimeUs> moment_in(const ParsedTime& written, int year) {
   if (!exists(written, year)) return std::nullopt;
   std::int64_t seconds =
       days_of(written, year) * 86400 + written.hour * 3600 + written.minute * 60 + written.second;
@@ -340,11 +340,11 @@ std::string_view without_space(std::string_view text) {
 
 }  // namespace
 
-std::optional<WrittenTime> leading_time(std::string_view text, std::string_view format) {
+std::optional<ParsedTime> leading_time(std::string_view text, std::string_view format) {
   return Scanner(text).scan(format);
 }
 
-std::optional<WrittenTime> leading_time(std::string_view text) {
+std::optional<ParsedTime> leading_time(std::string_view text) {
   if (text.empty() || (!is_digit(text.front()) && !is_letter(text.front()))) return std::nullopt;
   for (const std::string_view format : kFormats) {
     if (auto time = leading_time(text, format)) return time;
@@ -352,7 +352,7 @@ std::optional<WrittenTime> leading_time(std::string_view text) {
   return std::nullopt;
 }
 
-std::optional<TimeUs> moment_of(const WrittenTime& written, TimeUs now) {
+std::optional<TimeUs> moment_of(const ParsedTime& written, TimeUs now) {
   if (written.year) return moment_in(written, *written.year);
   constexpr TimeUs kAhead = 86400 * kUsPerSecond;
   // 29 February may be up to eight years ago.
@@ -388,7 +388,7 @@ std::optional<TimeUs> read_time(std::string_view text, TimeUs now) {
   text = without_space(text);
   if (const auto time = unix_time(text)) return time;
   const auto written = leading_time(text);
-  if (!written || written->length != text.size() || !written->has_clock) return std::nullopt;
+  if (!written || written->length != text.size() || !written->has_time_of_day) return std::nullopt;
   return moment_of(*written, now);
 }
 

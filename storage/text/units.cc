@@ -146,7 +146,7 @@ std::optional<TimeUs> time_ago(std::string_view text, TimeUs now) {
 }
 
 // A time without a zone of its own is in `zone`.
-std::optional<TimeUs> moment_in(const TimeZone& zone, storage::WrittenTime written, TimeUs now) {
+std::optional<TimeUs> moment_in(const TimeZone& zone, storage::ParsedTime written, TimeUs now) {
   if (written.offset || !written.zone.empty()) return storage::moment_of(written, now);
   written.offset = 0;
   const auto clock = storage::moment_of(written, now + zone.offset_at(now));
@@ -195,7 +195,7 @@ std::optional<TimeUs> time_of_day(std::string_view text, TimeUs now, const TimeZ
     if (!clock.empty() && !clock.starts_with(' ')) return std::nullopt;
     clock = without_space(clock);
   }
-  storage::WrittenTime written;
+  storage::ParsedTime written;
   if (!clock.empty()) {
     const auto read = storage::leading_time(clock, "c");
     if (!read || read->length != clock.size() || !read->zone.empty()) return std::nullopt;

@@ -45,20 +45,21 @@ constexpr const char* kHealed = "the next start writes it anew from a good copy"
 struct BadRun {
   std::uint64_t begin = 0;
   std::uint64_t end = 0;
-  FindingKind kind = FindingKind::kDamage;
+  FindingKind kind = FindingKind::kCorruption;
   std::string what;
   std::string meaning;
 };
 
-class HardStateScrub {
+class HardStateVerifier {
  public:
-  HardStateScrub(ScrubLedger& ledger, const HardStateFile::Examined& examined, std::uint32_t groups)
-      : ledger_(ledger), examined_(examined), groups_(groups) {}
+  HardStateVerifier(ByteAccounting& accounting, const HardStateFile::Examined& examined,
+                    std::uint32_t groups)
+      : accounting_(accounting), examined_(examined), groups_(groups) {}
 
   void run() {
     std::vector<BadRun> runs;
     for (const auto& bad : examined_.bad) {
-      BadRun run = judge(bad);
+      BadRun run = classify(bad);
       if (!runs.empty() && runs.back().end == run.begin && runs.back().what == run.what) {
         runs.back().end = run.end;
       } else {
@@ -67,30 +68,31 @@ class HardStateScrub {
     }
     for (const BadRun& run : runs) {
       use(run.begin, ByteUse::kHardState);
-      ledger_.find({.kind = run.kind,
-                    .path = ledger_.path(),
-                    .byte = run.begin,
-                    .bytes = run.end - run.begin,
-                    .what = run.what,
-                    .meaning = run.meaning});
+      accounting_.find({.kind = run.kind,
+                        .path = accounting_.path(),
+                        .byte = run.begin,
+                        .bytes = run.end - run.begin,
+                        .what = run.what,
+                        .meaning = run.meaning});
       use(run.end, use_of(run.kind));
     }
     use(hard_state_position(GroupId(examined_.groups), 0, 0), ByteUse::kHardState);
     // Blocks that the headers do not count yet: a crash interrupted the growth of the file.
-    ledger_.use_until(examined_.file_bytes, ByteUse::kUnused);
-    ledger_.end_file();
+    accounting_.use_until(examined_.file_bytes, ByteUse::kUnused);
+    accounting_.end_file();
   }
 
  private:
   static ByteUse use_of(FindingKind kind) {
     if (kind == FindingKind::kUnchecked) return ByteUse::kUnused;
-    return kind == FindingKind::kTorn ? ByteUse::kTorn : ByteUse::kDamaged;
+    return kind == FindingKind::kTorn ? ByteUse::kTorn : ByteUse::kCorrupt;
   }
   void use(std::uint64_t end, ByteUse use) {
-    ledger_.use_until(std::max(ledger_.position(), std::min(end, examined_.file_bytes)), use);
+    accounting_.use_until(std::max(accounting_.position(), std::min(end, examined_.file_bytes)),
+                          use);
   }
 
-  [[nodiscard]] BadRun judge(const HardStateFile::Examined::BadBlock& bad) const {
+  [[nodiscard]] BadRun classify(const HardStateFile::Examined::BadBlock& bad) const {
     BadRun run{.begin = bad.position, .end = bad.position + kBlockBytes};
     if (!bad.group) {
       run.what = "one of two headers does not check";
@@ -125,73 +127,75 @@ class HardStateScrub {
     return run;
   }
 
-  ScrubLedger& ledger_;
+  ByteAccounting& accounting_;
   const HardStateFile::Examined& examined_;
   const std::uint32_t groups_;
 };
 
 // Checks the file `identity`, which must exist. Returns nothing if the identity is lost.
 // kUnsupported for another format version.
-Result<std::optional<NodeIdentity>> scrub_identity(ScrubLedger& ledger, Directory& root) {
-  const auto bytes = begin_file(ledger, root, kIdentityFileName, kIdentityFileName);
+Result<std::optional<NodeIdentity>> verify_identity(ByteAccounting& accounting, Directory& root) {
+  const auto bytes = begin_file(accounting, root, kIdentityFileName, kIdentityFileName);
   if (!bytes) return std::nullopt;
   const auto read = read_identity(root);
   if (!read && read.error().code() == Errc::kUnsupported) return std::unexpected(read.error());
   if (!read && read.error().code() != Errc::kCorrupt) {
-    end_unchecked(ledger, bytes->size(), read.error(), kUnread);
+    end_unchecked(accounting, bytes->size(), read.error(), kUnread);
     return std::nullopt;
   }
   const std::optional<IdentityRead> whole = read.value_or(std::nullopt);
   if (!whole) {
-    ledger.damage(0, bytes->size(), "both copies are damaged, or name different nodes",
-                  "logd refuses to start: restore the file from a copy");
-    ledger.use_until(bytes->size(), ByteUse::kDamaged);
-    ledger.end_file();
+    accounting.corruption(0, bytes->size(), "both copies are damaged, or name different nodes",
+                          "logd refuses to start: restore the file from a copy");
+    accounting.use_until(bytes->size(), ByteUse::kCorrupt);
+    accounting.end_file();
     return std::nullopt;
   }
   for (std::size_t copy = 0; copy < kIdentityCopies; ++copy) {
     const bool good = whole->good.at(copy);
     if (!good) {
-      ledger.damage(copy * kBlockBytes, kBlockBytes, "one of two copies does not check", kHealed);
+      accounting.corruption(copy * kBlockBytes, kBlockBytes, "one of two copies does not check",
+                            kHealed);
     }
-    ledger.use_until(std::min<std::uint64_t>((copy + 1) * kBlockBytes, bytes->size()),
-                     good ? ByteUse::kIdentity : ByteUse::kDamaged);
+    accounting.use_until(std::min<std::uint64_t>((copy + 1) * kBlockBytes, bytes->size()),
+                         good ? ByteUse::kIdentity : ByteUse::kCorrupt);
   }
-  if (ledger.position() < bytes->size()) {
-    ledger.damage(ledger.position(), bytes->size() - ledger.position(),
-                  "bytes that nobody wrote here", kHealed);
-    ledger.use_until(bytes->size(), ByteUse::kDamaged);
+  if (accounting.position() < bytes->size()) {
+    accounting.corruption(accounting.position(), bytes->size() - accounting.position(),
+                          "bytes that nobody wrote here", kHealed);
+    accounting.use_until(bytes->size(), ByteUse::kCorrupt);
   }
-  ledger.end_file();
+  accounting.end_file();
   return whole->identity;
 }
 
 // Checks the file `hard-state`, which may be missing. `groups` is the number of groups of the node.
 // kUnsupported as above.
-Result<void> scrub_hard_state(ScrubLedger& ledger, Directory& root, std::uint32_t groups) {
+Result<void> verify_hard_state(ByteAccounting& accounting, Directory& root, std::uint32_t groups) {
   TRY_ASSIGN(exists, root.exists(kHardStateFileName));
   if (!exists) {
-    ledger.find({.kind = FindingKind::kDamage,
-                 .path = kHardStateFileName,
-                 .what = "it is missing",
-                 .meaning = kVotesLost});
+    accounting.find({.kind = FindingKind::kCorruption,
+                     .path = kHardStateFileName,
+                     .what = "it is missing",
+                     .meaning = kVotesLost});
     return {};
   }
-  const auto bytes = begin_file(ledger, root, kHardStateFileName, kHardStateFileName);
+  const auto bytes = begin_file(accounting, root, kHardStateFileName, kHardStateFileName);
   if (!bytes) return {};
   const auto examined = HardStateFile::examine(root);
   if (examined) {
-    HardStateScrub(ledger, *examined, groups).run();
+    HardStateVerifier(accounting, *examined, groups).run();
     return {};
   }
   if (examined.error().code() == Errc::kUnsupported) return std::unexpected(examined.error());
   if (examined.error().code() != Errc::kCorrupt) {
-    end_unchecked(ledger, bytes->size(), examined.error(), kUnread);
+    end_unchecked(accounting, bytes->size(), examined.error(), kUnread);
     return {};
   }
-  ledger.damage(0, kHardStateHeaderCopies * kBlockBytes, "both headers are damaged", kVotesLost);
-  ledger.use_until(bytes->size(), ByteUse::kDamaged);
-  ledger.end_file();
+  accounting.corruption(0, kHardStateHeaderCopies * kBlockBytes, "both headers are damaged",
+                        kVotesLost);
+  accounting.use_until(bytes->size(), ByteUse::kCorrupt);
+  accounting.end_file();
   return {};
 }
 
@@ -206,32 +210,32 @@ std::optional<GroupId> group_of(std::string_view name) {
   return GroupId(number);
 }
 
-class DirectoryScrub {
+class DirectoryVerifier {
  public:
-  DirectoryScrub(Directory& root, const ScrubOptions& options, ScrubVisitor& visitor)
-      : root_(root), options_(options), ledger_(visitor) {}
+  DirectoryVerifier(Directory& root, const VerifierOptions& options, VerifyVisitor& visitor)
+      : root_(root), options_(options), accounting_(visitor) {}
 
-  Result<ScrubTotals> run() {
+  Result<VerifyTotals> run() {
     TRY_ASSIGN(names, root_.list());
     names_ = std::move(names);
     std::unique_ptr<DirectoryLock> lock;
-    TRY_ASSIGN(complete, judge_completeness());
+    TRY_ASSIGN(complete, check_completeness());
     if (options_.take_lock) {
       TRY_ASSIGN(taken, root_.lock());
       lock = std::move(taken);
     }
-    if (!complete) return ledger_.totals();
+    if (!complete) return accounting_.totals();
     if (has(kIdentityFileName)) {
-      TRY_ASSIGN(identity, scrub_identity(ledger_, root_));
+      TRY_ASSIGN(identity, verify_identity(accounting_, root_));
       identity_ = identity;
     }
     TRY(find_groups());
-    TRY(scrub_hard_state(ledger_, root_, static_cast<std::uint32_t>(groups_.size())));
-    for (const GroupId group : groups_) TRY(scrub_group(group));
-    TRY(scrub_other_images());
-    TRY(scrub_state());
+    TRY(verify_hard_state(accounting_, root_, static_cast<std::uint32_t>(groups_.size())));
+    for (const GroupId group : groups_) TRY(verify_group(group));
+    TRY(verify_other_snapshot_files());
+    TRY(verify_state());
     for (const std::string& name : names_) list_other(name);
-    return ledger_.totals();
+    return accounting_.totals();
   }
 
  private:
@@ -247,22 +251,22 @@ class DirectoryScrub {
   }
 
   // Returns false if there is nothing to check.
-  Result<bool> judge_completeness() {
+  Result<bool> check_completeness() {
     if (has(kIdentityFileName)) return true;
     if (has(kBootstrapFileName)) {
-      ledger_.find({.kind = FindingKind::kLeftover,
-                    .path = kBootstrapFileName,
-                    .what = "the directory was being made",
-                    .meaning = "no record can be in it; the next start makes it anew"});
+      accounting_.find({.kind = FindingKind::kLeftover,
+                        .path = kBootstrapFileName,
+                        .what = "the directory was being made",
+                        .meaning = "no record can be in it; the next start makes it anew"});
       return false;
     }
     if (!has(kHardStateFileName) && !has(kGroupsDirectoryName)) {
       return fail(Errc::kNotFound, root_.path() + ": this is no data directory of logd");
     }
-    ledger_.find({.kind = FindingKind::kDamage,
-                  .path = kIdentityFileName,
-                  .what = "it is missing",
-                  .meaning = "logd refuses to start: restore the file from a copy"});
+    accounting_.find({.kind = FindingKind::kCorruption,
+                      .path = kIdentityFileName,
+                      .what = "it is missing",
+                      .meaning = "logd refuses to start: restore the file from a copy"});
     return true;
   }
 
@@ -275,22 +279,22 @@ class DirectoryScrub {
         if (const auto group = group_of(name)) {
           groups_.push_back(*group);
         } else {
-          list_file(ledger_, *groups_directory_, name, kGroupsDirectoryName + ("/" + name),
+          list_file(accounting_, *groups_directory_, name, kGroupsDirectoryName + ("/" + name),
                     ByteUse::kUnused, kUnknownName);
         }
       }
     }
     std::ranges::sort(groups_);
-    ledger_.totals().groups = groups_.size();
+    accounting_.totals().groups = groups_.size();
     TRY_ASSIGN(complete, has_all_groups());
     if (!complete) {
-      ledger_.find({.kind = FindingKind::kDamage,
-                    .path = kGroupsDirectoryName,
-                    .what = "the directory of a group is missing",
-                    .meaning = "logd refuses to start: its records are not here"});
+      accounting_.find({.kind = FindingKind::kCorruption,
+                        .path = kGroupsDirectoryName,
+                        .what = "the directory of a group is missing",
+                        .meaning = "logd refuses to start: its records are not here"});
     }
-    TRY_ASSIGN(images, enter(root_, kImagesDirectoryName));
-    images_directory_ = std::move(images);
+    TRY_ASSIGN(snapshot_files, enter(root_, kSnapshotFilesDirectoryName));
+    snapshot_files_directory_ = std::move(snapshot_files);
     return {};
   }
 
@@ -299,10 +303,10 @@ class DirectoryScrub {
     const auto listed = load_replica_list(root_);
     if (!listed) {
       if (listed.error().code() != Errc::kCorrupt) return std::unexpected(listed.error());
-      ledger_.find({.kind = FindingKind::kDamage,
-                    .path = kReplicasFileName,
-                    .what = "it is damaged",
-                    .meaning = "logd refuses to start: restore the file from a copy"});
+      accounting_.find({.kind = FindingKind::kCorruption,
+                        .path = kReplicasFileName,
+                        .what = "it is damaged",
+                        .meaning = "logd refuses to start: restore the file from a copy"});
     }
     const auto replicas = listed.value_or(std::nullopt);
     if (!replicas) return !groups_.empty() && groups_.back().value() + 1 == groups_.size();
@@ -312,65 +316,69 @@ class DirectoryScrub {
   }
 
   // Finds images of groups whose log directory is missing.
-  Result<void> scrub_other_images() {
-    if (images_directory_ == nullptr) return {};
-    TRY_ASSIGN(names, images_directory_->list());
+  Result<void> verify_other_snapshot_files() {
+    if (snapshot_files_directory_ == nullptr) return {};
+    TRY_ASSIGN(names, snapshot_files_directory_->list());
     for (const std::string& name : names) {
-      const std::string path = kImagesDirectoryName + ("/" + name);
+      const std::string path = kSnapshotFilesDirectoryName + ("/" + name);
       const auto number = group_of(name);
       if (!number) {
-        list_file(ledger_, *images_directory_, name, path, ByteUse::kUnused, kUnknownName);
+        list_file(accounting_, *snapshot_files_directory_, name, path, ByteUse::kUnused,
+                  kUnknownName);
         continue;
       }
       if (std::ranges::find(groups_, *number) != groups_.end()) continue;
-      ledger_.find({.kind = FindingKind::kDamage,
-                    .path = kGroupsDirectoryName + ("/" + name),
-                    .what = "the directory of a group is missing, and its images are there",
-                    .meaning = "its records are not here: restore the directory from a copy"});
-      TRY_ASSIGN(images, images_directory_->open_directory(name));
-      TRY(scrub_images(ledger_, images.get(), path,
-                       {.group = *number, .incarnation = {}, .incarnation_known = false},
-                       std::nullopt));
+      accounting_.find({.kind = FindingKind::kCorruption,
+                        .path = kGroupsDirectoryName + ("/" + name),
+                        .what = "the directory of a group is missing, and its images are there",
+                        .meaning = "its records are not here: restore the directory from a copy"});
+      TRY_ASSIGN(snapshot_files, snapshot_files_directory_->open_directory(name));
+      TRY(verify_snapshot_files(accounting_, snapshot_files.get(), path,
+                                {.group = *number, .incarnation = {}, .incarnation_known = false},
+                                std::nullopt));
     }
     return {};
   }
 
-  Result<void> scrub_group(GroupId number) {
+  Result<void> verify_group(GroupId number) {
     const std::string name = fmt::format("{}", number.value());
-    ScrubbedGroup group{.group = number, .incarnation = {}, .incarnation_known = false};
+    VerifiedGroup group{.group = number, .incarnation = {}, .incarnation_known = false};
     if (identity_) {
       group.incarnation = group_incarnation(identity_->cluster, number);
       group.incarnation_known = true;
       group.node = identity_->incarnation;
     }
     TRY_ASSIGN(directory, groups_directory_->open_directory(name));
-    TRY_ASSIGN(log, scrub_log(ledger_, *directory, kGroupsDirectoryName + ("/" + name), group));
-    std::unique_ptr<Directory> images;
-    if (images_directory_ != nullptr) {
-      TRY_ASSIGN(found, enter(*images_directory_, name));
-      images = std::move(found);
+    TRY_ASSIGN(
+        log, verify_group_log(accounting_, *directory, kGroupsDirectoryName + ("/" + name), group));
+    std::unique_ptr<Directory> snapshot_files;
+    if (snapshot_files_directory_ != nullptr) {
+      TRY_ASSIGN(found, enter(*snapshot_files_directory_, name));
+      snapshot_files = std::move(found);
     }
-    return scrub_images(ledger_, images.get(), kImagesDirectoryName + ("/" + name), group, log);
+    return verify_snapshot_files(accounting_, snapshot_files.get(),
+                                 kSnapshotFilesDirectoryName + ("/" + name), group, log);
   }
 
-  Result<void> scrub_state() {
+  Result<void> verify_state() {
     TRY_ASSIGN(state, enter(root_, kStateDirectoryName));
     if (state == nullptr) return {};
     const Result<void> checked =
         options_.check_database ? options_.check_database(*state)
                                 : fail(Errc::kUnsupported, "the state database is not checked");
     if (!checked) {
-      const bool damaged = checked.error().code() == Errc::kCorrupt;
-      ledger_.find({.kind = damaged ? FindingKind::kDamage : FindingKind::kUnchecked,
-                    .path = kStateDirectoryName,
-                    .what = checked.error().message(),
-                    .meaning = "no record is in it: a damaged one is dropped at the next start and "
-                               "rebuilt from images and logs"});
+      const bool corrupt = checked.error().code() == Errc::kCorrupt;
+      accounting_.find({.kind = corrupt ? FindingKind::kCorruption : FindingKind::kUnchecked,
+                        .path = kStateDirectoryName,
+                        .what = checked.error().message(),
+                        .meaning =
+                            "no record is in it: a damaged one is dropped at the next start and "
+                            "rebuilt from images and logs"});
     }
     TRY_ASSIGN(names, state->list());
     for (const std::string& name : names) {
       const bool note = std::ranges::find(kDatabaseNotes, name) != kDatabaseNotes.end();
-      list_file(ledger_, *state, name, kStateDirectoryName + ("/" + name),
+      list_file(accounting_, *state, name, kStateDirectoryName + ("/" + name),
                 note ? ByteUse::kUnused : ByteUse::kDatabase, "");
     }
     return {};
@@ -379,36 +387,36 @@ class DirectoryScrub {
   void list_other(const std::string& name) {
     constexpr std::array<std::string_view, 5> kWalked = {kIdentityFileName, kHardStateFileName,
                                                          kStateDirectoryName, kGroupsDirectoryName,
-                                                         kImagesDirectoryName};
+                                                         kSnapshotFilesDirectoryName};
     if (std::ranges::find(kWalked, name) != kWalked.end()) return;
     if (name == kBootstrapFileName || name == kIdentityTemporaryName ||
         name == kHardStateTemporaryName) {
-      list_leftover(ledger_, root_, name, name);
+      list_leftover(accounting_, root_, name, name);
     } else {
-      constexpr std::array<std::string_view, 8> kNoPartOfTheLog = {
+      constexpr std::array<std::string_view, 8> kNotPartOfLog = {
           kLockFileName,     kReserveFileName,  kStartsFileName, kStartsCopyName,
           kReplicasFileName, kReplicasCopyName, kTokenFileName,  kAddressesFileName};
-      const bool known = std::ranges::find(kNoPartOfTheLog, name) != kNoPartOfTheLog.end();
-      list_file(ledger_, root_, name, name, ByteUse::kUnused, known ? "" : kUnknownName);
+      const bool known = std::ranges::find(kNotPartOfLog, name) != kNotPartOfLog.end();
+      list_file(accounting_, root_, name, name, ByteUse::kUnused, known ? "" : kUnknownName);
     }
   }
 
   Directory& root_;
-  const ScrubOptions& options_;
-  ScrubLedger ledger_;
+  const VerifierOptions& options_;
+  ByteAccounting accounting_;
   std::vector<std::string> names_;
   std::optional<NodeIdentity> identity_;
   std::unique_ptr<Directory> groups_directory_;
-  std::unique_ptr<Directory> images_directory_;
+  std::unique_ptr<Directory> snapshot_files_directory_;
   // In ascending order.
   std::vector<GroupId> groups_;
 };
 
 }  // namespace
 
-Result<ScrubTotals> scrub_directory(Directory& root, const ScrubOptions& options,
-                                    ScrubVisitor& visitor) {
-  return DirectoryScrub(root, options, visitor).run();
+Result<VerifyTotals> verify_data_directory(Directory& root, const VerifierOptions& options,
+                                           VerifyVisitor& visitor) {
+  return DirectoryVerifier(root, options, visitor).run();
 }
 
 }  // namespace lignum::storage

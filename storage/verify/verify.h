@@ -16,7 +16,7 @@
 
 namespace lignum::storage {
 
-struct ScrubOptions {
+struct VerifierOptions {
   // Set to false only if no server can have the directory open. Taking the lock creates its file.
   bool take_lock = true;
   // Checks the directory of the state database without changing it. kCorrupt means damaged; any
@@ -27,7 +27,8 @@ struct ScrubOptions {
 // Checks the directory and reports the results to `visitor`. Damage is a finding, not an error.
 // kLocked if a server uses the directory; kNotFound if it is not a data directory; kUnsupported if
 // it has another format version; kIo if a directory cannot be read.
-[[nodiscard]] Result<ScrubTotals> scrub_directory(Directory& root, const ScrubOptions& options,
-                                                  ScrubVisitor& visitor);
+[[nodiscard]] Result<VerifyTotals> verify_data_directory(Directory& root,
+                                                         const VerifierOptions& options,
+                                                         VerifyVisitor& visitor);
 
 }  // namespace lignum::storage

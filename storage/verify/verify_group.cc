@@ -30,31 +30,32 @@ namespace {
 constexpr const char* kGroupHalts = "the group is halted at the next start; nothing is changed";
 
 // Checks the manifest. run() returns nothing if it is lost.
-class ManifestScrub {
+class ManifestVerifier {
  public:
-  ManifestScrub(ScrubLedger& ledger, Directory& directory, const std::string& path)
-      : ledger_(ledger), directory_(directory), path_(path + "/" + kManifestName) {}
+  ManifestVerifier(ByteAccounting& accounting, Directory& directory, const std::string& path)
+      : accounting_(accounting), directory_(directory), path_(path + "/" + kManifestName) {}
 
-  std::optional<Manifest> run(ScrubbedGroup& group) {
+  std::optional<Manifest> run(VerifiedGroup& group) {
     if (!directory_.exists(kManifestName).value_or(true)) {
-      ledger_.find({.kind = FindingKind::kDamage,
-                    .path = path_,
-                    .what = "it is missing, so the list of this group's segments is lost",
-                    .meaning = kGroupHalts});
+      accounting_.find({.kind = FindingKind::kCorruption,
+                        .path = path_,
+                        .what = "it is missing, so the list of this group's segments is lost",
+                        .meaning = kGroupHalts});
       return std::nullopt;
     }
-    const auto bytes = begin_file(ledger_, directory_, kManifestName, path_);
+    const auto bytes = begin_file(accounting_, directory_, kManifestName, path_);
     if (!bytes) return std::nullopt;
     const auto read = read_manifest(directory_);
     if (!read && read.error().code() != Errc::kCorrupt) {
-      end_unchecked(ledger_, bytes->size(), read.error(),
+      end_unchecked(accounting_, bytes->size(), read.error(),
                     "the group is halted while that is so: the list may be whole, leave it there");
       return std::nullopt;
     }
     if (!read) {
-      ledger_.damage(0, bytes->size(), "neither copy of the list of segments checks", kGroupHalts);
-      ledger_.use_until(bytes->size(), ByteUse::kDamaged);
-      ledger_.end_file();
+      accounting_.corruption(0, bytes->size(), "neither copy of the list of segments checks",
+                             kGroupHalts);
+      accounting_.use_until(bytes->size(), ByteUse::kCorrupt);
+      accounting_.end_file();
       return std::nullopt;
     }
     map(*bytes, *read);
@@ -63,13 +64,14 @@ class ManifestScrub {
     if (manifest.group == group.group && manifest.incarnation == group.incarnation) {
       return manifest;
     }
-    ledger_.find({.kind = FindingKind::kDamage,
-                  .path = path_,
-                  .what = fmt::format("it belongs to group {} of incarnation {:x}, not to group {} "
-                                      "of {:x}: was a directory copied here?",
-                                      manifest.group.value(), manifest.incarnation.value(),
-                                      group.group.value(), group.incarnation.value()),
-                  .meaning = kGroupHalts});
+    accounting_.find(
+        {.kind = FindingKind::kCorruption,
+         .path = path_,
+         .what = fmt::format("it belongs to group {} of incarnation {:x}, not to group {} "
+                             "of {:x}: was a directory copied here?",
+                             manifest.group.value(), manifest.incarnation.value(),
+                             group.group.value(), group.incarnation.value()),
+         .meaning = kGroupHalts});
     return std::nullopt;
   }
 
@@ -79,55 +81,56 @@ class ManifestScrub {
     if (read.good.size() == 1) {
       const std::uint64_t begin = read.good.front().position == 0 ? copy : 0;
       const std::uint64_t end = begin == 0 ? read.good.front().position : 2 * copy;
-      ledger_.damage(begin, end - begin, "one of two copies does not check",
-                     "the next start writes it anew from the other one");
+      accounting_.corruption(begin, end - begin, "one of two copies does not check",
+                             "the next start writes it anew from the other one");
     }
     for (const ManifestRead::Copy& good : read.good) {
-      if (good.position < ledger_.position()) continue;
-      ledger_.use_until(good.position, ByteUse::kDamaged);
-      ledger_.use_until(good.position + good.bytes, ByteUse::kManifest);
+      if (good.position < accounting_.position()) continue;
+      accounting_.use_until(good.position, ByteUse::kCorrupt);
+      accounting_.use_until(good.position + good.bytes, ByteUse::kManifest);
       zeros(good.position + copy, ByteUse::kPadding, file);
     }
-    if (ledger_.position() < 2 * copy) {
-      ledger_.use_until(std::min<std::uint64_t>(2 * copy, file.size()), ByteUse::kDamaged);
+    if (accounting_.position() < 2 * copy) {
+      accounting_.use_until(std::min<std::uint64_t>(2 * copy, file.size()), ByteUse::kCorrupt);
     }
     zeros(file.size(), ByteUse::kZeroTail, file);
-    ledger_.end_file();
+    accounting_.end_file();
   }
   void zeros(std::uint64_t end, ByteUse use, Bytes file) {
-    ledger_.zeros_until(std::min<std::uint64_t>(end, file.size()), use, file,
-                        "the list is whole; the disk changed bytes that nobody reads");
+    accounting_.zeros_until(std::min<std::uint64_t>(end, file.size()), use, file,
+                            "the list is whole; the disk changed bytes that nobody reads");
   }
 
-  ScrubLedger& ledger_;
+  ByteAccounting& accounting_;
   Directory& directory_;
   const std::string path_;
 };
 
-class LogScrub {
+class GroupLogVerifier {
  public:
-  LogScrub(ScrubLedger& ledger, Directory& directory, const std::string& path, ScrubbedGroup& group)
-      : ledger_(ledger), directory_(directory), path_(path), group_(group) {}
+  GroupLogVerifier(ByteAccounting& accounting, Directory& directory, const std::string& path,
+                   VerifiedGroup& group)
+      : accounting_(accounting), directory_(directory), path_(path), group_(group) {}
 
-  Result<std::optional<ScrubbedLog>> run() {
-    const auto manifest = ManifestScrub(ledger_, directory_, path_).run(group_);
+  Result<std::optional<VerifiedLog>> run() {
+    const auto manifest = ManifestVerifier(accounting_, directory_, path_).run(group_);
     TRY_ASSIGN(names, directory_.list());
     if (!manifest) {
-      list_unjudged(names);
+      list_unchecked(names);
       return std::nullopt;
     }
-    LogMark mark = manifest->segments.front().before;
+    LogPosition position = manifest->segments.front().before;
     for (const SegmentRecord& record : manifest->segments) {
-      check_record(record, mark, &record == &manifest->segments.back());
-      mark = segment(record);
+      check_record(record, position, &record == &manifest->segments.back());
+      position = segment(record);
     }
     for (const std::string& name : names) list_other(name, *manifest);
-    return ScrubbedLog{.before = whole_after(*manifest), .last = mark.id.index};
+    return VerifiedLog{.before = intact_after(*manifest), .last = position.id.index};
   }
 
  private:
   // Returns the entry before SegmentedLog::first_index(), which is after the newest hole.
-  static Index whole_after(const Manifest& manifest) {
+  static Index intact_after(const Manifest& manifest) {
     Index before = manifest.segments.back().before.id.index;
     for (auto at = std::next(manifest.segments.rbegin()); at != manifest.segments.rend(); ++at) {
       if (at->after.id.index != before || at->holes) break;
@@ -137,46 +140,47 @@ class LogScrub {
   }
 
   // Checks that the record continues the previous one, by the same rules as recovery.
-  void check_record(const SegmentRecord& record, const LogMark& mark, bool active) {
-    std::string trouble;
+  void check_record(const SegmentRecord& record, const LogPosition& position, bool active) {
+    std::string error;
     if (record.sealed == active) {
-      trouble = "is in the wrong state";
-    } else if (record.before.id.index < mark.id.index ||
-               (record.before.id.index == mark.id.index && record.before != mark)) {
-      trouble = fmt::format("begins after entry {}, and the one before it ends with entry {}",
-                            record.before.id.index.value(), mark.id.index.value());
+      error = "is in the wrong state";
+    } else if (record.before.id.index < position.id.index ||
+               (record.before.id.index == position.id.index && record.before != position)) {
+      error = fmt::format("begins after entry {}, and the one before it ends with entry {}",
+                          record.before.id.index.value(), position.id.index.value());
     }
-    if (trouble.empty()) return;
-    ledger_.find({.kind = FindingKind::kDamage,
-                  .path = path_ + "/" + kManifestName,
-                  .what = fmt::format("segment {:016x} {}", record.id.value(), trouble),
-                  .meaning = kGroupHalts});
+    if (error.empty()) return;
+    accounting_.find({.kind = FindingKind::kCorruption,
+                      .path = path_ + "/" + kManifestName,
+                      .what = fmt::format("segment {:016x} {}", record.id.value(), error),
+                      .meaning = kGroupHalts});
   }
 
-  LogMark segment(const SegmentRecord& record) {
+  LogPosition segment(const SegmentRecord& record) {
     const std::string name = segment_file_name(record.id);
     const std::string path = path_ + "/" + name;
-    const LogMark& guess = record.sealed ? record.after : record.before;
-    ledger_.totals().segments += 1;
+    const LogPosition& guess = record.sealed ? record.after : record.before;
+    accounting_.totals().segments += 1;
     if (!directory_.exists(name).value_or(true)) {
-      ledger_.find({.kind = FindingKind::kDamage,
-                    .path = path,
-                    .what = "a segment of the log is missing",
-                    .meaning = kGroupHalts});
+      accounting_.find({.kind = FindingKind::kCorruption,
+                        .path = path,
+                        .what = "a segment of the log is missing",
+                        .meaning = kGroupHalts});
       return guess;
     }
     const auto file = open_segment(directory_, name);
-    if (const PackedFile* const packed = file ? as_packed(**file) : nullptr) {
-      ledger_.begin(path);
-      scrub_packed_segment(ledger_, group_, record, *packed);
+    if (const CompressedFile* const compressed = file ? as_compressed(**file) : nullptr) {
+      accounting_.begin(path);
+      verify_compressed_segment(accounting_, group_, record, *compressed);
       return guess;
     }
-    const auto bytes = begin_file(ledger_, directory_, name, path);
+    const auto bytes = begin_file(accounting_, directory_, name, path);
     if (!bytes) return guess;
-    const LogMark mark = record.sealed ? scrub_sealed_segment(ledger_, group_, record, *bytes)
-                                       : scrub_active_segment(ledger_, group_, record, *bytes);
-    ledger_.end_file();
-    return mark;
+    const LogPosition position = record.sealed
+                                     ? verify_sealed_segment(accounting_, group_, record, *bytes)
+                                     : verify_active_segment(accounting_, group_, record, *bytes);
+    accounting_.end_file();
+    return position;
   }
 
   void list_other(const std::string& name, const Manifest& manifest) {
@@ -184,97 +188,101 @@ class LogScrub {
       return segment_file_name(record.id) == name;
     });
     if (listed || name == kManifestName) return;
-    if (is_debris(name, manifest)) {
-      list_leftover(ledger_, directory_, name, path_ + "/" + name);
-    } else if (name.ends_with(kFinderSuffix)) {
-      list_file(ledger_, directory_, name, path_ + "/" + name, ByteUse::kFinder, "");
+    if (is_orphan_file(name, manifest)) {
+      list_leftover(accounting_, directory_, name, path_ + "/" + name);
+    } else if (name.ends_with(kSearchIndexSuffix)) {
+      list_file(accounting_, directory_, name, path_ + "/" + name, ByteUse::kSearchIndex, "");
     } else {
-      list_file(ledger_, directory_, name, path_ + "/" + name, ByteUse::kUnused,
+      list_file(accounting_, directory_, name, path_ + "/" + name, ByteUse::kUnused,
                 "logd does not know this name and leaves it alone");
     }
   }
 
-  void list_unjudged(const std::vector<std::string>& names) {
+  void list_unchecked(const std::vector<std::string>& names) {
     for (const std::string& name : names) {
       if (name == kManifestName) continue;
       const std::string path = path_ + "/" + name;
-      ledger_.begin(path);
-      ledger_.find({.kind = FindingKind::kUnchecked,
-                    .path = path,
-                    .what = "not checked",
-                    .meaning = "nothing tells what it holds without the list of segments"});
+      accounting_.begin(path);
+      accounting_.find({.kind = FindingKind::kUnchecked,
+                        .path = path,
+                        .what = "not checked",
+                        .meaning = "nothing tells what it holds without the list of segments"});
       const auto file = directory_.open(name, OpenMode::kRead);
-      ledger_.use_until(file ? (*file)->size().value_or(0) : 0, ByteUse::kUnused);
-      ledger_.end_file();
+      accounting_.use_until(file ? (*file)->size().value_or(0) : 0, ByteUse::kUnused);
+      accounting_.end_file();
     }
   }
 
-  ScrubLedger& ledger_;
+  ByteAccounting& accounting_;
   Directory& directory_;
   const std::string path_;
-  ScrubbedGroup& group_;
+  VerifiedGroup& group_;
 };
 
 // Checks one image. Returns its index if it is intact.
-std::optional<Index> scrub_image(ScrubLedger& ledger, Directory& directory, const std::string& name,
-                                 const std::string& path, const ScrubbedGroup& group) {
+std::optional<Index> verify_snapshot_file(ByteAccounting& accounting, Directory& directory,
+                                          const std::string& name, const std::string& path,
+                                          const VerifiedGroup& group) {
   constexpr const char* kMeaning = "the next start uses the other image, or state/, and the log";
-  ledger.begin(path);
-  ledger.totals().images += 1;
-  const auto check = check_image(directory, name);
+  accounting.begin(path);
+  accounting.totals().snapshot_files += 1;
+  const auto check = check_snapshot_file(directory, name);
   if (!check) {
-    ledger.damage(0, 0, check.error().message(), kMeaning);
-    ledger.end_file();
+    accounting.corruption(0, 0, check.error().message(), kMeaning);
+    accounting.end_file();
     return std::nullopt;
   }
   // Remove the path, because the finding already names it.
-  const std::size_t named = check->damage.find(name + ": ");
-  std::string damage =
-      named == std::string::npos ? check->damage : check->damage.substr(named + name.size() + 2);
-  if (damage.empty() &&
+  const std::size_t named = check->corruption.find(name + ": ");
+  std::string corruption = named == std::string::npos
+                               ? check->corruption
+                               : check->corruption.substr(named + name.size() + 2);
+  if (corruption.empty() &&
       (check->info.group != group.group ||
        (group.incarnation_known && check->info.incarnation != group.incarnation))) {
-    damage = "it is the image of another group";
+    corruption = "it is the image of another group";
   }
-  ledger.use_until(check->good_bytes, ByteUse::kImage);
-  if (!damage.empty()) {
-    ledger.damage(check->good_bytes, check->file_bytes - check->good_bytes, damage, kMeaning);
+  accounting.use_until(check->good_bytes, ByteUse::kSnapshotFile);
+  if (!corruption.empty()) {
+    accounting.corruption(check->good_bytes, check->file_bytes - check->good_bytes, corruption,
+                          kMeaning);
   }
-  ledger.use_until(check->file_bytes, ByteUse::kDamaged);
-  ledger.end_file();
-  return damage.empty() ? std::optional(check->info.applied.index) : std::nullopt;
+  accounting.use_until(check->file_bytes, ByteUse::kCorrupt);
+  accounting.end_file();
+  return corruption.empty() ? std::optional(check->info.applied.index) : std::nullopt;
 }
 
 // Checks all images and returns the last entry that an intact one contains.
-Result<Index> newest_image(ScrubLedger& ledger, Directory& directory, const std::string& path,
-                           const ScrubbedGroup& group, const std::optional<ScrubbedLog>& log) {
+Result<Index> newest_snapshot_file(ByteAccounting& accounting, Directory& directory,
+                                   const std::string& path, const VerifiedGroup& group,
+                                   const std::optional<VerifiedLog>& log) {
   TRY_ASSIGN(names, directory.list());
-  TRY_ASSIGN(images, list_images(directory));
+  TRY_ASSIGN(snapshot_files, list_snapshot_files(directory));
   Index newest;
   for (const std::string& name : names) {
     const std::string whole = fmt::format("{}/{}", path, name);
-    if (std::ranges::find(images, name) != images.end()) {
-      const auto index = scrub_image(ledger, directory, name, whole, group);
+    if (std::ranges::find(snapshot_files, name) != snapshot_files.end()) {
+      const auto index = verify_snapshot_file(accounting, directory, name, whole, group);
       newest = std::max(newest, index.value_or(Index()));
-    } else if (name == kImageTemporaryName || name == kImagePartName) {
+    } else if (name == kSnapshotFileTemporaryName || name == kSnapshotFilePartName) {
       // After the switch to a snapshot, this may be the only copy of the state, even though it has
       // not been renamed yet.
-      const auto part =
-          name == kImagePartName ? check_image(directory, name) : Result<ImageCheck>();
-      const bool installed = part && part->damage.empty() && log &&
+      const auto part = name == kSnapshotFilePartName ? check_snapshot_file(directory, name)
+                                                      : Result<SnapshotFileCheck>();
+      const bool installed = part && part->corruption.empty() && log &&
                              part->info.incarnation == group.incarnation &&
                              part->info.applied.index <= log->last;
       if (!installed) {
-        list_leftover(ledger, directory, name, whole);
+        list_leftover(accounting, directory, name, whole);
         continue;
       }
       newest = std::max(newest, part->info.applied.index);
-      list_leftover(ledger, directory, name, whole,
+      list_leftover(accounting, directory, name, whole,
                     fmt::format("the image of a snapshot up to entry {}, without its name yet",
                                 part->info.applied.index.value()),
                     "the next start gives it one if the log has that entry: do not remove it");
     } else {
-      list_file(ledger, directory, name, whole, ByteUse::kUnused,
+      list_file(accounting, directory, name, whole, ByteUse::kUnused,
                 "logd does not know this name and leaves it alone");
     }
   }
@@ -283,33 +291,36 @@ Result<Index> newest_image(ScrubLedger& ledger, Directory& directory, const std:
 
 }  // namespace
 
-Result<std::optional<ScrubbedLog>> scrub_log(ScrubLedger& ledger, Directory& directory,
-                                             const std::string& path, ScrubbedGroup& group) {
-  return LogScrub(ledger, directory, path, group).run();
+Result<std::optional<VerifiedLog>> verify_group_log(ByteAccounting& accounting,
+                                                    Directory& directory, const std::string& path,
+                                                    VerifiedGroup& group) {
+  return GroupLogVerifier(accounting, directory, path, group).run();
 }
 
-Result<void> scrub_images(ScrubLedger& ledger, Directory* directory, const std::string& path,
-                          const ScrubbedGroup& group, const std::optional<ScrubbedLog>& log) {
+Result<void> verify_snapshot_files(ByteAccounting& accounting, Directory* directory,
+                                   const std::string& path, const VerifiedGroup& group,
+                                   const std::optional<VerifiedLog>& log) {
   Index newest;
   if (directory != nullptr) {
-    TRY_ASSIGN(found, newest_image(ledger, *directory, path, group, log));
+    TRY_ASSIGN(found, newest_snapshot_file(accounting, *directory, path, group, log));
     newest = found;
   }
   if (!log) return {};
   if (newest < log->before) {
-    ledger.find({.kind = FindingKind::kDamage,
-                 .path = path,
-                 .what = fmt::format("the log begins after entry {}, and no whole image reaches it",
-                                     log->before.value()),
-                 .meaning = "the group opens only while state/ is whole: do not remove that"});
+    accounting.find(
+        {.kind = FindingKind::kCorruption,
+         .path = path,
+         .what = fmt::format("the log begins after entry {}, and no whole image reaches it",
+                             log->before.value()),
+         .meaning = "the group opens only while state/ is whole: do not remove that"});
   }
   if (newest > log->last) {
-    ledger.find({.kind = FindingKind::kDamage,
-                 .path = path,
-                 .what = fmt::format("an image holds entry {}, and the log ends with entry {}: "
-                                     "entries are missing, or older files were put back",
-                                     newest.value(), log->last.value()),
-                 .meaning = kGroupHalts});
+    accounting.find({.kind = FindingKind::kCorruption,
+                     .path = path,
+                     .what = fmt::format("an image holds entry {}, and the log ends with entry {}: "
+                                         "entries are missing, or older files were put back",
+                                         newest.value(), log->last.value()),
+                     .meaning = kGroupHalts});
   }
   return {};
 }

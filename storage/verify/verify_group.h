@@ -15,7 +15,7 @@
 namespace lignum::storage {
 
 // The range of a group's log: no entry after `before` is missing, and `last` is the last one.
-struct ScrubbedLog {
+struct VerifiedLog {
   Index before;
   Index last;
 };
@@ -23,15 +23,16 @@ struct ScrubbedLog {
 // Checks the group's directory. `path` is relative to the data directory. Sets the incarnation in
 // `group` if it is unknown. Returns nothing if the manifest is lost. kIo only if the directory
 // itself cannot be read.
-[[nodiscard]] Result<std::optional<ScrubbedLog>> scrub_log(ScrubLedger& ledger,
-                                                           Directory& directory,
-                                                           const std::string& path,
-                                                           ScrubbedGroup& group);
+[[nodiscard]] Result<std::optional<VerifiedLog>> verify_group_log(ByteAccounting& accounting,
+                                                                  Directory& directory,
+                                                                  const std::string& path,
+                                                                  VerifiedGroup& group);
 
 // Checks the group's images. `directory` is null if there is no directory for them. `log` is the
-// result of scrub_log(); if it is set, an image must reach the beginning of the log.
-[[nodiscard]] Result<void> scrub_images(ScrubLedger& ledger, Directory* directory,
-                                        const std::string& path, const ScrubbedGroup& group,
-                                        const std::optional<ScrubbedLog>& log);
+// result of verify_group_log(); if it is set, an image must reach the beginning of the log.
+[[nodiscard]] Result<void> verify_snapshot_files(ByteAccounting& accounting, Directory* directory,
+                                                 const std::string& path,
+                                                 const VerifiedGroup& group,
+                                                 const std::optional<VerifiedLog>& log);
 
 }  // namespace lignum::storage

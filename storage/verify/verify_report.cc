@@ -31,15 +31,15 @@ std::string_view byte_use_name(ByteUse use) {
       return "header";
     case ByteUse::kEntries:
       return "entries";
-    case ByteUse::kMarkers:
+    case ByteUse::kSyncMarkers:
       return "marker";
     case ByteUse::kSkips:
       return "skip";
     case ByteUse::kCutOff:
       return "cut-off entries";
-    case ByteUse::kPacked:
+    case ByteUse::kCompressed:
       return "packed segment";
-    case ByteUse::kFinder:
+    case ByteUse::kSearchIndex:
       return "finder";
     case ByteUse::kFooter:
       return "footer";
@@ -49,7 +49,7 @@ std::string_view byte_use_name(ByteUse use) {
       return "terms and votes";
     case ByteUse::kIdentity:
       return "identity copy";
-    case ByteUse::kImage:
+    case ByteUse::kSnapshotFile:
       return "image";
     case ByteUse::kDatabase:
       return "database";
@@ -59,7 +59,7 @@ std::string_view byte_use_name(ByteUse use) {
       return "zero tail";
     case ByteUse::kTorn:
       return "unused: torn write";
-    case ByteUse::kDamaged:
+    case ByteUse::kCorrupt:
       return "DAMAGED";
     case ByteUse::kUnused:
       return "unused: not read";
@@ -67,11 +67,11 @@ std::string_view byte_use_name(ByteUse use) {
   return "?";
 }
 
-bool nobody_reads(ByteUse use) { return use == ByteUse::kTorn || use == ByteUse::kUnused; }
+bool is_never_read(ByteUse use) { return use == ByteUse::kTorn || use == ByteUse::kUnused; }
 
 std::string_view finding_kind_name(FindingKind kind) {
   switch (kind) {
-    case FindingKind::kDamage:
+    case FindingKind::kCorruption:
       return "damage";
     case FindingKind::kTorn:
       return "torn";
@@ -83,21 +83,21 @@ std::string_view finding_kind_name(FindingKind kind) {
   return "?";
 }
 
-std::uint64_t ScrubTotals::unread_bytes() const {
+std::uint64_t VerifyTotals::unread_bytes() const {
   std::uint64_t sum = 0;
   for (std::size_t use = 0; use < kByteUses; ++use) {
-    if (nobody_reads(static_cast<ByteUse>(use))) sum += used.at(use);
+    if (is_never_read(static_cast<ByteUse>(use))) sum += used.at(use);
   }
   return sum;
 }
 
-void ScrubLedger::begin(std::string path) {
+void ByteAccounting::begin(std::string path) {
   CHECK(map_.empty());
   path_ = std::move(path);
   position_ = 0;
 }
 
-void ScrubLedger::use_until(std::uint64_t end, ByteUse use) {
+void ByteAccounting::use_until(std::uint64_t end, ByteUse use) {
   CHECK(end >= position_);
   if (end == position_) return;
   if (!map_.empty() && map_.back().use == use) {
@@ -109,8 +109,8 @@ void ScrubLedger::use_until(std::uint64_t end, ByteUse use) {
   position_ = end;
 }
 
-void ScrubLedger::zeros_until(std::uint64_t end, ByteUse use, Bytes file,
-                              std::string_view meaning) {
+void ByteAccounting::zeros_until(std::uint64_t end, ByteUse use, Bytes file,
+                                 std::string_view meaning) {
   const auto next_bad = [&](std::uint64_t from) {
     while (from < end && file[from] == std::byte{0}) ++from;
     return from;
@@ -124,26 +124,26 @@ void ScrubLedger::zeros_until(std::uint64_t end, ByteUse use, Bytes file,
          next = next_bad(bad_end)) {
       bad_end = next + 1;
     }
-    damage(bad, bad_end - bad, "written as zeros, and not zero any more", std::string(meaning));
-    use_until(bad_end, ByteUse::kDamaged);
+    corruption(bad, bad_end - bad, "written as zeros, and not zero any more", std::string(meaning));
+    use_until(bad_end, ByteUse::kCorrupt);
   }
 }
 
-void ScrubLedger::end_file() {
+void ByteAccounting::end_file() {
   totals_.files += 1;
   totals_.bytes += position_;
   visitor_.on_file(path_, map_);
   map_.clear();
 }
 
-void ScrubLedger::find(const Finding& finding) {
+void ByteAccounting::find(const Finding& finding) {
   totals_.findings.at(static_cast<std::size_t>(finding.kind)) += 1;
   visitor_.on_finding(finding);
 }
 
 namespace {
 
-constexpr std::size_t kPieceBytes = std::size_t{1} << 20;
+constexpr std::size_t kChunkBytes = std::size_t{1} << 20;
 
 struct OpenFile {
   std::unique_ptr<File> file;
@@ -160,102 +160,102 @@ Result<OpenFile> open_sized(Directory& directory, std::string_view name) {
 }
 
 // Reads block by block. Unreadable blocks become zeros, with one finding for each run of them.
-void read_around(ScrubLedger& ledger, const File& file, std::uint64_t begin,
+void read_around(ByteAccounting& accounting, const File& file, std::uint64_t begin,
                  std::span<std::byte> out) {
   std::uint64_t bad_bytes = 0;
   std::string reason;
-  const auto tell = [&](std::uint64_t end) {
+  const auto report_range = [&](std::uint64_t end) {
     if (bad_bytes == 0) return;
-    ledger.damage(end - bad_bytes, bad_bytes, "the disk does not read it: " + reason,
-                  "a failing disk: copy the directory away before anything else");
+    accounting.corruption(end - bad_bytes, bad_bytes, "the disk does not read it: " + reason,
+                          "a failing disk: copy the directory away before anything else");
     bad_bytes = 0;
   };
   for (std::size_t at = 0; at < out.size(); at += kBlockBytes) {
     const std::size_t count = std::min(kBlockBytes, out.size() - at);
     const auto read = file.read_at(begin + at, out.subspan(at, count));
     if (read) {
-      tell(begin + at);
+      report_range(begin + at);
       continue;
     }
     reason = read.error().message();
     std::ranges::fill(out.subspan(at, count), std::byte{0});
     bad_bytes += count;
   }
-  tell(begin + out.size());
+  report_range(begin + out.size());
 }
 
 }  // namespace
 
-std::optional<std::vector<std::byte>> begin_file(ScrubLedger& ledger, Directory& directory,
+std::optional<std::vector<std::byte>> begin_file(ByteAccounting& accounting, Directory& directory,
                                                  std::string_view name, const std::string& path) {
-  ledger.begin(path);
+  accounting.begin(path);
   const auto opened = open_sized(directory, name);
   if (!opened) {
-    ledger.damage(0, 0, "it cannot be opened: " + opened.error().message(),
-                  "look at its permissions, and at the disk");
-    ledger.end_file();
+    accounting.corruption(0, 0, "it cannot be opened: " + opened.error().message(),
+                          "look at its permissions, and at the disk");
+    accounting.end_file();
     return std::nullopt;
   }
-  if (opened->bytes > kScrubbedFileMax) {
-    ledger.damage(0, opened->bytes, "it is larger than any file that is written here",
-                  "it was not read");
-    ledger.use_until(opened->bytes, ByteUse::kDamaged);
-    ledger.end_file();
+  if (opened->bytes > kVerifiedFileMax) {
+    accounting.corruption(0, opened->bytes, "it is larger than any file that is written here",
+                          "it was not read");
+    accounting.use_until(opened->bytes, ByteUse::kCorrupt);
+    accounting.end_file();
     return std::nullopt;
   }
   std::vector<std::byte> bytes(opened->bytes);
-  for (std::size_t at = 0; at < bytes.size(); at += kPieceBytes) {
-    const std::span<std::byte> piece =
-        std::span(bytes).subspan(at, std::min(kPieceBytes, bytes.size() - at));
-    if (!opened->file->read_at(at, piece)) read_around(ledger, *opened->file, at, piece);
+  for (std::size_t at = 0; at < bytes.size(); at += kChunkBytes) {
+    const std::span<std::byte> chunk =
+        std::span(bytes).subspan(at, std::min(kChunkBytes, bytes.size() - at));
+    if (!opened->file->read_at(at, chunk)) read_around(accounting, *opened->file, at, chunk);
   }
   return bytes;
 }
 
-void end_unchecked(ScrubLedger& ledger, std::uint64_t bytes, const Error& error,
+void end_unchecked(ByteAccounting& accounting, std::uint64_t bytes, const Error& error,
                    std::string_view meaning) {
-  ledger.find({.kind = FindingKind::kUnchecked,
-               .path = ledger.path(),
-               .byte = 0,
-               .bytes = bytes,
-               .what = "could not be read: " + error.message(),
-               .meaning = std::string(meaning)});
-  ledger.use_until(bytes, ByteUse::kUnused);
-  ledger.end_file();
+  accounting.find({.kind = FindingKind::kUnchecked,
+                   .path = accounting.path(),
+                   .byte = 0,
+                   .bytes = bytes,
+                   .what = "could not be read: " + error.message(),
+                   .meaning = std::string(meaning)});
+  accounting.use_until(bytes, ByteUse::kUnused);
+  accounting.end_file();
 }
 
-void list_file(ScrubLedger& ledger, Directory& directory, std::string_view name,
+void list_file(ByteAccounting& accounting, Directory& directory, std::string_view name,
                const std::string& path, ByteUse use, std::string_view meaning) {
-  ledger.begin(path);
+  accounting.begin(path);
   const auto opened = open_sized(directory, name);
   const std::uint64_t bytes = opened ? opened->bytes : 0;
   if (!meaning.empty()) {
-    ledger.find({.kind = FindingKind::kLeftover,
-                 .path = path,
-                 .byte = 0,
-                 .bytes = bytes,
-                 .what = "not a part of the log",
-                 .meaning = std::string(meaning)});
+    accounting.find({.kind = FindingKind::kLeftover,
+                     .path = path,
+                     .byte = 0,
+                     .bytes = bytes,
+                     .what = "not a part of the log",
+                     .meaning = std::string(meaning)});
   }
-  ledger.use_until(bytes, use);
-  ledger.end_file();
+  accounting.use_until(bytes, use);
+  accounting.end_file();
 }
 
-void list_leftover(ScrubLedger& ledger, Directory& directory, std::string_view name,
+void list_leftover(ByteAccounting& accounting, Directory& directory, std::string_view name,
                    const std::string& path, std::string_view what, std::string_view meaning) {
-  const auto bytes = begin_file(ledger, directory, name, path);
+  const auto bytes = begin_file(accounting, directory, name, path);
   if (!bytes) return;
   const bool zeros = content_end(*bytes, 0) == 0;
   if (!zeros) {
-    ledger.find({.kind = FindingKind::kLeftover,
-                 .path = path,
-                 .byte = 0,
-                 .bytes = bytes->size(),
-                 .what = std::string(what),
-                 .meaning = std::string(meaning)});
+    accounting.find({.kind = FindingKind::kLeftover,
+                     .path = path,
+                     .byte = 0,
+                     .bytes = bytes->size(),
+                     .what = std::string(what),
+                     .meaning = std::string(meaning)});
   }
-  ledger.use_until(bytes->size(), zeros ? ByteUse::kZeroTail : ByteUse::kUnused);
-  ledger.end_file();
+  accounting.use_until(bytes->size(), zeros ? ByteUse::kZeroTail : ByteUse::kUnused);
+  accounting.end_file();
 }
 
 }  // namespace lignum::storage

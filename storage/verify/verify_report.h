@@ -19,31 +19,31 @@ namespace lignum::storage {
 
 // The use of a range of bytes. A changed byte is detected in every range that the server reads.
 enum class ByteUse : std::uint8_t {
-  kHeader,     // the header block of a segment, or of the hard state file
-  kEntries,    // entry frames, back to back
-  kMarkers,    // marker frames
-  kSkips,      // skip frames
-  kCutOff,     // frames that a truncation removed from the log
-  kPacked,     // a packed segment, with all of the above in it
-  kFinder,     // not checked here: a search checks what it reads, and has a bad one built again
-  kFooter,     // the footer of a sealed segment
-  kManifest,   // a copy of the manifest
-  kHardState,  // copies of the groups' terms and votes
-  kIdentity,   // a copy of the node's identity
-  kImage,      // the image of a snapshot
-  kDatabase,   // LevelDB, only checked as a whole
-  kPadding,    // zeros between the ranges above; checked to be zeros
-  kZeroTail,   // zeros up to the end of the file, for later writes; checked to be zeros
-  kTorn,       // a write that a crash interrupted; the next start removes it
-  kDamaged,    // should be one of the above, but is damaged
-  kUnused,     // files that the server does not read
+  kHeader,        // the header block of a segment, or of the hard state file
+  kEntries,       // entry frames, back to back
+  kSyncMarkers,   // marker frames
+  kSkips,         // skip frames
+  kCutOff,        // frames that a truncation removed from the log
+  kCompressed,    // a packed segment, with all of the above in it
+  kSearchIndex,   // not checked here: a search checks what it reads, and has a bad one built again
+  kFooter,        // the footer of a sealed segment
+  kManifest,      // a copy of the manifest
+  kHardState,     // copies of the groups' terms and votes
+  kIdentity,      // a copy of the node's identity
+  kSnapshotFile,  // the image of a snapshot
+  kDatabase,      // LevelDB, only checked as a whole
+  kPadding,       // zeros between the ranges above; checked to be zeros
+  kZeroTail,      // zeros up to the end of the file, for later writes; checked to be zeros
+  kTorn,          // a write that a crash interrupted; the next start removes it
+  kCorrupt,       // should be one of the above, but is damaged
+  kUnused,        // files that the server does not read
 };
 inline constexpr std::size_t kByteUses = 18;
 
 // "header", "entries", "zero tail" ...
 [[nodiscard]] std::string_view byte_use_name(ByteUse use);
 // True for ranges in which a changed byte would not be detected. They are printed as "unused: ...".
-[[nodiscard]] bool nobody_reads(ByteUse use);
+[[nodiscard]] bool is_never_read(ByteUse use);
 
 // Bytes [begin, end) of a file.
 struct ByteRange {
@@ -54,16 +54,16 @@ struct ByteRange {
 };
 
 enum class FindingKind : std::uint8_t {
-  kDamage,     // a crash cannot explain these bytes
-  kTorn,       // a write that a crash interrupted: never acknowledged, removed by the next start
-  kLeftover,   // a file of unfinished work; the next start removes it
-  kUnchecked,  // could not be checked
+  kCorruption,  // a crash cannot explain these bytes
+  kTorn,        // a write that a crash interrupted: never acknowledged, removed by the next start
+  kLeftover,    // a file of unfinished work; the next start removes it
+  kUnchecked,   // could not be checked
 };
 // "damage", "torn", "leftover", "unchecked".
 [[nodiscard]] std::string_view finding_kind_name(FindingKind kind);
 
 struct Finding {
-  FindingKind kind = FindingKind::kDamage;
+  FindingKind kind = FindingKind::kCorruption;
   // Relative to the data directory: "groups/1/manifest".
   std::string path;
   // Start and length of the range, as far as they are known. Length 0 means a position, or the
@@ -75,14 +75,14 @@ struct Finding {
   std::string meaning;
 };
 
-struct ScrubTotals {
+struct VerifyTotals {
   std::uint64_t files = 0;
   std::uint64_t bytes = 0;
   std::uint64_t groups = 0;
   std::uint64_t segments = 0;
   std::uint64_t entries = 0;
   std::uint64_t records = 0;
-  std::uint64_t images = 0;
+  std::uint64_t snapshot_files = 0;
   // Indexed by FindingKind and by ByteUse.
   std::array<std::uint64_t, 4> findings{};
   std::array<std::uint64_t, kByteUses> used{};
@@ -97,19 +97,19 @@ struct ScrubTotals {
   [[nodiscard]] std::uint64_t unread_bytes() const;
 };
 
-// Receives the results while scrub_directory() runs. Called by one thread.
-class ScrubVisitor {
+// Receives the results while verify_data_directory() runs. Called by one thread.
+class VerifyVisitor {
  public:
-  virtual ~ScrubVisitor() = default;
+  virtual ~VerifyVisitor() = default;
   // Called once for every file, after its findings. `map` covers the file without gaps or overlaps.
   virtual void on_file(const std::string& path, const std::vector<ByteRange>& map) = 0;
   virtual void on_finding(const Finding& finding) = 0;
 };
 
 // Builds the byte map of one file after the other, and counts.
-class ScrubLedger {
+class ByteAccounting {
  public:
-  explicit ScrubLedger(ScrubVisitor& visitor) : visitor_(visitor) {}
+  explicit ByteAccounting(VerifyVisitor& visitor) : visitor_(visitor) {}
 
   // Starts a file. end_file() must have been called for the previous one.
   void begin(std::string path);
@@ -126,48 +126,48 @@ class ScrubLedger {
 
   void find(const Finding& finding);
   // Reports damage in the current file.
-  void damage(std::uint64_t byte, std::uint64_t bytes, std::string what, std::string meaning) {
-    find({.kind = FindingKind::kDamage,
+  void corruption(std::uint64_t byte, std::uint64_t bytes, std::string what, std::string meaning) {
+    find({.kind = FindingKind::kCorruption,
           .path = path_,
           .byte = byte,
           .bytes = bytes,
           .what = std::move(what),
           .meaning = std::move(meaning)});
   }
-  [[nodiscard]] ScrubTotals& totals() { return totals_; }
+  [[nodiscard]] VerifyTotals& totals() { return totals_; }
 
  private:
-  ScrubVisitor& visitor_;
-  ScrubTotals totals_;
+  VerifyVisitor& visitor_;
+  VerifyTotals totals_;
   std::string path_;
   std::uint64_t position_ = 0;
   std::vector<ByteRange> map_;
 };
 
 // No file of a log is larger than this. Larger files are not read.
-inline constexpr std::size_t kScrubbedFileMax = std::size_t{512} << 20;
+inline constexpr std::size_t kVerifiedFileMax = std::size_t{512} << 20;
 
 // Starts `path` in the ledger and reads the existing file `name`. Blocks that the disk cannot read
 // are reported and returned as zeros. If the file cannot be read at all, reports that, ends the
 // file in the ledger and returns nothing.
-[[nodiscard]] std::optional<std::vector<std::byte>> begin_file(ScrubLedger& ledger,
+[[nodiscard]] std::optional<std::vector<std::byte>> begin_file(ByteAccounting& accounting,
                                                                Directory& directory,
                                                                std::string_view name,
                                                                const std::string& path);
 
 // Ends a file of length `bytes` as "unchecked": it could not be read and may be intact.
-void end_unchecked(ScrubLedger& ledger, std::uint64_t bytes, const Error& error,
+void end_unchecked(ByteAccounting& accounting, std::uint64_t bytes, const Error& error,
                    std::string_view meaning);
 
 // Records a file that is not read; only its length counts. Adds a finding if `meaning` is not
 // empty.
-void list_file(ScrubLedger& ledger, Directory& directory, std::string_view name,
+void list_file(ByteAccounting& accounting, Directory& directory, std::string_view name,
                const std::string& path, ByteUse use, std::string_view meaning);
 
 // Records a file that the next start removes. If it contains only zeros, it was prepared for later
 // use. Otherwise it is left from unfinished work, and a finding is added with `what` it is and its
 // `meaning`.
-void list_leftover(ScrubLedger& ledger, Directory& directory, std::string_view name,
+void list_leftover(ByteAccounting& accounting, Directory& directory, std::string_view name,
                    const std::string& path,
                    std::string_view what = "unfinished work, not a part of the log",
                    std::string_view meaning = "the next start removes or replaces it");

@@ -39,8 +39,8 @@ class FrameCheck {
     Bytes file;
   };
   // The ledger must be at the first frame.
-  FrameCheck(ScrubLedger& ledger, const Segment& segment)
-      : ledger_(ledger), segment_(segment), mark_(segment.record.before) {}
+  FrameCheck(ByteAccounting& accounting, const Segment& segment)
+      : accounting_(accounting), segment_(segment), log_position_(segment.record.before) {}
 
   // Checks frames from the ledger's position up to `to`, or up to the end of a frame that crosses
   // `to`. A frame that crosses `limit` is invalid. `meaning` is added to each finding.
@@ -48,7 +48,9 @@ class FrameCheck {
 
   // The position in the log after the frames. In a truncated segment: after the last entry that was
   // kept.
-  [[nodiscard]] const LogMark& mark() const { return kept_ ? *kept_ : mark_; }
+  [[nodiscard]] const LogPosition& position() const {
+    return retained_ ? *retained_ : log_position_;
+  }
   // True if all frames were sound.
   [[nodiscard]] bool whole() const { return whole_; }
   // The entries that were found, without those that a truncation removed.
@@ -64,16 +66,16 @@ class FrameCheck {
   [[nodiscard]] SegmentFrames frames() const {
     return {.file = segment_.file, .segment = segment_.record.id};
   }
-  void damage(std::uint64_t bytes, std::string what);
+  void corruption(std::uint64_t bytes, std::string what);
   // Records the frame's bytes and checks the padding at its end.
   void use_frame(const Frame& frame, std::uint64_t content, ByteUse use);
 
-  ScrubLedger& ledger_;
+  ByteAccounting& accounting_;
   const Segment& segment_;
   std::string meaning_;
-  LogMark mark_;
+  LogPosition log_position_;
   // Set after the first entry that a truncation removed.
-  std::optional<LogMark> kept_;
+  std::optional<LogPosition> retained_;
   SegmentIndex index_;
   bool whole_ = true;
   // The previous frame was damaged, so the next one cannot be compared with the chain.
@@ -81,7 +83,7 @@ class FrameCheck {
 };
 
 // Compares the batch with its entry's header. Returns the problem, or an empty text.
-std::string batch_trouble(const EntryHeader& header, Bytes payload) {
+std::string batch_error(const EntryHeader& header, Bytes payload) {
   const auto batch = parse_batch_header(payload);
   if (!batch) return batch.error().message();
   if (const auto crc = check_batch_crc(payload, *batch); !crc) return crc.error().message();
@@ -102,8 +104,8 @@ std::string entry_name(const EntryHeader& header) {
 
 void FrameCheck::run(std::uint64_t to, std::uint64_t limit, const std::string& meaning) {
   meaning_ = meaning;
-  while (ledger_.position() < to) {
-    const auto found = frames().at(ledger_.position(), limit);
+  while (accounting_.position() < to) {
+    const auto found = frames().at(accounting_.position(), limit);
     if (!found) {
       take_garbage(to);
       continue;
@@ -114,81 +116,83 @@ void FrameCheck::run(std::uint64_t to, std::uint64_t limit, const std::string& m
     } else {
       use_frame(frame, frame.bytes, check_other(*found));
     }
-    mark_ = found->after.value_or(mark_);
+    log_position_ = found->after.value_or(log_position_);
     if (found->after) gap_ = false;
   }
 }
 
 void FrameCheck::take_garbage(std::uint64_t to) {
-  const std::uint64_t begin = ledger_.position();
+  const std::uint64_t begin = accounting_.position();
   const std::uint64_t end = frames().next(begin, to);
-  damage(end - begin, fmt::format("no frame checks here; entry {} should follow",
-                                  mark_.id.index.next().value()));
-  ledger_.use_until(end, ByteUse::kDamaged);
+  corruption(end - begin, fmt::format("no frame checks here; entry {} should follow",
+                                      log_position_.id.index.next().value()));
+  accounting_.use_until(end, ByteUse::kCorrupt);
   whole_ = false;
   gap_ = true;
 }
 
 ByteUse FrameCheck::check_entry(const FoundFrame& found, const EntryHeader& header) {
   const SegmentRecord& record = segment_.record;
-  if (record.sealed && !kept_ && header.index > record.after.id.index) kept_ = mark_;
-  if (!kept_ && header.index > mark_.id.index) {
+  if (record.sealed && !retained_ && header.index > record.after.id.index)
+    retained_ = log_position_;
+  if (!retained_ && header.index > log_position_.id.index) {
     index_.add(header, static_cast<std::uint32_t>(found.position),
                static_cast<std::uint32_t>(found.frame.bytes));
-    ledger_.totals().entries += 1;
-    ledger_.totals().records += header.record_count;
+    accounting_.totals().entries += 1;
+    accounting_.totals().records += header.record_count;
   }
-  std::string trouble = broken_link(found);
-  if (trouble.empty() && !found.intact()) {
-    trouble = entry_name(header) + ": its payload fails its checksum";
+  std::string error = broken_link(found);
+  if (error.empty() && !found.intact()) {
+    error = entry_name(header) + ": its payload fails its checksum";
   }
-  if (trouble.empty() && header.kind == EntryKind::kBatch) {
-    const std::string of_batch = batch_trouble(header, found.payload);
+  if (error.empty() && header.kind == EntryKind::kBatch) {
+    const std::string of_batch = batch_error(header, found.payload);
     if (!of_batch.empty())
-      trouble = entry_name(header) + ": its record batch is damaged: " + of_batch;
+      error = entry_name(header) + ": its record batch is damaged: " + of_batch;
   }
-  if (trouble.empty()) return kept_ ? ByteUse::kCutOff : ByteUse::kEntries;
-  damage(found.frame.bytes, std::move(trouble));
-  return ByteUse::kDamaged;
+  if (error.empty()) return retained_ ? ByteUse::kCutOff : ByteUse::kEntries;
+  corruption(found.frame.bytes, std::move(error));
+  return ByteUse::kCorrupt;
 }
 
 std::string FrameCheck::broken_link(const FoundFrame& found) const {
   if (group_of(found.frame) != segment_.incarnation) {
     return fmt::format("entry {} is one of another group", found.first.value());
   }
-  if (gap_ ? found.first > mark_.id.index : found.follows(mark_)) return "";
+  if (gap_ ? found.first > log_position_.id.index : found.follows(log_position_)) return "";
   return fmt::format("entry {} does not continue the log after entry {}", found.first.value(),
-                     mark_.id.index.value());
+                     log_position_.id.index.value());
 }
 
 ByteUse FrameCheck::check_other(const FoundFrame& found) {
   const bool follows =
-      group_of(found.frame) == segment_.incarnation && (gap_ || found.follows(mark_));
+      group_of(found.frame) == segment_.incarnation && (gap_ || found.follows(log_position_));
   if (!found.after) {
-    if (follows) return kept_ ? ByteUse::kCutOff : ByteUse::kMarkers;
-    damage(found.frame.bytes, fmt::format("a marker that tells of entry {} stands after entry {}",
-                                          found.first.value() - 1, mark_.id.index.value()));
+    if (follows) return retained_ ? ByteUse::kCutOff : ByteUse::kSyncMarkers;
+    corruption(found.frame.bytes,
+               fmt::format("a marker that tells of entry {} stands after entry {}",
+                           found.first.value() - 1, log_position_.id.index.value()));
   } else {
     if (follows && segment_.record.holes) return ByteUse::kSkips;
-    damage(found.frame.bytes,
-           fmt::format("a skip of entries {} to {} stands after entry {}", found.first.value(),
-                       found.after->id.index.value(), mark_.id.index.value()));
+    corruption(found.frame.bytes,
+               fmt::format("a skip of entries {} to {} stands after entry {}", found.first.value(),
+                           found.after->id.index.value(), log_position_.id.index.value()));
   }
-  return ByteUse::kDamaged;
+  return ByteUse::kCorrupt;
 }
 
-void FrameCheck::damage(std::uint64_t bytes, std::string what) {
-  ledger_.damage(ledger_.position(), bytes, std::move(what), meaning_);
+void FrameCheck::corruption(std::uint64_t bytes, std::string what) {
+  accounting_.corruption(accounting_.position(), bytes, std::move(what), meaning_);
 }
 
 void FrameCheck::use_frame(const Frame& frame, std::uint64_t content, ByteUse use) {
-  const std::uint64_t end = ledger_.position() + frame.bytes;
-  ledger_.use_until(ledger_.position() + content, use);
-  if (content_end(segment_.file.first(end), ledger_.position()) == ledger_.position()) {
-    ledger_.use_until(end, use);
+  const std::uint64_t end = accounting_.position() + frame.bytes;
+  accounting_.use_until(accounting_.position() + content, use);
+  if (content_end(segment_.file.first(end), accounting_.position()) == accounting_.position()) {
+    accounting_.use_until(end, use);
   } else {
-    ledger_.zeros_until(end, ByteUse::kPadding, segment_.file,
-                        "no record is touched; the disk changed bytes that nobody reads");
+    accounting_.zeros_until(end, ByteUse::kPadding, segment_.file,
+                            "no record is touched; the disk changed bytes that nobody reads");
   }
 }
 
@@ -196,12 +200,11 @@ constexpr const char* kGroupHalts = "the group is halted at the next start; noth
 constexpr const char* kReadsFail =
     "reads fail at these records and name this place, the first halts the group; the rest is "
     "served";
-constexpr const char* kNobodyReads =
-    "no record is touched; the disk changed bytes that nobody reads";
+constexpr const char* kNeverRead = "no record is touched; the disk changed bytes that nobody reads";
 
 // Checks the header block. `unreadable` is the consequence to report if its checksum is wrong.
-void check_header(ScrubLedger& ledger, const ScrubbedGroup& group, const SegmentRecord& record,
-                  Bytes file, const char* unreadable) {
+void check_header(ByteAccounting& accounting, const VerifiedGroup& group,
+                  const SegmentRecord& record, Bytes file, const char* unreadable) {
   const auto header = decode_segment_header(file.first(kBlockBytes));
   const NodeIncarnation found = header ? header->node : NodeIncarnation();
   const SegmentHeader ours{.group = group.group,
@@ -210,9 +213,9 @@ void check_header(ScrubLedger& ledger, const ScrubbedGroup& group, const Segment
                            .node = group.node.value_or(found)};
   const bool right = header && *header == ours;
   if (!header) {
-    ledger.damage(0, kBlockBytes, "the header block does not check", unreadable);
+    accounting.corruption(0, kBlockBytes, "the header block does not check", unreadable);
   } else if (!right) {
-    ledger.damage(
+    accounting.corruption(
         0, kBlockBytes,
         fmt::format("this is segment {:016x} of group {} of incarnation {:x} of node incarnation "
                     "{:x}: was a file copied here?",
@@ -220,153 +223,157 @@ void check_header(ScrubLedger& ledger, const ScrubbedGroup& group, const Segment
                     header->node.value()),
         kGroupHalts);
   }
-  ledger.use_until(kFramesStart, right ? ByteUse::kHeader : ByteUse::kDamaged);
+  accounting.use_until(kFramesStart, right ? ByteUse::kHeader : ByteUse::kCorrupt);
 }
 
 // Returns false if the file is too short to contain a frame.
-bool check_length(ScrubLedger& ledger, const SegmentRecord& record, Bytes file) {
+bool check_length(ByteAccounting& accounting, const SegmentRecord& record, Bytes file) {
   const std::uint64_t wanted = std::max<std::uint64_t>(record.file_bytes, kFramesStart);
   if (file.size() < wanted) {
-    ledger.damage(file.size(), 0, fmt::format("the file ends here; it was {} bytes long", wanted),
-                  kGroupHalts);
+    accounting.corruption(file.size(), 0,
+                          fmt::format("the file ends here; it was {} bytes long", wanted),
+                          kGroupHalts);
   }
   if (file.size() >= kFramesStart) return true;
-  ledger.use_until(file.size(), ByteUse::kDamaged);
+  accounting.use_until(file.size(), ByteUse::kCorrupt);
   return false;
 }
 
-void check_footer(ScrubLedger& ledger, const ScrubbedGroup& group, const SegmentRecord& record,
-                  Bytes file, const FrameCheck& walk) {
-  const std::uint64_t begin = ledger.position();
+void check_footer(ByteAccounting& accounting, const VerifiedGroup& group,
+                  const SegmentRecord& record, Bytes file, const FrameCheck& walk) {
+  const std::uint64_t begin = accounting.position();
   const std::uint64_t end = std::min<std::uint64_t>(begin + record.footer_bytes, file.size());
   const Bytes footer = file.subspan(begin, end - begin);
   auto index = SegmentIndex::decode(footer, group.incarnation, record.id);
-  std::string trouble;
+  std::string error;
   if (!index) {
-    trouble = "the footer fails its checksum";
+    error = "the footer fails its checksum";
   } else if (walk.whole()) {
     // The footer may be older than a truncation of the segment.
     index->truncate_after(record.after.id.index);
     if (!std::ranges::equal(walk.index().encode(group.incarnation, record.id),
                             index->encode(group.incarnation, record.id))) {
-      trouble = "the footer tells of other entries than the segment holds";
+      error = "the footer tells of other entries than the segment holds";
     }
   }
-  if (!trouble.empty()) ledger.damage(begin, end - begin, trouble, kGroupHalts);
-  ledger.use_until(end, trouble.empty() ? ByteUse::kFooter : ByteUse::kDamaged);
+  if (!error.empty()) accounting.corruption(begin, end - begin, error, kGroupHalts);
+  accounting.use_until(end, error.empty() ? ByteUse::kFooter : ByteUse::kCorrupt);
 }
 
 // Passes the findings in an unpacked segment on. Its map is not that of any file.
-class UnpackedFindings final : public ScrubVisitor {
+class DecompressedFindings final : public VerifyVisitor {
  public:
-  explicit UnpackedFindings(ScrubLedger& ledger) : ledger_(ledger) {}
+  explicit DecompressedFindings(ByteAccounting& accounting) : accounting_(accounting) {}
   void on_file(const std::string& /*path*/, const std::vector<ByteRange>& /*map*/) override {}
   void on_finding(const Finding& finding) override {
-    Finding unpacked = finding;
-    unpacked.what = "once it is unpacked: " + finding.what;
-    ledger_.find(unpacked);
+    Finding decompressed = finding;
+    decompressed.what = "once it is unpacked: " + finding.what;
+    accounting_.find(decompressed);
   }
 
  private:
-  ScrubLedger& ledger_;
+  ByteAccounting& accounting_;
 };
 
 }  // namespace
 
-void scrub_packed_segment(ScrubLedger& ledger, const ScrubbedGroup& group,
-                          const SegmentRecord& record, const PackedFile& file) {
-  std::vector<std::byte> bytes(std::min<std::uint64_t>(file.size().value_or(0), kScrubbedFileMax));
+void verify_compressed_segment(ByteAccounting& accounting, const VerifiedGroup& group,
+                               const SegmentRecord& record, const CompressedFile& file) {
+  std::vector<std::byte> bytes(std::min<std::uint64_t>(file.size().value_or(0), kVerifiedFileMax));
   const auto read = file.read_at(0, bytes);
-  const auto damaged = read ? file.check() : std::unexpected(read.error());
-  if (!damaged) {
-    ledger.damage(0, file.stored_bytes(), "the disk does not read it: " + damaged.error().message(),
-                  "a failing disk: copy the directory away before anything else");
-    ledger.use_until(file.stored_bytes(), ByteUse::kDamaged);
-    return ledger.end_file();
+  const auto corrupt = read ? file.check() : std::unexpected(read.error());
+  if (!corrupt) {
+    accounting.corruption(0, file.stored_bytes(),
+                          "the disk does not read it: " + corrupt.error().message(),
+                          "a failing disk: copy the directory away before anything else");
+    accounting.use_until(file.stored_bytes(), ByteUse::kCorrupt);
+    return accounting.end_file();
   }
-  for (const PackedFile::Range& range : *damaged) {
-    ledger.damage(range.position, range.bytes, "a part of the packed segment fails its checksum",
-                  "records are touched only if other findings in this file say so");
-    ledger.use_until(std::min(range.position, file.stored_bytes()), ByteUse::kPacked);
-    ledger.use_until(std::min(range.position + range.bytes, file.stored_bytes()),
-                     ByteUse::kDamaged);
+  for (const CompressedFile::Range& range : *corrupt) {
+    accounting.corruption(range.position, range.bytes,
+                          "a part of the packed segment fails its checksum",
+                          "records are touched only if other findings in this file say so");
+    accounting.use_until(std::min(range.position, file.stored_bytes()), ByteUse::kCompressed);
+    accounting.use_until(std::min(range.position + range.bytes, file.stored_bytes()),
+                         ByteUse::kCorrupt);
   }
-  ledger.use_until(file.stored_bytes(), ByteUse::kPacked);
-  UnpackedFindings findings(ledger);
-  ScrubLedger unpacked(findings);
-  unpacked.begin(ledger.path());
-  (void)scrub_sealed_segment(unpacked, group, record, bytes);
-  ledger.totals().entries += unpacked.totals().entries;
-  ledger.totals().records += unpacked.totals().records;
-  ledger.end_file();
+  accounting.use_until(file.stored_bytes(), ByteUse::kCompressed);
+  DecompressedFindings findings(accounting);
+  ByteAccounting decompressed(findings);
+  decompressed.begin(accounting.path());
+  (void)verify_sealed_segment(decompressed, group, record, bytes);
+  accounting.totals().entries += decompressed.totals().entries;
+  accounting.totals().records += decompressed.totals().records;
+  accounting.end_file();
 }
 
-LogMark scrub_sealed_segment(ScrubLedger& ledger, const ScrubbedGroup& group,
-                             const SegmentRecord& record, Bytes file) {
-  if (!check_length(ledger, record, file)) return record.after;
-  check_header(ledger, group, record, file, "no record is touched: nothing is read from it");
+LogPosition verify_sealed_segment(ByteAccounting& accounting, const VerifiedGroup& group,
+                                  const SegmentRecord& record, Bytes file) {
+  if (!check_length(accounting, record, file)) return record.after;
+  check_header(accounting, group, record, file, "no record is touched: nothing is read from it");
   const std::uint64_t frames_end =
       std::clamp<std::uint64_t>(record.frames_end, kFramesStart, file.size());
   const FrameCheck::Segment segment{
       .record = record, .incarnation = group.incarnation, .file = file};
-  FrameCheck walk(ledger, segment);
+  FrameCheck walk(accounting, segment);
   walk.run(frames_end, frames_end, kReadsFail);
-  if (walk.whole() && walk.mark() != record.after) {
-    ledger.damage(frames_end, 0,
-                  fmt::format("the entries end with {}, and the manifest says {}",
-                              walk.mark().id.index.value(), record.after.id.index.value()),
-                  kReadsFail);
+  if (walk.whole() && walk.position() != record.after) {
+    accounting.corruption(
+        frames_end, 0,
+        fmt::format("the entries end with {}, and the manifest says {}",
+                    walk.position().id.index.value(), record.after.id.index.value()),
+        kReadsFail);
   }
   const std::uint64_t footer_at =
       std::clamp<std::uint64_t>(record.footer_at, frames_end, file.size());
   // Frames that the truncation removed are still in the file.
-  if (record.cut) walk.run(content_end(file.first(footer_at), frames_end), footer_at, kNobodyReads);
-  ledger.zeros_until(footer_at, ByteUse::kPadding, file, kNobodyReads);
-  check_footer(ledger, group, record, file, walk);
-  ledger.zeros_until(file.size(), ByteUse::kZeroTail, file, kNobodyReads);
+  if (record.cut) walk.run(content_end(file.first(footer_at), frames_end), footer_at, kNeverRead);
+  accounting.zeros_until(footer_at, ByteUse::kPadding, file, kNeverRead);
+  check_footer(accounting, group, record, file, walk);
+  accounting.zeros_until(file.size(), ByteUse::kZeroTail, file, kNeverRead);
   return record.after;
 }
 
-LogMark scrub_active_segment(ScrubLedger& ledger, const ScrubbedGroup& group,
-                             const SegmentRecord& record, Bytes file) {
-  if (!check_length(ledger, record, file)) return record.before;
+LogPosition verify_active_segment(ByteAccounting& accounting, const VerifiedGroup& group,
+                                  const SegmentRecord& record, Bytes file) {
+  if (!check_length(accounting, record, file)) return record.before;
   const TailScan scan = scan_tail(file, record, group.incarnation);
   const bool blank = content_end(file.first(kBlockBytes), 0) == 0;
-  if (blank && scan.damage.empty() && scan.flushed == kFramesStart) {
+  if (blank && scan.corruption.empty() && scan.flushed == kFramesStart) {
     // The log rolled into this segment, and a crash came before the first flush.
     if (content_end(file, 0) != 0) {
-      ledger.find({.kind = FindingKind::kTorn,
-                   .path = ledger.path(),
-                   .byte = 0,
-                   .bytes = kBlockBytes,
-                   .what = "the header block was not written any more",
-                   .meaning = "the next start writes it; no record is touched"});
+      accounting.find({.kind = FindingKind::kTorn,
+                       .path = accounting.path(),
+                       .byte = 0,
+                       .bytes = kBlockBytes,
+                       .what = "the header block was not written any more",
+                       .meaning = "the next start writes it; no record is touched"});
     }
-    ledger.use_until(kFramesStart, ByteUse::kZeroTail);
+    accounting.use_until(kFramesStart, ByteUse::kZeroTail);
   } else {
-    check_header(ledger, group, record, file,
+    check_header(accounting, group, record, file,
                  "the next start writes it anew; no record is touched");
   }
   const FrameCheck::Segment segment{
       .record = record, .incarnation = group.incarnation, .file = file};
-  FrameCheck walk(ledger, segment);
+  FrameCheck walk(accounting, segment);
   walk.run(scan.end, file.size(), kGroupHalts);
   if (scan.torn()) {
-    ledger.find(
+    accounting.find(
         {.kind = FindingKind::kTorn,
-         .path = ledger.path(),
+         .path = accounting.path(),
          .byte = scan.end,
          .bytes = scan.content_end - scan.end,
          .what = fmt::format("a write that was cut short, of entry {} and what came after",
-                             scan.mark.id.index.next().value()),
+                             scan.position.id.index.next().value()),
          .meaning = "never acknowledged, as far as the bytes tell; the next start cuts it"});
-    ledger.use_until(scan.content_end, ByteUse::kTorn);
-  } else if (!scan.damage.empty()) {
+    accounting.use_until(scan.content_end, ByteUse::kTorn);
+  } else if (!scan.corruption.empty()) {
     walk.run(scan.content_end, file.size(),
-             fmt::format("no torn write, for {}: {}", scan.damage, kGroupHalts));
+             fmt::format("no torn write, for {}: {}", scan.corruption, kGroupHalts));
   }
-  ledger.zeros_until(file.size(), ByteUse::kZeroTail, file, kNobodyReads);
-  return walk.mark();
+  accounting.zeros_until(file.size(), ByteUse::kZeroTail, file, kNeverRead);
+  return walk.position();
 }
 
 }  // namespace lignum::storage

@@ -12,7 +12,7 @@
 
 namespace lignum::storage {
 
-struct ScrubbedGroup {
+struct VerifiedGroup {
   GroupId group;
   GroupIncarnation incarnation;
   // False if the node's identity is lost. The incarnation is then taken from the manifest.
@@ -24,14 +24,16 @@ struct ScrubbedGroup {
 // Check a segment that `record` lists. `file` is the content of the whole file, which the ledger
 // has just started; the ledger is then at its end. They return the position in the log after the
 // segment.
-[[nodiscard]] LogMark scrub_sealed_segment(ScrubLedger& ledger, const ScrubbedGroup& group,
-                                           const SegmentRecord& record, Bytes file);
-[[nodiscard]] LogMark scrub_active_segment(ScrubLedger& ledger, const ScrubbedGroup& group,
-                                           const SegmentRecord& record, Bytes file);
+[[nodiscard]] LogPosition verify_sealed_segment(ByteAccounting& accounting,
+                                                const VerifiedGroup& group,
+                                                const SegmentRecord& record, Bytes file);
+[[nodiscard]] LogPosition verify_active_segment(ByteAccounting& accounting,
+                                                const VerifiedGroup& group,
+                                                const SegmentRecord& record, Bytes file);
 
 // Checks a packed segment: its own checksums, and then the segment in it. Ends the file in the
 // ledger.
-void scrub_packed_segment(ScrubLedger& ledger, const ScrubbedGroup& group,
-                          const SegmentRecord& record, const PackedFile& file);
+void verify_compressed_segment(ByteAccounting& accounting, const VerifiedGroup& group,
+                               const SegmentRecord& record, const CompressedFile& file);
 
 }  // namespace lignum::storage

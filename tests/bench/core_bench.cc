@@ -53,14 +53,15 @@ Core core_of(std::uint32_t node, std::uint32_t voters) {
   Options options;
   options.seed = node;
   options.uncommitted_bytes_max = std::size_t{1} << 30;
-  return {options, Boot{.self = member(node),
-                        .group = GroupIncarnation(1),
-                        .hard_state = {},
-                        .base = {},
-                        .last = {},
-                        .terms = {},
-                        .commit = {},
-                        .configs = {{.index = Index(0), .membership = std::move(membership)}}}};
+  return {options,
+          InitialState{.self = member(node),
+                       .group = GroupIncarnation(1),
+                       .hard_state = {},
+                       .base = {},
+                       .last = {},
+                       .terms = {},
+                       .commit = {},
+                       .configs = {{.index = Index(0), .membership = std::move(membership)}}}};
 }
 
 Message message(std::uint32_t from, std::uint32_t to, decltype(Message::body) body) {
@@ -168,11 +169,11 @@ void acknowledge(Host& host, std::vector<Host::Sent>& sent, const Payload& paylo
   host.take_sent(sent);
   for (const Host::Sent& each : sent) {
     host.core().step(message(each.to, 1,
-                             AppendReply{.term = host.core().term(),
-                                         .session = each.session,
-                                         .previous = each.previous,
-                                         .match = each.last,
-                                         .conflict = std::nullopt}));
+                             AppendEntriesReply{.term = host.core().term(),
+                                                .session = each.session,
+                                                .previous = each.previous,
+                                                .match = each.last,
+                                                .conflict = std::nullopt}));
   }
   host.drain(payload);
 }
@@ -316,11 +317,11 @@ void leader_ack(benchmark::State& state) {
   };
   const auto hear = [&](const Host::Sent& each) {
     host.core().step(message(each.to, 1,
-                             AppendReply{.term = host.core().term(),
-                                         .session = each.session,
-                                         .previous = each.previous,
-                                         .match = each.last,
-                                         .conflict = std::nullopt}));
+                             AppendEntriesReply{.term = host.core().term(),
+                                                .session = each.session,
+                                                .previous = each.previous,
+                                                .match = each.last,
+                                                .conflict = std::nullopt}));
     host.drain(payload);
   };
   for (int i = 0; i < 10; ++i) {

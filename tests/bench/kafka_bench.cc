@@ -72,9 +72,9 @@ class Wire {
   Wire& operator=(const Wire&) = delete;
 
  protected:
-  void send(std::span<const Payload> pieces) {
+  void send(std::span<const Payload> buffers) {
     out_.clear();
-    for (const Payload& piece : pieces)
+    for (const Payload& piece : buffers)
       out_.insert(out_.end(), piece.bytes().begin(), piece.bytes().end());
     CHECK(::send(socket_, out_.data(), out_.size(), 0) == static_cast<ssize_t>(out_.size()));
   }
@@ -154,7 +154,7 @@ class KafkaWire : public Wire {
                               .partitions = {{.offset = static_cast<std::int64_t>(offset),
                                               .bytes_max = kFetchBytes}}}}};
     ask({.key = 1, .version = 11}, request);
-    return reply<Fetch>(11).records.pieces.at(0).size();
+    return reply<Fetch>(11).records.buffers.at(0).size();
   }
 
  private:

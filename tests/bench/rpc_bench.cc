@@ -58,9 +58,9 @@ class Echo final : public RequestHandler {
 };
 
 // Receives and sends back what came: no framing, no checksums, no event loop.
-class BareEcho {
+class RawEchoServer {
  public:
-  BareEcho() : listener_(::socket(AF_INET, SOCK_STREAM, 0)) {
+  RawEchoServer() : listener_(::socket(AF_INET, SOCK_STREAM, 0)) {
     sockaddr_in address{};
     address.sin_family = AF_INET;
     address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
@@ -71,12 +71,12 @@ class BareEcho {
     port_ = ntohs(address.sin_port);
     thread_ = std::thread([this] { run(); });
   }
-  ~BareEcho() {
+  ~RawEchoServer() {
     thread_.join();
     ::close(listener_);
   }
-  BareEcho(const BareEcho&) = delete;
-  BareEcho& operator=(const BareEcho&) = delete;
+  RawEchoServer(const RawEchoServer&) = delete;
+  RawEchoServer& operator=(const RawEchoServer&) = delete;
   [[nodiscard]] std::uint16_t port() const { return port_; }
 
  private:
@@ -156,25 +156,25 @@ void pipelined(std::string_view name, RawClient& client, Clock::duration time) {
 
 void run_rpc(std::size_t spin, Clock::duration time) {
   Echo echo;
-  Lanes lanes(LanesOptions{.count = 1, .spin = std::chrono::microseconds(spin)});
+  Reactors reactors(ReactorsOptions{.count = 1, .spin = std::chrono::microseconds(spin)});
   RpcServerOptions options;
   options.port = 0;
-  RpcServer server(options, lanes.contexts(), echo);
+  RpcServer server(options, reactors.contexts(), echo);
   CHECK(server.start().has_value());
   {
     RawClient client(server.port());
-    CHECK(client.shake_hands());
+    CHECK(client.handshake());
     const auto name = fmt::format("rpc, spin {} us", spin);
     ping_pong(name, client, time);
     pipelined(name, client, time);
   }
   server.stop();
   CHECK(server.wait_closed(std::chrono::seconds(5)));
-  lanes.stop();
+  reactors.stop();
 }
 
 void run_bare(Clock::duration time) {
-  BareEcho echo;
+  RawEchoServer echo;
   RawClient client(echo.port());
   ping_pong("bare sockets", client, time);
   pipelined("bare sockets", client, time);

@@ -14,7 +14,7 @@ lignum_test(cli_tests
     output/text_test.cc
   LIBRARIES lignum_cli CLI11::CLI11 LABELS unit)
 
-lignum_test(cli_verb_tests
+lignum_test(cli_command_tests
   SOURCES
     agent/file_set_test.cc
     agent/followed_file_test.cc

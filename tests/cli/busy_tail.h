@@ -99,7 +99,7 @@ class BusyClient final : public Client {
   }
   void flush() override {}
   bool flush_for(std::chrono::milliseconds /*timeout*/) override { return true; }
-  std::optional<Error> append_trouble() override { return std::nullopt; }
+  std::optional<Error> append_error() override { return std::nullopt; }
   void close() override {}
   Result<StreamDescription> create_stream(std::string_view /*name*/,
                                           StreamOptions /*options*/) override {

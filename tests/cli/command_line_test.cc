@@ -24,11 +24,11 @@
 #include "cli/output/terminal.h"
 #include "net/client/client.h"
 #include "net/client/ingest/item_reader.h"
-#include "storage/parse/level_parser.h"
-#include "storage/text/spelling.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
+#include "storage/parse/level_parser.h"
+#include "storage/text/spelling.h"
 
 namespace lignum::cli {
 namespace {
@@ -522,10 +522,10 @@ TEST(CommandLine, WrongWordsNameTheNearestRightOne) {
 
 TEST(NearestWord, CountsEdits) {
   const std::vector<std::string> known = {"append", "read", "tail"};
-  EXPECT_EQ(nearest_word("apend", known), "append");
-  EXPECT_EQ(nearest_word("raed", known), "read");
-  EXPECT_EQ(nearest_word("zzzz", known), std::nullopt);
-  EXPECT_EQ(nearest_word(std::string(1000, 'a'), known), std::nullopt);
+  EXPECT_EQ(closest_match("apend", known), "append");
+  EXPECT_EQ(closest_match("raed", known), "read");
+  EXPECT_EQ(closest_match("zzzz", known), std::nullopt);
+  EXPECT_EQ(closest_match(std::string(1000, 'a'), known), std::nullopt);
 }
 
 // Every verb has help, and help ends with how to use it.

@@ -165,7 +165,7 @@ void FakeClient::flush() {
 
 Result<void> FakeClient::append_view(std::string_view stream, const BorrowedRecord& record,
                                      AppendListener& listener, std::uint64_t tag) {
-  Record owned = net::keep(record, 0);
+  Record owned = net::to_owned_record(record, 0);
   owned.time = record.time;
   return append(stream, std::move(owned), [this, &listener, tag](const Result<AppendAck>& ack) {
     tell({.listener = &listener, .tag = tag, .ack = ack});

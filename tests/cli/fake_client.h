@@ -72,7 +72,7 @@ class FakeClient final : public Client {
     flush();
     return true;
   }
-  std::optional<Error> append_trouble() override { return std::nullopt; }
+  std::optional<Error> append_error() override { return std::nullopt; }
   void close() override {}
   Result<std::unique_ptr<Tail>> tail(TailOptions options) override;
   Result<StreamDescription> create_stream(std::string_view name, StreamOptions options) override;

@@ -92,7 +92,7 @@ void expect_followed(const Block& block, const Membership& membership) {
 
 Result<Membership> change(const Membership& current, const Block& block) {
   if (block.command == "leave-joint") return leave_joint(current);
-  if (block.command == "simple") return change_simply(current, changes_of(block));
+  if (block.command == "simple") return apply_simple_change(current, changes_of(block));
   EXPECT_EQ(block.command, "enter-joint");
   const bool automatic = block.value("autoleave") == "true";
   return enter_joint(current, changes_of(block),

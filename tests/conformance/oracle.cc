@@ -19,15 +19,15 @@ std::optional<std::filesystem::path> oracle_directory() {
   return directory;
 }
 
-Result<std::vector<OracleFile>> read_oracle_files(const std::filesystem::path& folder) {
+Result<std::vector<OracleFile>> read_oracle_files(const std::filesystem::path& directory) {
   std::vector<OracleFile> files;
   std::error_code failed;
-  for (const auto& item : std::filesystem::directory_iterator(folder, failed)) {
+  for (const auto& item : std::filesystem::directory_iterator(directory, failed)) {
     if (item.path().extension() != ".txt") continue;
     TRY_ASSIGN(blocks, read_blocks(item.path()));
     files.push_back({.name = item.path().filename().string(), .blocks = std::move(blocks)});
   }
-  if (files.empty()) return fail(Errc::kIo, "no script in " + folder.string());
+  if (files.empty()) return fail(Errc::kIo, "no script in " + directory.string());
   std::ranges::sort(files, {}, &OracleFile::name);
   return files;
 }

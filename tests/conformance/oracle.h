@@ -27,6 +27,6 @@ struct OracleFile {
 
 // Every script of a folder of it, by name. kIo where there is none, kInvalidArgument as
 // parse_blocks.
-Result<std::vector<OracleFile>> read_oracle_files(const std::filesystem::path& folder);
+Result<std::vector<OracleFile>> read_oracle_files(const std::filesystem::path& directory);
 
 }  // namespace lignum::conformance

@@ -55,7 +55,7 @@ std::vector<ReplicaId> voters_of(const Block& block, std::string_view key) {
 
 // What the replicas of both sets answered, in the order in which they are first named; `_` is
 // nothing.
-std::map<ReplicaId, std::string> answers_of(const Membership& sets,
+std::map<ReplicaId, std::string> replies_of(const Membership& sets,
                                             const std::vector<std::string>& values) {
   std::map<ReplicaId, std::string> answers;
   std::size_t next = 0;
@@ -81,14 +81,14 @@ Membership swapped(const Membership& sets) {
 }
 
 void run_committed(const Block& block, const Membership& sets) {
-  const auto answers = answers_of(sets, values_of(block, "idx"));
+  const auto answers = replies_of(sets, values_of(block, "idx"));
   const auto match = [&](const ReplicaId& replica) -> std::optional<Index> {
     const auto found = answers.find(replica);
     if (found == answers.end()) return std::nullopt;
     return Index(number_of(found->second).value());
   };
   const std::string_view verdict = verdict_of(block);
-  const Index wanted = verdict == "∞" ? raft::kEverything : Index(number_of(verdict).value());
+  const Index wanted = verdict == "∞" ? raft::kMaxIndex : Index(number_of(verdict).value());
   EXPECT_EQ(raft::committed_index(sets, match), wanted);
   EXPECT_EQ(raft::committed_index(swapped(sets), match), wanted);
   if (!sets.joint()) EXPECT_EQ(raft::committed_index(sets.voters, match), wanted);
@@ -107,7 +107,7 @@ std::string_view name_of(VoteResult result) {
 }
 
 void run_vote(const Block& block, const Membership& sets) {
-  const auto answers = answers_of(sets, values_of(block, "votes"));
+  const auto answers = replies_of(sets, values_of(block, "votes"));
   const auto vote = [&](const ReplicaId& replica) -> std::optional<bool> {
     const auto found = answers.find(replica);
     return found == answers.end() ? std::nullopt : std::optional(found->second == "y");

@@ -29,8 +29,8 @@ namespace lignum::conformance {
 namespace {
 
 using world::Node;
+using world::RaftCluster;
 using world::RaftHost;
-using world::RaftWorld;
 
 constexpr std::uint64_t kSeedsMax = 1'000;
 constexpr std::uint64_t kTimeoutMax = 16;
@@ -58,7 +58,7 @@ std::vector<std::uint64_t> ids_of(const std::vector<ReplicaId>& replicas) {
   return ids;
 }
 
-char letter_of(raft::Role role) {
+char in_flight_of(raft::Role role) {
   switch (role) {
     case raft::Role::kFollower:
       return 'F';
@@ -72,7 +72,7 @@ char letter_of(raft::Role role) {
   CHECK(false);
 }
 
-std::string describe(char letter) { return {letter}; }
+std::string describe(char in_flight) { return {in_flight}; }
 std::string describe(std::uint64_t value) { return std::to_string(value); }
 
 template <class T>
@@ -113,7 +113,7 @@ std::vector<GoldenEntry> without_configurations(std::vector<GoldenEntry> entries
   return entries;
 }
 
-std::string compare_count(const RaftWorld& world, const GoldenDirective& golden) {
+std::string compare_count(const RaftCluster& world, const GoldenDirective& golden) {
   const std::size_t ours = world.nodes().size();
   return ours == golden.nodes.size() ? "" : "\n  " + std::to_string(ours) + " nodes";
 }
@@ -171,7 +171,7 @@ Node node_of(const Block& block) {
 }
 
 // Ticks until `node` campaigns, which nobody disturbs.
-std::uint64_t ticks_to_campaign(RaftWorld& world, Node node) {
+std::uint64_t ticks_to_campaign(RaftCluster& world, Node node) {
   while (world.process_ready(node)) {
   }
   for (std::uint64_t ticks = 1; ticks < kTimeoutMax; ++ticks) {
@@ -206,13 +206,13 @@ std::vector<GoldenEntry> entries_of(const RaftHost& host) {
   return entries;
 }
 
-std::string compare_state(RaftWorld& world, const GoldenDirective& golden) {
+std::string compare_state(RaftCluster& world, const GoldenDirective& golden) {
   std::string text = compare_count(world, golden);
   for (const GoldenNode& node : golden.nodes) {
     const RaftHost& host = world.host(static_cast<Node>(node.id));
     const raft::Core& core = host.core();
     Differences differences(node.id);
-    differences.add("role", letter_of(core.role()), node.role);
+    differences.add("role", in_flight_of(core.role()), node.role);
     differences.add("term", core.term().value() - kTermShift, node.term);
     differences.add("vote", id_of(core.vote()), node.vote);
     differences.add("log", entries_of(host), without_configurations(node.log));
@@ -221,13 +221,13 @@ std::string compare_state(RaftWorld& world, const GoldenDirective& golden) {
   return text;
 }
 
-std::string compare_settled(RaftWorld& world, const GoldenDirective& golden, LogStart start) {
+std::string compare_settled(RaftCluster& world, const GoldenDirective& golden, LogStart start) {
   std::string text = compare_count(world, golden);
   for (const GoldenNode& node : golden.nodes) {
     const RaftHost& host = world.host(static_cast<Node>(node.id));
     const raft::Core& core = host.core();
     Differences differences(node.id);
-    differences.add("role", letter_of(core.role()), node.role);
+    differences.add("role", in_flight_of(core.role()), node.role);
     differences.add("term", core.term().value() - kTermShift, node.term);
     differences.add("leader", id_of(core.leader()), node.lead);
     differences.add("commit", core.commit().value(), node.commit);
@@ -250,7 +250,7 @@ std::string compare_settled(RaftWorld& world, const GoldenDirective& golden, Log
   return text;
 }
 
-std::string compare_raft_log(RaftWorld& world, const Block& block) {
+std::string compare_raft_log(RaftCluster& world, const Block& block) {
   const RaftHost& host = world.host(node_of(block));
   std::vector<std::string> lines;
   for (const GoldenEntry& entry : durable_entries_of(host)) {
@@ -264,7 +264,7 @@ std::string compare_raft_log(RaftWorld& world, const Block& block) {
   return compare_lines(lines, block.expected);
 }
 
-std::string compare_raft_state(RaftWorld& world, const Block& block) {
+std::string compare_raft_state(RaftCluster& world, const Block& block) {
   std::vector<std::string> lines;
   for (const Node node : world.nodes()) {
     const raft::Core& core = world.host(node).core();
@@ -276,7 +276,7 @@ std::string compare_raft_state(RaftWorld& world, const Block& block) {
   return compare_lines(lines, block.expected);
 }
 
-std::string compare_status(RaftWorld& world, const Block& block, StatusDetail detail) {
+std::string compare_status(RaftCluster& world, const Block& block, StatusDetail detail) {
   const RaftHost& host = world.host(node_of(block));
   const auto line = [&](std::uint64_t node, std::string_view state, Index match, Index next) {
     return std::to_string(node) + ": " + std::string(state) +
@@ -303,9 +303,9 @@ std::string compare_status(RaftWorld& world, const Block& block, StatusDetail de
   return compare_lines(ours, golden);
 }
 
-world::ScriptSettings oracle_settings(world::Taking taking) {
+world::ScriptSettings oracle_settings(world::OutputPolicy taking) {
   return {.world = {.snapshot_reports = world::SnapshotReports::kNever,
-                    .term_namers = world::TermNamers::kLeaveAtOnce},
+                    .term_namers = world::TermMessagePolicy::kLeaveAtOnce},
           .pre_vote = false,
           .check_quorum = false,
           .election_ticks = 3,
@@ -316,7 +316,7 @@ world::ScriptSettings oracle_settings(world::Taking taking) {
           .seeds = {}};
 }
 
-std::map<Node, std::uint64_t> seeds_for(std::span<const Block> blocks, world::Taking taking) {
+std::map<Node, std::uint64_t> seeds_for(std::span<const Block> blocks, world::OutputPolicy taking) {
   std::map<Node, std::uint64_t> seeds;
   for (std::size_t i = 0; i < blocks.size(); ++i) {
     if (blocks[i].command != "set-randomized-election-timeout") {
@@ -331,7 +331,7 @@ std::map<Node, std::uint64_t> seeds_for(std::span<const Block> blocks, world::Ta
       world::ScriptSettings settings = oracle_settings(taking);
       settings.seeds = seeds;
       settings.seeds[node] = seed;
-      world::WorldScript script(settings);
+      world::RaftScript script(settings);
       for (const Block& block : blocks.subspan(0, i)) {
         script.run(block);
       }

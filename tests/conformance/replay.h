@@ -25,22 +25,24 @@ std::vector<GoldenEntry> durable_entries_of(const world::RaftHost& host);
 std::string describe(const GoldenEntry& entry);
 
 // Role, term, vote and log of every node right after a directive; empty where they agree.
-std::string compare_state(world::RaftWorld& world, const GoldenDirective& golden);
+std::string compare_state(world::RaftCluster& world, const GoldenDirective& golden);
 // Role, term, leader, commit, log and configuration of every node at rest. kAnywhere: the log may
 // begin elsewhere, since what one core sends as entries the other may send within a snapshot.
 enum class LogStart : std::uint8_t { kSame, kAnywhere };
-std::string compare_settled(world::RaftWorld& world, const GoldenDirective& golden, LogStart start);
+std::string compare_settled(world::RaftCluster& world, const GoldenDirective& golden,
+                            LogStart start);
 // The answers that scripts print.
-std::string compare_raft_log(world::RaftWorld& world, const Block& block);
-std::string compare_raft_state(world::RaftWorld& world, const Block& block);
+std::string compare_raft_log(world::RaftCluster& world, const Block& block);
+std::string compare_raft_state(world::RaftCluster& world, const Block& block);
 // `flow`: also next, and what is paused.
 enum class StatusDetail : std::uint8_t { kState, kFlow };
-std::string compare_status(world::RaftWorld& world, const Block& block, StatusDetail detail);
+std::string compare_status(world::RaftCluster& world, const Block& block, StatusDetail detail);
 
 // How scripts of the oracle are read: options, terms and refusals as there.
-world::ScriptSettings oracle_settings(world::Taking taking);
+world::ScriptSettings oracle_settings(world::OutputPolicy taking);
 
 // Seeds that give a node the election timeout which the script sets, found by trying.
-std::map<world::Node, std::uint64_t> seeds_for(std::span<const Block> blocks, world::Taking taking);
+std::map<world::Node, std::uint64_t> seeds_for(std::span<const Block> blocks,
+                                               world::OutputPolicy taking);
 
 }  // namespace lignum::conformance

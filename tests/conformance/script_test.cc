@@ -91,7 +91,7 @@ class OracleScripts : public ::testing::Test {
 };
 
 // Runs a script to its end, or up to `end`; calls `after` behind each directive.
-void replay(const Script& script, std::size_t end, world::WorldScript& world,
+void replay(const Script& script, std::size_t end, world::RaftScript& world,
             const std::function<void(std::size_t)>& after) {
   for (std::size_t number = 0; number < end; ++number) {
     EXPECT_EQ(script.blocks[number].command, script.golden[number].command);
@@ -105,16 +105,16 @@ void replay(const Script& script, std::size_t end, world::WorldScript& world,
   }
 }
 
-world::WorldScript world_for(const Script& script, world::Taking taking) {
+world::RaftScript world_for(const Script& script, world::OutputPolicy taking) {
   world::ScriptSettings settings = oracle_settings(taking);
   settings.seeds = seeds_for(script.blocks, taking);
-  return world::WorldScript(settings);
+  return world::RaftScript(settings);
 }
 
 TEST_F(OracleScripts, StateAfterEachDirective) {
   Score score("2c state per directive");
   for (const Script& script : scripts("golden_per_directive.jsonl")) {
-    world::WorldScript world = world_for(script, world::Taking::kEager);
+    world::RaftScript world = world_for(script, world::OutputPolicy::kEager);
     replay(script, script.blocks.size(), world, [&](std::size_t number) {
       count(score, script, number, compare_state(world.world(), script.golden[number]));
     });
@@ -123,19 +123,19 @@ TEST_F(OracleScripts, StateAfterEachDirective) {
   score.judge();
 }
 
-void settled(std::span<const Script> scripts, world::Taking taking, Score& score) {
+void settled(std::span<const Script> scripts, world::OutputPolicy taking, Score& score) {
   for (const Script& script : scripts) {
     world::ScriptSettings settings = oracle_settings(taking);
     settings.seeds = seeds_for(script.blocks, taking);
     for (std::size_t number = 0; number < script.blocks.size(); ++number) {
-      world::WorldScript world(settings);
+      world::RaftScript world(settings);
       replay(script, number + 1, world, {});
       world.world().settle();
       world.world().check();
-      count(
-          score, script, number,
-          compare_settled(world.world(), script.golden[number],
-                          taking == world::Taking::kEager ? LogStart::kSame : LogStart::kAnywhere));
+      count(score, script, number,
+            compare_settled(
+                world.world(), script.golden[number],
+                taking == world::OutputPolicy::kEager ? LogStart::kSame : LogStart::kAnywhere));
     }
   }
   EXPECT_EQ(score.cases(), kDirectives);
@@ -144,13 +144,13 @@ void settled(std::span<const Script> scripts, world::Taking taking, Score& score
 
 TEST_F(OracleScripts, StateSettled) {
   Score score("2d settled");
-  settled(scripts("golden_settled.jsonl"), world::Taking::kEager, score);
+  settled(scripts("golden_settled.jsonl"), world::OutputPolicy::kEager, score);
 }
 
 // The host takes output only when it rests: writes and fetches gather.
 TEST_F(OracleScripts, StateSettledWithOutputTakenLate) {
   Score score("2d settled, output taken late");
-  settled(scripts("golden_settled.jsonl"), world::Taking::kLazy, score);
+  settled(scripts("golden_settled.jsonl"), world::OutputPolicy::kLazy, score);
 }
 
 TEST_F(OracleScripts, AnswersToQueries) {
@@ -158,7 +158,7 @@ TEST_F(OracleScripts, AnswersToQueries) {
   Score raft_state("3 raft-state");
   Score status("3 status");
   for (const Script& script : scripts("golden_per_directive.jsonl")) {
-    world::WorldScript world = world_for(script, world::Taking::kEager);
+    world::RaftScript world = world_for(script, world::OutputPolicy::kEager);
     const bool flow =
         script.file == "replicate_pause.txt" || script.file == "slow_follower_after_compaction.txt";
     replay(script, script.blocks.size(), world, [&](std::size_t number) {

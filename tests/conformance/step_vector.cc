@@ -29,7 +29,7 @@ namespace lignum::conformance {
 
 namespace {
 
-using world::Letter;
+using world::InFlightMessage;
 using world::RaftHost;
 using world::ReplicaLog;
 
@@ -160,8 +160,8 @@ void Subject::run() {
   host_->pump();
   while (host_->has_ready()) {
     world::Ready ready = host_->take_ready();
-    for (const Letter& letter : ready.letters) {
-      sent_.push_back(*letter.message());
+    for (const InFlightMessage& in_flight : ready.in_flight_messages) {
+      sent_.push_back(*in_flight.message());
     }
     for (const raft::PersistOp& op : ready.writes) {
       host_->flush(op);
@@ -275,11 +275,11 @@ std::string Subject::load_leader() {
   for (const raft::Message& message : std::vector(sent_)) {
     const auto* append = std::get_if<raft::AppendEntries>(&message.body);
     if (append != nullptr && state_.commit >= append->previous.index.value()) {
-      deliver(message.to.node.value(), raft::AppendReply{.term = Term(state_.term),
-                                                         .session = append->session,
-                                                         .previous = append->previous.index,
-                                                         .match = Index(state_.commit),
-                                                         .conflict = std::nullopt});
+      deliver(message.to.node.value(), raft::AppendEntriesReply{.term = Term(state_.term),
+                                                                .session = append->session,
+                                                                .previous = append->previous.index,
+                                                                .match = Index(state_.commit),
+                                                                .conflict = std::nullopt});
     }
   }
   if (host_->core().commit().value() != state_.commit) {
@@ -322,7 +322,7 @@ std::string answer_of(const std::vector<raft::Message>& sent, Term term) {
   for (const raft::Message& message : sent) {
     if (const auto* vote = std::get_if<raft::RequestVoteReply>(&message.body)) {
       answer += vote->granted ? "granted" : "";
-    } else if (const auto* ack = std::get_if<raft::AppendReply>(&message.body)) {
+    } else if (const auto* ack = std::get_if<raft::AppendEntriesReply>(&message.body)) {
       // Of a newer term than the request's: it only tells an old leader so.
       answer +=
           ack->conflict || ack->term != term ? "" : "acked " + std::to_string(ack->match.value());

@@ -35,7 +35,7 @@ if(TARGET logd AND TARGET logctl)
   lignum_test(cli_test
     SOURCES cli_test.cc LIBRARIES lignum_cluster_support fmt::fmt LABELS e2e)
   target_compile_definitions(cli_test PRIVATE LIGNUM_BIN_DIR="${CMAKE_RUNTIME_OUTPUT_DIRECTORY}")
-  add_dependencies(cli_test cli_verb_tests)
+  add_dependencies(cli_test cli_command_tests)
   lignum_test(login_test
     SOURCES login_test.cc LIBRARIES lignum_cluster_support LABELS e2e)
   lignum_test(logger_test

@@ -103,7 +103,7 @@ class Addresses : public testing::Test {
 };
 
 // Somebody who accepts connections and never says a word.
-Handle silent_stranger(std::uint16_t port) {
+Handle silent_client(std::uint16_t port) {
   Handle listener(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
   const int yes = 1;
   CHECK(::setsockopt(listener.get(), SOL_SOCKET, SO_REUSEADDR, &yes, sizeof(yes)) == 0);
@@ -118,7 +118,7 @@ Handle silent_stranger(std::uint16_t port) {
 
 TEST_F(Addresses, OneAddressIsEnoughToFindAll) {
   std::vector<Handle> strangers;
-  for (const std::uint16_t port : stop_all()) strangers.push_back(silent_stranger(port));
+  for (const std::uint16_t port : stop_all()) strangers.push_back(silent_client(port));
   // Nobody is told more than where node 1 is.
   start(0, 0, {});
   start(1, 0, {join(0)});

@@ -66,7 +66,7 @@ std::string value_of(RecordName name) {
   return value;
 }
 
-std::optional<RecordName> Ledger::begin(std::uint32_t writer, std::uint64_t pending_max) {
+std::optional<RecordName> AppendHistory::begin(std::uint32_t writer, std::uint64_t pending_max) {
   const MutexLock lock(mutex_);
   while (!closed_ && pending_.at(writer) >= pending_max) {
     changed_.wait(mutex_);
@@ -79,13 +79,13 @@ std::optional<RecordName> Ledger::begin(std::uint32_t writer, std::uint64_t pend
   return RecordName{.writer = writer, .sequence = entries_.at(writer).size() - 1};
 }
 
-void Ledger::close() {
+void AppendHistory::close() {
   const MutexLock lock(mutex_);
   closed_ = true;
   changed_.notify_all();
 }
 
-void Ledger::end(RecordName name, const Result<AppendAck>& outcome) {
+void AppendHistory::end(RecordName name, const Result<AppendAck>& outcome) {
   const MutexLock lock(mutex_);
   Entry& entry = entries_.at(name.writer).at(name.sequence);
   if (outcome) {
@@ -102,7 +102,7 @@ void Ledger::end(RecordName name, const Result<AppendAck>& outcome) {
   changed_.notify_all();
 }
 
-bool Ledger::wait_for_acks(std::uint64_t more, std::chrono::milliseconds patience) {
+bool AppendHistory::wait_for_acks(std::uint64_t more, std::chrono::milliseconds patience) {
   const auto deadline = std::chrono::steady_clock::now() + patience;
   const MutexLock lock(mutex_);
   const std::uint64_t goal = acked_ + more;
@@ -114,7 +114,8 @@ bool Ledger::wait_for_acks(std::uint64_t more, std::chrono::milliseconds patienc
   return true;
 }
 
-bool Ledger::wait_for_acks_on_all_shards(std::uint64_t more, std::chrono::milliseconds patience) {
+bool AppendHistory::wait_for_acks_on_all_shards(std::uint64_t more,
+                                                std::chrono::milliseconds patience) {
   const auto deadline = std::chrono::steady_clock::now() + patience;
   const MutexLock lock(mutex_);
   const std::map<ShardNumber, std::uint64_t> before = acked_by_shard_;
@@ -129,12 +130,12 @@ bool Ledger::wait_for_acks_on_all_shards(std::uint64_t more, std::chrono::millis
   return true;
 }
 
-Ledger::Entry Ledger::entry(RecordName name) const {
+AppendHistory::Entry AppendHistory::entry(RecordName name) const {
   const MutexLock lock(mutex_);
   return entries_.at(name.writer).at(name.sequence);
 }
 
-Ledger::Totals Ledger::totals() const {
+AppendHistory::Totals AppendHistory::totals() const {
   const MutexLock lock(mutex_);
   Totals totals;
   for (const auto& writer : entries_) {
@@ -148,12 +149,12 @@ Ledger::Totals Ledger::totals() const {
   return totals;
 }
 
-std::vector<std::string> Ledger::errors() const {
+std::vector<std::string> AppendHistory::errors() const {
   const MutexLock lock(mutex_);
   return errors_;
 }
 
-std::vector<RecordName> Ledger::names(State state) const {
+std::vector<RecordName> AppendHistory::names(State state) const {
   const MutexLock lock(mutex_);
   std::vector<RecordName> names;
   for (std::uint32_t writer = 0; writer < entries_.size(); ++writer) {
@@ -204,10 +205,10 @@ void Audit::observe(const ReadRecord& record) {
   }
   last->second = name->sequence;
 
-  const Ledger::Entry entry = ledger_.entry(*name);
-  if (entry.state == Ledger::State::kFailed) {
+  const AppendHistory::Entry entry = append_history_.entry(*name);
+  if (entry.state == AppendHistory::State::kFailed) {
     complain(counts_.wrong, place + " was reported as failed");
-  } else if (entry.state == Ledger::State::kAcked &&
+  } else if (entry.state == AppendHistory::State::kAcked &&
              (entry.shard != record.shard || entry.offset != record.offset)) {
     complain(counts_.wrong, fmt::format("{} was acked at shard {} offset {}", place,
                                         entry.shard.value(), entry.offset.value()));
@@ -215,10 +216,10 @@ void Audit::observe(const ReadRecord& record) {
 }
 
 void Audit::finish() {
-  for (const RecordName name : ledger_.names(Ledger::State::kAcked)) {
+  for (const RecordName name : append_history_.names(AppendHistory::State::kAcked)) {
     const std::vector<bool>& seen = seen_[name.writer];
     if (name.sequence >= seen.size() || !seen[name.sequence]) {
-      const Ledger::Entry entry = ledger_.entry(name);
+      const AppendHistory::Entry entry = append_history_.entry(name);
       complain(counts_.lost,
                fmt::format("{} was acked at shard {} offset {} and is gone", describe(name),
                            entry.shard.value(), entry.offset.value()));

@@ -33,7 +33,7 @@ struct RecordName {
 [[nodiscard]] std::string value_of(RecordName name);
 
 // Thread-safe: writers' callbacks and the test's thread share it.
-class Ledger {
+class AppendHistory {
  public:
   // The outcome of one append.
   enum class State : std::uint8_t { kPending, kAcked, kFailed, kUnknown };
@@ -46,7 +46,7 @@ class Ledger {
     std::uint64_t pending = 0, acked = 0, failed = 0, unknown = 0;
   };
 
-  explicit Ledger(std::uint32_t writers) : entries_(writers), pending_(writers) {}
+  explicit AppendHistory(std::uint32_t writers) : entries_(writers), pending_(writers) {}
 
   // Notes the start of the writer's next append, once fewer than `pending_max` of its appends have
   // no outcome. None once the ledger is closed.
@@ -87,7 +87,7 @@ class Audit {
     friend bool operator==(const Counts&, const Counts&) = default;
   };
 
-  explicit Audit(const Ledger& ledger) : ledger_(ledger) {}
+  explicit Audit(const AppendHistory& append_history) : append_history_(append_history) {}
 
   // The next record of the stream.
   void observe(const ReadRecord& record);
@@ -101,7 +101,7 @@ class Audit {
  private:
   void complain(std::uint64_t& count, const std::string& what);
 
-  const Ledger& ledger_;
+  const AppendHistory& append_history_;
   Counts counts_;
   std::string complaints_;
   // By shard: where its records go on.

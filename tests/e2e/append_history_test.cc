@@ -17,15 +17,15 @@ namespace {
 
 class AuditTest : public testing::Test {
  protected:
-  RecordName append() { return ledger_.begin(0, 100).value(); }
+  RecordName append() { return append_history_.begin(0, 100).value(); }
   RecordName acked(std::uint64_t offset) {
     const RecordName name = append();
-    ledger_.end(name, AppendAck{.shard = ShardNumber(0), .offset = Offset(offset)});
+    append_history_.end(name, AppendAck{.shard = ShardNumber(0), .offset = Offset(offset)});
     return name;
   }
   RecordName ended_with(Errc code) {
     const RecordName name = append();
-    ledger_.end(name, fail(code, "because"));
+    append_history_.end(name, fail(code, "because"));
     return name;
   }
   void read(RecordName name, std::uint64_t offset) { read_value(value_of(name), offset); }
@@ -38,8 +38,8 @@ class AuditTest : public testing::Test {
     return audit_.counts();
   }
 
-  Ledger ledger_{1};
-  Audit audit_{ledger_};
+  AppendHistory append_history_{1};
+  Audit audit_{append_history_};
 };
 
 TEST_F(AuditTest, AcceptsWhatWasPromised) {

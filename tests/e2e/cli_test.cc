@@ -465,10 +465,10 @@ TEST_F(Cli, DamagedCursorsHaveOneExitCode) {
   for (const std::string_view text :
        {"", "v2:1:0=1", "v1:1:0=1\n", "v2:1:0\n", "\x01\x02\n", "x\ny\n"}) {
     write_file(cursor, text);
-    const auto damaged = logctl({"read", "app", "--cursor-file", cursor.string()});
-    EXPECT_EQ(damaged.exit_code, kLocalTrouble) << text;
-    EXPECT_THAT(damaged.err, HasSubstr("cursor file '" + cursor.string() + "' is damaged: "));
-    EXPECT_THAT(damaged.out, IsEmpty());
+    const auto corrupt = logctl({"read", "app", "--cursor-file", cursor.string()});
+    EXPECT_EQ(corrupt.exit_code, kLocalTrouble) << text;
+    EXPECT_THAT(corrupt.err, HasSubstr("cursor file '" + cursor.string() + "' is damaged: "));
+    EXPECT_THAT(corrupt.out, IsEmpty());
     EXPECT_EQ(read_file(cursor), text) << "evidence stays";
   }
   const auto nowhere = logctl({"tail", "-f", "app", "--cursor-file", "/nowhere/cursor"});
@@ -561,10 +561,11 @@ TEST_F(Cli, CompletionAndVersionNeedNoServer) {
 TEST(Tests, HaveAStandardInputOfTheirOwn) {
   const RunResult terminal = run({.command = {"/usr/bin/script", "-qec", "true", "/dev/null"}});
   if (terminal.exit_code != 0) GTEST_SKIP() << "no terminal can be made here: " << terminal.out;
-  const auto result = run(
-      {.command = {"/usr/bin/script", "-qec",
-                   "'" LIGNUM_BIN_DIR "/cli_verb_tests' --gtest_filter=*NothingIsDestroyedUnasked",
-                   "/dev/null"}});
+  const auto result =
+      run({.command = {"/usr/bin/script", "-qec",
+                       "'" LIGNUM_BIN_DIR
+                       "/cli_command_tests' --gtest_filter=*NothingIsDestroyedUnasked",
+                       "/dev/null"}});
   EXPECT_EQ(result.exit_code, 0) << result.out;
 }
 

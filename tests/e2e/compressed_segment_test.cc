@@ -31,7 +31,7 @@ bool eventually(Node& node, const std::function<bool()>& condition) {
   return true;
 }
 
-bool has_packed_all(const Node& node) {
+bool has_compressed_all(const Node& node) {
   const std::string stat = node.logctl({"stat"}).out;
   return stat.contains("packing saves") && !stat.contains("for a free core");
 }
@@ -57,7 +57,7 @@ void fill(const Node& node) {
   }
 }
 
-void expect_answers(const Node& node) {
+void expect_replies(const Node& node) {
   EXPECT_THAT(node.logctl({"read", "app", "trace:t12345", "-o", "logfmt"}).out,
               testing::MatchesRegex("[^\n]* trace=t12345 host=web1 ms=5\n"));
   EXPECT_THAT(node.logctl({"count", "app", "--by", "host", "--of", "ms", "-o", "json"}).out,
@@ -65,27 +65,27 @@ void expect_answers(const Node& node) {
   EXPECT_EQ(node.logctl({"count", "app", "-g", "serv"}).out, "80000\n");
 }
 
-TEST(PackingNode, AnswersTheSameAndKeepsOlderBuildsOutOnceItHasPacked) {
+TEST(CompressingNode, AnswersTheSameAndKeepsOlderBuildsOutOnceItHasPacked) {
   Node node({.flags = {"--pack=false", "--finders=false"}});
   ASSERT_TRUE(node.start()) << node.errors();
   fill(node);
-  expect_answers(node);
+  expect_replies(node);
   EXPECT_THAT(node.logctl({"streams", "ls"}).out,
               testing::ContainsRegex("app +1 +80,000 +[0-9.]+ MiB"));
   ASSERT_TRUE(node.terminate());
   node.set_flags({});
   ASSERT_TRUE(node.start()) << node.errors();
-  ASSERT_TRUE(eventually(node, [&] { return has_packed_all(node); })) << node.errors();
-  EXPECT_GE(format_of(node), storage::kDataFormatVersionPacked);
-  expect_answers(node);
+  ASSERT_TRUE(eventually(node, [&] { return has_compressed_all(node); })) << node.errors();
+  EXPECT_GE(format_of(node), storage::kDataFormatVersionCompressed);
+  expect_replies(node);
   node.kill();
   EXPECT_EQ(node.logctl({"verify", node.data().string()}).exit_code, 0);
   ASSERT_TRUE(node.start()) << node.errors();
-  EXPECT_TRUE(has_packed_all(node));
-  expect_answers(node);
+  EXPECT_TRUE(has_compressed_all(node));
+  expect_replies(node);
 }
 
-TEST(PackingNode, ADamagedPackedSegmentIsRepairedFromNodesThatDoNotPack) {
+TEST(CompressingNode, ADamagedPackedSegmentIsRepairedFromNodesThatDoNotPack) {
   Node packer({.flags = {"--groups", "1"}});
   ASSERT_TRUE(packer.start()) << packer.errors();
   const Node::Options others{.flags = {"--join", packer.endpoint(), "--pack=false"}};
@@ -94,7 +94,7 @@ TEST(PackingNode, ADamagedPackedSegmentIsRepairedFromNodesThatDoNotPack) {
   ASSERT_TRUE(second.start() && third.start());
   const auto is_well = [&] {
     return packer.logctl({"cluster", "status", "-o", "json"}).out.contains("\"can_lose\":1,") &&
-           packer.logctl({"verify", "--cluster"}).exit_code == 0 && has_packed_all(packer);
+           packer.logctl({"verify", "--cluster"}).exit_code == 0 && has_compressed_all(packer);
   };
   fill(packer);
   ASSERT_TRUE(eventually(packer, is_well)) << packer.errors();
@@ -109,7 +109,7 @@ TEST(PackingNode, ADamagedPackedSegmentIsRepairedFromNodesThatDoNotPack) {
   ASSERT_TRUE(packer.start()) << packer.errors();
   ASSERT_TRUE(eventually(packer, [&] { return !fs::exists(segment) && is_well(); }))
       << packer.errors();
-  expect_answers(packer);
+  expect_replies(packer);
 }
 
 }  // namespace

@@ -53,7 +53,7 @@ void fill(const Node& node) {
 }
 
 // Changes a byte of record `number` on the disk; which file it was.
-fs::path hurt(const fs::path& data, int number) {
+fs::path corrupt_record(const fs::path& data, int number) {
   for (const auto& file : fs::recursive_directory_iterator(data / "groups")) {
     if (file.path().extension() != ".seg") continue;
     std::string bytes = read_file(file.path());
@@ -67,14 +67,14 @@ fs::path hurt(const fs::path& data, int number) {
   return {};
 }
 
-TEST(Damage, WhatIsWholeIsServedAndTheRestNamed) {
+TEST(Corruption, WhatIsWholeIsServedAndTheRestNamed) {
   // In a packed segment hurt() would not find the records.
   Node node({.flags = {"--pack=false"}});
   ASSERT_TRUE(node.start()) << node.errors();
   ASSERT_NO_FATAL_FAILURE(fill(node));
   ASSERT_TRUE(node.terminate().has_value());
-  const fs::path file = hurt(node.data(), 40);
-  hurt(node.data(), 41);
+  const fs::path file = corrupt_record(node.data(), 40);
+  corrupt_record(node.data(), 41);
   ASSERT_TRUE(node.start()) << node.errors();
 
   const auto whole = node.logctl({"read", "app/0", "-o", "cat"});
@@ -102,7 +102,7 @@ TEST(Damage, WhatIsWholeIsServedAndTheRestNamed) {
                     HasSubstr("logctl verify")));
 }
 
-TEST(Damage, ADataDirectoryThatGoesAwayStopsTheNode) {
+TEST(Corruption, ADataDirectoryThatGoesAwayStopsTheNode) {
   Node node;
   ASSERT_TRUE(node.start()) << node.errors();
   ASSERT_NO_FATAL_FAILURE(fill(node));
@@ -113,7 +113,7 @@ TEST(Damage, ADataDirectoryThatGoesAwayStopsTheNode) {
   EXPECT_THAT(node.errors(), HasSubstr("removed"));
 }
 
-TEST(Damage, NothingIsAcknowledgedOnceTheFilesAreGone) {
+TEST(Corruption, NothingIsAcknowledgedOnceTheFilesAreGone) {
   Node node;
   ASSERT_TRUE(node.start()) << node.errors();
   const auto client = connect(node);
@@ -129,7 +129,7 @@ TEST(Damage, NothingIsAcknowledgedOnceTheFilesAreGone) {
   EXPECT_EQ(ending->exit_code, kLocalTrouble);
 }
 
-TEST(Damage, AMovedDataDirectoryStopsTheNodeToo) {
+TEST(Corruption, AMovedDataDirectoryStopsTheNodeToo) {
   Node node;
   ASSERT_TRUE(node.start()) << node.errors();
   fs::rename(node.data(), node.data().string() + ".moved");

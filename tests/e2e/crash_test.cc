@@ -77,9 +77,9 @@ void audit_to_the_end(const Node& node, const std::string& stream, std::string& 
   cursor = (*tail)->cursor();
 }
 
-class CrashProof {
+class CrashStress {
  public:
-  explicit CrashProof(std::uint64_t seed) : random_(seed) {}
+  explicit CrashStress(std::uint64_t seed) : random_(seed) {}
 
   void run(int cycles) {
     ASSERT_TRUE(node_.start()) << node_.errors();
@@ -87,7 +87,8 @@ class CrashProof {
     ASSERT_NE(admin, nullptr);
     const auto made = admin->create_stream(kStream, {.shards = 4});
     ASSERT_TRUE(made) << made.error().describe();
-    Load load({.endpoint = node_.endpoint(), .stream = kStream, .writers = kWriters}, ledger_);
+    Load load({.endpoint = node_.endpoint(), .stream = kStream, .writers = kWriters},
+              append_history_);
     const auto started = load.start();
     ASSERT_TRUE(started) << started.error().describe();
     for (int cycle = 0; cycle < cycles; ++cycle) {
@@ -109,8 +110,8 @@ class CrashProof {
 
   void crash_and_restart() {
     // Any instant: after some acks, or after some time when those do not come.
-    static_cast<void>(ledger_.wait_for_acks(static_cast<std::uint64_t>(pick(1, 4000)),
-                                            milliseconds(pick(5, 250))));
+    static_cast<void>(append_history_.wait_for_acks(static_cast<std::uint64_t>(pick(1, 4000)),
+                                                    milliseconds(pick(5, 250))));
     node_.kill();
     // Now and then the restart is killed too, in the middle of its recovery.
     while (pick(0, 4) == 0) {
@@ -119,18 +120,18 @@ class CrashProof {
     }
     ASSERT_TRUE(node_.start()) << node_.errors();
     start_times_.push_back(node_.start_time());
-    ASSERT_TRUE(ledger_.wait_for_acks(1, kPatience)) << "no ack after the restart";
+    ASSERT_TRUE(append_history_.wait_for_acks(1, kPatience)) << "no ack after the restart";
   }
 
   void judge(int cycles) {
     std::string from_the_beginning;
-    Audit audit(ledger_);
+    Audit audit(append_history_);
     ASSERT_NO_FATAL_FAILURE(audit_to_the_end(node_, kStream, from_the_beginning, audit));
     audit.finish();
     ASSERT_NO_FATAL_FAILURE(audit_to_the_end(node_, kStream, cursor_, running_));
     running_.finish();
 
-    const auto totals = ledger_.totals();
+    const auto totals = append_history_.totals();
     std::ranges::sort(start_times_);
     fmt::print(
         "crash proof: {} kill -9 under load of {} producers ({} more during recovery): "
@@ -140,7 +141,7 @@ class CrashProof {
         audit.counts().read, audit.counts().lost, audit.counts().duplicated,
         audit.counts().reordered, audit.counts().wrong,
         start_times_[start_times_.size() / 2].count(), start_times_.back().count());
-    for (const std::string& error : ledger_.errors()) {
+    for (const std::string& error : append_history_.errors()) {
       fmt::print("an append ended with: {}\n", error);
     }
     EXPECT_EQ(totals.pending, 0);
@@ -153,15 +154,15 @@ class CrashProof {
 
   std::mt19937_64 random_;
   Node node_;
-  Ledger ledger_{kWriters};
-  Audit running_{ledger_};
+  AppendHistory append_history_{kWriters};
+  Audit running_{append_history_};
   std::string cursor_;
   std::vector<milliseconds> start_times_;
   int killed_recoveries_ = 0;
 };
 
 TEST(Crash, AckedRecordsSurviveKillsAtRandomInstants) {
-  CrashProof(seed()).run(full_proof() ? 500 : 20);
+  CrashStress(seed()).run(full_stress() ? 500 : 20);
 }
 
 // Fills the stream with `bytes` of records of 16 KiB.
@@ -196,7 +197,7 @@ class Fill : public AppendListener {
 };
 
 TEST(Crash, RestartsInASecondWithAGibibyte) {
-  if (!full_proof()) {
+  if (!full_stress()) {
     GTEST_SKIP() << "only with LIGNUM_STRESS=full";
   }
   Node node;

@@ -234,7 +234,7 @@ TEST(Daemon, TooFewFilesAreNoDamage) {
 }
 
 // A stop within the promised five seconds, and what a busy machine adds.
-constexpr std::chrono::seconds kStopPatience{6};
+constexpr std::chrono::seconds kStopTimeout{6};
 
 // Runs under a shell that leads stderr elsewhere first.
 std::vector<std::string> with_stderr(const std::string& target) {
@@ -260,7 +260,7 @@ TEST(Daemon, ServesAndStopsWhileNobodyReadsItsLog) {
   EXPECT_EQ(node.logctl({"streams", "create", "app"}).exit_code, 0);
   EXPECT_EQ(node.logctl({"append", "app"}, "one\ntwo\n").exit_code, 0);
   EXPECT_EQ(node.logctl({"node", "log-level", "info"}).exit_code, 0);
-  const auto ending = node.terminate(kStopPatience);
+  const auto ending = node.terminate(kStopTimeout);
   ASSERT_TRUE(ending.has_value());
   EXPECT_EQ(ending->exit_code, 0);
 }
@@ -291,7 +291,7 @@ TEST(Daemon, ANotifySocketThatNobodyReadsHoldsNothingUp) {
   }
   Node node({.under = {"/usr/bin/env", "NOTIFY_SOCKET=" + path}});
   ASSERT_TRUE(node.start()) << node.errors();
-  const auto ending = node.terminate(kStopPatience);
+  const auto ending = node.terminate(kStopTimeout);
   ASSERT_TRUE(ending.has_value());
   EXPECT_EQ(ending->exit_code, 0);
   // In order, not by the watch over the stop.
@@ -322,7 +322,7 @@ TEST(Daemon, AStopEndsInTimeWhereverTheMainThreadHangs) {
   HangingStart logd;
   ASSERT_TRUE(logd.process().read_until("ready: "));
   logd.process().send_signal(SIGTERM);
-  const auto ending = logd.process().wait(kStopPatience);
+  const auto ending = logd.process().wait(kStopTimeout);
   ASSERT_TRUE(ending.has_value());
   EXPECT_EQ(ending->exit_code, 0);
 }
@@ -378,9 +378,9 @@ TEST(Daemon, ASecondSignalEndsItAtOnce) {
 }
 
 // A logd whose log is read line by line, with a configuration file.
-class Spoken {
+class ObservedDaemon {
  public:
-  explicit Spoken(const std::string& configuration)
+  explicit ObservedDaemon(const std::string& configuration)
       : node_({.flags = {"--config", file().string()}, .under = with_stderr("&1")}) {
     write_file(file(), configuration);
   }
@@ -394,7 +394,7 @@ class Spoken {
 };
 
 TEST(Daemon, AConfigurationThatCannotBeReadAgainChangesNothing) {
-  Spoken logd("[log]\nlevel = \"info\"\n");
+  ObservedDaemon logd("[log]\nlevel = \"info\"\n");
   ASSERT_TRUE(logd.node().start());
   const std::string file = logd.file().string();
   write_file(logd.file(), "[log]\nlevel = debug\n");
@@ -430,7 +430,7 @@ TEST(Daemon, AConfigurationThatIsADirectoryIsNamed) {
 }
 
 TEST(Daemon, TellsAChangeOfItsLogLevelAndThenWhatIsChanged) {
-  Spoken logd("");
+  ObservedDaemon logd("");
   ASSERT_TRUE(logd.node().start());
   EXPECT_EQ(logd.node().logctl({"node", "log-level", "debug"}).exit_code, 0);
   EXPECT_TRUE(logd.says("log level debug (was info)\n"));

@@ -210,7 +210,7 @@ TEST(Disk, AKilledNodeStartsOnAFullOneAndATrimMakesRoomEveryTime) {
 void expect_no_ack_depends_on_a_failed(std::string_view call, int nth, std::uint64_t& acked) {
   SCOPED_TRACE(fmt::format("{} number {}", call, nth));
   const TemporaryDirectory data;
-  Ledger ledger(1);
+  AppendHistory append_history(1);
   {
     // -D: logd itself is the child, so that it is what is waited for and killed.
     Node node({.data = data.path() / "data",
@@ -226,9 +226,9 @@ void expect_no_ack_depends_on_a_failed(std::string_view call, int nth, std::uint
     }
     constexpr int kAppendsMax = 2000;
     for (int i = 0; i < kAppendsMax; ++i) {
-      const RecordName name = ledger.begin(0, 1).value();
+      const RecordName name = append_history.begin(0, 1).value();
       const auto ack = client->append_wait("app", {.value = to_bytes(value_of(name))});
-      ledger.end(name, ack);
+      append_history.end(name, ack);
       if (!ack) {
         break;
       }
@@ -245,7 +245,7 @@ void expect_no_ack_depends_on_a_failed(std::string_view call, int nth, std::uint
   const auto tail =
       client->tail({.streams = {"app"}, .start = {.kind = TailStart::Kind::kEarliest}});
   ASSERT_TRUE(tail) << tail.error().describe();
-  Audit audit(ledger);
+  Audit audit(append_history);
   while (true) {
     const auto item = (*tail)->next(kPatience);
     ASSERT_TRUE(item) << item.error().describe();
@@ -257,8 +257,8 @@ void expect_no_ack_depends_on_a_failed(std::string_view call, int nth, std::uint
   }
   audit.finish();
   EXPECT_EQ(audit.counts(), Audit::Counts{.read = audit.counts().read}) << audit.complaints();
-  acked += ledger.totals().acked;
-  fmt::print("{} {} fails with EIO: {} acked, {} lost\n", call, nth, ledger.totals().acked,
+  acked += append_history.totals().acked;
+  fmt::print("{} {} fails with EIO: {} acked, {} lost\n", call, nth, append_history.totals().acked,
              audit.counts().lost);
 }
 

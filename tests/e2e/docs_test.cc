@@ -50,7 +50,7 @@ std::set<std::string> flags_in(std::string_view text) {
   return flags;
 }
 
-TEST(Manual, OfLogdNamesEveryFlag) {
+TEST(DocsTest, OfLogdNamesEveryFlag) {
   const std::string manual = document("docs/man/logd.8.scd");
   const auto flags = flags_in(help({"logd"}));
   EXPECT_GT(flags.size(), 10);
@@ -70,7 +70,7 @@ std::string options_in(const std::string& text) {
 }
 
 // The verbs that a help text lists.
-std::vector<std::string> verbs_in(const std::string& text) {
+std::vector<std::string> commands_in(const std::string& text) {
   std::istringstream lines(text);
   std::vector<std::string> verbs;
   std::string line;
@@ -104,7 +104,7 @@ int expect_described(const std::string& manual, const std::vector<std::string>& 
   for (const std::string& flag : flags_in(options_in(text))) {
     EXPECT_TRUE(manual.contains(flag)) << command.back() << " " << flag;
   }
-  const std::vector<std::string> verbs = verbs_in(text);
+  const std::vector<std::string> verbs = commands_in(text);
   if (verbs.empty()) expect_synopsis(manual, command);
   int count = 1;
   for (const std::string& verb : verbs) {
@@ -115,12 +115,12 @@ int expect_described(const std::string& manual, const std::vector<std::string>& 
   return count;
 }
 
-TEST(Manual, OfLogctlNamesEveryVerbAndItsFlags) {
+TEST(DocsTest, OfLogctlNamesEveryVerbAndItsFlags) {
   EXPECT_GT(expect_described(document("docs/man/logctl.1.scd"), {"logctl"}), 30);
 }
 
 // `./dev package` stops at an error in a page.
-TEST(Manual, ScdocUnderstandsThePages) {
+TEST(DocsTest, ScdocUnderstandsThePages) {
   if (run({.command = {"/bin/sh", "-c", "command -v scdoc"}}).exit_code != 0) {
     GTEST_SKIP() << "scdoc is not installed";
   }
@@ -156,7 +156,7 @@ bool exists(const std::vector<std::string>& words) {
   return run({.command = command}).exit_code == 0;
 }
 
-TEST(Manual, CommandsThatDocumentsShowExist) {
+TEST(DocsTest, CommandsThatDocumentsShowExist) {
   for (const char* name : {"README.md", "docs/HACKING.md", "docs/operating/running.md",
                            "docs/operating/disk-failure.md"}) {
     const std::string text = document(name);
@@ -172,7 +172,7 @@ TEST(Manual, CommandsThatDocumentsShowExist) {
 }
 
 // A test builds and runs them (tests/net/client/install_test.cmake).
-TEST(Manual, OfTheLoggerShowsThePrograms) {
+TEST(DocsTest, OfTheLoggerShowsThePrograms) {
   const std::string manual = document("docs/logger.md");
   EXPECT_THAT(manual, HasSubstr(document("tests/net/client/consumer/logging.cc")));
   EXPECT_THAT(manual, HasSubstr(document("tests/net/client/consumer/spdlog_logging.cc")));

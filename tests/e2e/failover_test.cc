@@ -99,14 +99,14 @@ class Cluster {
 };
 
 // Every record as `node` has it, from the beginning to the present end.
-void audit(const Node& node, const std::string& stream, const Ledger& ledger) {
+void audit(const Node& node, const std::string& stream, const AppendHistory& append_history) {
   SCOPED_TRACE(node.endpoint());
   auto client = Client::connect({.endpoints = {node.endpoint()}, .name = "audit"});
   ASSERT_TRUE(client) << client.error().describe();
   const auto tail =
       (*client)->tail({.streams = {stream}, .start = {.kind = TailStart::Kind::kEarliest}});
   ASSERT_TRUE(tail) << tail.error().describe();
-  Audit audit(ledger);
+  Audit audit(append_history);
   while (true) {
     const auto item = (*tail)->next(kPatience);
     ASSERT_TRUE(item) << item.error().describe();
@@ -136,7 +136,7 @@ class UnderLoad {
                                                  .stream = kStream,
                                                  .writers = kWriters,
                                                  .pending_max = kPendingMax},
-                                   ledger_);
+                                   append_history_);
     ASSERT_TRUE(load_->start());
     ASSERT_TRUE(cluster_.wait_until_redundant()) << cluster_.errors();
   }
@@ -146,30 +146,32 @@ class UnderLoad {
   void measure_pause() {
     const auto begun = steady_clock::now();
     // More than was on its way.
-    ASSERT_TRUE(ledger_.wait_for_acks_on_all_shards(kWriters * kPendingMax + 1, kPatience))
+    ASSERT_TRUE(append_history_.wait_for_acks_on_all_shards(kWriters * kPendingMax + 1, kPatience))
         << cluster_.errors();
     pauses_.push_back(std::chrono::duration_cast<milliseconds>(steady_clock::now() - begun));
   }
-  void wait_for_work() { ASSERT_TRUE(ledger_.wait_for_acks(500, kPatience)) << cluster_.errors(); }
+  void wait_for_work() {
+    ASSERT_TRUE(append_history_.wait_for_acks(500, kPatience)) << cluster_.errors();
+  }
 
   // Ends the load, prints the pauses, and compares what each node has with what was acknowledged.
   void finish(std::string_view what) {
     load_->stop();
-    const Ledger::Totals totals = ledger_.totals();
-    EXPECT_EQ(totals.failed, 0U) << fmt::format("{}", fmt::join(ledger_.errors(), "\n"));
-    EXPECT_EQ(totals.unknown, 0U) << fmt::format("{}", fmt::join(ledger_.errors(), "\n"));
+    const AppendHistory::Totals totals = append_history_.totals();
+    EXPECT_EQ(totals.failed, 0U) << fmt::format("{}", fmt::join(append_history_.errors(), "\n"));
+    EXPECT_EQ(totals.unknown, 0U) << fmt::format("{}", fmt::join(append_history_.errors(), "\n"));
     std::ranges::sort(pauses_);
     fmt::print("{}: {} times, {} records acknowledged, pause {} ms median, {} ms worst\n", what,
                pauses_.size(), totals.acked, pauses_[pauses_.size() / 2].count(),
                pauses_.back().count());
-    for (std::size_t i = 0; i < 3; ++i) audit(cluster_.node(i), kStream, ledger_);
+    for (std::size_t i = 0; i < 3; ++i) audit(cluster_.node(i), kStream, append_history_);
   }
 
  private:
   static constexpr std::uint64_t kPendingMax = 32;
   static constexpr const char* kStream = "app";
   Cluster& cluster_;
-  Ledger ledger_{kWriters};
+  AppendHistory append_history_{kWriters};
   std::unique_ptr<Load> load_;
   std::vector<milliseconds> pauses_;
 };
@@ -179,15 +181,15 @@ TEST(Failover, OneNodeGrowsToThreeUnderLoad) {
   ASSERT_TRUE(cluster.start_first()) << cluster.errors();
   const std::string founder = cluster.node(0).endpoint();
   ASSERT_EQ(cluster.node(0).logctl({"streams", "create", "app", "--shards", "4"}).exit_code, 0);
-  Ledger ledger(kWriters);
-  Load load({.endpoint = founder, .stream = "app", .writers = kWriters}, ledger);
+  AppendHistory append_history(kWriters);
+  Load load({.endpoint = founder, .stream = "app", .writers = kWriters}, append_history);
   ASSERT_TRUE(load.start());
-  ASSERT_TRUE(ledger.wait_for_acks(500, kPatience));
+  ASSERT_TRUE(append_history.wait_for_acks(500, kPatience));
   ASSERT_TRUE(cluster.start_others()) << cluster.errors();
   ASSERT_TRUE(cluster.wait_until_redundant()) << cluster.errors();
   load.stop();
-  EXPECT_EQ(ledger.totals().failed + ledger.totals().unknown, 0U);
-  for (std::size_t i = 0; i < 3; ++i) audit(cluster.node(i), "app", ledger);
+  EXPECT_EQ(append_history.totals().failed + append_history.totals().unknown, 0U);
+  for (std::size_t i = 0; i < 3; ++i) audit(cluster.node(i), "app", append_history);
 }
 
 TEST(Failover, GroupsServeOnceTheyAreAdded) {
@@ -213,7 +215,7 @@ TEST(Failover, WhoJoinsWaitsForANodeThatStartsLater) {
 }
 
 TEST(Failover, KilledLeadersLoseNothing) {
-  const int rounds = full_proof() ? 50 : 3;
+  const int rounds = full_stress() ? 50 : 3;
   Cluster cluster;
   UnderLoad work(cluster);
   ASSERT_NO_FATAL_FAILURE(work.start());
@@ -230,7 +232,7 @@ TEST(Failover, KilledLeadersLoseNothing) {
 }
 
 TEST(Failover, AStoppedLeaderIsReplaced) {
-  const int rounds = full_proof() ? 10 : 1;
+  const int rounds = full_stress() ? 10 : 1;
   Cluster cluster;
   UnderLoad work(cluster);
   ASSERT_NO_FATAL_FAILURE(work.start());
@@ -322,8 +324,8 @@ TEST(Failover, AFounderThatLosesItsYoungLogsGetsThemBack) {
   std::size_t lost = 0;
   for (const auto& file :
        std::filesystem::recursive_directory_iterator(cluster.node(0).data() / "groups")) {
-    const bool catalogue = file.path().parent_path().filename() == "0";
-    if (file.path().extension() != ".seg" || catalogue) continue;
+    const bool metadata = file.path().parent_path().filename() == "0";
+    if (file.path().extension() != ".seg" || metadata) continue;
     lost += std::filesystem::remove(file.path()) ? 1 : 0;
   }
   ASSERT_GT(lost, 0U);
@@ -396,17 +398,17 @@ TEST(Failover, VerifyComparesTheReplicasOfAllNodes) {
   ASSERT_TRUE(cluster.start()) << cluster.errors();
   ASSERT_TRUE(cluster.wait_until_redundant()) << cluster.errors();
   ASSERT_EQ(cluster.node(0).logctl({"streams", "create", "busy", "--shards", "4"}).exit_code, 0);
-  Ledger ledger(kWriters);
+  AppendHistory append_history(kWriters);
   Load load({.endpoint = cluster.node(0).endpoint(), .stream = "busy", .writers = kWriters},
-            ledger);
+            append_history);
   ASSERT_TRUE(load.start());
-  ASSERT_TRUE(ledger.wait_for_acks(500, kPatience));
+  ASSERT_TRUE(append_history.wait_for_acks(500, kPatience));
   const RunResult busy = cluster.node(1).logctl({"verify", "--cluster"});
   EXPECT_EQ(busy.exit_code, 0) << busy.out << busy.err;
   load.stop();
   const RunResult idle = cluster.node(1).logctl({"verify", "--cluster", "-o", "json"});
   EXPECT_EQ(idle.exit_code, 0) << idle.out << idle.err;
-  EXPECT_TRUE(idle.out.contains(fmt::format("\"records\":{}}}", ledger.totals().acked)))
+  EXPECT_TRUE(idle.out.contains(fmt::format("\"records\":{}}}", append_history.totals().acked)))
       << idle.out;
 
   cluster.node(2).kill();

@@ -79,7 +79,7 @@ class Journal : public testing::Test {
     if (!fs::exists(kWriter)) {
       GTEST_SKIP() << "systemd-journal-remote writes the journals; install it with ./dev setup";
     }
-    fs::create_directory(folder_);
+    fs::create_directory(directory_);
     ASSERT_TRUE(node_.start()) << node_.errors();
     ASSERT_EQ(node_.logctl({"streams", "create", "app", "--shards", "1"}).exit_code, 0);
   }
@@ -95,17 +95,18 @@ class Journal : public testing::Test {
   // Adds entries to a file, as journald does.
   void write(const std::string& name, const std::string& entries) const {
     const auto result =
-        run({.command = {kWriter, "--output=" + (folder_ / name).string(), "-"}}, entries);
+        run({.command = {kWriter, "--output=" + (directory_ / name).string(), "-"}}, entries);
     ASSERT_EQ(result.exit_code, 0) << result.err;
   }
   // The names that journald gives.
   void rotate(int number) const {
-    fs::rename(folder_ / "system.journal", folder_ / fmt::format("system@{:04}.journal", number));
+    fs::rename(directory_ / "system.journal",
+               directory_ / fmt::format("system@{:04}.journal", number));
   }
 
   [[nodiscard]] std::vector<std::string> agent(std::vector<std::string> flags) const {
     std::vector<std::string> arguments = {
-        "follow", "--journal-directory", folder_, "app", "--state", state_};
+        "follow", "--journal-directory", directory_, "app", "--state", state_};
     arguments.insert(arguments.end(), flags.begin(), flags.end());
     return arguments;
   }
@@ -119,7 +120,7 @@ class Journal : public testing::Test {
 
   Node node_;
   TemporaryDirectory here_;
-  const fs::path folder_ = here_.path() / "journal";
+  const fs::path directory_ = here_.path() / "journal";
   const std::string state_ = here_.path() / "state";
   std::int64_t time_us_ = 1'700'000'000'000'000;
 };
@@ -205,7 +206,7 @@ TEST_F(Journal, TheFilesOfARunningJournaldAreReadOnce) {
   const auto result =
       run({.command = {"/usr/bin/timeout", "50", "unshare", "--mount", "--pid", "--fork",
                        "--kill-child", "--mount-proc", "bash", "-c", kJournald, "-",
-                       program_folder() / "logctl", state_},
+                       program_directory() / "logctl", state_},
            .environment = {"LOGCTL_CONFIG=/nonexistent", "LOGCTL_ENDPOINTS=" + node_.endpoint()}});
   if (result.exit_code == 77 || result.err.contains("unshare failed")) {
     GTEST_SKIP() << "journald cannot run here: " << result.err;
@@ -313,7 +314,7 @@ TEST_F(Journal, WhatWasDeletedBeforeItWasReadIsReported) {
     return true;
   };
   ASSERT_TRUE(tells("follow waits"));
-  fs::remove(folder_ / "system.journal");
+  fs::remove(directory_ / "system.journal");
   EXPECT_TRUE(tells("was deleted before it was read; its entries 1 to 1 are not in the log"));
 }
 
@@ -323,22 +324,22 @@ TEST_F(Journal, ItSaysWhyItCannotBeRead) {
   EXPECT_THAT(missing.err, HasSubstr("there is no folder '/nonexistent'"));
   const auto empty = follow();
   EXPECT_EQ(empty.exit_code, 3);
-  EXPECT_THAT(empty.err, HasSubstr("there is no journal in '" + folder_.string() + "'"));
+  EXPECT_THAT(empty.err, HasSubstr("there is no journal in '" + directory_.string() + "'"));
   write("a.journal", message("one"));
-  const std::string file = folder_ / "a.journal";
-  const std::string advice = "write '" + folder_.string() + "'";
+  const std::string file = directory_ / "a.journal";
+  const std::string advice = "write '" + directory_.string() + "'";
   EXPECT_THAT(node_.logctl({"follow", "--journal-directory", file, "app"}).err, HasSubstr(advice));
   // As a log file it would be read as text.
   const auto as_text = node_.logctl({"follow", file, "app", "--once", "--state", state_});
   EXPECT_EQ(as_text.exit_code, 7);
-  EXPECT_THAT(as_text.err, HasSubstr("--journal-directory '" + folder_.string() + "'"));
+  EXPECT_THAT(as_text.err, HasSubstr("--journal-directory '" + directory_.string() + "'"));
   EXPECT_EQ(records(), "");
   if (::geteuid() != 0) GTEST_SKIP() << "only root can take its own rights away";
   write("system.journal", message("one"));
   fs::permissions(here_.path(), fs::perms::all);
   // The folder of the programs may be closed to others.
   const fs::path program = here_.path() / "logctl";
-  fs::copy_file(program_folder() / "logctl", program);
+  fs::copy_file(program_directory() / "logctl", program);
   std::vector<std::string> command = {"/usr/bin/setpriv", "--reuid=65534", "--regid=65534",
                                       "--clear-groups", program};
   const auto arguments = agent({});

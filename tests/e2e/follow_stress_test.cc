@@ -44,7 +44,7 @@ constexpr std::size_t kNodes = 4;
 seconds length() {
   const char* const text = std::getenv("LIGNUM_SECONDS");
   if (text != nullptr) return seconds(std::stoi(text));
-  return full_proof() ? seconds(1200) : seconds(6);
+  return full_stress() ? seconds(1200) : seconds(6);
 }
 
 std::uint64_t seed() {
@@ -83,8 +83,8 @@ class Balance {
 // A service that writes a log and begins each file with the same lines.
 class Service {
  public:
-  Service(fs::path folder, int number, Balance& balance)
-      : folder_(std::move(folder)), number_(number), balance_(balance) {
+  Service(fs::path directory, int number, Balance& balance)
+      : directory_(std::move(directory)), number_(number), balance_(balance) {
     begin();
   }
 
@@ -122,7 +122,7 @@ class Service {
  private:
   // More than the agent compares of a file.
   void begin() {
-    path_ = number_ % 3 == 2 ? run_path(run_) : folder_ / fmt::format("{}.log", number_);
+    path_ = number_ % 3 == 2 ? run_path(run_) : directory_ / fmt::format("{}.log", number_);
     std::ofstream log(path_, std::ios::app);
     for (int i = 0; i < 40; ++i) put(log, fmt::format("option {} has its default value", i));
     put(log, fmt::format("line {}", written_++));
@@ -132,13 +132,13 @@ class Service {
     balance_.write(path_, line);
   }
   [[nodiscard]] fs::path run_path(int run) const {
-    return folder_ / fmt::format("{}-run{}.log", number_, run);
+    return directory_ / fmt::format("{}-run{}.log", number_, run);
   }
   [[nodiscard]] fs::path rotated_path(int i) const {
     return path_.native() + "." + std::to_string(i);
   }
 
-  const fs::path folder_;
+  const fs::path directory_;
   const int number_;
   Balance& balance_;
   fs::path path_;
@@ -190,7 +190,7 @@ class Cluster {
       return started;
     });
   }
-  void wait_until_whole() {
+  void wait_until_complete() {
     restart();
     if (starting_.valid()) ASSERT_TRUE(starting_.get());
   }
@@ -203,7 +203,7 @@ class Cluster {
   int kills_ = 0;
 };
 
-class FollowProof : public testing::Test {
+class FollowStress : public testing::Test {
  protected:
   void SetUp() override {
     cluster_.start();
@@ -253,7 +253,7 @@ class FollowProof : public testing::Test {
 
   // Waits until each line is in the log, and none twice.
   void compare() {
-    cluster_.wait_until_whole();
+    cluster_.wait_until_complete();
     const auto client = Client::connect({.endpoints = cluster_.endpoints(), .name = "audit"});
     ASSERT_TRUE(client) << client.error().describe();
     const auto until = Clock::now() + kPatience;
@@ -296,7 +296,7 @@ class FollowProof : public testing::Test {
   int agent_kills_ = 0;
 };
 
-TEST_F(FollowProof, NoLineIsLostOrDoubled) {
+TEST_F(FollowStress, NoLineIsLostOrDoubled) {
   const auto until = Clock::now() + length();
   while (Clock::now() < until && !HasFailure()) {
     for (int i = 0; i < 6; ++i) {

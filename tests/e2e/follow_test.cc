@@ -264,9 +264,9 @@ TEST_F(Follow, AnOutageWithRotationsAndKillsLosesAndRepeatsNothing) {
 TEST_F(Follow, DamagedPositionsAreFoundInTheLog) {
   write(3);
   ASSERT_TRUE(start_agent({"--once"})->wait());
-  for (const std::string_view damage : {std::string_view(), std::string_view("\0\0\0\0", 4),
-                                        std::string_view("{\"version\":1,\"files\":[{")}) {
-    write_file(state_, damage);
+  for (const std::string_view corruption : {std::string_view(), std::string_view("\0\0\0\0", 4),
+                                            std::string_view("{\"version\":1,\"files\":[{")}) {
+    write_file(state_, corruption);
     write(1);
     rename();
     write(1);
@@ -322,7 +322,7 @@ TEST_F(Follow, MoreFilesThanDescriptorsAreRead) {
   for (int i = 0; i < kFiles; ++i) {
     write_file(here_.path() / "many" / std::to_string(i), "line\n");
   }
-  const std::string command = "ulimit -n 60; exec " + (program_folder() / "logctl").native() +
+  const std::string command = "ulimit -n 60; exec " + (program_directory() / "logctl").native() +
                               " --endpoints " + node_.endpoint() + " follow '" +
                               (here_.path() / "many").native() + "/*' app --state " + state_;
   const Process agent(

@@ -41,7 +41,7 @@ using std::chrono::milliseconds;
 constexpr std::uint64_t kGrowthMax = std::uint64_t{32} << 20;
 constexpr milliseconds kHandshakeDeadline{5000};
 
-class Hostile : public testing::Test {
+class HostileClientTest : public testing::Test {
  protected:
   void SetUp() override {
     ASSERT_TRUE(node_.start()) << node_.errors();
@@ -75,7 +75,7 @@ class Hostile : public testing::Test {
   // The answer to an append of these bytes.
   std::optional<wire::Response> append(Bytes batch) {
     RawPeer peer(node_.port());
-    EXPECT_TRUE(peer.shake_hands());
+    EXPECT_TRUE(peer.handshake());
     wire::Request request;
     request.set_id(2);
     request.mutable_append()->set_stream(stream_);
@@ -118,7 +118,7 @@ std::vector<std::byte> prefix(std::uint32_t header_bytes, std::uint32_t payload_
   return bytes;
 }
 
-TEST_F(Hostile, GarbageIsCutOff) {
+TEST_F(HostileClientTest, GarbageIsCutOff) {
   std::mt19937_64 random(7);
   for (int i = 0; i < 50; ++i) {
     RawPeer peer(node_.port());
@@ -131,33 +131,33 @@ TEST_F(Hostile, GarbageIsCutOff) {
   }
 }
 
-TEST_F(Hostile, ABrowserIsCutOff) {
+TEST_F(HostileClientTest, ABrowserIsCutOff) {
   RawPeer peer(node_.port());
   peer.send("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n");
   EXPECT_TRUE(peer.closed_within(kHandshakeDeadline));
 }
 
-TEST_F(Hostile, LengthsThatLieTakeNoMemory) {
+TEST_F(HostileClientTest, LengthsThatLieTakeNoMemory) {
   for (const auto& [header, payload] : {std::pair{0xFFFFFFFFU, 0xFFFFFFFFU},
                                         std::pair{16U, 0xFFFFFFFFU}, std::pair{0xFFFFFFFFU, 0U}}) {
     RawPeer stranger(node_.port());
     stranger.send(prefix(header, payload));
     EXPECT_TRUE(stranger.closed_within(kPatience));
     RawPeer friendly(node_.port());
-    ASSERT_TRUE(friendly.shake_hands());
+    ASSERT_TRUE(friendly.handshake());
     friendly.send(prefix(header, payload));
     EXPECT_TRUE(friendly.closed_within(kPatience));
   }
 }
 
-TEST_F(Hostile, HalfAMessageAndGoodbye) {
+TEST_F(HostileClientTest, HalfAMessageAndGoodbye) {
   for (int i = 0; i < 200; ++i) {
     RawPeer peer(node_.port());
     peer.send(Bytes(prefix(1000, 0)).first(1 + static_cast<std::size_t>(i) % 20));
   }
 }
 
-TEST_F(Hostile, WhoeverDawdlesBeforeTheHandshakeIsCutOff) {
+TEST_F(HostileClientTest, WhoeverDawdlesBeforeTheHandshakeIsCutOff) {
   RawPeer silent(node_.port());
   RawPeer slow(node_.port());
   const auto begun = std::chrono::steady_clock::now();
@@ -171,7 +171,7 @@ TEST_F(Hostile, WhoeverDawdlesBeforeTheHandshakeIsCutOff) {
   EXPECT_LT(std::chrono::steady_clock::now() - begun, 2 * kHandshakeDeadline);
 }
 
-TEST_F(Hostile, TwoThousandIdleConnectionsHarmNobody) {
+TEST_F(HostileClientTest, TwoThousandIdleConnectionsHarmNobody) {
   constexpr rlim_t kFiles = 4096;
   rlimit files{};
   ASSERT_EQ(::getrlimit(RLIMIT_NOFILE, &files), 0);
@@ -183,7 +183,7 @@ TEST_F(Hostile, TwoThousandIdleConnectionsHarmNobody) {
   std::vector<std::unique_ptr<RawPeer>> peers;
   for (int i = 0; i < 2000; ++i) {
     peers.push_back(std::make_unique<RawPeer>(node_.port()));
-    ASSERT_TRUE(peers.back()->shake_hands()) << "connection " << i;
+    ASSERT_TRUE(peers.back()->handshake()) << "connection " << i;
   }
   expect_service();
   const auto with_peers = node_.resident_bytes();
@@ -193,7 +193,7 @@ TEST_F(Hostile, TwoThousandIdleConnectionsHarmNobody) {
   }
 }
 
-TEST_F(Hostile, AHelloWithFieldsOfTheFutureIsTaken) {
+TEST_F(HostileClientTest, AHelloWithFieldsOfTheFutureIsTaken) {
   RawPeer peer(node_.port());
   wire::Request hello;
   hello.set_id(1);
@@ -206,7 +206,7 @@ TEST_F(Hostile, AHelloWithFieldsOfTheFutureIsTaken) {
   EXPECT_TRUE(reply->has_hello()) << reply->failure().message();
 }
 
-TEST_F(Hostile, BadNamesAreRefused) {
+TEST_F(HostileClientTest, BadNamesAreRefused) {
   using std::string_literals::operator""s;
   for (const std::string& name :
        {"../up"s, "a/b"s, "."s, ".."s, ""s, "nul\0nul"s, "blank blank"s, std::string(250, 'x')}) {
@@ -219,19 +219,19 @@ TEST_F(Hostile, BadNamesAreRefused) {
   EXPECT_TRUE(client_->create_stream(std::string(249, 'x'), {.shards = 1}));
 }
 
-TEST_F(Hostile, ABatchThatIsFineIsTaken) {
+TEST_F(HostileClientTest, ABatchThatIsFineIsTaken) {
   const auto response = append(batch_of(3, 10, Codec::kNone));
   ASSERT_TRUE(response.has_value());
   EXPECT_TRUE(response->has_append()) << response->failure().message();
 }
 
-TEST_F(Hostile, ABatchWithAFlippedBitIsRefused) {
+TEST_F(HostileClientTest, ABatchWithAFlippedBitIsRefused) {
   auto batch = batch_of(3, 10, Codec::kNone);
   batch.back() ^= std::byte{1};
   expect_refused(batch, Errc::kCorrupt);
 }
 
-TEST_F(Hostile, ABatchThatIsCutIsRefused) {
+TEST_F(HostileClientTest, ABatchThatIsCutIsRefused) {
   const auto batch = batch_of(3, 10, Codec::kNone);
   expect_refused(Bytes(batch).first(batch.size() - 1), Errc::kInvalidArgument);
   expect_refused(Bytes(batch).first(20), Errc::kInvalidArgument);
@@ -240,7 +240,7 @@ TEST_F(Hostile, ABatchThatIsCutIsRefused) {
 
 // Its checksum is right: only a walk over the records shows it. (A lie about levels cannot be told:
 // the node derives the level mask from the records.)
-TEST_F(Hostile, ABatchThatLiesAboutItsCountIsRefused) {
+TEST_F(HostileClientTest, ABatchThatLiesAboutItsCountIsRefused) {
   constexpr std::size_t kCrcAt = 17;
   constexpr std::size_t kSummed = 21;
   constexpr std::size_t kLastDeltaAt = 23;
@@ -259,22 +259,22 @@ TEST_F(Hostile, ABatchThatLiesAboutItsCountIsRefused) {
   }
 }
 
-TEST_F(Hostile, ABatchThatBlowsUpIsRefused) {
+TEST_F(HostileClientTest, ABatchThatBlowsUpIsRefused) {
   constexpr std::size_t kBomb = std::size_t{128} << 20;
   expect_refused(batch_of(kBomb / 65536, 65536, Codec::kGzip), Errc::kTooLarge);
   expect_refused(batch_of(kBomb / 65536, 65536, Codec::kZstd), Errc::kTooLarge);
 }
 
-TEST_F(Hostile, ARecordOverTheLimitIsRefused) {
+TEST_F(HostileClientTest, ARecordOverTheLimitIsRefused) {
   BatchBuilder builder({.record_bytes_max = std::size_t{2} << 20});
   const std::vector<std::byte> value(kRecordBytesMax + 1);
   ASSERT_TRUE(builder.add({.value = value}));
   expect_refused(builder.build(std::nullopt, Codec::kNone).value(), Errc::kTooLarge);
 }
 
-TEST_F(Hostile, AnUnknownRequestGetsAnError) {
+TEST_F(HostileClientTest, AnUnknownRequestGetsAnError) {
   RawPeer peer(node_.port());
-  ASSERT_TRUE(peer.shake_hands());
+  ASSERT_TRUE(peer.handshake());
   wire::Request nothing;
   nothing.set_id(9);
   ASSERT_TRUE(peer.send(nothing));

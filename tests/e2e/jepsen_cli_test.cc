@@ -23,7 +23,7 @@ RunResult jepsen(std::vector<std::string> words) {
   return run({.command = std::move(words)});
 }
 
-TEST(JepsenWords, WrongOnesAreNamedWithTheNearestRightOneAndTheHelp) {
+TEST(JepsenCli, WrongOnesAreNamedWithTheNearestRightOneAndTheHelp) {
   for (const auto& [words, message] : std::vector<std::pair<std::vector<std::string>, std::string>>{
            {{"sin"}, "jepsen: there is no verb 'sin'; did you mean 'sim'?; see 'jepsen --help'\n"},
            {{"sim", "--sed", "7"},
@@ -39,7 +39,7 @@ TEST(JepsenWords, WrongOnesAreNamedWithTheNearestRightOneAndTheHelp) {
   }
 }
 
-TEST(JepsenWords, EveryRefusalIsOneLineAndNamesTheHelp) {
+TEST(JepsenCli, EveryRefusalIsOneLineAndNamesTheHelp) {
   for (const auto& words :
        std::vector<std::vector<std::string>>{{},
                                              {"sim"},
@@ -61,7 +61,7 @@ TEST(JepsenWords, EveryRefusalIsOneLineAndNamesTheHelp) {
   }
 }
 
-TEST(JepsenWords, WrongValuesAreNamed) {
+TEST(JepsenCli, WrongValuesAreNamed) {
   // Neither is the largest seed.
   for (const char* const seed : {"-1", "18446744073709551616"}) {
     EXPECT_THAT(jepsen({"sim", "--seed", seed}).err,
@@ -73,7 +73,7 @@ TEST(JepsenWords, WrongValuesAreNamed) {
   EXPECT_THAT(jepsen({"sim", "--corpus", "/nowhere"}).err, HasSubstr("'/nowhere'"));
 }
 
-TEST(JepsenWords, AReportThatCannotBeWrittenIsNoCleanRun) {
+TEST(JepsenCli, AReportThatCannotBeWrittenIsNoCleanRun) {
   for (const char* const words : {"sim --seed 1", "sim --seeds 1..2", "--help"}) {
     const std::string command = std::string("'" LIGNUM_BIN_DIR "/jepsen' ") + words + " >/dev/full";
     const RunResult full = run({.command = {"/bin/sh", "-c", command}});
@@ -82,7 +82,7 @@ TEST(JepsenWords, AReportThatCannotBeWrittenIsNoCleanRun) {
   }
 }
 
-TEST(JepsenWords, HelpIsNoError) {
+TEST(JepsenCli, HelpIsNoError) {
   for (const auto& words :
        std::vector<std::vector<std::string>>{{"--help"}, {"sim", "--help"}, {"explore", "-h"}}) {
     const RunResult help = jepsen(words);

@@ -23,10 +23,11 @@ using testing::HasSubstr;
 constexpr std::chrono::minutes kRunPatience{4};
 
 // Runs in a directory of its own, which gets the report and what explains a failure.
-ProcessOptions live(const TemporaryDirectory& folder, std::vector<std::string> words) {
+ProcessOptions live(const TemporaryDirectory& directory, std::vector<std::string> words) {
   words.insert(words.begin(), {"jepsen", "live"});
-  return {
-      .command = std::move(words), .directory = folder.path(), .errors = folder.path() / "errors"};
+  return {.command = std::move(words),
+          .directory = directory.path(),
+          .errors = directory.path() / "errors"};
 }
 
 std::string script(const std::string& name) {
@@ -51,13 +52,13 @@ class Live : public testing::Test {
 };
 
 TEST_F(Live, AClusterSurvivesEachKindOfFault) {
-  const TemporaryDirectory folder;
-  Process run(live(folder, {"--script", script("smoke"), "--seed", "1"}));
+  const TemporaryDirectory directory;
+  Process run(live(directory, {"--script", script("smoke"), "--seed", "1"}));
   run.exchange({}, kRunPatience);
   const auto ending = run.wait();
   ASSERT_TRUE(ending) << run.output();
-  EXPECT_EQ(ending->exit_code, 0) << run.output() << read_file(folder.path() / "errors");
-  EXPECT_TRUE(std::filesystem::exists(folder.path() / "report.html"));
+  EXPECT_EQ(ending->exit_code, 0) << run.output() << read_file(directory.path() / "errors");
+  EXPECT_TRUE(std::filesystem::exists(directory.path() / "report.html"));
 }
 
 TEST_F(Live, LostRecordsAreFound) {
@@ -66,31 +67,31 @@ TEST_F(Live, LostRecordsAreFound) {
   constexpr int kAttempts = 4;
   std::string output;
   for (int attempt = 0; attempt < kAttempts && !output.contains("lost: "); ++attempt) {
-    const TemporaryDirectory folder;
-    Process run(live(folder, {"--script", script("lost-records"), "--seed", "1"}));
+    const TemporaryDirectory directory;
+    Process run(live(directory, {"--script", script("lost-records"), "--seed", "1"}));
     run.exchange({}, kRunPatience);
     output = run.output();
     if (output.contains("left out")) GTEST_SKIP() << "needs root and loop devices";
     const auto ending = run.wait();
     ASSERT_TRUE(ending) << output;
     const bool halted =
-        read_file(folder.path() / "jepsen-live-1/node-1.log").contains(" is halted: ") ||
-        read_file(folder.path() / "jepsen-live-1/node-2.log").contains(" is halted: ");
+        read_file(directory.path() / "jepsen-live-1/node-1.log").contains(" is halted: ") ||
+        read_file(directory.path() / "jepsen-live-1/node-2.log").contains(" is halted: ");
     if (halted && ending->exit_code == 4) continue;
     const int expected = output.contains("lost: ") ? 3 : 0;
-    ASSERT_EQ(ending->exit_code, expected) << output << read_file(folder.path() / "errors");
+    ASSERT_EQ(ending->exit_code, expected) << output << read_file(directory.path() / "errors");
   }
   EXPECT_THAT(output, HasSubstr("lost: "));
 }
 
 TEST_F(Live, NothingRemainsOfAnInterruptedRun) {
-  const TemporaryDirectory folder;
-  const std::string variable = "LIGNUM_LIVE_TEST=" + folder.path().string();
+  const TemporaryDirectory directory;
+  const std::string variable = "LIGNUM_LIVE_TEST=" + directory.path().string();
   for (const int signal : {SIGINT, SIGKILL}) {
-    ProcessOptions options = live(folder, {"--faults", "kill"});
+    ProcessOptions options = live(directory, {"--faults", "kill"});
     options.environment = {variable};
     Process run(options);
-    ASSERT_TRUE(run.read_until("the faults begin")) << read_file(folder.path() / "errors");
+    ASSERT_TRUE(run.read_until("the faults begin")) << read_file(directory.path() / "errors");
     EXPECT_GT(count_processes(variable), 3);
     run.send_signal(signal);
     const auto ending = run.wait();

@@ -22,7 +22,8 @@ constexpr std::chrono::milliseconds kAppendDeadline{120000};
 
 }  // namespace
 
-Load::Load(Options options, Ledger& ledger) : options_(std::move(options)), ledger_(ledger) {}
+Load::Load(Options options, AppendHistory& append_history)
+    : options_(std::move(options)), append_history_(append_history) {}
 
 Result<void> Load::start() {
   for (std::uint32_t writer = 0; writer < options_.writers; ++writer) {
@@ -40,21 +41,21 @@ Result<void> Load::start() {
 }
 
 void Load::write(std::uint32_t writer) {
-  while (const auto begun = ledger_.begin(writer, options_.pending_max)) {
+  while (const auto begun = append_history_.begin(writer, options_.pending_max)) {
     const RecordName name = *begun;
     const std::string key = std::to_string(writer) + "-" + std::to_string(name.sequence % kKeys);
     Record record{.key = to_bytes(key), .value = to_bytes(value_of(name)), .level = Level::kInfo};
     const auto queued = clients_[writer]->append(
         options_.stream, std::move(record),
-        [this, name](Result<AppendAck> outcome) { ledger_.end(name, outcome); });
+        [this, name](Result<AppendAck> outcome) { append_history_.end(name, outcome); });
     if (!queued) {
-      ledger_.end(name, std::unexpected(queued.error()));
+      append_history_.end(name, std::unexpected(queued.error()));
     }
   }
 }
 
 void Load::join() {
-  ledger_.close();
+  append_history_.close();
   for (std::thread& thread : threads_) {
     thread.join();
   }

@@ -29,7 +29,7 @@ class Load {
     // Appends of one writer without an outcome.
     std::uint64_t pending_max = 32;
   };
-  Load(Options options, Ledger& ledger);
+  Load(Options options, AppendHistory& append_history);
   Load(const Load&) = delete;
   Load& operator=(const Load&) = delete;
   Load(Load&&) = delete;
@@ -47,7 +47,7 @@ class Load {
   void join();
 
   Options options_;
-  Ledger& ledger_;
+  AppendHistory& append_history_;
   std::vector<std::unique_ptr<Client>> clients_;
   std::vector<std::thread> threads_;
 };

@@ -101,12 +101,13 @@ class ManyNodes : public testing::Test {
   }
 
   // The agent, which is given one node only, until it has appended so many lines.
-  static void follow(const Node& given, const std::filesystem::path& folder, int lines) {
-    const std::filesystem::path errors = folder / "errors";
-    Process agent({.command = {"logctl", "--endpoints", given.endpoint(), "follow", folder / "log",
-                               "agent", "--create", "--state", folder / "state"},
-                   .environment = {"LOGCTL_CONFIG=/nonexistent"},
-                   .errors = errors});
+  static void follow(const Node& given, const std::filesystem::path& directory, int lines) {
+    const std::filesystem::path errors = directory / "errors";
+    Process agent(
+        {.command = {"logctl", "--endpoints", given.endpoint(), "follow", directory / "log",
+                     "agent", "--create", "--state", directory / "state"},
+         .environment = {"LOGCTL_CONFIG=/nonexistent"},
+         .errors = errors});
     const auto until = std::chrono::steady_clock::now() + kPatience;
     std::string count;
     while (count != std::to_string(lines) + "\n") {
@@ -125,20 +126,20 @@ class ManyNodes : public testing::Test {
 };
 
 TEST_F(ManyNodes, AnAgentContinuesAfterTheClusterHasGrown) {
-  const TemporaryDirectory folder;
+  const TemporaryDirectory directory;
   std::string text;
   int lines = 0;
   const auto write = [&] {
     for (int i = 0; i < 10; ++i) text += fmt::format("line {}\n", ++lines);
-    write_file(folder.path() / "log", text);
+    write_file(directory.path() / "log", text);
   };
   write();
-  ASSERT_NO_FATAL_FAILURE(follow(node(0), folder.path(), lines));
+  ASSERT_NO_FATAL_FAILURE(follow(node(0), directory.path(), lines));
   ASSERT_NO_FATAL_FAILURE(grow());
   for (std::size_t i = 0; i < size(); ++i) {
     SCOPED_TRACE(i);
     write();
-    ASSERT_NO_FATAL_FAILURE(follow(node(i), folder.path(), lines));
+    ASSERT_NO_FATAL_FAILURE(follow(node(i), directory.path(), lines));
   }
   EXPECT_EQ(node(0).logctl({"read", "agent", "-o", "cat"}).out, text);
 }

@@ -43,7 +43,7 @@ class ManyStreams : public testing::Test {
   // Many on their way at once share their flushes. Where there is no room for the moment, again.
   void make_streams() {
     RawPeer peer(node_.port());
-    ASSERT_TRUE(peer.shake_hands());
+    ASSERT_TRUE(peer.handshake());
     std::deque<int> left;
     for (int number = 0; number < kStreams; ++number) left.push_back(number);
     for (int round = 0; !left.empty(); ++round) {
@@ -72,7 +72,7 @@ class ManyStreams : public testing::Test {
 TEST_F(ManyStreams, AreListedAndReadByPattern) {
   // What one answer would have to hold, page after page.
   RawPeer peer(node_.port());
-  ASSERT_TRUE(peer.shake_hands());
+  ASSERT_TRUE(peer.handshake());
   std::size_t bytes = 0;
   int listed = 0;
   std::string last;

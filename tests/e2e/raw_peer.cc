@@ -82,7 +82,7 @@ std::optional<wire::Response> RawPeer::receive(std::chrono::milliseconds patienc
   }
 }
 
-bool RawPeer::shake_hands() {
+bool RawPeer::handshake() {
   wire::Request hello;
   hello.set_id(1);
   hello.mutable_hello()->set_protocol_version(net::kProtocolVersion);

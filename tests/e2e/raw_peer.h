@@ -29,7 +29,7 @@ class RawPeer {
   // The next response, none where the server closes or stays silent.
   std::optional<wire::Response> receive(std::chrono::milliseconds patience = kPatience);
   // Shakes hands as a good client would.
-  bool shake_hands();
+  bool handshake();
   // True when the server closes within `patience`; what it still says is dropped.
   bool closed_within(std::chrono::milliseconds patience);
 

@@ -29,7 +29,7 @@ void hide_leaders(wire::RoutingReply& routing) {
 
 }  // namespace
 
-DeafProxy::DeafProxy(Options options)
+ReplyDroppingProxy::ReplyDroppingProxy(Options options)
     : options_(std::move(options)),
       listener_(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)),
       end_(::eventfd(0, EFD_CLOEXEC)) {
@@ -44,25 +44,25 @@ DeafProxy::DeafProxy(Options options)
   thread_ = std::thread([this] { run(); });
 }
 
-DeafProxy::~DeafProxy() {
+ReplyDroppingProxy::~ReplyDroppingProxy() {
   CHECK(::eventfd_write(end_.get(), 1) == 0);
   thread_.join();
 }
 
-bool DeafProxy::wait_for(const Handle& socket) const {
+bool ReplyDroppingProxy::wait_for(const Handle& socket) const {
   std::array<pollfd, 2> ready = {pollfd{.fd = socket.get(), .events = POLLIN, .revents = 0},
                                  pollfd{.fd = end_.get(), .events = POLLIN, .revents = 0}};
   return ::poll(ready.data(), ready.size(), -1) > 0 && ready[1].revents == 0;
 }
 
-void DeafProxy::run() {
+void ReplyDroppingProxy::run() {
   while (wait_for(listener_)) {
     const Handle client(::accept4(listener_.get(), nullptr, nullptr, SOCK_CLOEXEC));
     if (client.get() >= 0) serve(client);
   }
 }
 
-void DeafProxy::serve(const Handle& client) {
+void ReplyDroppingProxy::serve(const Handle& client) {
   RawPeer node(options_.node);
   net::MessageReader reader{net::MessageLimits{}};
   bool silent = false;
@@ -80,8 +80,8 @@ void DeafProxy::serve(const Handle& client) {
   }
 }
 
-std::optional<bool> DeafProxy::answer(const Handle& client, RawPeer& node,
-                                      const net::ReceivedMessage& message) {
+std::optional<bool> ReplyDroppingProxy::answer(const Handle& client, RawPeer& node,
+                                               const net::ReceivedMessage& message) {
   wire::Request request;
   CHECK(request.ParseFromArray(message.header.data(), static_cast<int>(message.header.size())));
   std::optional<wire::Response> response;
@@ -89,7 +89,7 @@ std::optional<bool> DeafProxy::answer(const Handle& client, RawPeer& node,
   if (!response) return std::nullopt;
   if (options_.strikes(request) && struck_.load() < options_.count) {
     ++struck_;
-    if (options_.manner == Manner::kClosedConnection) return std::nullopt;
+    if (options_.manner == DropMode::kClosedConnection) return std::nullopt;
     return false;
   }
   if (response->has_routing()) hide_leaders(*response->mutable_routing());

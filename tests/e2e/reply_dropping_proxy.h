@@ -17,26 +17,26 @@
 
 namespace lignum::cluster {
 
-class DeafProxy {
+class ReplyDroppingProxy {
  public:
   // What the client sees instead of the answer.
-  enum class Manner : std::uint8_t { kSilence, kClosedConnection };
+  enum class DropMode : std::uint8_t { kSilence, kClosedConnection };
   struct Options {
     // Of the node, on 127.0.0.1.
     std::uint16_t node = 0;
-    Manner manner = Manner::kSilence;
+    DropMode manner = DropMode::kSilence;
     // Requests whose answers are kept back, and how many of them at most.
     std::function<bool(const wire::Request&)> strikes;
     std::size_t count = SIZE_MAX;
   };
 
   // Serves one connection after the other, on a thread of its own, until it is destroyed.
-  explicit DeafProxy(Options options);
-  DeafProxy(const DeafProxy&) = delete;
-  DeafProxy& operator=(const DeafProxy&) = delete;
-  DeafProxy(DeafProxy&&) = delete;
-  DeafProxy& operator=(DeafProxy&&) = delete;
-  ~DeafProxy();
+  explicit ReplyDroppingProxy(Options options);
+  ReplyDroppingProxy(const ReplyDroppingProxy&) = delete;
+  ReplyDroppingProxy& operator=(const ReplyDroppingProxy&) = delete;
+  ReplyDroppingProxy(ReplyDroppingProxy&&) = delete;
+  ReplyDroppingProxy& operator=(ReplyDroppingProxy&&) = delete;
+  ~ReplyDroppingProxy();
 
   [[nodiscard]] std::uint16_t port() const { return port_; }
   // Answers that were kept back.

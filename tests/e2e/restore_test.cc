@@ -130,14 +130,15 @@ class Disaster : public testing::Test {
   }
   [[nodiscard]] Names acknowledged() const {
     Names names;
-    for (const RecordName& name : ledger_.names(Ledger::State::kAcked)) {
+    for (const RecordName& name : append_history_.names(AppendHistory::State::kAcked)) {
       names.emplace(name.writer, name.sequence);
     }
     return names;
   }
   static bool wait_for(const std::function<bool()>& is_so) {
     const auto end = std::chrono::steady_clock::now() + kPatience;
-    for (; std::chrono::steady_clock::now() < end; pause_for(std::chrono::milliseconds(100))) {
+    for (; std::chrono::steady_clock::now() < end;
+         interruptible_sleep(std::chrono::milliseconds(100))) {
       if (is_so()) return true;
     }
     return false;
@@ -169,12 +170,12 @@ class Disaster : public testing::Test {
   }
 
   void back_up_under_fire() {
-    const int kills = full_proof() ? 30 : 4;
+    const int kills = full_stress() ? 30 : 4;
     for (int i = 0; i < kills; ++i) {
       Node& victim = i % 2 == 0 ? copier() : *old_.at(static_cast<std::size_t>(i) % old_.size());
-      ASSERT_TRUE(ledger_.wait_for_acks(500, kPatience));
+      ASSERT_TRUE(append_history_.wait_for_acks(500, kPatience));
       victim.kill();
-      ASSERT_TRUE(ledger_.wait_for_acks(500, kPatience));
+      ASSERT_TRUE(append_history_.wait_for_acks(500, kPatience));
       ASSERT_TRUE(victim.start()) << victim.errors();
       ASSERT_TRUE(can_lose_one(victim));
       if (i % 2 == 1) ASSERT_TRUE(wait_for_backup()) << copier().errors();
@@ -195,7 +196,7 @@ class Disaster : public testing::Test {
     const auto tail =
         (*client)->tail({.streams = {"app"}, .start = {.kind = TailStart::Kind::kEarliest}});
     ASSERT_TRUE(tail);
-    Audit audit(ledger_);
+    Audit audit(append_history_);
     while (true) {
       const auto item = (*tail)->next(kPatience);
       ASSERT_TRUE(item) << item.error().describe();
@@ -222,7 +223,7 @@ class Disaster : public testing::Test {
   std::string url_;
   std::vector<std::unique_ptr<Node>> old_;
   std::vector<std::unique_ptr<Node>> new_;
-  Ledger ledger_{kWriters};
+  AppendHistory append_history_{kWriters};
 };
 
 TEST_F(Disaster, EveryRecordOfTheLastBackupIsBackAndClientsContinue) {
@@ -233,7 +234,7 @@ TEST_F(Disaster, EveryRecordOfTheLastBackupIsBackAndClientsContinue) {
   ASSERT_EQ(old_[0]->logctl({"streams", "create", "app", "--shards", "6"}).exit_code, 0);
   Load load(
       {.endpoint = old_[0]->endpoint(), .stream = "app", .writers = kWriters, .pending_max = 2},
-      ledger_);
+      append_history_);
   ASSERT_TRUE(load.start());
   ASSERT_NO_FATAL_FAILURE(back_up_under_fire());
   Names wanted = acknowledged();
@@ -249,11 +250,11 @@ TEST_F(Disaster, EveryRecordOfTheLastBackupIsBackAndClientsContinue) {
   ASSERT_EQ(restored.exit_code, 0) << restored.err;
   const Names by_old_cluster = acknowledged();
   add(new_, "new1", {}, old_[0]->port());
-  ASSERT_TRUE(ledger_.wait_for_acks_on_all_shards(20, kPatience)) << new_[0]->errors();
+  ASSERT_TRUE(append_history_.wait_for_acks_on_all_shards(20, kPatience)) << new_[0]->errors();
   for (const char* const name : {"new2", "new3", "new4", "new5"}) add(new_, name, {});
   ASSERT_TRUE(can_lose_one(*new_.back()));
   start_old_nodes();
-  ASSERT_TRUE(ledger_.wait_for_acks_on_all_shards(20, kPatience));
+  ASSERT_TRUE(append_history_.wait_for_acks_on_all_shards(20, kPatience));
   load.stop();
   new_[0]->kill();
   // All that was acknowledged since must be here, and not in the old cluster.

@@ -62,7 +62,7 @@ std::string login_in(const std::string& output) {
   return output.substr(begin, output.find_first_of(" \n", begin) - begin);
 }
 
-class Secure : public testing::Test {
+class SecurityTest : public testing::Test {
  protected:
   void SetUp() override {
     const auto address = outer_address();
@@ -111,7 +111,7 @@ class Secure : public testing::Test {
   std::vector<std::unique_ptr<Node>> nodes_;
 };
 
-TEST_F(Secure, ANewClusterServesNobodyBeforeItsFirstUser) {
+TEST_F(SecurityTest, ANewClusterServesNobodyBeforeItsFirstUser) {
   Node& node = add({});
   ASSERT_TRUE(node.start()) << node.errors();
   // Not even with plain text that is allowed.
@@ -169,14 +169,14 @@ std::string login_at(const Node& node, std::string login) {
 
 // Every record of the stream, as one node has it.
 void audit(const Node& node, const std::string& login, const std::string& stream,
-           const Ledger& ledger) {
+           const AppendHistory& append_history) {
   SCOPED_TRACE(node.endpoint());
   auto client = Client::connect({.login = login_at(node, login), .name = "audit"});
   ASSERT_TRUE(client) << client.error().describe();
   const auto tail =
       (*client)->tail({.streams = {stream}, .start = {.kind = TailStart::Kind::kEarliest}});
   ASSERT_TRUE(tail) << tail.error().describe();
-  Audit audit(ledger);
+  Audit audit(append_history);
   while (true) {
     const auto item = (*tail)->next(kPatience);
     ASSERT_TRUE(item) << item.error().describe();
@@ -186,12 +186,12 @@ void audit(const Node& node, const std::string& login, const std::string& stream
   audit.finish();
   EXPECT_EQ(audit.counts().lost + audit.counts().duplicated + audit.counts().wrong, 0U)
       << audit.complaints();
-  EXPECT_EQ(ledger.totals().failed + ledger.totals().unknown, 0U)
-      << fmt::format("{}", fmt::join(ledger.errors(), "\n"));
+  EXPECT_EQ(append_history.totals().failed + append_history.totals().unknown, 0U)
+      << fmt::format("{}", fmt::join(append_history.errors(), "\n"));
 }
 
 // The steps of docs/operating/cluster.md.
-TEST_F(Secure, AnInsecureClusterGetsUsersAndThenANewTokenWithoutLosingARecord) {
+TEST_F(SecurityTest, AnInsecureClusterGetsUsersAndThenANewTokenWithoutLosingARecord) {
   ASSERT_TRUE(add({"--insecure"}).start()) << errors();
   for (int i = 0; i < 2; ++i) {
     std::vector<std::string> flags = joining();
@@ -201,10 +201,10 @@ TEST_F(Secure, AnInsecureClusterGetsUsersAndThenANewTokenWithoutLosingARecord) {
   for (const char* const stream : {"old", "new"}) {
     ASSERT_EQ(nodes_[0]->logctl({"--insecure", "streams", "create", stream}).exit_code, 0);
   }
-  Ledger old_ledger(1);
+  AppendHistory old_history(1);
   Load old_program(
       {.endpoint = nodes_[0]->endpoint(), .insecure = true, .stream = "old", .writers = 1},
-      old_ledger);
+      old_history);
   ASSERT_TRUE(old_program.start());
   ASSERT_TRUE(wait_for_status("\"insecure\":true,\"connections_without_login\":1")) << errors();
 
@@ -214,19 +214,19 @@ TEST_F(Secure, AnInsecureClusterGetsUsersAndThenANewTokenWithoutLosingARecord) {
   const auto keys = net::ClusterKeys::derive(token);
   ASSERT_TRUE(keys);
   const std::string login = login_in(added.out) + "," + (*keys)->public_key();
-  Ledger new_ledger(2);
+  AppendHistory new_history(2);
   Load new_program(
       {.endpoint = nodes_[0]->endpoint(), .login = login, .stream = "new", .writers = 2},
-      new_ledger);
+      new_history);
   const auto started = new_program.start();
   ASSERT_TRUE(started) << started.error().message();
   // Both programs are served.
-  ASSERT_TRUE(old_ledger.wait_for_acks(100, kPatience));
-  ASSERT_TRUE(new_ledger.wait_for_acks(100, kPatience));
+  ASSERT_TRUE(old_history.wait_for_acks(100, kPatience));
+  ASSERT_TRUE(new_history.wait_for_acks(100, kPatience));
   old_program.stop();
 
   restart_one_after_the_other({});
-  ASSERT_TRUE(new_ledger.wait_for_acks(100, kPatience)) << errors();
+  ASSERT_TRUE(new_history.wait_for_acks(100, kPatience)) << errors();
   EXPECT_NE(nodes_[0]->logctl({"--insecure", "streams", "ls"}).exit_code, 0);
 
   for (const auto& node : nodes_) write_file(node->data() / "token", token + "\n");
@@ -235,12 +235,12 @@ TEST_F(Secure, AnInsecureClusterGetsUsersAndThenANewTokenWithoutLosingARecord) {
     ASSERT_TRUE(node->start()) << errors();
   }
   ASSERT_TRUE(wait_for_status()) << errors();
-  ASSERT_TRUE(new_ledger.wait_for_acks(100, kPatience)) << errors();
+  ASSERT_TRUE(new_history.wait_for_acks(100, kPatience)) << errors();
   new_program.stop();
   for (const auto& node : nodes_) {
     EXPECT_EQ(read_file(node->data() / "token"), token + "\n");
-    audit(*node, login, "old", old_ledger);
-    audit(*node, login, "new", new_ledger);
+    audit(*node, login, "old", old_history);
+    audit(*node, login, "new", new_history);
   }
 }
 

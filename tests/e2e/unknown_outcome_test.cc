@@ -87,9 +87,11 @@ class Outcome : public testing::Test {
 
 TEST_F(Outcome, OfARequestWithoutAnswerIsUnknown) {
   for (const Command& command : commands()) {
-    for (const auto manner : {DeafProxy::Manner::kSilence, DeafProxy::Manner::kClosedConnection}) {
+    for (const auto manner : {ReplyDroppingProxy::DropMode::kSilence,
+                              ReplyDroppingProxy::DropMode::kClosedConnection}) {
       renew_stream();
-      const DeafProxy proxy({.node = node_.port(), .manner = manner, .strikes = command.request});
+      const ReplyDroppingProxy proxy(
+          {.node = node_.port(), .manner = manner, .strikes = command.request});
       const auto result = run_at(proxy.port(), command.words);
       EXPECT_EQ(result.exit_code, kUnknown) << command.name << ": " << result.err;
       EXPECT_THAT(result.err, HasSubstr("may or may not be")) << command.name;
@@ -104,10 +106,10 @@ TEST_F(Outcome, OfAnAnswerThatIsLostOnceIsSettledByARetry) {
   for (const Command& command : commands()) {
     if (!command.settles) continue;
     renew_stream();
-    const DeafProxy proxy({.node = node_.port(),
-                           .manner = DeafProxy::Manner::kClosedConnection,
-                           .strikes = command.request,
-                           .count = 1});
+    const ReplyDroppingProxy proxy({.node = node_.port(),
+                                    .manner = ReplyDroppingProxy::DropMode::kClosedConnection,
+                                    .strikes = command.request,
+                                    .count = 1});
     const auto result = run_at(proxy.port(), command.words);
     EXPECT_EQ(result.exit_code, 0) << command.name << ": " << result.err;
     EXPECT_EQ(proxy.struck(), 1U) << command.name;
@@ -129,9 +131,9 @@ TEST_F(Outcome, OfANodeThatCannotBeReachedIsThatNothingHappened) {
 // It is there until the command is about to change something, and gone then.
 TEST_F(Outcome, OfARequestThatNeverLeftIsThatNothingHappened) {
   renew_stream();
-  const DeafProxy proxy({.node = node_.port(),
-                         .manner = DeafProxy::Manner::kClosedConnection,
-                         .strikes = &wire::Request::has_describe_stream});
+  const ReplyDroppingProxy proxy({.node = node_.port(),
+                                  .manner = ReplyDroppingProxy::DropMode::kClosedConnection,
+                                  .strikes = &wire::Request::has_describe_stream});
   for (const std::vector<std::string>& words :
        {std::vector<std::string>{"streams", "trim", "app/0", "--before", "1", "--yes"},
         std::vector<std::string>{"append", "app", input_.string()}}) {

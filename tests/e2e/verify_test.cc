@@ -92,12 +92,12 @@ TEST_F(Verify, ADirectoryOfAKilledNodeIsWholeToo) {
 
 TEST_F(Verify, AFlippedByteIsNamedAndNothingIsChanged) {
   ASSERT_TRUE(node_.terminate().has_value());
-  const fs::path hurt = segment();
-  flip(hurt, 5000);
+  const fs::path corrupted = segment();
+  flip(corrupted, 5000);
   const auto before = contents();
   const auto result = verify();
   EXPECT_EQ(result.exit_code, kLocalTrouble) << result.err;
-  const std::string name = fs::relative(hurt, node_.data()).string();
+  const std::string name = fs::relative(corrupted, node_.data()).string();
   EXPECT_THAT(result.out, HasSubstr("damage    " + name + " byte "));
   EXPECT_THAT(result.err, HasSubstr("DAMAGED, in 1 place"));
   EXPECT_EQ(contents(), before);

@@ -35,7 +35,7 @@ void parse_quantities(std::string_view text) {
 
 void parse_records(Bytes bytes, const ingest::InputOptions& options) {
   const bool strict = ingest::is_strict(options);
-  ingest::RecordIntake intake(options, "fuzz");
+  ingest::RecordBuilder intake(options, "fuzz");
   std::size_t last = 0;
   ingest::ItemReader reader(
       [&bytes](char* buffer, std::size_t room) -> Result<std::size_t> {

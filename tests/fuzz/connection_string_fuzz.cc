@@ -12,7 +12,7 @@ namespace lignum::fuzz {
 
 void fuzz_one(Bytes bytes) {
   const std::string_view text = text_of(bytes);
-  const auto line = parse_login_line(text);
+  const auto line = parse_connection_string(text);
   if (!line) {
     // The beginning is named where it is missing.
     constexpr std::string_view kKeyStart = "lgn_";
@@ -24,7 +24,7 @@ void fuzz_one(Bytes bytes) {
     }
     return;
   }
-  const auto again = parse_login_line(print_login_line(*line));
+  const auto again = parse_connection_string(format_connection_string(*line));
   CHECK(again.has_value() && *again == *line);
 }
 

@@ -49,7 +49,7 @@ struct Node {
   Guard guard;
   net::RpcSession::Shared shared{net::ServerSession::Options(), guard};
   net::SessionFactory sessions = server.sessions(
-      [this](const net::ConnectionFacts& facts, std::move_only_function<void()> wake) {
+      [this](const net::ConnectionInfo& facts, std::move_only_function<void()> wake) {
         return std::make_unique<net::RpcSession>(shared, facts, std::move(wake));
       });
 };
@@ -102,7 +102,7 @@ void fuzz_one(Bytes bytes) {
   if (!as_client) return visit.send(input.rest(), cut);
   const auto client = node.client.dial();
   for (int round = 0; round < 4; ++round) {
-    static_cast<void>(client->shake_hands());
+    static_cast<void>(client->handshake());
     std::vector<std::byte> out(client->output().begin(), client->output().end());
     client->sent(out.size());
     // Pairs of a position and what is changed there.

@@ -27,7 +27,8 @@ void fuzz_one(Bytes bytes) {
   Request request;
   request.method = "GET";
   if (set_target(request, target) && request.path.size() > 2) {
-    static_cast<void>(record_wish(request, kNow, TimeOf::kEvent, net::MemoryMeter::unlimited()));
+    static_cast<void>(
+        parse_record_selection(request, kNow, TimeOf::kEvent, net::MemoryMeter::unlimited()));
   }
   static_cast<void>(login_of(target));
   visit_json_items(body, [body](std::string_view item) {

@@ -35,9 +35,9 @@ namespace {
 // Time costs ticks, so a script is short.
 constexpr int kStepsMax = 100;
 
-class Play {
+class FuzzScript {
  public:
-  explicit Play(Bytes script) : script_(script) {
+  explicit FuzzScript(Bytes script) : script_(script) {
     CHECK(node_.start());
     broker_.emplace(node_, [this](std::int64_t us) { node_.world.advance(us); });
     MemoryClient first(*broker_);
@@ -53,8 +53,8 @@ class Play {
     CHECK(*broker_->shared->without_login == 0);
     for (const GroupId group : {GroupId(1), GroupId(2)}) {
       CHECK(node_.host().router().on_group(group, [](DataGroup& data) {
-        CHECK(data.status().damage.empty());
-        CHECK(data.open_work().reads_parked == 0);
+        CHECK(data.status().corruption.empty());
+        CHECK(data.pending_counts().reads_parked == 0);
         // As in Kafka, a JoinGroup or SyncGroup request outlives its connection until the
         // rebalance ends. So does its grant.
         data.coordinator().end();
@@ -126,9 +126,9 @@ class Play {
   // A fuzzer does not find the checksum of a batch, nor the id of a member.
   void produce(Peer& peer) {
     const auto bits = script_.take<std::uint8_t>();
-    const ProducerStamp stamp{.id = ProducerId(script_.take<std::uint8_t>()),
-                              .epoch = static_cast<std::int16_t>(bits / 128),
-                              .base_sequence = script_.take<std::uint8_t>()};
+    const ProducerInfo stamp{.id = ProducerId(script_.take<std::uint8_t>()),
+                             .epoch = static_cast<std::int16_t>(bits / 128),
+                             .base_sequence = script_.take<std::uint8_t>()};
     Produce request =
         produce_of(testing::make_batch(1U + bits / 8 % 16,
                                        (bits & 1) != 0 ? std::optional(stamp) : std::nullopt),
@@ -198,6 +198,6 @@ class Play {
 
 namespace lignum::fuzz {
 
-void fuzz_one(Bytes input) { server::kafka::Play(input).run(); }
+void fuzz_one(Bytes input) { server::kafka::FuzzScript(input).run(); }
 
 }  // namespace lignum::fuzz

@@ -54,12 +54,12 @@ using Buffer = std::vector<std::byte>;
 // One folder of the corpus.
 class Corpus {
  public:
-  Corpus(const std::filesystem::path& root, std::string_view thing) : folder_(root / thing) {
-    std::filesystem::create_directories(folder_);
+  Corpus(const std::filesystem::path& root, std::string_view thing) : directory_(root / thing) {
+    std::filesystem::create_directories(directory_);
   }
   // The input is these pieces, one after the other.
   void add(const std::string& name, std::initializer_list<Bytes> pieces) const {
-    std::ofstream file(folder_ / name, std::ios::binary);
+    std::ofstream file(directory_ / name, std::ios::binary);
     for (const Bytes& piece : pieces) {
       file.write(reinterpret_cast<const char*>(piece.data()),
                  static_cast<std::streamsize>(piece.size()));
@@ -68,7 +68,7 @@ class Corpus {
   }
 
  private:
-  std::filesystem::path folder_;
+  std::filesystem::path directory_;
 };
 
 Bytes bytes_of(std::string_view text) { return std::as_bytes(std::span(text)); }
@@ -105,7 +105,7 @@ Buffer batch(Codec codec, ProducerId producer = ProducerId(3)) {
                     .headers = headers})
               .has_value());
   }
-  auto built = builder.build(ProducerStamp{.id = producer, .base_sequence = 5}, codec);
+  auto built = builder.build(ProducerInfo{.id = producer, .base_sequence = 5}, codec);
   CHECK(built.has_value());
   return std::move(*built);
 }
@@ -157,42 +157,45 @@ void add_peers(const std::filesystem::path& root) {
                                                 .entries = {entry}}});
   add_peer_message(corpus, "vote", raft::Message{.body = raft::RequestVote{.term = Term(3)}});
   add_peer_message(corpus, "rejected",
-                   raft::Message{.body = raft::AppendReply{.conflict = LogId{}}});
+                   raft::Message{.body = raft::AppendEntriesReply{.conflict = LogId{}}});
   add_peer_message(corpus, "heartbeat", raft::Message{.body = raft::Heartbeat{.term = Term(3)}});
   const ReplicaId voter{.node = NodeId(1), .incarnation = NodeIncarnation(2)};
   const LogId last{.term = Term(2), .index = Index(9)};
-  const storage::LogMark mark{.id = last, .chain = {.low = 1, .high = 2}, .append_time = 3};
+  const storage::LogPosition mark{.id = last, .chain = {.low = 1, .high = 2}, .append_time = 3};
   add_peer_message(corpus, "offer",
                    net::SnapshotOffer{.term = Term(3),
                                       .snapshot = {.id = last, .membership = {.voters = {voter}}},
                                       .last = mark,
-                                      .image_bytes = 80});
-  add_peer_message(corpus, "pull",
-                   net::SnapshotPull{
-                       .snapshot = last, .want = net::SnapshotPull::Want::kPlace, .known = {mark}});
-  net::SnapshotLog log{.snapshot = last};
+                                      .snapshot_file_bytes = 80});
+  add_peer_message(
+      corpus, "pull",
+      net::SnapshotPull{
+          .snapshot = last, .want = net::SnapshotPull::Want::kPosition, .known = {mark}});
+  net::SnapshotLogChunk log{.snapshot = last};
   log.after.id = {.term = Term(1), .index = Index(4)};
   log.items.push_back({.skip_to = std::nullopt, .entry = entry});
   log.items.push_back({.skip_to = mark, .entry = {}});
-  const std::vector<storage::KeptItem> items = log.items;
-  const storage::LogMark after = log.after;
+  const std::vector<storage::RetainedItem> items = log.items;
+  const storage::LogPosition after = log.after;
   add_peer_message(corpus, "pieces", std::move(log));
   add_peer_message(corpus, "image",
-                   net::SnapshotImage{.snapshot = last, .bytes = Payload{Buffer(30)}});
+                   net::SnapshotFileChunk{.snapshot = last, .bytes = Payload{Buffer(30)}});
   add_peer_message(corpus, "repair",
                    net::RepairRequest{.number = 1, .after = after, .last = Index(9)});
   add_peer_message(corpus, "repaired",
                    net::RepairReply{.number = 1,
-                                    .answer = net::RepairReply::Answer::kItems,
+                                    .status = net::RepairReply::RepairStatus::kItems,
                                     .after = after,
                                     .end = Index(9),
                                     .items = items});
-  add_peer_message(corpus, "image-request",
-                   net::RepairImageRequest{.number = 1, .least = Index(9), .image = last});
   add_peer_message(
-      corpus, "image-piece",
-      net::RepairImage{
-          .number = 1, .image = last, .image_bytes = 90, .bytes = Payload{Buffer(30)}});
+      corpus, "image-request",
+      net::RepairSnapshotFileRequest{.number = 1, .least = Index(9), .snapshot_file = last});
+  add_peer_message(corpus, "image-piece",
+                   net::RepairSnapshotFile{.number = 1,
+                                           .snapshot_file = last,
+                                           .snapshot_file_bytes = 90,
+                                           .bytes = Payload{Buffer(30)}});
 }
 
 void add_batches(const std::filesystem::path& root) {
@@ -229,9 +232,9 @@ void add_log(const std::filesystem::path& root) {
   log.add("entry", {frame});
   Buffer marker(1024);
   const storage::Envelope marks{
-      .kind = storage::FrameKind::kMarker, .segment = SegmentId(3), .position = 4096};
+      .kind = storage::FrameKind::kSyncMarker, .segment = SegmentId(3), .position = 4096};
   marker.resize(
-      storage::encode_marker(marks, {.group = GroupIncarnation(9), .last = Index(4)}, marker));
+      storage::encode_sync_marker(marks, {.group = GroupIncarnation(9), .last = Index(4)}, marker));
   log.add("marker", {marker});
   storage::SegmentIndex index;
   index.add(entry.header, 4096, 512);
@@ -250,7 +253,7 @@ void add_node_files(const std::filesystem::path& root) {
   files.add("manifest", {byte(0), disk.contents(storage::kManifestName)});
   CHECK(storage::store_identity(*directory, {.node = NodeId(1)}).has_value());
   files.add("identity", {byte(1), disk.contents(storage::kIdentityFileName)});
-  auto writer = storage::ImageWriter::create(*directory, {.applied = {.index = Index(7)}});
+  auto writer = storage::SnapshotFileWriter::create(*directory, {.applied = {.index = Index(7)}});
   CHECK(writer.has_value());
   CHECK((*writer)->add("key", "value").has_value() && (*writer)->finish().has_value());
   files.add("image", {byte(2), disk.contents("image-00000000000000000007")});

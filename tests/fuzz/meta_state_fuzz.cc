@@ -39,8 +39,8 @@ Payload take_command(Input& input) {
   const auto take_user = [&] {
     server::User user{.name = take_name(), .rules = {}, .keys = {}};
     for (std::size_t rules = input.take<std::uint8_t>() % 4; rules > 0; --rules) {
-      const auto right = static_cast<server::Right>(input.take<std::uint8_t>() % 12);
-      user.rules.push_back({.right = right, .names = take_name()});
+      const auto permission = static_cast<server::Permission>(input.take<std::uint8_t>() % 12);
+      user.rules.push_back({.permission = permission, .names = take_name()});
     }
     return user;
   };

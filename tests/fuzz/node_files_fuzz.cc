@@ -24,7 +24,7 @@ namespace lignum::fuzz {
 
 namespace {
 
-constexpr std::string_view kImageName = "image-00000000000000000007";
+constexpr std::string_view kSnapshotFileName = "image-00000000000000000007";
 
 void write_file(storage::Directory& directory, std::string_view name, Bytes bytes) {
   auto file = directory.open(name, storage::OpenMode::kCreate);
@@ -47,14 +47,14 @@ void check_identity(storage::Directory& directory) {
   CHECK(again.has_value() && *again == *identity);
 }
 
-void check_image(storage::Directory& directory) {
+void check_snapshot_file(storage::Directory& directory) {
   std::size_t pairs = 0;
-  const auto info = storage::read_image(directory, kImageName,
-                                        [&](std::string_view, std::string_view) -> Result<void> {
-                                          ++pairs;
-                                          return {};
-                                        });
-  const auto header = storage::read_image_info(directory, kImageName);
+  const auto info = storage::read_snapshot_file(
+      directory, kSnapshotFileName, [&](std::string_view, std::string_view) -> Result<void> {
+        ++pairs;
+        return {};
+      });
+  const auto header = storage::read_snapshot_file_info(directory, kSnapshotFileName);
   CHECK(!info || (header.has_value() && *header == *info));
 }
 
@@ -78,8 +78,8 @@ void fuzz_one(Bytes bytes) {
       write_file(*directory, storage::kIdentityFileName, input.rest());
       return check_identity(*directory);
     case 2:
-      write_file(*directory, kImageName, input.rest());
-      return check_image(*directory);
+      write_file(*directory, kSnapshotFileName, input.rest());
+      return check_snapshot_file(*directory);
     default:
       std::array<std::byte, storage::kBlockBytes> block{};
       const Bytes taken = input.take_bytes(block.size());

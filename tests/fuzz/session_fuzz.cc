@@ -34,9 +34,9 @@ net::ServerSession::Options small_bounds() {
   return options;
 }
 
-class Play {
+class FuzzScript {
  public:
-  explicit Play(Bytes script) : script_(script) {}
+  explicit FuzzScript(Bytes script) : script_(script) {}
 
   void run() {
     while (!script_.empty() && !over_) step();
@@ -84,7 +84,7 @@ class Play {
     while (auto incoming = session_.next_request()) {
       if (!session_.handshaken()) {
         CHECK(incoming->request.has_hello());
-        session_.welcome();
+        session_.accept_client();
         continue;
       }
       CHECK(incoming->request.id() != 0);
@@ -146,6 +146,6 @@ class Play {
 
 }  // namespace
 
-void fuzz_one(Bytes input) { Play(input).run(); }
+void fuzz_one(Bytes input) { FuzzScript(input).run(); }
 
 }  // namespace lignum::fuzz

@@ -30,7 +30,7 @@ using testing::StartsWith;
 
 RunPlan short_plan() {
   RunPlan plan = draw_plan(7);
-  plan.fire = 5 * net::kSecond;
+  plan.fault_duration = 5 * net::kSecond;
   return plan;
 }
 
@@ -53,11 +53,11 @@ TEST(ReportLine, HoldsTheWholeReport) {
   EXPECT_EQ(parsed.what, "at 1.5 s: two lines");
   EXPECT_EQ(parsed.trace_hash, report.trace_hash);
   EXPECT_EQ(parsed.faults, report.faults);
-  EXPECT_EQ(parsed.rare, report.rare);
-  ASSERT_FALSE(report.struck.empty());
-  ASSERT_EQ(parsed.struck.size(), report.struck.size());
-  EXPECT_EQ(parsed.struck.back().id, report.struck.back().id);
-  EXPECT_EQ(parsed.struck.back().what, report.struck.back().what);
+  EXPECT_EQ(parsed.buggify_points, report.buggify_points);
+  ASSERT_FALSE(report.injected.empty());
+  ASSERT_EQ(parsed.injected.size(), report.injected.size());
+  EXPECT_EQ(parsed.injected.back().id, report.injected.back().id);
+  EXPECT_EQ(parsed.injected.back().what, report.injected.back().what);
 }
 
 TEST(RunProcess, SaysWhyItDied) {
@@ -74,14 +74,14 @@ TEST(RunProcess, SaysWhyItDied) {
   EXPECT_THAT(checked.wait(), StartsWith("CHECK failed: pipe < 0 at "));
 }
 
-TEST(RunApart, IsTheSameRun) {
-  EXPECT_EQ(report_line(run_apart(short_plan(), nullptr)),
+TEST(SubprocessRunTest, IsTheSameRun) {
+  EXPECT_EQ(report_line(run_in_subprocess(short_plan(), nullptr)),
             report_line(run_plan(short_plan(), nullptr)));
 }
 
 TEST(SingleRun, ACrashIsAVerdictAndItsStoryIsTold) {
   testing::internal::CaptureStdout();
-  const int code = tell_run(crashing_plan(), {.trace = true});
+  const int code = run_and_print(crashing_plan(), {.trace = true});
   const std::string told = testing::internal::GetCapturedStdout();
   EXPECT_EQ(code, 5);
   EXPECT_THAT(told, AllOf(HasSubstr(" phase    setup\n"), HasSubstr(" phase    calm\n"),
@@ -90,7 +90,7 @@ TEST(SingleRun, ACrashIsAVerdictAndItsStoryIsTold) {
 
 TEST(SingleRun, ACrashShrinksToWhatItNeeds) {
   testing::internal::CaptureStdout();
-  const int code = tell_run(crashing_plan(), {.trace = true, .shrink = true});
+  const int code = run_and_print(crashing_plan(), {.trace = true, .shrink = true});
   const std::string told = testing::internal::GetCapturedStdout();
   EXPECT_EQ(code, 5);
   const std::size_t shrunk = told.find("shrunk to:\n");
@@ -104,13 +104,14 @@ TEST(SingleRun, ACrashShrinksToWhatItNeeds) {
 
 TEST(SingleRun, OfACleanRunThereIsNothingToShrink) {
   testing::internal::CaptureStdout();
-  EXPECT_EQ(tell_run(short_plan(), {.shrink = true}), 0);
+  EXPECT_EQ(run_and_print(short_plan(), {.shrink = true}), 0);
   EXPECT_THAT(testing::internal::GetCapturedStdout(), HasSubstr("clean: nothing to shrink"));
 }
 
-TEST(SeedFarm, TellsOfWhatRanUntilItWasInterrupted) {
+TEST(SeedRunnerTest, TellsOfWhatRanUntilItWasInterrupted) {
   const std::atomic<bool> interrupted{true};
-  const FarmReport report = run_seeds({1, 2, 3, 4, 5, 6, 7, 8}, {.interrupted = &interrupted});
+  const SeedRunnerReport report =
+      run_seeds({1, 2, 3, 4, 5, 6, 7, 8}, {.interrupted = &interrupted});
   EXPECT_TRUE(report.interrupted);
   EXPECT_LT(report.seeds, 8);
   EXPECT_THAT(report.failed, testing::IsEmpty());
@@ -123,7 +124,7 @@ TEST(MutantHunt, OnlyAKillerThatTheListNamesShowsABug) {
                         .bug = "none",
                         .killers = {"leads term #, which", "LogView::restore"}};
   const auto by = [&line](Verdict verdict, const char* what) {
-    return noticed_by(line, {.seed = 1, .verdict = verdict, .what = what});
+    return detected_by(line, {.seed = 1, .verdict = verdict, .what = what});
   };
   EXPECT_EQ(by(Verdict::kSafety, "at 1.5 s: node 1, group 2: leads term 7, which node 10 led"),
             "leads term #, which");

@@ -19,7 +19,7 @@
 
 namespace lignum::net {
 
-SimWorld::SimWorld(std::uint64_t seed, SimFaults world_faults)
+ClientSimulation::ClientSimulation(std::uint64_t seed, SimFaults world_faults)
     : faults(world_faults),
       random_(seed),
       core_({.endpoints = {"a:1", "b:1"},
@@ -28,11 +28,11 @@ SimWorld::SimWorld(std::uint64_t seed, SimFaults world_faults)
              .backoff = {.first = 5 * kMillisecond, .most = 50 * kMillisecond},
              .seed = seed}) {}
 
-void SimWorld::at(Moment when, std::function<void()> what) {
+void ClientSimulation::at(Moment when, std::function<void()> what) {
   events_.emplace(std::pair(std::max(when, now_), next_event_++), std::move(what));
 }
 
-bool SimWorld::run(const std::function<bool()>& done, Moment limit) {
+bool ClientSimulation::run(const std::function<bool()>& done, Moment limit) {
   pump();
   while (!done()) {
     const Moment event = events_.empty() ? kMomentMax : events_.begin()->first.first;
@@ -54,7 +54,7 @@ bool SimWorld::run(const std::function<bool()>& done, Moment limit) {
   return true;
 }
 
-void SimWorld::pump() {
+void ClientSimulation::pump() {
   while (true) {
     client_wakeup_ = client_turn();
     auto effects = core_.take_effects();
@@ -71,7 +71,7 @@ void SimWorld::pump() {
   }
 }
 
-void SimWorld::carry_out(ClientCore::Effect effect) {
+void ClientSimulation::carry_out(ClientCore::Effect effect) {
   const auto connection = effect.connection;
   Link& link = links_[connection];
   if (const auto* open = std::get_if<ConnectionCore::OpenSocket>(&effect.what)) {
@@ -105,8 +105,8 @@ void SimWorld::carry_out(ClientCore::Effect effect) {
   }
 }
 
-void SimWorld::arrive(ClientCore::ConnectionId connection, std::uint64_t generation,
-                      const wire::Request& request, const Payload& payload) {
+void ClientSimulation::arrive(ClientCore::ConnectionId connection, std::uint64_t generation,
+                              const wire::Request& request, const Payload& payload) {
   if (swallows(request)) {
     return;
   }
@@ -125,8 +125,8 @@ void SimWorld::arrive(ClientCore::ConnectionId connection, std::uint64_t generat
   }
 }
 
-bool SimWorld::disturb(ClientCore::ConnectionId connection, std::uint64_t generation,
-                       const wire::Request& request, const Payload& payload) {
+bool ClientSimulation::disturb(ClientCore::ConnectionId connection, std::uint64_t generation,
+                               const wire::Request& request, const Payload& payload) {
   static constexpr std::array kPassing = {Errc::kOverloaded, Errc::kNotLeader, Errc::kUnavailable,
                                           Errc::kNoSpace, Errc::kTimeout};
   const bool data = request.has_append() || request.has_read() || request.has_offsets() ||
@@ -148,8 +148,8 @@ bool SimWorld::disturb(ClientCore::ConnectionId connection, std::uint64_t genera
   return true;
 }
 
-void SimWorld::park(ClientCore::ConnectionId connection, std::uint64_t generation,
-                    const wire::Request& request) {
+void ClientSimulation::park(ClientCore::ConnectionId connection, std::uint64_t generation,
+                            const wire::Request& request) {
   parked_.push_back({.connection = connection, .generation = generation, .request = request});
   // A poll ends when its wait has passed.
   at(now_ + (request.read().wait_ms() + request.watch().wait_ms()) * kMillisecond,
@@ -169,8 +169,8 @@ void SimWorld::park(ClientCore::ConnectionId connection, std::uint64_t generatio
      });
 }
 
-void SimWorld::serve(ClientCore::ConnectionId connection, std::uint64_t generation,
-                     const wire::Request& request, const Payload& payload) {
+void ClientSimulation::serve(ClientCore::ConnectionId connection, std::uint64_t generation,
+                             const wire::Request& request, const Payload& payload) {
   if (disturb(connection, generation, request, payload)) return;
   auto answered = cluster.handle(request, payload.bytes());
   if (!answered) {
@@ -183,7 +183,7 @@ void SimWorld::serve(ClientCore::ConnectionId connection, std::uint64_t generati
   answer(connection, generation, *answered);
 }
 
-void SimWorld::cluster_changed() {
+void ClientSimulation::cluster_changed() {
   std::vector<Parked> still;
   for (Parked& parked : std::exchange(parked_, {})) {
     if (auto answered = cluster.handle(parked.request, {})) {
@@ -195,9 +195,9 @@ void SimWorld::cluster_changed() {
   parked_ = std::move(still);
 }
 
-void SimWorld::answer(ClientCore::ConnectionId connection, std::uint64_t generation,
-                      const ModelCluster::Answer& answer) {
-  const int times = chance(faults.repeat_answer) ? 2 : 1;
+void ClientSimulation::answer(ClientCore::ConnectionId connection, std::uint64_t generation,
+                              const ModelCluster::Answer& answer) {
+  const int times = chance(faults.repeat_reply) ? 2 : 1;
   for (int i = 0; i < times; ++i) {
     at(now_ + delay(), [this, connection, generation, answer] {
       const Link& link = links_[connection];

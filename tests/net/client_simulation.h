@@ -25,16 +25,16 @@ struct SimFaults {
   int refuse = 0;           // answered with an error that may pass; nothing done
   int unknown = 0;          // answered with kUnknownOutcome; done or not
   int evict = 0;            // the shard forgets all its producers
-  int repeat_answer = 0;    // the answer comes twice
+  int repeat_reply = 0;     // the answer comes twice
   int refuse_connect = 0;
   Moment delay_max = 5 * kMillisecond;
   // How late a request may arrive whose connection has broken.
   Moment limbo_max = 5 * kSecond;
 };
 
-class SimWorld {
+class ClientSimulation {
  public:
-  SimWorld(std::uint64_t seed, SimFaults faults);
+  ClientSimulation(std::uint64_t seed, SimFaults faults);
 
   ModelCluster cluster;
   SimFaults faults;

@@ -178,7 +178,7 @@ wire::Response ModelCluster::append(Shard& shard, const wire::Request& request, 
   if (!summary) {
     return refuse(summary.error().code());
   }
-  const ProducerStamp stamp = *summary->producer;
+  const ProducerInfo stamp = *summary->producer;
   auto session = shard.sessions.find(stamp.id);
   const bool forgotten = shard.evicted && stamp.id <= *shard.evicted;
   if (session == shard.sessions.end() && (stamp.base_sequence != 0 || forgotten)) {
@@ -246,10 +246,10 @@ std::optional<ModelCluster::Answer> ModelCluster::refuse_read(const Shard& shard
     refused.response.mutable_failure()->set_next_offset(shard.next.value());
     return refused;
   }
-  if (shard.damaged_from <= from && from < shard.damaged_to) {
+  if (shard.corrupt_from <= from && from < shard.corrupt_to) {
     Answer refused = failure(request, Errc::kCorrupt);
     refused.response.mutable_failure()->set_message("file: byte 7: it fails its checksum");
-    refused.response.mutable_failure()->set_readable_offset(shard.damaged_to.value());
+    refused.response.mutable_failure()->set_readable_offset(shard.corrupt_to.value());
     return refused;
   }
   return std::nullopt;
@@ -277,7 +277,7 @@ std::optional<ModelCluster::Answer> ModelCluster::read(Shard& shard, const wire:
     if (batch.base + batch.count <= from) {
       continue;
     }
-    if (shard.damaged_from <= batch.base && batch.base < shard.damaged_to) {
+    if (shard.corrupt_from <= batch.base && batch.base < shard.corrupt_to) {
       break;
     }
     if (!bytes.empty() && bytes.size() + batch.bytes.size() > body.bytes_max()) {

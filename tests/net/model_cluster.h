@@ -40,8 +40,8 @@ class ModelCluster {
     Offset next;
     std::vector<Batch> batches;
     // [from, to) cannot be read.
-    Offset damaged_from;
-    Offset damaged_to;
+    Offset corrupt_from;
+    Offset corrupt_to;
     struct Session {
       std::int16_t epoch = 0;
       std::int32_t next_sequence = 0;

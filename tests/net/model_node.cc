@@ -57,7 +57,7 @@ std::vector<RequestContext> ModelNode::guests() {
   return guests_;
 }
 
-void ModelNode::turn_away(Error why) {
+void ModelNode::reject_client(Error why) {
   const MutexLock lock(mutex_);
   turn_away_ = std::move(why);
 }
@@ -72,7 +72,7 @@ void ModelNode::handle(const RequestContext& /*context*/, wire::Request request,
     return;
   }
   answer({.request = std::move(request), .payload = std::move(payload), .reply = std::move(reply)});
-  answer_parked();
+  reply_to_parked();
 }
 
 void ModelNode::answer(Parked parked) {
@@ -94,7 +94,7 @@ void ModelNode::answer(Parked parked) {
   }
 }
 
-void ModelNode::answer_parked() {
+void ModelNode::reply_to_parked() {
   for (Parked& parked : std::exchange(parked_, {})) answer(std::move(parked));
 }
 
@@ -111,7 +111,7 @@ void ModelNode::hold_appends() {
 void ModelNode::release_appends() {
   const MutexLock lock(mutex_);
   holding_ = false;
-  answer_parked();
+  reply_to_parked();
 }
 
 std::string ModelNode::address() const { return "127.0.0.1:" + std::to_string(server_->port()); }

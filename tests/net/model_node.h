@@ -43,7 +43,7 @@ class ModelNode final : public RequestHandler {
   // What the clients have shown in their hellos.
   [[nodiscard]] std::vector<RequestContext> guests();
   // Refuses all further connections.
-  void turn_away(Error why);
+  void reject_client(Error why);
   void refuse_appends(int count);
   // Appends get no reply until release_appends().
   void hold_appends();
@@ -60,7 +60,7 @@ class ModelNode final : public RequestHandler {
   };
 
   void answer(Parked parked) REQUIRES(mutex_);
-  void answer_parked() REQUIRES(mutex_);
+  void reply_to_parked() REQUIRES(mutex_);
 
   boost::asio::io_context io_;
   boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work_;

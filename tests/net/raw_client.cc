@@ -83,7 +83,7 @@ std::optional<RawClient::Message> RawClient::call(const wire::Request& request,
   return receive();
 }
 
-bool RawClient::shake_hands() {
+bool RawClient::handshake() {
   wire::Request request;
   request.set_id(1);
   request.mutable_hello()->set_protocol_version(kProtocolVersion);

@@ -37,7 +37,7 @@ class RawClient {
   std::optional<Message> receive();
   std::optional<Message> call(const wire::Request& request, const Payload& payload = {});
   // Hello and its answer.
-  bool shake_hands();
+  bool handshake();
   // True when the peer closes; what it still sends is thrown away.
   bool wait_closed();
   void close();

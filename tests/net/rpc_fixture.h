@@ -79,12 +79,12 @@ class RpcTest : public testing::Test {
   RpcTest() { options_.port = 0; }
   ~RpcTest() override {
     server_.reset();
-    if (lanes_) lanes_->stop();
+    if (reactors_) reactors_->stop();
   }
 
-  void start(std::size_t lanes = 2) {
-    lanes_.emplace(LanesOptions{.count = lanes});
-    server_.emplace(options_, lanes_->contexts(), handler_);
+  void start(std::size_t reactors = 2) {
+    reactors_.emplace(ReactorsOptions{.count = reactors});
+    server_.emplace(options_, reactors_->contexts(), handler_);
     const Result<void> started = server_->start();
     ASSERT_TRUE(started.has_value()) << started.error().describe();
   }
@@ -92,7 +92,7 @@ class RpcTest : public testing::Test {
   [[nodiscard]] RawClient connect() const { return RawClient(server_->port()); }
   [[nodiscard]] RawClient shaken() const {
     RawClient client = connect();
-    EXPECT_TRUE(client.shake_hands());
+    EXPECT_TRUE(client.handshake());
     return client;
   }
   // A client that behaves is served.
@@ -112,7 +112,7 @@ class RpcTest : public testing::Test {
 
   RpcServerOptions options_;
   TestHandler handler_;
-  std::optional<Lanes> lanes_;
+  std::optional<Reactors> reactors_;
   std::optional<RpcServer> server_;
 };
 

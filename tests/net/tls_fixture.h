@@ -43,14 +43,14 @@ class EnginePair {
       : server(std::move(for_server)), client(std::move(for_client)), cut_(cut) {}
 
   // True if both ends complete it.
-  bool shake_hands() {
-    bool done = client->shake_hands();
+  bool handshake() {
+    bool done = client->handshake();
     move(*client, *server);
     bool served = false;
     for (int round = 0; round < 10 && !(done && served); ++round) {
-      served = server->shake_hands();
+      served = server->handshake();
       move(*server, *client);
-      done = client->shake_hands();
+      done = client->handshake();
       sent_later += client->output().size();
       move(*client, *server);
     }
@@ -66,7 +66,7 @@ class EnginePair {
       from.sent(count);
       to.commit(count);
       // A handshake sees every cut.
-      static_cast<void>(to.shake_hands());
+      static_cast<void>(to.handshake());
     }
   }
 

@@ -51,8 +51,8 @@ Seeds seeds() {
     const std::uint64_t seed = std::stoull(one);
     return {.first = seed, .last = seed};
   }
-  const char* proof = std::getenv("LIGNUM_STRESS");
-  if (proof != nullptr && std::string_view(proof) == "full") return {.first = 1, .last = 50'000};
+  const char* stress = std::getenv("LIGNUM_STRESS");
+  if (stress != nullptr && std::string_view(stress) == "full") return {.first = 1, .last = 50'000};
   return {};
 }
 

@@ -47,14 +47,14 @@ TEST(ConfigHistory, ATruncationTakesBackSeveralLevels) {
 
 TEST(ConfigHistory, ForgettingKeepsWhatIsInForceThere) {
   ConfigHistory history({config(3, 1), config(5, 2), config(8, 3)});
-  history.forget_before(Index(2));
+  history.compact_before(Index(2));
   EXPECT_EQ(history.oldest_index(), Index(3));
-  history.forget_before(Index(7));
+  history.compact_before(Index(7));
   EXPECT_EQ(history.oldest_index(), Index(5));
   EXPECT_EQ(history.at(Index(7)), config(5, 2));
-  history.forget_before(Index(8));
+  history.compact_before(Index(8));
   EXPECT_EQ(history.oldest_index(), Index(8));
-  history.forget_before(Index(100));
+  history.compact_before(Index(100));
   EXPECT_EQ(history.latest(), config(8, 3));
   EXPECT_EQ(history.size(), 1U);
 }
@@ -73,7 +73,7 @@ class Rebuilt {
  public:
   void append(std::uint64_t index, std::uint32_t node) { entries_[Index(index)] = of(node); }
   void truncate_after(Index index) { entries_.erase(entries_.upper_bound(index), entries_.end()); }
-  void forget_before(Index index) {
+  void compact_before(Index index) {
     entries_.erase(entries_.begin(), std::prev(entries_.upper_bound(index)));
   }
   void reset(Index index, std::uint32_t node) { entries_ = {{index, of(node)}}; }
@@ -99,7 +99,7 @@ void expect_equal(const ConfigHistory& history, const ConfigHistory& rebuilt, st
   }
 }
 
-void run_life(std::uint64_t seed) {
+void run_history(std::uint64_t seed) {
   SCOPED_TRACE(seed);
   Random random(seed, "config history");
   ConfigHistory history({config(0, 1)});
@@ -123,8 +123,8 @@ void run_life(std::uint64_t seed) {
       last = kept;
     } else if (act < 9) {
       forgotten += random.below(last - forgotten + 1);
-      history.forget_before(Index(forgotten));
-      rebuilt.forget_before(Index(forgotten));
+      history.compact_before(Index(forgotten));
+      rebuilt.compact_before(Index(forgotten));
     } else if (random.chance(1, 4)) {
       last = forgotten = last + random.below(5);
       history.reset(Index(last), of(step));
@@ -135,7 +135,7 @@ void run_life(std::uint64_t seed) {
 }
 
 TEST(ConfigHistory, EqualsOneThatIsRebuiltFromTheLog) {
-  for (std::uint64_t seed = 1; seed <= 100; ++seed) ASSERT_NO_FATAL_FAILURE(run_life(seed));
+  for (std::uint64_t seed = 1; seed <= 100; ++seed) ASSERT_NO_FATAL_FAILURE(run_history(seed));
 }
 
 }  // namespace

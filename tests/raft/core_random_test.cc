@@ -31,7 +31,7 @@ namespace lignum::raft {
 namespace {
 
 constexpr ReplicaId kSelf{.node = NodeId(1), .incarnation = NodeIncarnation(1)};
-constexpr ReplicaId kStranger{.node = NodeId(9), .incarnation = NodeIncarnation(9)};
+constexpr ReplicaId kNonMember{.node = NodeId(9), .incarnation = NodeIncarnation(9)};
 
 struct Disk {
   HardState hard_state;
@@ -109,7 +109,7 @@ class Life {
     } else if (draw < 93) {
       complete();
     } else if (draw < 97) {
-      core_.step({.from = kStranger,
+      core_.step({.from = kNonMember,
                   .to = kSelf,
                   .body = RequestVote{
                       .term = Term(random_.below(1000)), .last = {}, .kind = Campaign::kPreVote}});
@@ -195,11 +195,11 @@ class Life {
 };
 
 int seeds() {
-  const char* proof = std::getenv("LIGNUM_STRESS");
-  return proof != nullptr && std::string_view(proof) == "full" ? 20'000 : 400;
+  const char* stress = std::getenv("LIGNUM_STRESS");
+  return stress != nullptr && std::string_view(stress) == "full" ? 20'000 : 400;
 }
 
-TEST(CoreLife, KeepsItsPromisesThroughAnyOrderOfEvents) {
+TEST(CoreRandomTest, KeepsItsPromisesThroughAnyOrderOfEvents) {
   std::uint64_t acknowledged = 0;
   int leaderships = 0;
   for (int seed = 1; seed <= seeds(); ++seed) {
@@ -216,7 +216,7 @@ TEST(CoreLife, KeepsItsPromisesThroughAnyOrderOfEvents) {
 }
 
 // Same calls, same outputs.
-TEST(CoreLife, IsDeterministic) {
+TEST(CoreRandomTest, IsDeterministic) {
   for (std::uint64_t seed = 1; seed <= 20; ++seed) {
     Life first(seed);
     Life second(seed);

@@ -22,10 +22,10 @@ namespace lignum::raft {
 namespace {
 
 constexpr ReplicaId kSelf{.node = NodeId(1), .incarnation = NodeIncarnation(11)};
-constexpr ReplicaId kStranger{.node = NodeId(2), .incarnation = NodeIncarnation(22)};
+constexpr ReplicaId kNonMember{.node = NodeId(2), .incarnation = NodeIncarnation(22)};
 constexpr GroupIncarnation kGroup{5};
 
-Boot empty_boot() {
+InitialState empty_boot() {
   return {.self = kSelf,
           .group = kGroup,
           .hard_state = {},
@@ -37,9 +37,9 @@ Boot empty_boot() {
 }
 
 // Entries 1 .. 9 of term 3 on the disk, of which 6 are known to be committed.
-Boot used_boot() {
-  Boot boot = empty_boot();
-  boot.hard_state = {.term = Term(4), .vote = kStranger};
+InitialState used_boot() {
+  InitialState boot = empty_boot();
+  boot.hard_state = {.term = Term(4), .vote = kNonMember};
   boot.last = {.term = Term(3), .index = Index(9)};
   boot.terms = {{.first = Index(1), .term = Term(3)}};
   boot.commit = Index(6);
@@ -60,7 +60,7 @@ WriteToken persist_one(Core& core) {
   return output.persist->token;
 }
 
-Core leader(Boot boot, Options options = {}) {
+Core leader(InitialState boot, Options options = {}) {
   Core core(options, std::move(boot));
   core.tick();
   persist_one(core);
@@ -191,7 +191,7 @@ TEST(Core, ALeaderIsNotDisturbedByWhoAsksForVotes) {
   const Term before = core.term();
   for (const Campaign kind : {Campaign::kPreVote, Campaign::kElection}) {
     core.step(
-        {.from = kStranger,
+        {.from = kNonMember,
          .to = kSelf,
          .body = RequestVote{
              .term = Term(99), .last = {.term = Term(98), .index = Index(1000)}, .kind = kind}});
@@ -205,18 +205,18 @@ TEST(Core, ALeaderThatStandsBackKeepsTermAndVoteAndDoesNotCampaign) {
   Core core = leader(used_boot());
   persist_one(core);
   const Term led = core.term();
-  core.stand_back();
+  core.suspend_campaigning();
   EXPECT_EQ(core.role(), Role::kFollower);
   EXPECT_EQ(core.leader(), std::nullopt);
   EXPECT_EQ(core.take_output().role_change->role, Role::kFollower);
   for (int i = 0; i < 100; ++i) core.tick();
   core.campaign(Campaign::kTransfer);
-  core.step({.from = kStranger, .to = kSelf, .body = TimeoutNow{.term = led}});
+  core.step({.from = kNonMember, .to = kSelf, .body = TimeoutNow{.term = led}});
   EXPECT_EQ(core.role(), Role::kFollower);
   EXPECT_EQ(core.term(), led);
   EXPECT_EQ(core.vote(), kSelf);
 
-  core.stand_again();
+  core.resume_campaigning();
   core.tick();
   EXPECT_EQ(core.term(), led.next());
   persist_one(core);
@@ -227,36 +227,37 @@ TEST(Core, ACandidateThatStandsBackIsNotElected) {
   Core core({}, used_boot());
   core.tick();
   const WriteToken vote = core.take_output().persist->token;
-  core.stand_back();
+  core.suspend_campaigning();
   core.on_persisted(vote);
   EXPECT_EQ(core.role(), Role::kFollower);
 }
 
 TEST(Core, AFollowersReadIsConfirmedAtOnce) {
-  Boot boot = empty_boot();
-  boot.configs.front().membership.learners = {kStranger};
+  InitialState boot = empty_boot();
+  boot.configs.front().membership.learners = {kNonMember};
   Core core = leader(std::move(boot));
   persist_one(core);
   while (core.has_output()) static_cast<void>(core.take_output());
-  core.step({.from = kStranger, .to = kSelf, .body = ReadRequest{.term = core.term(), .id = 7}});
+  core.step(
+      {.from = kNonMember, .to = kSelf, .body = ReadIndexRequest{.term = core.term(), .id = 7}});
   ASSERT_TRUE(core.has_output()) << "it would wait for the next tick";
   const Output output = core.take_output();
   EXPECT_TRUE(std::ranges::any_of(output.send_now, [](const Message& message) {
-    return std::holds_alternative<ReadReply>(message.body);
+    return std::holds_alternative<ReadIndexReply>(message.body);
   }));
 }
 
 TEST(Core, IgnoresWhatIsNotForItAndVotesItNeverAskedFor) {
   Core core({}, used_boot());
   const ReplicaId before_the_wipe{.node = kSelf.node, .incarnation = NodeIncarnation(10)};
-  core.step({.from = kStranger, .to = before_the_wipe, .body = RequestVote{.term = Term(9)}});
-  core.step({.from = kStranger,
+  core.step({.from = kNonMember, .to = before_the_wipe, .body = RequestVote{.term = Term(9)}});
+  core.step({.from = kNonMember,
              .to = kSelf,
              .body = RequestVoteReply{.term = Term(4), .candidacy = Term(5), .granted = true}});
   EXPECT_FALSE(core.has_output());
   core.tick();
   const WriteToken vote = core.take_output().persist->token;
-  core.step({.from = kStranger,
+  core.step({.from = kNonMember,
              .to = kSelf,
              .body = RequestVoteReply{.term = Term(4), .candidacy = Term(5), .granted = true}});
   EXPECT_EQ(core.role(), Role::kCandidate);
@@ -266,7 +267,7 @@ TEST(Core, IgnoresWhatIsNotForItAndVotesItNeverAskedFor) {
 
 // The log begins behind entry 9 of term 3, and the leader has another one there.
 TEST(Core, ALeaderThatContradictsTheEntryBeforeTheLogIsADivergence) {
-  Boot boot = used_boot();
+  InitialState boot = used_boot();
   boot.base = boot.last;
   boot.terms.clear();
   boot.commit = boot.last.index;
@@ -276,7 +277,7 @@ TEST(Core, ALeaderThatContradictsTheEntryBeforeTheLogIsADivergence) {
     entries[i].header.term = Term(2);
     entries[i].header.index = Index(8 + i);
   }
-  core.step({.from = kStranger,
+  core.step({.from = kNonMember,
              .to = kSelf,
              .body = AppendEntries{.term = Term(5),
                                    .session = 1,
@@ -284,14 +285,14 @@ TEST(Core, ALeaderThatContradictsTheEntryBeforeTheLogIsADivergence) {
                                    .commit = Index(7),
                                    .entries = std::move(entries)}});
   EXPECT_EQ(core.take_output().divergence, Index(9));
-  EXPECT_TRUE(core.damaged());
+  EXPECT_TRUE(core.corrupt());
 }
 
 TEST(Core, AFloodOfMessagesIsBounded) {
   constexpr std::size_t kFlood = 5000;
   Core core({}, empty_boot());
   for (std::size_t i = 0; i < kFlood; ++i) {
-    core.step({.from = kStranger,
+    core.step({.from = kNonMember,
                .to = kSelf,
                .body = RequestVote{.term = Term(0), .kind = Campaign::kPreVote}});
   }
@@ -302,12 +303,13 @@ TEST(Core, AFloodOfMessagesIsBounded) {
 // of the append that came late.
 TEST(Core, WhatTellsALeaderOfThePastAnswersNoSession) {
   Core core({}, used_boot());
-  core.step({.from = kStranger, .to = kSelf, .body = AppendEntries{.term = Term(2), .session = 1}});
-  core.step({.from = kStranger, .to = kSelf, .body = Heartbeat{.term = Term(2), .session = 1}});
+  core.step(
+      {.from = kNonMember, .to = kSelf, .body = AppendEntries{.term = Term(2), .session = 1}});
+  core.step({.from = kNonMember, .to = kSelf, .body = Heartbeat{.term = Term(2), .session = 1}});
   const Output output = core.take_output();
   ASSERT_EQ(output.send_now.size(), 2U);
   for (const Message& message : output.send_now) EXPECT_EQ(term_of(message), Term(4));
-  EXPECT_EQ(std::get<AppendReply>(output.send_now[0].body).session, 0U);
+  EXPECT_EQ(std::get<AppendEntriesReply>(output.send_now[0].body).session, 0U);
   EXPECT_EQ(std::get<HeartbeatReply>(output.send_now[1].body).session, 0U);
 }
 
@@ -322,13 +324,13 @@ TEST(CoreDeathTest, TokensCompleteInOrder) {
 }
 
 TEST(CoreDeathTest, RefusesABootThatCannotBe) {
-  Boot older = used_boot();
+  InitialState older = used_boot();
   older.hard_state.term = Term(2);
   EXPECT_DEATH(Core({}, older), "term");
-  Boot ahead = used_boot();
+  InitialState ahead = used_boot();
   ahead.commit = Index(10);
   EXPECT_DEATH(Core({}, ahead), "commit");
-  Boot gap = used_boot();
+  InitialState gap = used_boot();
   gap.terms.clear();
   EXPECT_DEATH(Core({}, gap), "CHECK");
   EXPECT_DEATH(Core({.heartbeat_ticks = 0}, used_boot()), "validate");

@@ -66,7 +66,7 @@ TEST(InflightsDeathTest, BoundsAndOrderAreKept) {
 
 // The bytes are counted as messages come and go; a counter that leaks would close the window for
 // ever.
-void run_life(std::uint64_t seed) {
+void run_history(std::uint64_t seed) {
   SCOPED_TRACE(seed);
   Random random(seed, "inflights");
   const Inflights::Limits limits{.messages_max = 1 + random.below(40),
@@ -106,7 +106,7 @@ void run_life(std::uint64_t seed) {
 }
 
 TEST(Inflights, CountsWhatIsInTheRing) {
-  for (std::uint64_t seed = 1; seed <= 200; ++seed) ASSERT_NO_FATAL_FAILURE(run_life(seed));
+  for (std::uint64_t seed = 1; seed <= 200; ++seed) ASSERT_NO_FATAL_FAILURE(run_history(seed));
 }
 
 }  // namespace

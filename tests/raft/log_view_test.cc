@@ -77,13 +77,13 @@ TEST(LogView, AcceptedIsNotSubmittedIsNotDurable) {
 // The hint of a rejection: at most one probe for each term.
 TEST(LogView, FindsTheLastEntryThatIsNotAboveATerm) {
   const LogView log = example();
-  EXPECT_EQ(log.last_not_above(Index(99), Term(9)), log_id(6, 15));
-  EXPECT_EQ(log.last_not_above(Index(15), Term(5)), log_id(5, 14));
-  EXPECT_EQ(log.last_not_above(Index(13), Term(5)), log_id(5, 13));
-  EXPECT_EQ(log.last_not_above(Index(14), Term(4)), log_id(3, 12));
-  EXPECT_EQ(log.last_not_above(Index(11), Term(9)), log_id(3, 11));
-  EXPECT_EQ(log.last_not_above(Index(99), Term(2)), log_id(3, 10));
-  EXPECT_EQ(log.last_not_above(Index(4), Term(9)), log_id(3, 10));
+  EXPECT_EQ(log.find_conflict_by_term(Index(99), Term(9)), log_id(6, 15));
+  EXPECT_EQ(log.find_conflict_by_term(Index(15), Term(5)), log_id(5, 14));
+  EXPECT_EQ(log.find_conflict_by_term(Index(13), Term(5)), log_id(5, 13));
+  EXPECT_EQ(log.find_conflict_by_term(Index(14), Term(4)), log_id(3, 12));
+  EXPECT_EQ(log.find_conflict_by_term(Index(11), Term(9)), log_id(3, 11));
+  EXPECT_EQ(log.find_conflict_by_term(Index(99), Term(2)), log_id(3, 10));
+  EXPECT_EQ(log.find_conflict_by_term(Index(4), Term(9)), log_id(3, 10));
 }
 
 TEST(LogView, ATruncationTakesDurableEntriesBackToo) {
@@ -156,7 +156,7 @@ TEST(LogView, CompactionKeepsTheTermOfTheEntryBeforeTheFirst) {
   EXPECT_EQ(log.term_at(Index(13)), Term(5));
   EXPECT_EQ(log.term_at(Index(14)), Term(5));
   EXPECT_EQ(log.runs(), 2U);
-  EXPECT_EQ(log.last_not_above(Index(15), Term(4)), log_id(5, 13));
+  EXPECT_EQ(log.find_conflict_by_term(Index(15), Term(4)), log_id(5, 13));
   log.compact(log_id(6, 15));
   EXPECT_EQ(log.last(), log.base());
   log.append(log_id(6, 16));
@@ -282,7 +282,7 @@ class Life {
     view_.on_durable(flush.truncation, flush.last);
   }
 
-  [[nodiscard]] LogId last_not_above(Index index, Term term) const {
+  [[nodiscard]] LogId find_conflict_by_term(Index index, Term term) const {
     for (auto entry = terms_.rbegin(); entry != terms_.rend(); ++entry) {
       if (entry->first <= index && entry->second <= term) {
         return {.term = entry->second, .index = entry->first};
@@ -309,7 +309,9 @@ class Life {
         before = term;
       }
       const Term wanted(random_.below(last().term.value() + 2));
-      ASSERT_EQ(view_.last_not_above(Index(at), wanted), last_not_above(Index(at), wanted)) << at;
+      ASSERT_EQ(view_.find_conflict_by_term(Index(at), wanted),
+                find_conflict_by_term(Index(at), wanted))
+          << at;
       if (at > first && Index(at) <= view_.durable()) {
         ASSERT_TRUE(disk_.contains(Index(at)) && disk_.at(Index(at)) == term) << at;
       }

@@ -35,7 +35,7 @@ MemberChange none(std::uint32_t node) {
 using Changes = std::vector<MemberChange>;
 
 Result<Membership> simply(const Membership& current, const Changes& changes) {
-  return change_simply(current, changes);
+  return apply_simple_change(current, changes);
 }
 Result<Membership> jointly(const Membership& current, const Changes& changes,
                            LeaveJoint leave = LeaveJoint::kExplicit) {

@@ -43,12 +43,12 @@ void ModelDisk::take(const PersistOp& op) {
   }
   EXPECT_FALSE(op.restore && op.truncate_after);
   if (op.restore) {
-    image = *op.restore;
+    snapshot_file = *op.restore;
     entries.clear();
   }
   if (op.truncate_after) {
-    CHECK(*op.truncate_after >= image.id.index);
-    const std::uint64_t kept = *op.truncate_after - image.id.index;
+    CHECK(*op.truncate_after >= snapshot_file.id.index);
+    const std::uint64_t kept = *op.truncate_after - snapshot_file.id.index;
     EXPECT_LE(kept, entries.size());
     entries.resize(kept);
   }
@@ -64,20 +64,22 @@ void ModelDisk::compact(Index to, const Membership& membership) {
   if (entry == nullptr) return;
   const Snapshot next{.id = entry->header.id(), .membership = membership};
   entries.erase(entries.begin(),
-                entries.begin() + static_cast<std::ptrdiff_t>(to - image.id.index));
-  image = next;
+                entries.begin() + static_cast<std::ptrdiff_t>(to - snapshot_file.id.index));
+  snapshot_file = next;
 }
 
-LogId ModelDisk::last() const { return entries.empty() ? image.id : entries.back().header.id(); }
+LogId ModelDisk::last() const {
+  return entries.empty() ? snapshot_file.id : entries.back().header.id();
+}
 
 const Entry* ModelDisk::at(Index index) const {
-  if (index <= image.id.index || index > last().index) return nullptr;
-  return &entries[(index - image.id.index) - 1];
+  if (index <= snapshot_file.id.index || index > last().index) return nullptr;
+  return &entries[(index - snapshot_file.id.index) - 1];
 }
 
 bool ModelDisk::holds(LogId id) const {
   // What the image holds is committed: the same everywhere.
-  if (id.index <= image.id.index) return true;
+  if (id.index <= snapshot_file.id.index) return true;
   const Entry* const entry = at(id.index);
   return entry != nullptr && entry->header.term == id.term;
 }
@@ -88,7 +90,7 @@ ModelCluster::ModelCluster(std::uint64_t seed, std::vector<ReplicaId> voters, Op
   for (const ReplicaId& id : first_.voters) {
     Node& node = nodes_[id];
     node.id = id;
-    node.disk.image.membership = first_;
+    node.disk.snapshot_file.membership = first_;
     node.staged = node.disk;
     boot(node);
     next_node_ = std::max(next_node_, id.node.value() + 1);
@@ -108,7 +110,7 @@ void ModelCluster::boot(Node& node) {
   node.staged = disk;
   std::vector<TermRun> runs;
   std::vector<ConfigAt> configs{
-      {.index = disk.image.id.index, .membership = disk.image.membership}};
+      {.index = disk.snapshot_file.id.index, .membership = disk.snapshot_file.membership}};
   for (const Entry& entry : disk.entries) {
     const EntryHeader& header = entry.header;
     if (runs.empty() || runs.back().term != header.term) {
@@ -123,15 +125,15 @@ void ModelCluster::boot(Node& node) {
   options.seed = (std::uint64_t{node.id.node.value()} << 48U) +
                  (node.id.incarnation.value() << 24U) + ++node.boots;
   options.priority_delay_ticks = node.priority_delay;
-  node.checked = disk.image.id.index;
-  node.core = std::make_unique<Core>(options, Boot{.self = node.id,
-                                                   .group = GroupIncarnation(1),
-                                                   .hard_state = disk.hard_state,
-                                                   .base = disk.image.id,
-                                                   .last = disk.last(),
-                                                   .terms = std::move(runs),
-                                                   .commit = disk.image.id.index,
-                                                   .configs = std::move(configs)});
+  node.checked = disk.snapshot_file.id.index;
+  node.core = std::make_unique<Core>(options, InitialState{.self = node.id,
+                                                           .group = GroupIncarnation(1),
+                                                           .hard_state = disk.hard_state,
+                                                           .base = disk.snapshot_file.id,
+                                                           .last = disk.last(),
+                                                           .terms = std::move(runs),
+                                                           .commit = disk.snapshot_file.id.index,
+                                                           .configs = std::move(configs)});
 }
 
 void ModelCluster::note(std::uint64_t what) { trace_ = (trace_ ^ what) * 0x100000001B3ULL; }
@@ -172,14 +174,14 @@ void ModelCluster::drain(Node& node) {
     for (const Fetch& fetch : output.fetch) serve(node, fetch);
     for (const SendSnapshot& request : output.send_snapshot) send_snapshot(node, request);
     for (Message& message : output.send_now) send(node, std::move(message));
-    for (const ReadReady& read : output.reads) end_read(node, read);
+    for (const ReadState& read : output.reads) end_read(node, read);
     EXPECT_FALSE(output.divergence.has_value()) << "a replica is told to cut what is committed";
     check_commit(node);
   }
 }
 
 void ModelCluster::send_snapshot(Node& node, const SendSnapshot& request) {
-  const Snapshot snapshot = node.disk.image;
+  const Snapshot snapshot = node.disk.snapshot_file;
   node.asked[request.to] = request;
   const bool lost = random_.chance(1, 4);
   node.snapshot_ends.push_back(
@@ -206,7 +208,7 @@ void ModelCluster::end_snapshot(Node& node) {
   }
 }
 
-void ModelCluster::end_read(Node& node, const ReadReady& read) {
+void ModelCluster::end_read(Node& node, const ReadState& read) {
   const auto open = node.reads.find(read.id);
   ASSERT_NE(open, node.reads.end());
   if (read.index) {
@@ -218,7 +220,7 @@ void ModelCluster::end_read(Node& node, const ReadReady& read) {
 
 void ModelCluster::serve(Node& node, const Fetch& fetch) {
   if (node.staged.at(fetch.first) == nullptr) {
-    node.core->supply_failed(fetch);
+    node.core->on_fetch_failed(fetch);
     return;
   }
   std::vector<Entry> entries;
@@ -264,7 +266,7 @@ void ModelCluster::check_promise(const Node& from, const Message& message) {
     if (request->kind != Campaign::kPreVote) {
       EXPECT_GE(durable.term, request->term) << "a candidacy that is not durable";
     }
-  } else if (const auto* reply = std::get_if<AppendReply>(&message.body)) {
+  } else if (const auto* reply = std::get_if<AppendEntriesReply>(&message.body)) {
     EXPECT_GE(durable.term, reply->term);
     if (!reply->conflict) {
       EXPECT_GE(from.disk.last().index, reply->match) << "an ack before the flush";
@@ -375,11 +377,11 @@ void ModelCluster::change_membership() {
 
 void ModelCluster::compact(Node& node) {
   const Index applied = std::min(node.core->commit(), node.core->durable());
-  if (applied <= node.disk.image.id.index || !node.flights.empty()) return;
+  if (applied <= node.disk.snapshot_file.id.index || !node.flights.empty()) return;
   const Membership membership = node.core->membership_at(applied);
   node.disk.compact(applied, membership);
   node.staged.compact(applied, membership);
-  node.core->on_compacted(node.disk.image.id);
+  node.core->on_compacted(node.disk.snapshot_file.id);
   drain(node);
 }
 
@@ -426,7 +428,7 @@ void ModelCluster::act_rarely(std::uint64_t draw, Scope scope) {
   } else if (draw < 975) {
     begin_read(node);
   } else if (draw < 985) {
-    if (scope == Scope::kEverything) change_membership();
+    if (scope == Scope::kMaxIndex) change_membership();
   } else if (draw < 992) {
     const auto members = node.core->membership().members();
     if (members.empty()) return;

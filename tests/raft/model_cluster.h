@@ -34,7 +34,7 @@ namespace lignum::raft::testing {
 struct ModelDisk {
   HardState hard_state;
   // Everything up to here is in the image.
-  Snapshot image;
+  Snapshot snapshot_file;
   // Entries after the image.
   std::vector<Entry> entries;
 
@@ -49,9 +49,9 @@ class ModelCluster {
  public:
   ModelCluster(std::uint64_t seed, std::vector<ReplicaId> voters, Options options);
 
-  enum class Scope : std::uint8_t { kEverything, kFixedMembers };
+  enum class Scope : std::uint8_t { kMaxIndex, kFixedMembers };
   // One random thing happens.
-  void act(Scope scope = Scope::kEverything);
+  void act(Scope scope = Scope::kMaxIndex);
   // From now on only what `link(from, to)` is true for arrives; what was under way is lost.
   void connect(std::function<bool(const ReplicaId& from, const ReplicaId& to)> link);
   // One tick for everybody, then messages and flushes until nothing moves (or `rounds` passed).
@@ -109,7 +109,7 @@ class ModelCluster {
   void send_snapshot(Node& node, const SendSnapshot& request);
   // Tells the core how a transfer ended: any that is open, not the oldest one first.
   void end_snapshot(Node& node);
-  void end_read(Node& node, const ReadReady& read);
+  void end_read(Node& node, const ReadState& read);
   void send(Node& from, Message message);
   void deliver(std::size_t which);
   void complete(Node& node);

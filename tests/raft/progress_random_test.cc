@@ -27,7 +27,7 @@ struct Append {
 struct Snap {
   LogId id;
 };
-struct Beat {};
+struct HeartbeatSent {};
 struct Accepted {
   Index match;
 };
@@ -35,8 +35,8 @@ struct Rejected {
   Index previous;
   LogId conflict;
 };
-struct BeatAnswered {};
-using Packet = std::variant<Append, Snap, Beat, Accepted, Rejected, BeatAnswered>;
+struct HeartbeatAcked {};
+using Packet = std::variant<Append, Snap, HeartbeatSent, Accepted, Rejected, HeartbeatAcked>;
 
 LogView grown(Random& random, std::uint64_t parity, LogView log, std::uint64_t entries) {
   for (std::uint64_t i = 0; i < entries; ++i) {
@@ -80,7 +80,7 @@ class Life {
       case 2:
         return compact();
       case 3:
-        network_.emplace_back(Beat{});
+        network_.emplace_back(HeartbeatSent{});
         return;
       case 4:
         if (random_.chance(1, 8)) progress_.on_unreachable();
@@ -95,7 +95,7 @@ class Life {
   // Nothing is lost any more: the follower gets it all.
   void settle() {
     for (int round = 0; round < 200 && !::testing::Test::HasFatalFailure(); ++round) {
-      network_.emplace_back(Beat{});
+      network_.emplace_back(HeartbeatSent{});
       end_snapshot(true);
       while (!network_.empty() && !::testing::Test::HasFatalFailure()) deliver(false);
     }
@@ -172,9 +172,9 @@ class Life {
 
   void receive(const Append& append) {
     if (!follower_.has(append.previous) && append.previous.index >= follower_.base().index) {
-      network_.emplace_back(Rejected{
-          .previous = append.previous.index,
-          .conflict = follower_.last_not_above(append.previous.index, append.previous.term)});
+      network_.emplace_back(Rejected{.previous = append.previous.index,
+                                     .conflict = follower_.find_conflict_by_term(
+                                         append.previous.index, append.previous.term)});
       return;
     }
     Index index = append.previous.index;
@@ -195,7 +195,7 @@ class Life {
     network_.emplace_back(Accepted{.match = snapshot.id.index});
   }
 
-  void receive(const Beat& /*beat*/) { network_.emplace_back(BeatAnswered{}); }
+  void receive(const HeartbeatSent& /*beat*/) { network_.emplace_back(HeartbeatAcked{}); }
 
   void receive(const Accepted& answer) {
     const Index before = progress_.match();
@@ -205,15 +205,15 @@ class Life {
   }
 
   void receive(const Rejected& answer) {
-    const LogId hint = leader_.last_not_above(answer.conflict.index, answer.conflict.term);
+    const LogId hint = leader_.find_conflict_by_term(answer.conflict.index, answer.conflict.term);
     const Index before = progress_.next();
     const bool counts = progress_.on_rejected(answer.previous, hint.index);
     EXPECT_TRUE(counts ? progress_.next() < before : progress_.next() == before);
     send();
   }
 
-  void receive(const BeatAnswered& /*answer*/) {
-    progress_.on_heartbeat_answered();
+  void receive(const HeartbeatAcked& /*answer*/) {
+    progress_.on_heartbeat_ack();
     asking_ = true;
     send();
     asking_ = false;
@@ -246,7 +246,7 @@ class Life {
   std::vector<Packet> network_;
 };
 
-TEST(ProgressLives, MatchIsTrueAndNeverShrinksAndTheFollowerCatchesUp) {
+TEST(ProgressRandomTest, MatchIsTrueAndNeverShrinksAndTheFollowerCatchesUp) {
   for (std::uint64_t seed = 1; seed <= 2000; ++seed) {
     SCOPED_TRACE(seed);
     Life(seed).run();

@@ -34,7 +34,7 @@ TEST(Progress, ProbesOneAtATime) {
   EXPECT_TRUE(progress.paused());
   EXPECT_EQ(progress.next(), Index(9));
   EXPECT_EQ(progress.inflights().count(), 0U);
-  progress.on_heartbeat_answered();
+  progress.on_heartbeat_ack();
   EXPECT_FALSE(progress.paused());
   // An empty one asks just as well.
   progress.on_sent(0, 0, Index(3));
@@ -95,7 +95,7 @@ TEST(Progress, AnAnsweredHeartbeatLetsOneEmptyMessageThroughAFullWindow) {
   Progress progress = replicating_from(10);
   for (int i = 0; i < 3; ++i) progress.on_sent(1, 10, Index(10));
   ASSERT_TRUE(progress.paused());
-  progress.on_heartbeat_answered();
+  progress.on_heartbeat_ack();
   EXPECT_FALSE(progress.paused());
   EXPECT_TRUE(progress.inflights().full());
   progress.on_sent(0, 0, Index(10));
@@ -185,7 +185,7 @@ TEST(Progress, ASnapshotIsFollowedByAProbeBehindIt) {
   Progress progress = begin_at(5);
   progress.become_snapshot();
   EXPECT_TRUE(progress.paused());
-  progress.on_heartbeat_answered();
+  progress.on_heartbeat_ack();
   EXPECT_TRUE(progress.paused());
   EXPECT_FALSE(progress.on_rejected(Index(4), Index(1)));
   progress.on_snapshot_sent(progress.transfer(), Index(40));
@@ -208,7 +208,7 @@ TEST(Progress, AProbeFromBeforeTheSnapshotIsOutNoMore) {
   EXPECT_FALSE(progress.on_rejected(Index(40), Index(2)));
   EXPECT_EQ(progress.next(), Index(41));
   EXPECT_TRUE(progress.paused());
-  progress.on_heartbeat_answered();
+  progress.on_heartbeat_ack();
   progress.on_sent(0, 0, Index(0));
   EXPECT_TRUE(progress.on_rejected(Index(40), Index(2)));
 }
@@ -220,7 +220,7 @@ TEST(Progress, ASnapshotThatFailedIsRepeatedAfterAHeartbeat) {
   EXPECT_EQ(progress.state(), ProgressState::kProbe);
   EXPECT_EQ(progress.next(), Index(5));
   EXPECT_TRUE(progress.paused());
-  progress.on_heartbeat_answered();
+  progress.on_heartbeat_ack();
   EXPECT_FALSE(progress.paused());
 }
 
@@ -277,7 +277,7 @@ TEST(Progress, EntriesThatWereAskedForPauseItWhateverHappens) {
   Progress progress = replicating_from(10);
   progress.set_fetching(true);
   EXPECT_TRUE(progress.paused());
-  progress.on_heartbeat_answered();
+  progress.on_heartbeat_ack();
   progress.on_unreachable();
   EXPECT_TRUE(progress.paused());
   EXPECT_TRUE(progress.fetching());
@@ -313,7 +313,7 @@ TEST(ProgressDeathTest, NothingIsSentWhilePaused) {
   EXPECT_DEATH(probing.on_sent(1, 1, Index(0)), "paused");
   Progress full = replicating_from(10);
   for (int i = 0; i < 3; ++i) full.on_sent(1, 10, Index(10));
-  full.on_heartbeat_answered();
+  full.on_heartbeat_ack();
   EXPECT_DEATH(full.on_sent(1, 1, Index(10)), "full");
 }
 

@@ -57,7 +57,7 @@ VoteResult result(const Membership& membership, const Votes& votes) {
 
 // By sorting everything.
 Index sorted_out(const std::vector<ReplicaId>& voters, const Matches& matches) {
-  if (voters.empty()) return kEverything;
+  if (voters.empty()) return kMaxIndex;
   std::vector<Index> held;
   for (const ReplicaId& voter : voters) held.push_back(look_up(matches, voter).value_or(Index(0)));
   std::ranges::sort(held, std::greater<>());
@@ -86,16 +86,16 @@ std::vector<ReplicaId> draw_set(Random& random, std::uint64_t nodes) {
 }
 
 TEST(Quorum, AMajorityIsMoreThanHalf) {
-  EXPECT_EQ(majority_of(0), 0U);
-  EXPECT_EQ(majority_of(1), 1U);
-  EXPECT_EQ(majority_of(2), 2U);
-  EXPECT_EQ(majority_of(3), 2U);
-  EXPECT_EQ(majority_of(4), 3U);
-  EXPECT_EQ(majority_of(5), 3U);
+  EXPECT_EQ(quorum_size(0), 0U);
+  EXPECT_EQ(quorum_size(1), 1U);
+  EXPECT_EQ(quorum_size(2), 2U);
+  EXPECT_EQ(quorum_size(3), 2U);
+  EXPECT_EQ(quorum_size(4), 3U);
+  EXPECT_EQ(quorum_size(5), 3U);
 }
 
 TEST(Quorum, TheEmptySetCommitsEverythingAndWinsEveryVote) {
-  EXPECT_EQ(committed(Membership{}, {}), kEverything);
+  EXPECT_EQ(committed(Membership{}, {}), kMaxIndex);
   EXPECT_EQ(result(Membership{}, {}), VoteResult::kWon);
 }
 

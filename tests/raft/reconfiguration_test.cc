@@ -31,15 +31,16 @@ constexpr std::uint64_t kLagMax = 5;
 class Group {
  public:
   explicit Group(std::uint64_t entries, Options options = {.promotion_lag_max = kLagMax})
-      : core_(options,
-              Boot{.self = member(1),
-                   .group = GroupIncarnation(1),
-                   .hard_state = {},
-                   .base = {},
-                   .last = {},
-                   .terms = {},
-                   .commit = {},
-                   .configs = {{.index = Index(0), .membership = {.voters = {member(1)}}}}}) {
+      : core_(
+            options,
+            InitialState{.self = member(1),
+                         .group = GroupIncarnation(1),
+                         .hard_state = {},
+                         .base = {},
+                         .last = {},
+                         .terms = {},
+                         .commit = {},
+                         .configs = {{.index = Index(0), .membership = {.voters = {member(1)}}}}}) {
     core_.tick();
     flush();
     while (core_.last().index < Index(entries)) EXPECT_TRUE(propose(1));
@@ -73,11 +74,11 @@ class Group {
   void acknowledge(std::uint32_t node, Index match) {
     core_.step({.from = member(node),
                 .to = member(1),
-                .body = AppendReply{.term = core_.term(),
-                                    .session = session_,
-                                    .previous = match,
-                                    .match = match,
-                                    .conflict = std::nullopt}});
+                .body = AppendEntriesReply{.term = core_.term(),
+                                           .session = session_,
+                                           .previous = match,
+                                           .match = match,
+                                           .conflict = std::nullopt}});
     flush();
   }
 

@@ -166,7 +166,7 @@ TEST(RecoveryPlan, WhatIsDoneIsKnown) {
 // ---- What a core makes of it.
 
 // Replica 1, which ends with entry 3 of term 2.
-Boot boot(Membership membership, std::uint64_t recovery) {
+InitialState boot(Membership membership, std::uint64_t recovery) {
   return {.self = member(1),
           .group = GroupIncarnation(9),
           .hard_state = {.term = Term(4), .vote = std::nullopt, .recovery = recovery},
@@ -192,7 +192,7 @@ Output persist(Core& core) {
 TEST(Recovery, WhatTheLogSaysCountsWithoutTheHardState) {
   const Core core({}, boot(voters({1, 2}, 3), 0));
   EXPECT_EQ(core.recovery(), 3U);
-  EXPECT_FALSE(core.left_behind());
+  EXPECT_FALSE(core.missed_recovery());
 }
 
 TEST(Recovery, NothingFromBeforeItCountsAndItsSenderIsTold) {
@@ -241,7 +241,7 @@ TEST(Recovery, AnyMessageTells) {
   Core core = past();
   core.step(from(2, 1, HeartbeatReply{.term = Term(1), .session = 0}));
   EXPECT_EQ(core.recovery(), 1U);
-  EXPECT_TRUE(core.left_behind());
+  EXPECT_TRUE(core.missed_recovery());
 }
 
 TEST(Recovery, ALeaderOfThePastLeadsNoMore) {
@@ -285,7 +285,7 @@ TEST(Recovery, TheLeadersLogBringsItUp) {
   core.step(from(2, 1, append));
   EXPECT_EQ(core.last(), log_id(8, 4));
   EXPECT_EQ(core.membership(), voters({1, 2}, 1));
-  EXPECT_FALSE(core.left_behind());
+  EXPECT_FALSE(core.missed_recovery());
   persist(core);
   for (int tick = 0; tick < 100 && core.role() == Role::kFollower; ++tick) core.tick();
   EXPECT_NE(core.role(), Role::kFollower) << "it may lead again";
@@ -315,7 +315,7 @@ TEST(Recovery, IsNotForgottenWithTheEntryThatBeganIt) {
                                .entries = {other}}));
   EXPECT_EQ(core.membership().recovery, 0U);
   EXPECT_EQ(core.recovery(), 1U);
-  EXPECT_TRUE(core.left_behind());
+  EXPECT_TRUE(core.missed_recovery());
 }
 
 }  // namespace

@@ -11,9 +11,9 @@
 namespace lignum::raft {
 namespace {
 
-TEST(Ring, BehavesAsADeque) {
+TEST(RingBuffer, BehavesAsADeque) {
   Random random(7, "ring");
-  Ring<int> ring;
+  RingBuffer<int> ring;
   std::deque<int> model;
   for (int i = 0; i < 20'000; ++i) {
     const std::uint64_t what = random.next() % 100;
@@ -37,8 +37,8 @@ TEST(Ring, BehavesAsADeque) {
   }
 }
 
-TEST(RingDeathTest, ReachesNothingThatIsNotThere) {
-  Ring<int> ring;
+TEST(RingBufferDeathTest, ReachesNothingThatIsNotThere) {
+  RingBuffer<int> ring;
   EXPECT_DEATH((void)ring.front(), "position < size_");
   EXPECT_DEATH(ring.pop_front(), "size_ > 0");
 }

@@ -69,7 +69,7 @@ TEST_P(Transcript, Happens) {
   ASSERT_TRUE(blocks.has_value()) << blocks.error().message();
   const char* rewrite = std::getenv("LIGNUM_REWRITE");
   const bool rewrites = rewrite != nullptr && std::string_view(rewrite) == "1";
-  WorldScript script({});
+  RaftScript script({});
   std::vector<std::vector<std::string>> answers;
   for (const conformance::Block& block : *blocks) {
     answers.push_back(script.run(block));

@@ -26,7 +26,7 @@ constexpr std::uint64_t kBase = 5;
 constexpr std::uint64_t kLast = 9;
 
 // Replica 1 of three. Its log holds entries 6 .. 9 of term 1; all of them are committed.
-Boot compacted_boot() {
+InitialState compacted_boot() {
   return {.self = member(1),
           .group = GroupIncarnation(1),
           .hard_state = {.term = Term(1), .vote = std::nullopt},
@@ -74,7 +74,7 @@ class SnapshotTransfer : public ::testing::Test {
     }
   }
   void answer(const Fetch& fetch) {
-    if (fetch.first <= core.base().index) return core.supply_failed(fetch);
+    if (fetch.first <= core.base().index) return core.on_fetch_failed(fetch);
     std::vector<Entry> found;
     for (const Entry& entry : entries_) {
       if (entry.header.index >= fetch.first && entry.header.index <= fetch.last) {
@@ -93,21 +93,21 @@ class SnapshotTransfer : public ::testing::Test {
   void reject() {
     core.step({.from = member(3),
                .to = member(1),
-               .body = AppendReply{.term = core.term(),
-                                   .session = last_append.session,
-                                   .previous = last_append.previous.index,
-                                   .match = {},
-                                   .conflict = LogId{}}});
+               .body = AppendEntriesReply{.term = core.term(),
+                                          .session = last_append.session,
+                                          .previous = last_append.previous.index,
+                                          .match = {},
+                                          .conflict = LogId{}}});
     drain();
   }
   void accept(std::uint64_t match, std::uint32_t node = 3) {
     core.step({.from = member(node),
                .to = member(1),
-               .body = AppendReply{.term = core.term(),
-                                   .session = sessions[member(node)],
-                                   .previous = Index(match),
-                                   .match = Index(match),
-                                   .conflict = std::nullopt}});
+               .body = AppendEntriesReply{.term = core.term(),
+                                          .session = sessions[member(node)],
+                                          .previous = Index(match),
+                                          .match = Index(match),
+                                          .conflict = std::nullopt}});
   }
   void hear() {
     core.step({.from = member(3),
@@ -261,7 +261,7 @@ TEST_F(SnapshotTransfer, ARequestThatWasNotTakenIsReplaced) {
   accept(kBase);
   Output output = core.take_output();
   ASSERT_EQ(output.fetch.size(), 1U);
-  core.supply_failed(output.fetch.front());
+  core.on_fetch_failed(output.fetch.front());
   accept(kBase + 1);
   fall_behind();
   drain();
@@ -275,7 +275,7 @@ TEST_F(SnapshotTransfer, ALeadershipThatEndedAsksForNothing) {
   accept(kBase);
   Output output = core.take_output();
   ASSERT_EQ(output.fetch.size(), 1U);
-  core.supply_failed(output.fetch.front());
+  core.on_fetch_failed(output.fetch.front());
   core.step({.from = member(2), .to = member(1), .body = Heartbeat{.term = core.term().next()}});
   drain();
   EXPECT_TRUE(requests.empty());

@@ -21,7 +21,7 @@ namespace lignum::server::testing {
 
 // `records` records with the values "<text>0", "<text>1" ...
 inline std::vector<std::byte> make_batch(std::uint32_t records,
-                                         std::optional<ProducerStamp> producer,
+                                         std::optional<ProducerInfo> producer,
                                          std::string_view text = "record ") {
   BatchBuilder builder;
   for (std::uint32_t i = 0; i < records; ++i) {

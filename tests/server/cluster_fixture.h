@@ -45,7 +45,7 @@ class ClusterTest : public ::testing::Test {
       return cluster.leader(kMetaGroup).has_value() && cluster.leader(kData).has_value();
     });
   }
-  static std::string message_of(const std::optional<Answer>& answer) {
+  static std::string message_of(const std::optional<ServiceReply>& answer) {
     return answer ? answer->response.failure().message() : "no answer";
   }
   // Retries as a client would, until a leader took it.
@@ -107,7 +107,7 @@ class ClusterTest : public ::testing::Test {
     std::optional<std::vector<std::byte>> first;
     for (std::size_t i = 0; i < cluster.size(); ++i) {
       if (!cluster.up(i)) continue;
-      EXPECT_EQ(cluster.status_of(i, kData).damage, "") << "node " << i + 1;
+      EXPECT_EQ(cluster.status_of(i, kData).corruption, "") << "node " << i + 1;
       const auto bytes = bytes_of(i);
       EXPECT_FALSE(bytes.empty()) << "node " << i + 1;
       if (!first) first = bytes;

@@ -28,7 +28,7 @@ namespace lignum::server::testing {
 // The header of a batch without its records: all that a state machine looks at. So a test can have
 // batches of a billion records.
 inline std::vector<std::byte> bare_batch(std::uint32_t records,
-                                         const std::optional<ProducerStamp>& producer) {
+                                         const std::optional<ProducerInfo>& producer) {
   std::vector<std::byte> bytes(kBatchHeaderBytes);
   const std::span<std::byte> out(bytes);
   store_be<std::int32_t>(out, 8, static_cast<std::int32_t>(kBatchHeaderBytes) - 12);
@@ -44,7 +44,7 @@ struct BatchSpec {
   ShardKey shard;
   Offset base;
   std::uint32_t records = 1;
-  std::optional<ProducerStamp> producer = std::nullopt;
+  std::optional<ProducerInfo> producer = std::nullopt;
 };
 
 // Append times follow the index.
@@ -90,7 +90,7 @@ inline Pairs pairs_of(const StateMachine& machine) {
 }
 
 // Some bits of it another, or some bytes more or less.
-inline void damage(std::string& bytes, Random& random) {
+inline void corruption(std::string& bytes, Random& random) {
   if (bytes.empty() || random.chance(1, 4)) {
     bytes.resize(random.below(bytes.size() + 4));
     return;

@@ -2,7 +2,7 @@
 
 // Ports whose threads, timers and clocks are a queue that the test runs by hand.
 //
-// One world stands for one process: every group has its own ManualPorts in it. Nothing happens
+// One world stands for one process: every group has its own ManualEnv in it. Nothing happens
 // until the test says so: run() works off tasks, pool work and completions until nothing is left;
 // advance() moves both clocks and rings timers on the way. Flushes of different groups run in an
 // order drawn from a seed. A test may hold flushes back (hold_flushes) to look at what a node says
@@ -29,13 +29,13 @@
 
 namespace lignum::server::testing {
 
-class ManualPorts;
+class ManualEnv;
 
 class ManualWorld {
  public:
   explicit ManualWorld(std::uint64_t seed = 1) : random_(seed) {}
 
-  [[nodiscard]] std::unique_ptr<ManualPorts> make_ports();
+  [[nodiscard]] std::unique_ptr<ManualEnv> make_env();
 
   // Runs until nothing is ready. Timers do not ring.
   void run();
@@ -70,10 +70,10 @@ class ManualWorld {
   std::string death;
 
  private:
-  friend class ManualPorts;
+  friend class ManualEnv;
   static constexpr std::int64_t kForEver = std::int64_t{1} << 60U;
   struct Job {
-    const ManualPorts* owner = nullptr;
+    const ManualEnv* owner = nullptr;
     Pool pool = Pool::kFlush;
     std::int64_t since_us = 0;
     Work work;
@@ -92,19 +92,19 @@ class ManualWorld {
   std::deque<Task> tasks_;
   std::vector<Job> flushes_;
   std::deque<Job> others_;
-  std::vector<ManualPorts*> ports_;
+  std::vector<ManualEnv*> env_;
   bool flushes_held_ = false;
   std::map<Pool, std::int64_t> takes_us_;
   bool reads_refused_ = false;
   std::function<void(net::PeerMessage)> send_;
 };
 
-class ManualPorts final : public Ports {
+class ManualEnv final : public Env {
  public:
-  explicit ManualPorts(ManualWorld& world) : world_(world) { world_.ports_.push_back(this); }
-  ~ManualPorts() override { std::erase(world_.ports_, this); }
-  ManualPorts(const ManualPorts&) = delete;
-  ManualPorts& operator=(const ManualPorts&) = delete;
+  explicit ManualEnv(ManualWorld& world) : world_(world) { world_.env_.push_back(this); }
+  ~ManualEnv() override { std::erase(world_.env_, this); }
+  ManualEnv(const ManualEnv&) = delete;
+  ManualEnv& operator=(const ManualEnv&) = delete;
 
   [[nodiscard]] Now now() const override { return world_.now; }
   void post(Task task) override { world_.tasks_.push_back(std::move(task)); }
@@ -145,13 +145,13 @@ class ManualPorts final : public Ports {
   std::function<void()> on_wake_;
 };
 
-inline std::unique_ptr<ManualPorts> ManualWorld::make_ports() {
-  return std::make_unique<ManualPorts>(*this);
+inline std::unique_ptr<ManualEnv> ManualWorld::make_env() {
+  return std::make_unique<ManualEnv>(*this);
 }
 
 inline std::optional<std::int64_t> ManualWorld::next_wake() const {
   std::optional<std::int64_t> next;
-  for (const ManualPorts* each : ports_) {
+  for (const ManualEnv* each : env_) {
     if (each->wake_) next = next ? std::min(*next, *each->wake_) : *each->wake_;
   }
   return next;
@@ -172,7 +172,7 @@ inline void ManualWorld::run() {
       task();
     } else if (!flushes_.empty() && !flushes_held_) {
       // Any replica's turn; each replica's flushes keep their order.
-      const ManualPorts* const owner = flushes_[random_() % flushes_.size()].owner;
+      const ManualEnv* const owner = flushes_[random_() % flushes_.size()].owner;
       const auto first = std::ranges::find(flushes_, owner, &Job::owner);
       Job job = std::move(*first);
       flushes_.erase(first);
@@ -193,9 +193,9 @@ inline void ManualWorld::advance(std::int64_t microseconds) {
   run();
   while (!dead) {
     // The earliest; of several at one time the first.
-    ManualPorts* next = nullptr;
+    ManualEnv* next = nullptr;
     std::int64_t until = end;
-    for (ManualPorts* each : ports_) {
+    for (ManualEnv* each : env_) {
       const std::int64_t at = each->wake_.value_or(std::numeric_limits<std::int64_t>::max());
       if (at < until || (next == nullptr && at == end)) {
         next = each;

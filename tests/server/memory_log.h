@@ -39,8 +39,8 @@ class MemoryLog final : public storage::Log {
   explicit MemoryLog(std::shared_ptr<MemoryDisk> disk)
       : disk_(std::move(disk)), entries_(disk_->entries), durable_(last().index) {}
 
-  storage::Room room_now = storage::Room::kReady;
-  storage::Room upkeep_now = storage::Room::kReady;
+  storage::SpaceStatus free_space_now = storage::SpaceStatus::kReady;
+  storage::SpaceStatus housekeeping_now = storage::SpaceStatus::kReady;
   // Reads by shard do not find it any more, as if an index had lost it.
   std::optional<Index> lost;
 
@@ -55,8 +55,12 @@ class MemoryLog final : public storage::Log {
     return entries_.empty() ? 0 : entries_.back().header.append_time;
   }
   [[nodiscard]] Index durable() const override { return durable_; }
-  [[nodiscard]] storage::Room room(std::size_t /*bytes*/) override { return room_now; }
-  [[nodiscard]] storage::Room upkeep_room(std::size_t /*bytes*/) override { return upkeep_now; }
+  [[nodiscard]] storage::SpaceStatus space(std::size_t /*bytes*/) override {
+    return free_space_now;
+  }
+  [[nodiscard]] storage::SpaceStatus housekeeping_space(std::size_t /*bytes*/) override {
+    return housekeeping_now;
+  }
   void append(std::span<const Entry> entries) override {
     for (const Entry& entry : entries) {
       CHECK(entry.header.index == last().index.next());
@@ -86,7 +90,7 @@ class MemoryLog final : public storage::Log {
     out_ = false;
     durable_ = Index(static_cast<Job&>(*job).entries.size());
   }
-  bool stage_marker() override {
+  bool stage_sync_marker() override {
     if (marked_ == durable_) return false;
     marked_ = durable_;
     marker_staged_ = true;
@@ -105,7 +109,7 @@ class MemoryLog final : public storage::Log {
   }
   [[nodiscard]] storage::SearchPlan search_shard(
       ShardKey shard, const storage::ShardReadOptions& options,
-      std::shared_ptr<storage::BatchJudge> judge) override {
+      std::shared_ptr<storage::BatchCollector> judge) override {
     storage::ShardReadOptions all_levels = options;
     all_levels.level_mask = kLevelMaskAll;
     return [plan = read_shard(shard, all_levels), options, judge = std::move(judge)] {
@@ -157,27 +161,29 @@ class MemoryLog final : public storage::Log {
   }
   void set_shard_start(ShardKey /*shard*/, Offset /*start*/, Index /*at*/) override {}
   // It holds no file that could be sent or replaced.
-  [[nodiscard]] std::vector<storage::LogMark> boundaries(std::size_t /*most*/) const override {
+  [[nodiscard]] std::vector<storage::LogPosition> boundaries(std::size_t /*most*/) const override {
     return {};
   }
-  [[nodiscard]] storage::MarkSearch find_mark(std::vector<storage::LogMark> /*known*/) override {
+  [[nodiscard]] storage::PositionSearch find_position(
+      std::vector<storage::LogPosition> /*known*/) override {
     return nullptr;
   }
-  [[nodiscard]] storage::KeptRead read_kept(Index /*after*/, Index /*to*/,
-                                            std::size_t /*bytes_max*/) override {
+  [[nodiscard]] storage::RetainedRead read_retained(Index /*after*/, Index /*to*/,
+                                                    std::size_t /*bytes_max*/) override {
     return nullptr;
   }
-  [[nodiscard]] std::unique_ptr<storage::LogStage> begin_stage(
-      const storage::LogMark& /*after*/) override {
+  [[nodiscard]] std::unique_ptr<storage::StagedLog> begin_stage(
+      const storage::LogPosition& /*after*/) override {
     return nullptr;
   }
-  void extend(storage::LogStage& /*stage*/) override {}
+  void extend(storage::StagedLog& /*stage*/) override {}
   [[nodiscard]] std::unique_ptr<storage::FlushJob> take_restore(
-      std::unique_ptr<storage::LogStage> /*stage*/) override {
+      std::unique_ptr<storage::StagedLog> /*stage*/) override {
     return nullptr;
   }
   void complete_restore(std::unique_ptr<storage::FlushJob> /*job*/) override {}
-  [[nodiscard]] std::unique_ptr<storage::FlushJob> take_clean(Index /*durable_image*/) override {
+  [[nodiscard]] std::unique_ptr<storage::FlushJob> take_clean(
+      Index /*durable_snapshot_file*/) override {
     return nullptr;
   }
   void complete_clean(std::unique_ptr<storage::FlushJob> /*job*/, bool /*ok*/) override {}
@@ -209,11 +215,9 @@ class MemoryLog final : public storage::Log {
   struct Plan final : storage::ReadPlan {
     std::vector<Entry> entries;
     [[nodiscard]] bool in_memory() const override { return true; }
-    std::optional<storage::ReadTrouble> none;
+    std::optional<storage::ReadError> none;
     Result<std::vector<Entry>> run() override { return entries; }
-    [[nodiscard]] const std::optional<storage::ReadTrouble>& trouble() const override {
-      return none;
-    }
+    [[nodiscard]] const std::optional<storage::ReadError>& error() const override { return none; }
   };
 
   std::shared_ptr<MemoryDisk> disk_;

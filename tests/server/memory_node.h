@@ -36,10 +36,10 @@ class NodeTest : public ::testing::Test {
     cell.logs.open = [this](storage::Directory&,
                             const OpenLogRequest& request) -> Result<OpenedLog> {
       const GroupId group = request.group;
-      if (damaged.contains(group)) return fail(Errc::kCorrupt, damage);
+      if (corrupt.contains(group)) return fail(Errc::kCorrupt, corruption);
       auto log = std::make_unique<MemoryLog>(disks.at(group));
       logs[group] = log.get();
-      return OpenedLog{.log = std::move(log), .remarks = {}};
+      return OpenedLog{.log = std::move(log), .warnings = {}};
     };
   }
   void start() {
@@ -55,8 +55,9 @@ class NodeTest : public ::testing::Test {
     EXPECT_TRUE(answer && answer->response.has_create_stream());
     return answer->response.create_stream().stream().id();
   }
-  std::optional<Answer> append(std::uint64_t stream, std::uint32_t shard, std::uint32_t records,
-                               std::optional<ProducerStamp> producer = {}) {
+  std::optional<ServiceReply> append(std::uint64_t stream, std::uint32_t shard,
+                                     std::uint32_t records,
+                                     std::optional<ProducerInfo> producer = {}) {
     return node->call(append_request(stream, shard), make_batch(records, producer));
   }
   GroupId group_of(std::uint64_t stream, std::uint32_t shard) {
@@ -66,8 +67,8 @@ class NodeTest : public ::testing::Test {
 
   std::map<GroupId, std::shared_ptr<MemoryDisk>> disks;
   std::map<GroupId, MemoryLog*> logs;
-  std::set<GroupId> damaged;
-  std::string damage = "segment-1 byte 4096: bad checksum";
+  std::set<GroupId> corrupt;
+  std::string corruption = "segment-1 byte 4096: bad checksum";
   Cell cell;
   std::unique_ptr<SimNode> node;
 };

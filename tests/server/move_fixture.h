@@ -27,12 +27,12 @@ namespace lignum::server::testing {
 
 // Brings each request of a node to the leader of its group, once. All nodes that have asked must
 // stay up while it lives.
-class InnerClients {
+class InternalClients {
  public:
-  explicit InnerClients(SimCluster& cluster) : cluster_(cluster) {
+  explicit InternalClients(SimCluster& cluster) : cluster_(cluster) {
     for (std::size_t i = 0; i < cluster.size(); ++i) {
       if (!cluster.up(i)) continue;
-      cluster.node(i).host().router().set_inner_client(
+      cluster.node(i).host().router().set_internal_client(
           [this](net::Call call, std::int64_t /*limit_us*/) {
             calls_.push_back({.call = std::move(call)});
           });
@@ -49,7 +49,7 @@ class InnerClients {
     }
   }
   // The answer, within the deadline of the request.
-  Answer call(std::size_t node, wire::Request request, std::vector<std::byte> payload = {}) {
+  ServiceReply call(std::size_t node, wire::Request request, std::vector<std::byte> payload = {}) {
     if (request.deadline_ms() == 0) request.set_deadline_ms(5000);
     const Pending pending = cluster_.node(node).send(std::move(request), std::move(payload));
     cluster_.run();
@@ -72,7 +72,7 @@ class InnerClients {
         open.pending = send(open.call);
         any = true;
       }
-      const std::optional<Answer>& answer = *open.pending;
+      const std::optional<ServiceReply>& answer = *open.pending;
       if (!answer) {
         calls_.push_back(std::move(open));
         continue;
@@ -94,7 +94,7 @@ class InnerClients {
         call.address.empty() ? cluster_.leader(GroupId(call.request.group()))
                              : std::stoul(call.address.substr(call.address.find(':') + 1)) - 1;
     if (!to || !cluster_.up(*to) || loses(call.request)) {
-      return std::make_shared<std::optional<Answer>>(failure(Error(Errc::kTimeout, "lost")));
+      return std::make_shared<std::optional<ServiceReply>>(failure(Error(Errc::kTimeout, "lost")));
     }
     const Bytes payload = call.payload.bytes();
     return cluster_.node(*to).send_as(Caller::node(), call.request,
@@ -107,7 +107,7 @@ class InnerClients {
 
 inline wire::Request move_request(const std::string& stream, std::uint32_t shard, GroupId to) {
   wire::Request request;
-  wire::MoveWish& wish = *request.mutable_shards()->mutable_move();
+  wire::MoveShardRequest& wish = *request.mutable_shards()->mutable_move();
   wish.set_stream(stream);
   wish.set_shard(shard);
   wish.set_group(to.value());

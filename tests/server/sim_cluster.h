@@ -100,12 +100,12 @@ class SimCluster {
   void heal() { cut_.clear(); }
 
   // What happens to messages, of a thousand: one may be lost, sent twice, or overtaken.
-  struct Weather {
+  struct NetworkFaults {
     std::uint64_t lost = 0;
     std::uint64_t doubled = 0;
     std::uint64_t late = 0;
   };
-  void set_weather(const Weather& weather) { weather_ = weather; }
+  void set_link_conditions(const NetworkFaults& link_conditions) { weather_ = link_conditions; }
   // Sees every message when it is delivered, and may change it; false loses it.
   void on_deliver(std::function<bool(net::PeerMessage&)> look) { look_ = std::move(look); }
 
@@ -174,7 +174,7 @@ class SimCluster {
       router.on_meta([&status](MetaGroup& meta) { status = meta.status(); });
     } else {
       // A node without a replica of the group has the default status.
-      if (router.seat(group) == nullptr) return status;
+      if (router.hosted_group(group) == nullptr) return status;
       CHECK(router.on_group(group, [&status](DataGroup& data) { status = data.status(); }));
     }
     nodes_[i]->world.run();
@@ -182,8 +182,8 @@ class SimCluster {
   }
 
   // An answer, or none after a minute.
-  std::optional<Answer> call(std::size_t i, wire::Request request,
-                             std::vector<std::byte> payload = {}) {
+  std::optional<ServiceReply> call(std::size_t i, wire::Request request,
+                                   std::vector<std::byte> payload = {}) {
     if (request.deadline_ms() == 0) request.set_deadline_ms(60'000);
     const Pending pending = nodes_[i]->send(std::move(request), std::move(payload));
     wait([&] { return pending->has_value(); });
@@ -229,7 +229,7 @@ class SimCluster {
   }
   static constexpr TimeUs kEpochUs = 1'700'000'000'000'000;
 
-  struct Parcel {
+  struct PendingMessage {
     std::size_t from = 0;
     std::size_t to = 0;
     std::vector<std::byte> bytes;
@@ -239,7 +239,7 @@ class SimCluster {
 
   void enqueue(const net::PeerMessage& message) {
     const net::EncodedPeerMessage encoded = net::encode_peer_message(message);
-    Parcel parcel{
+    PendingMessage parcel{
         .from = place_of(message.from()), .to = place_of(message.to()), .bytes = encoded.head};
     for (const Payload& slice : encoded.payload) {
       parcel.bytes.insert(parcel.bytes.end(), slice.bytes().begin(), slice.bytes().end());
@@ -252,12 +252,12 @@ class SimCluster {
     }
   }
   bool chance(std::uint64_t per_mille) { return per_mille > 0 && random_.below(1000) < per_mille; }
-  Parcel take() {
-    Parcel parcel = std::move(wire_.front());
+  PendingMessage take() {
+    PendingMessage parcel = std::move(wire_.front());
     wire_.pop_front();
     return parcel;
   }
-  void deliver(const Parcel& parcel) {
+  void deliver(const PendingMessage& parcel) {
     if (!up(parcel.to) || cut_.contains({parcel.from, parcel.to})) return;
     net::MessageReader reader(net::kPeerLimits);
     Bytes rest = parcel.bytes;
@@ -282,14 +282,14 @@ class SimCluster {
 
   std::vector<Cell> cells_;
   std::vector<std::unique_ptr<SimNode>> nodes_;
-  std::deque<Parcel> wire_;
+  std::deque<PendingMessage> wire_;
   std::set<std::pair<std::size_t, std::size_t>> cut_;
   std::int64_t now_ = 1'000'000;
   std::uint64_t starts_ = 0;
   std::size_t delivered_ = 0;
   bool deaths_expected_ = false;
   bool alike_ = false;
-  Weather weather_;
+  NetworkFaults weather_;
   Random random_{1, "weather"};
   std::function<bool(net::PeerMessage&)> look_;
 };

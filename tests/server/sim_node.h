@@ -63,14 +63,14 @@ struct Cell {
   std::shared_ptr<storage::MemoryStateStore> store = std::make_shared<storage::MemoryStateStore>();
   LogFactory logs;
   std::uint32_t groups = 2;
-  std::size_t snapshot_piece_bytes = net::kSnapshotPieceBytes;
-  std::uint64_t snapshot_bytes_per_second = TransferPace::kBytesPerSecond;
+  std::size_t snapshot_chunk_bytes = net::kSnapshotChunkBytes;
+  std::uint64_t snapshot_bytes_per_second = TransferRateLimiter::kBytesPerSecond;
   std::size_t producer_sessions_max = ProducerTable::kSessionsMax;
-  ScrubPace scrub;
+  ScrubRate scrub;
   // Of the disk, for when it is full (storage/io/disk_reserve.h); 0: none.
   std::uint64_t reserve_bytes = 0;
   AccessPolicy access;
-  // See GroupHostParts.
+  // See GroupHostDeps.
   std::string cluster_key;
   std::int64_t clock_proof_us = ConfirmedClock::kProofUs;
   std::int64_t replace_after_us = 600'000'000;
@@ -81,7 +81,7 @@ struct Cell {
 };
 
 // An answer that may come later.
-using Pending = std::shared_ptr<std::optional<Answer>>;
+using Pending = std::shared_ptr<std::optional<ServiceReply>>;
 
 class SimNode {
  public:
@@ -91,13 +91,13 @@ class SimNode {
         root_(cell.reserve_bytes == 0
                   ? cell.disk->root()
                   : storage::with_disk_reserve(cell.disk->root(), cell.reserve_bytes)),
-        boot_ports_(world.make_ports()),
+        boot_env_(world.make_env()),
         place_(std::move(place)),
         access_(cell.access) {
     world.now.wall_us = cell.wall_us;
     storage::ClusterId cluster;
     cluster.bytes[0] = std::byte{7};
-    host_ = std::make_unique<GroupHost>(GroupHostParts{
+    host_ = std::make_unique<GroupHost>(GroupHostDeps{
         .root = *root_,
         .bootstrap = {.groups = cell.groups,
                       .cluster = cluster,
@@ -111,15 +111,15 @@ class SimNode {
           *store = storage::MemoryStateStore();
           return {};
         },
-        .make_ports = [this](GroupId) -> std::unique_ptr<Ports> { return world.make_ports(); },
-        .boot_ports = *boot_ports_,
+        .make_env = [this](GroupId) -> std::unique_ptr<Env> { return world.make_env(); },
+        .boot_env = *boot_env_,
         .defaults = {.shards = 2},
         .cluster_key = cell.cluster_key,
         .producer_sessions_max = cell.producer_sessions_max,
         .raft = {.seed = seed},
         .clock_proof_us = cell.clock_proof_us,
         .replace_after_us = cell.replace_after_us,
-        .snapshot_piece_bytes = cell.snapshot_piece_bytes,
+        .snapshot_chunk_bytes = cell.snapshot_chunk_bytes,
         .snapshot_bytes_per_second = cell.snapshot_bytes_per_second,
         .begin_repair = cell.logs.repair,
         .scrub = cell.scrub});
@@ -135,7 +135,7 @@ class SimNode {
     report = *opened;
     context_.emplace(ServiceContext{
         .router = host_->router(),
-        .facts = facts(),
+        .info = info(),
         .address_of = [](NodeId node) { return "sim:" + std::to_string(node.value()); },
         .access = access_});
     // It may serve later: when its catalogue has been repaired.
@@ -161,23 +161,23 @@ class SimNode {
                    std::move(payload));
   }
   Pending send_as(Caller caller, wire::Request request, std::vector<std::byte> payload = {}) {
-    auto pending = std::make_shared<std::optional<Answer>>();
+    auto pending = std::make_shared<std::optional<ServiceReply>>();
     dispatch(*context_,
              {.request = std::move(request),
               .payload = Payload(std::move(payload)),
               .deadline_monotonic_us = 0,
               .caller = std::move(caller)},
-             [pending](Answer answer) { *pending = std::move(answer); });
+             [pending](ServiceReply answer) { *pending = std::move(answer); });
     return pending;
   }
-  std::optional<Answer> call(wire::Request request, std::vector<std::byte> payload = {}) {
+  std::optional<ServiceReply> call(wire::Request request, std::vector<std::byte> payload = {}) {
     const Pending pending = send(std::move(request), std::move(payload));
     world.run();
     return std::move(*pending);
   }
 
-  std::optional<Answer> call_as(Caller caller, wire::Request request,
-                                std::vector<std::byte> payload = {}) {
+  std::optional<ServiceReply> call_as(Caller caller, wire::Request request,
+                                      std::vector<std::byte> payload = {}) {
     const Pending pending = send_as(std::move(caller), std::move(request), std::move(payload));
     world.run();
     return std::move(*pending);
@@ -194,11 +194,11 @@ class SimNode {
   bool local = true;
   // Clients have proved that they have the cluster's token.
   bool has_token = false;
-  // See NodeFacts.
+  // See NodeInfo.
   std::pair<std::uint64_t, std::uint64_t> disk_use{};
 
  private:
-  [[nodiscard]] NodeFacts facts() const {
+  [[nodiscard]] NodeInfo info() const {
     return {.cluster_id = {},
             .node_id = host_->identity().node.value(),
             .version = "sim",
@@ -217,7 +217,7 @@ class SimNode {
   }
 
   std::unique_ptr<storage::Directory> root_;
-  std::unique_ptr<ManualPorts> boot_ports_;
+  std::unique_ptr<ManualEnv> boot_env_;
   std::string place_;
   AccessPolicy access_;
   std::unique_ptr<GroupHost> host_;
@@ -246,7 +246,7 @@ inline wire::Request read_request(std::uint64_t stream, std::uint32_t shard, std
   return request;
 }
 
-inline Errc code_of(const std::optional<Answer>& answer) {
+inline Errc code_of(const std::optional<ServiceReply>& answer) {
   return answer && answer->response.has_failure()
              ? static_cast<Errc>(answer->response.failure().code())
              : Errc{};

@@ -72,11 +72,11 @@ inline void shape_batch(std::vector<std::byte>& bytes, const EntryHeader& entry)
   store_be<std::uint32_t>(bytes, 17, crc32c(Bytes(bytes).subspan(21)));
 }
 
-class LogWorld {
+class LogFixture {
  public:
   static constexpr std::uint32_t kShards = 3;
 
-  explicit LogWorld(std::unique_ptr<Directory> directory, std::uint64_t seed)
+  explicit LogFixture(std::unique_ptr<Directory> directory, std::uint64_t seed)
       : directory_(std::move(directory)), random_(seed) {}
 
   Result<void> create() { return SegmentedLog::create(*directory_, options); }
@@ -117,7 +117,7 @@ class LogWorld {
 
   // A batch of `shard`; without one a command.
   bool append_to(std::optional<ShardKey> shard, std::size_t payload_bytes) {
-    if (log_->room(payload_bytes + 200) != Room::kReady) return false;
+    if (log_->space(payload_bytes + 200) != SpaceStatus::kReady) return false;
     Entry entry;
     payload_bytes = std::max(payload_bytes, kBatchHeaderBytes);
     std::vector<std::byte> bytes(payload_bytes);
@@ -302,7 +302,7 @@ inline std::string difference_of_shard(SegmentedLog& log, const LogModel& model,
 inline std::string difference(SegmentedLog& log, const LogModel& model) {
   if (log.last().index < model.acked) return "acknowledged entries are missing at the end";
   if (std::string wrong = difference_by_index(log, model); !wrong.empty()) return wrong;
-  for (std::uint32_t number = 0; number < LogWorld::kShards; ++number) {
+  for (std::uint32_t number = 0; number < LogFixture::kShards; ++number) {
     // Small answers go over the ends of segments in the middle of a read.
     for (const std::size_t bytes_max : {std::size_t{1}, std::size_t{3000}, std::size_t{1} << 20}) {
       std::string wrong = difference_of_shard(log, model, shard_key(number), bytes_max);

@@ -30,7 +30,7 @@ struct Proposal {
   std::variant<std::string, Change> what;
 };
 
-struct Letter {
+struct InFlightMessage {
   ReplicaId from;
   ReplicaId to;
   std::variant<raft::Message, Persisted, Proposal> body;

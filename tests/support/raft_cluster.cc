@@ -36,8 +36,8 @@ constexpr std::size_t kRoundsMax = 2'000;
 
 Node node_of(const ReplicaId& replica) { return replica.node.value(); }
 
-bool fits(const Letter& letter, std::optional<std::string_view> kind) {
-  return !kind || (letter.message() != nullptr && kind_of(*letter.message()) == *kind);
+bool fits(const InFlightMessage& in_flight, std::optional<std::string_view> kind) {
+  return !kind || (in_flight.message() != nullptr && kind_of(*in_flight.message()) == *kind);
 }
 
 bool names_term_only(const raft::Message& message) {
@@ -59,7 +59,7 @@ Result<LogId> propose_to(raft::Core& core, const Proposal& proposal) {
 
 }  // namespace
 
-RaftHost& RaftWorld::add(const HostSettings& settings, const ReplicaLog& disk, Index commit) {
+RaftHost& RaftCluster::add(const HostSettings& settings, const ReplicaLog& disk, Index commit) {
   const Node node = node_of(settings.self);
   corpses_.erase(node);
   auto& host = hosts_[node];
@@ -68,13 +68,13 @@ RaftHost& RaftWorld::add(const HostSettings& settings, const ReplicaLog& disk, I
   return *host;
 }
 
-RaftHost& RaftWorld::host(Node node) {
+RaftHost& RaftCluster::host(Node node) {
   const auto found = hosts_.find(node);
   CHECK(found != hosts_.end());
   return *found->second;
 }
 
-std::vector<Node> RaftWorld::nodes() const {
+std::vector<Node> RaftCluster::nodes() const {
   std::vector<Node> nodes;
   for (const auto& [node, host] : hosts_) {
     nodes.push_back(node);
@@ -82,27 +82,30 @@ std::vector<Node> RaftWorld::nodes() const {
   return nodes;
 }
 
-void RaftWorld::crash(Node node) {
+void RaftCluster::crash(Node node) {
   const RaftHost& victim = host(node);
-  corpses_.insert_or_assign(node, Corpse{.settings = victim.settings(), .disk = victim.disk()});
-  std::erase_if(letters_, [&](const Letter& letter) { return node_of(letter.to) == node; });
+  corpses_.insert_or_assign(node,
+                            CrashedNode{.settings = victim.settings(), .disk = victim.disk()});
+  std::erase_if(in_flight_messages_,
+                [&](const InFlightMessage& in_flight) { return node_of(in_flight.to) == node; });
   hosts_.erase(node);
 }
 
-RaftHost& RaftWorld::restart(Node node) {
+RaftHost& RaftCluster::restart(Node node) {
   const auto found = corpses_.find(node);
   CHECK(found != corpses_.end());
-  Corpse corpse = found->second;
+  CrashedNode corpse = found->second;
   ++corpse.settings.options.seed;
   return add(corpse.settings, corpse.disk, corpse.disk.base().index);
 }
 
-Result<raft::RecoveryPlan> RaftWorld::recover(std::span<const Node> nodes) {
+Result<raft::RecoveryPlan> RaftCluster::recover(std::span<const Node> nodes) {
   std::vector<raft::Survivor> survivors;
   for (const Node node : nodes) {
     CHECK(corpses_.contains(node));
-    const Corpse& corpse = corpses_.at(node);
-    const raft::Boot boot = corpse.disk.boot(corpse.settings.self, corpse.disk.base().index);
+    const CrashedNode& corpse = corpses_.at(node);
+    const raft::InitialState boot =
+        corpse.disk.boot(corpse.settings.self, corpse.disk.base().index);
     survivors.push_back({.self = boot.self,
                          .group = boot.group,
                          .hard_state = boot.hard_state,
@@ -123,7 +126,7 @@ Result<raft::RecoveryPlan> RaftWorld::recover(std::span<const Node> nodes) {
   return plan;
 }
 
-bool RaftWorld::process_ready(Node node) {
+bool RaftCluster::process_ready(Node node) {
   RaftHost& host = this->host(node);
   const Index commit = host.applicable();
   const bool asynchronous = host.settings().storage == Storage::kAsynchronous;
@@ -132,17 +135,17 @@ bool RaftWorld::process_ready(Node node) {
   if (!host.has_ready() && !to_apply) {
     return false;
   }
-  const bool commit_moved = host.commit_moved();
+  const bool commit_advanced = host.commit_advanced();
   Ready ready = host.take_ready();
-  for (Letter& letter : ready.letters) {
-    post(std::move(letter));
+  for (InFlightMessage& in_flight : ready.in_flight_messages) {
+    post(std::move(in_flight));
   }
   if (!asynchronous) {
     const Index committed = host.core().commit();
     finish_group(host, ready.writes);
     host.apply_to(std::min(committed, host.applicable()));
     for (const raft::PersistOp& op : ready.writes) {
-      const CoreBefore before(host.core());
+      const PreviousCoreState before(host.core());
       host.persisted(op.token);
       after_input(node, before);
     }
@@ -151,7 +154,7 @@ bool RaftWorld::process_ready(Node node) {
   for (raft::PersistOp& op : ready.writes) {
     release_term_namers(op);
   }
-  if (!ready.writes.empty() || commit_moved) {
+  if (!ready.writes.empty() || commit_advanced) {
     host.append_queue.push_back(std::move(ready.writes));
   }
   if (to_apply) {
@@ -160,7 +163,7 @@ bool RaftWorld::process_ready(Node node) {
   return true;
 }
 
-void RaftWorld::finish_group(RaftHost& host, const std::vector<raft::PersistOp>& group) {
+void RaftCluster::finish_group(RaftHost& host, const std::vector<raft::PersistOp>& group) {
   for (const raft::PersistOp& op : group) {
     host.flush(op);
     for (const raft::Message& message : op.send_after_persist) {
@@ -170,20 +173,21 @@ void RaftWorld::finish_group(RaftHost& host, const std::vector<raft::PersistOp>&
   host.apply_to(host.disk().base().index);
 }
 
-void RaftWorld::release_term_namers(raft::PersistOp& op) {
-  if (settings_.term_namers == TermNamers::kWait) {
+void RaftCluster::release_term_namers(raft::PersistOp& op) {
+  if (settings_.term_namers == TermMessagePolicy::kWait) {
     return;
   }
   std::erase_if(op.send_after_persist, [&](const raft::Message& message) {
     if (!names_term_only(message)) {
       return false;
     }
-    letters_.push_back({.from = message.from, .to = message.to, .body = message, .request = {}});
+    in_flight_messages_.push_back(
+        {.from = message.from, .to = message.to, .body = message, .request = {}});
     return true;
   });
 }
 
-bool RaftWorld::process_append(Node node) {
+bool RaftCluster::process_append(Node node) {
   RaftHost& host = this->host(node);
   if (host.append_queue.empty()) {
     return false;
@@ -192,15 +196,15 @@ bool RaftWorld::process_append(Node node) {
   host.append_queue.pop_front();
   finish_group(host, group);
   for (const raft::PersistOp& op : group) {
-    letters_.push_back({.from = host.self(),
-                        .to = host.self(),
-                        .body = Persisted{.token = op.token},
-                        .request = {}});
+    in_flight_messages_.push_back({.from = host.self(),
+                                   .to = host.self(),
+                                   .body = Persisted{.token = op.token},
+                                   .request = {}});
   }
   return true;
 }
 
-bool RaftWorld::process_apply(Node node) {
+bool RaftCluster::process_apply(Node node) {
   RaftHost& host = this->host(node);
   if (host.apply_queue.empty()) {
     return false;
@@ -210,95 +214,95 @@ bool RaftWorld::process_apply(Node node) {
   return true;
 }
 
-void RaftWorld::post(Letter letter) {
-  if (const raft::Message* message = letter.message()) {
-    if (const auto sender = hosts_.find(node_of(letter.from));
-        sender != hosts_.end() && sender->second->self() == letter.from) {
+void RaftCluster::post(InFlightMessage in_flight) {
+  if (const raft::Message* message = in_flight.message()) {
+    if (const auto sender = hosts_.find(node_of(in_flight.from));
+        sender != hosts_.end() && sender->second->self() == in_flight.from) {
       check_.on_leaving(*sender->second, *message);
     }
-    sent_.push_back(letter);
-    if (corpses_.contains(node_of(letter.to)) ||
-        cut_.contains({node_of(letter.from), node_of(letter.to)})) {
+    sent_.push_back(in_flight);
+    if (corpses_.contains(node_of(in_flight.to)) ||
+        cut_.contains({node_of(in_flight.from), node_of(in_flight.to)})) {
       return;
     }
   }
-  letters_.push_back(std::move(letter));
+  in_flight_messages_.push_back(std::move(in_flight));
 }
 
-bool RaftWorld::deliver(Node node, std::optional<std::string_view> kind) {
-  std::vector<Letter> arriving;
-  std::deque<Letter> staying;
-  for (Letter& letter : letters_) {
-    if (node_of(letter.to) == node && fits(letter, kind)) {
-      arriving.push_back(std::move(letter));
+bool RaftCluster::deliver(Node node, std::optional<std::string_view> kind) {
+  std::vector<InFlightMessage> arriving;
+  std::deque<InFlightMessage> staying;
+  for (InFlightMessage& in_flight : in_flight_messages_) {
+    if (node_of(in_flight.to) == node && fits(in_flight, kind)) {
+      arriving.push_back(std::move(in_flight));
     } else {
-      staying.push_back(std::move(letter));
+      staying.push_back(std::move(in_flight));
     }
   }
-  letters_ = std::move(staying);
-  for (const Letter& letter : arriving) {
-    receive(letter);
+  in_flight_messages_ = std::move(staying);
+  for (const InFlightMessage& in_flight : arriving) {
+    receive(in_flight);
   }
   return !arriving.empty();
 }
 
-void RaftWorld::drop(Node node, std::optional<std::string_view> kind) {
-  std::vector<Letter> dropped;
-  std::erase_if(letters_, [&](const Letter& letter) {
+void RaftCluster::drop(Node node, std::optional<std::string_view> kind) {
+  std::vector<InFlightMessage> dropped;
+  std::erase_if(in_flight_messages_, [&](const InFlightMessage& in_flight) {
     const bool goes =
-        letter.message() != nullptr && node_of(letter.to) == node && fits(letter, kind);
+        in_flight.message() != nullptr && node_of(in_flight.to) == node && fits(in_flight, kind);
     if (goes) {
-      dropped.push_back(letter);
+      dropped.push_back(in_flight);
     }
     return goes;
   });
-  for (const Letter& letter : dropped) {
+  for (const InFlightMessage& in_flight : dropped) {
     if (tell_messages_) {
-      note("dropped " + describe(letter));
+      note("dropped " + describe(in_flight));
     }
-    report_snapshot(letter, std::nullopt);
+    report_snapshot(in_flight, std::nullopt);
   }
 }
 
-void RaftWorld::receive(const Letter& letter) {
-  const Node node = node_of(letter.to);
+void RaftCluster::receive(const InFlightMessage& in_flight) {
+  const Node node = node_of(in_flight.to);
   if (!is_up(node)) {
     return;
   }
-  if (const raft::Message* message = letter.message()) {
-    receive_message(letter, *message);
+  if (const raft::Message* message = in_flight.message()) {
+    receive_message(in_flight, *message);
     return;
   }
-  const CoreBefore before(host(node).core());
-  if (const auto* persisted = std::get_if<Persisted>(&letter.body)) {
+  const PreviousCoreState before(host(node).core());
+  if (const auto* persisted = std::get_if<Persisted>(&in_flight.body)) {
     host(node).persisted(persisted->token);
   } else {
-    std::ignore = propose_to(host(node).core(), std::get<Proposal>(letter.body));
+    std::ignore = propose_to(host(node).core(), std::get<Proposal>(in_flight.body));
   }
   after_input(node, before);
 }
 
-void RaftWorld::receive_message(const Letter& letter, const raft::Message& message) {
+void RaftCluster::receive_message(const InFlightMessage& in_flight, const raft::Message& message) {
   if (tell_messages_) {
-    note(describe(letter));
+    note(describe(in_flight));
   }
-  input(node_of(letter.to), [&](raft::Core& core) { core.step(message); });
+  input(node_of(in_flight.to), [&](raft::Core& core) { core.step(message); });
   if (const auto* install = std::get_if<raft::InstallSnapshot>(&message.body)) {
-    report_snapshot(letter, install->snapshot.id);
+    report_snapshot(in_flight, install->snapshot.id);
   }
 }
 
-void RaftWorld::report_snapshot(const Letter& letter, std::optional<LogId> arrived) {
-  const Node sender = node_of(letter.from);
-  if (letter.request && settings_.snapshot_reports == SnapshotReports::kMade && is_up(sender)) {
-    input(sender, [&](raft::Core& core) { core.on_snapshot_sent(*letter.request, arrived); });
+void RaftCluster::report_snapshot(const InFlightMessage& in_flight, std::optional<LogId> arrived) {
+  const Node sender = node_of(in_flight.from);
+  if (in_flight.request && settings_.snapshot_reports == SnapshotReports::kMade && is_up(sender)) {
+    input(sender, [&](raft::Core& core) { core.on_snapshot_sent(*in_flight.request, arrived); });
   }
 }
 
-void RaftWorld::after_input(Node node, const CoreBefore& before) {
+void RaftCluster::after_input(Node node, const PreviousCoreState& before) {
   RaftHost& host = this->host(node);
   host.after_input();
-  WorldCheck::Disks disks;
+  RaftInvariants::Disks disks;
   for (const auto& [number, other] : hosts_) {
     disks[other->self()] = &other->disk();
   }
@@ -309,10 +313,10 @@ void RaftWorld::after_input(Node node, const CoreBefore& before) {
   check_.on_host(host);
 }
 
-Result<void> RaftWorld::propose(Node node, Proposal proposal) {
+Result<void> RaftCluster::propose(Node node, Proposal proposal) {
   const auto leader = host(node).core().leader();
   if (leader && *leader != host(node).self()) {
-    host(node).add_letter(
+    host(node).add_in_flight(
         {.from = host(node).self(), .to = *leader, .body = std::move(proposal), .request = {}});
     return {};
   }
@@ -322,26 +326,26 @@ Result<void> RaftWorld::propose(Node node, Proposal proposal) {
   return {};
 }
 
-bool RaftWorld::replay(const Replayed& wanted) {
+bool RaftCluster::replay(const Replayed& wanted) {
   std::size_t left = wanted.nth;
-  const auto found = std::ranges::find_if(sent_, [&](const Letter& letter) {
-    return node_of(letter.from) == wanted.from && node_of(letter.to) == wanted.to &&
-           fits(letter, wanted.kind) && --left == 0;
+  const auto found = std::ranges::find_if(sent_, [&](const InFlightMessage& in_flight) {
+    return node_of(in_flight.from) == wanted.from && node_of(in_flight.to) == wanted.to &&
+           fits(in_flight, wanted.kind) && --left == 0;
   });
   if (found == sent_.end()) {
     return false;
   }
-  Letter letter = *found;
-  letter.request.reset();
-  receive(letter);
+  InFlightMessage in_flight = *found;
+  in_flight.request.reset();
+  receive(in_flight);
   return true;
 }
 
-bool RaftWorld::answer_snapshot(const Replayed& wanted, bool arrived) {
+bool RaftCluster::reply_to_snapshot(const Replayed& wanted, bool arrived) {
   std::size_t left = wanted.nth;
-  const auto found = std::ranges::find_if(sent_, [&](const Letter& letter) {
-    return letter.request && node_of(letter.from) == wanted.from &&
-           node_of(letter.to) == wanted.to && --left == 0;
+  const auto found = std::ranges::find_if(sent_, [&](const InFlightMessage& in_flight) {
+    return in_flight.request && node_of(in_flight.from) == wanted.from &&
+           node_of(in_flight.to) == wanted.to && --left == 0;
   });
   if (found == sent_.end()) {
     return false;
@@ -353,16 +357,16 @@ bool RaftWorld::answer_snapshot(const Replayed& wanted, bool arrived) {
   return true;
 }
 
-const Letter* RaftWorld::last_sent(Node from, Node to) const {
-  for (const Letter& letter : std::views::reverse(sent_)) {
-    if (node_of(letter.from) == from && node_of(letter.to) == to) {
-      return &letter;
+const InFlightMessage* RaftCluster::last_sent(Node from, Node to) const {
+  for (const InFlightMessage& in_flight : std::views::reverse(sent_)) {
+    if (node_of(in_flight.from) == from && node_of(in_flight.to) == to) {
+      return &in_flight;
     }
   }
   return nullptr;
 }
 
-void RaftWorld::stabilize(std::span<const Node> nodes) {
+void RaftCluster::stabilize(std::span<const Node> nodes) {
   bool moved = true;
   for (std::size_t rounds = 0; moved; ++rounds) {
     CHECK(rounds < kRoundsMax);
@@ -386,7 +390,7 @@ void RaftWorld::stabilize(std::span<const Node> nodes) {
   }
 }
 
-void RaftWorld::settle() {
+void RaftCluster::settle() {
   using State = std::tuple<raft::Role, Term, std::optional<ReplicaId>, Index, Index, LogId>;
   const std::vector<Node> all = nodes();
   std::vector<State> last;
@@ -414,9 +418,9 @@ void RaftWorld::settle() {
   }
 }
 
-std::vector<std::string> RaftWorld::take_notes() { return std::exchange(notes_, {}); }
+std::vector<std::string> RaftCluster::take_notes() { return std::exchange(notes_, {}); }
 
-void RaftWorld::check() {
+void RaftCluster::check() {
   for (const auto& [node, host] : hosts_) {
     check_.on_host(*host);
   }

@@ -38,16 +38,16 @@ enum class SnapshotReports : std::uint8_t { kMade, kNever };
 
 // Requests for votes and answers to heartbeats name a term, so this core has them wait until that
 // is durable. Another one lets them go at once: then writes that hold them need not be done first.
-enum class TermNamers : std::uint8_t { kWait, kLeaveAtOnce };
+enum class TermMessagePolicy : std::uint8_t { kWait, kLeaveAtOnce };
 
-struct WorldSettings {
+struct RaftClusterSettings {
   SnapshotReports snapshot_reports = SnapshotReports::kMade;
-  TermNamers term_namers = TermNamers::kWait;
+  TermMessagePolicy term_namers = TermMessagePolicy::kWait;
 };
 
-class RaftWorld {
+class RaftCluster {
  public:
-  explicit RaftWorld(WorldSettings settings = {}) : settings_(settings) {}
+  explicit RaftCluster(RaftClusterSettings settings = {}) : settings_(settings) {}
 
   // Replaces a host of the same number.
   RaftHost& add(const HostSettings& settings, const ReplicaLog& disk, Index commit);
@@ -89,15 +89,15 @@ class RaftWorld {
     std::size_t nth = 1;
   };
   bool replay(const Replayed& wanted);
-  // From now on; what became of a snapshot is otherwise told by answer_snapshot() alone.
+  // From now on; what became of a snapshot is otherwise told by reply_to_snapshot() alone.
   void report_snapshots(SnapshotReports reports) { settings_.snapshot_reports = reports; }
   // Tells the sender of the nth snapshot that its core asked for what became of it, however late.
   // False when there are not so many.
-  bool answer_snapshot(const Replayed& wanted, bool arrived);
+  bool reply_to_snapshot(const Replayed& wanted, bool arrived);
   // Wraps any other input of the core of `node`: output is taken and rules are checked.
   template <class Input>
   void input(Node node, Input&& input) {
-    const CoreBefore before(host(node).core());
+    const PreviousCoreState before(host(node).core());
     std::forward<Input>(input)(host(node).core());
     after_input(node, before);
   }
@@ -106,10 +106,12 @@ class RaftWorld {
 
   void cut(Node from, Node to) { cut_.emplace(from, to); }
   void heal() { cut_.clear(); }
-  [[nodiscard]] const std::deque<Letter>& letters() const { return letters_; }
+  [[nodiscard]] const std::deque<InFlightMessage>& in_flight_messages() const {
+    return in_flight_messages_;
+  }
   // The last message that left `from` for `to`.
-  [[nodiscard]] const Letter* last_sent(Node from, Node to) const;
-  void post(Letter letter);
+  [[nodiscard]] const InFlightMessage* last_sent(Node from, Node to) const;
+  void post(InFlightMessage in_flight);
 
   // ---- Many steps.
 
@@ -127,30 +129,30 @@ class RaftWorld {
   void check();
 
  private:
-  void receive(const Letter& letter);
-  void receive_message(const Letter& letter, const raft::Message& message);
+  void receive(const InFlightMessage& in_flight);
+  void receive_message(const InFlightMessage& in_flight, const raft::Message& message);
   // Tells the sender of a snapshot, if a core asked for it, that it arrived, or was lost.
-  void report_snapshot(const Letter& letter, std::optional<LogId> arrived);
-  void after_input(Node node, const CoreBefore& before);
+  void report_snapshot(const InFlightMessage& in_flight, std::optional<LogId> arrived);
+  void after_input(Node node, const PreviousCoreState& before);
   void finish_group(RaftHost& host, const std::vector<raft::PersistOp>& group);
   // Takes the messages out of a write that leave at once.
   void release_term_namers(raft::PersistOp& op);
   void note(std::string text) { notes_.push_back(std::move(text)); }
 
-  WorldSettings settings_;
+  RaftClusterSettings settings_;
   std::map<Node, std::unique_ptr<RaftHost>> hosts_;
   // Of nodes that are down.
-  struct Corpse {
+  struct CrashedNode {
     HostSettings settings;
     ReplicaLog disk;
   };
-  std::map<Node, Corpse> corpses_;
-  std::deque<Letter> letters_;
-  std::vector<Letter> sent_;
+  std::map<Node, CrashedNode> corpses_;
+  std::deque<InFlightMessage> in_flight_messages_;
+  std::vector<InFlightMessage> sent_;
   std::set<std::pair<Node, Node>> cut_;
   std::vector<std::string> notes_;
   bool tell_messages_ = false;
-  WorldCheck check_;
+  RaftInvariants check_;
   std::vector<std::string> violations_;
 };
 

@@ -49,9 +49,9 @@ void RaftHost::pump() {
     }
     for (raft::Message& message : output.send_now) {
       const ReplicaId to = message.to;
-      add_letter({.from = self(), .to = to, .body = std::move(message), .request = {}});
+      add_in_flight({.from = self(), .to = to, .body = std::move(message), .request = {}});
     }
-    for (const raft::ReadReady& read : output.reads) {
+    for (const raft::ReadState& read : output.reads) {
       notes_(describe(self()) + " read " +
              (read.index ? "at " + std::to_string(read.index->value()) : "failed"));
     }
@@ -75,13 +75,13 @@ void RaftHost::accept(raft::PersistOp op) {
 void RaftHost::add_snapshot(const raft::SendSnapshot& request) {
   raft::InstallSnapshot body{
       .term = core_.term(), .session = request.session, .snapshot = snapshot()};
-  add_letter({.from = self(),
-              .to = request.to,
-              .body = raft::Message{.from = self(),
-                                    .to = request.to,
-                                    .recovery = core_.recovery(),
-                                    .body = std::move(body)},
-              .request = request});
+  add_in_flight({.from = self(),
+                 .to = request.to,
+                 .body = raft::Message{.from = self(),
+                                       .to = request.to,
+                                       .recovery = core_.recovery(),
+                                       .body = std::move(body)},
+                 .request = request});
 }
 
 void RaftHost::note_role(const raft::RoleChange& change) {
@@ -90,14 +90,14 @@ void RaftHost::note_role(const raft::RoleChange& change) {
 }
 
 void RaftHost::after_input() {
-  if (settings_.taking == Taking::kEager) {
+  if (settings_.taking == OutputPolicy::kEager) {
     pump();
   }
 }
 
 void RaftHost::answer(const raft::Fetch& fetch) {
   if (fetch.first <= log_.base().index) {
-    core_.supply_failed(fetch);
+    core_.on_fetch_failed(fetch);
     return;
   }
   std::vector<Entry> entries;
@@ -115,7 +115,8 @@ void RaftHost::answer(const raft::Fetch& fetch) {
 }
 
 bool RaftHost::has_ready() const {
-  return !ready_.letters.empty() || !ready_.writes.empty() || core_.has_output() || commit_moved();
+  return !ready_.in_flight_messages.empty() || !ready_.writes.empty() || core_.has_output() ||
+         commit_advanced();
 }
 
 Ready RaftHost::take_ready() {

@@ -5,7 +5,7 @@
 //
 //     inputs on core() -> pump() -> ready: letters, writes -> flush(), apply() -> persisted()
 //
-// Owned by a RaftWorld or by a test; one thread.
+// Owned by a RaftCluster or by a test; one thread.
 
 #include <cstddef>
 #include <deque>
@@ -28,18 +28,18 @@ namespace lignum::world {
 
 enum class Storage : std::uint8_t { kSynchronous, kAsynchronous };
 // When the core's output is taken: after every input, or only when the host rests.
-enum class Taking : std::uint8_t { kEager, kLazy };
+enum class OutputPolicy : std::uint8_t { kEager, kLazy };
 
 struct HostSettings {
   ReplicaId self;
   raft::Options options;
   Storage storage = Storage::kSynchronous;
-  Taking taking = Taking::kEager;
+  OutputPolicy taking = OutputPolicy::kEager;
 };
 
 // What the core asked for since the last time this was handed over.
 struct Ready {
-  std::vector<Letter> letters;
+  std::vector<InFlightMessage> in_flight_messages;
   std::vector<raft::PersistOp> writes;
 };
 
@@ -66,10 +66,12 @@ class RaftHost {
 
   [[nodiscard]] bool has_ready() const;
   // Since the last Ready.
-  [[nodiscard]] bool commit_moved() const { return core_.commit() > ready_commit_; }
+  [[nodiscard]] bool commit_advanced() const { return core_.commit() > ready_commit_; }
   [[nodiscard]] Ready take_ready();
   // Puts a letter among those of the next Ready.
-  void add_letter(Letter letter) { ready_.letters.push_back(std::move(letter)); }
+  void add_in_flight(InFlightMessage in_flight) {
+    ready_.in_flight_messages.push_back(std::move(in_flight));
+  }
   // The write reaches the disk.
   void flush(const raft::PersistOp& op) { disk_.perform(op); }
   // Tells the core so.

@@ -27,7 +27,7 @@ bool same(const Entry& a, const Entry& b) {
 }
 
 // True where a majority of `voters` holds `id` on its disk.
-bool majority_holds(const std::vector<ReplicaId>& voters, const WorldCheck::Disks& disks,
+bool majority_holds(const std::vector<ReplicaId>& voters, const RaftInvariants::Disks& disks,
                     LogId id) {
   const auto holders = std::ranges::count_if(voters, [&](const ReplicaId& voter) {
     const auto disk = disks.find(voter);
@@ -39,11 +39,11 @@ bool majority_holds(const std::vector<ReplicaId>& voters, const WorldCheck::Disk
 
 }  // namespace
 
-void WorldCheck::fail(const RaftHost& host, const std::string& what) {
+void RaftInvariants::fail(const RaftHost& host, const std::string& what) {
   violations_.push_back(describe(host.self()) + ": " + what);
 }
 
-void WorldCheck::on_leaving(const RaftHost& host, const raft::Message& message) {
+void RaftInvariants::on_leaving(const RaftHost& host, const raft::Message& message) {
   const raft::HardState& durable = host.disk().hard_state();
   const auto* reply = std::get_if<raft::RequestVoteReply>(&message.body);
   if (reply != nullptr && reply->granted && reply->kind != raft::Campaign::kPreVote &&
@@ -57,13 +57,14 @@ void WorldCheck::on_leaving(const RaftHost& host, const raft::Message& message) 
        (durable.term == request->term && durable.vote != host.self()))) {
     fail(host, "a candidacy leaves before the vote for itself is durable");
   }
-  const auto* ack = std::get_if<raft::AppendReply>(&message.body);
+  const auto* ack = std::get_if<raft::AppendEntriesReply>(&message.body);
   if (ack != nullptr && !ack->conflict && host.disk().last().index < ack->match) {
     fail(host, "an ack leaves before its entries are durable");
   }
 }
 
-void WorldCheck::on_input(const RaftHost& host, const CoreBefore& before, const Disks& disks) {
+void RaftInvariants::on_input(const RaftHost& host, const PreviousCoreState& before,
+                              const Disks& disks) {
   const raft::Core& core = host.core();
   if (core.term() < before.term) {
     fail(host, "the term shrank");
@@ -90,7 +91,7 @@ void WorldCheck::on_input(const RaftHost& host, const CoreBefore& before, const 
   }
 }
 
-void WorldCheck::on_host(const RaftHost& host) {
+void RaftInvariants::on_host(const RaftHost& host) {
   const raft::Core& core = host.core();
   if (core.role() == raft::Role::kLeader) {
     const auto [leader, fresh] = leaders_.emplace(core.term(), core.self());

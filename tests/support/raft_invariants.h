@@ -8,7 +8,7 @@
 //   state machine safety one entry at a committed index, for ever
 //   match                no leader believes of a follower what its disk does not hold
 //
-// Fed by a RaftWorld; one thread.
+// Fed by a RaftCluster; one thread.
 
 #include <cstdint>
 #include <map>
@@ -27,22 +27,22 @@
 namespace lignum::world {
 
 // Of a core, before an input.
-struct CoreBefore {
-  explicit CoreBefore(const raft::Core& core)
+struct PreviousCoreState {
+  explicit PreviousCoreState(const raft::Core& core)
       : role(core.role()), term(core.term()), commit(core.commit()) {}
   raft::Role role;
   Term term;
   Index commit;
 };
 
-class WorldCheck {
+class RaftInvariants {
  public:
   using Disks = std::map<ReplicaId, const ReplicaLog*>;
 
   // `message` leaves `host` now.
   void on_leaving(const RaftHost& host, const raft::Message& message);
   // An input of `host` was taken. `disks` are those of all members, also of nodes that are down.
-  void on_input(const RaftHost& host, const CoreBefore& before, const Disks& disks);
+  void on_input(const RaftHost& host, const PreviousCoreState& before, const Disks& disks);
   // At rest.
   void on_host(const RaftHost& host);
 

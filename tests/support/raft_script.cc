@@ -104,53 +104,53 @@ std::vector<std::string> refusal(const Error& error) {
 
 }  // namespace
 
-WorldScript::WorldScript(ScriptSettings settings)
+RaftScript::RaftScript(ScriptSettings settings)
     : settings_(std::move(settings)), world_(settings_.world) {}
 
-const std::map<std::string_view, WorldScript::Command>& WorldScript::commands() {
+const std::map<std::string_view, RaftScript::Command>& RaftScript::commands() {
   static const std::map<std::string_view, Command> kCommands = {
-      {"add-nodes", &WorldScript::add_nodes},
-      {"crash", &WorldScript::crash},
-      {"restart", &WorldScript::restart},
-      {"wipe", &WorldScript::wipe},
-      {"recover", &WorldScript::recover},
-      {"campaign", &WorldScript::campaign},
-      {"forget-leader", &WorldScript::forget_leader},
-      {"tick", &WorldScript::tick},
-      {"tick-heartbeat", &WorldScript::tick_heartbeat},
-      {"tick-election", &WorldScript::tick_election},
-      {"propose", &WorldScript::propose},
-      {"propose-conf-change", &WorldScript::propose_change},
-      {"process-ready", &WorldScript::process_ready},
-      {"process-append-thread", &WorldScript::process_append},
-      {"process-apply-thread", &WorldScript::process_apply},
-      {"deliver-msgs", &WorldScript::deliver},
-      {"replay", &WorldScript::replay},
-      {"inject-append", &WorldScript::inject_append},
-      {"inject-heartbeat", &WorldScript::inject_heartbeat},
-      {"stabilize", &WorldScript::stabilize},
-      {"run", &WorldScript::run_ticks},
-      {"compact", &WorldScript::compact},
-      {"transfer-leadership", &WorldScript::transfer},
-      {"report-unreachable", &WorldScript::report_unreachable},
-      {"send-snapshot", &WorldScript::send_snapshot},
-      {"snapshot-answers", &WorldScript::snapshot_answers},
-      {"answer-snapshot", &WorldScript::answer_snapshot},
-      {"damage", &WorldScript::damage},
-      {"cut", &WorldScript::cut},
-      {"isolate", &WorldScript::isolate},
-      {"heal", &WorldScript::heal},
-      {"read", &WorldScript::read},
-      {"raft-log", &WorldScript::raft_log},
-      {"raft-state", &WorldScript::raft_state},
-      {"status", &WorldScript::status},
-      {"log-level", &WorldScript::log_level},
-      {"set-randomized-election-timeout", &WorldScript::ignore},
+      {"add-nodes", &RaftScript::add_nodes},
+      {"crash", &RaftScript::crash},
+      {"restart", &RaftScript::restart},
+      {"wipe", &RaftScript::wipe},
+      {"recover", &RaftScript::recover},
+      {"campaign", &RaftScript::campaign},
+      {"forget-leader", &RaftScript::forget_leader},
+      {"tick", &RaftScript::tick},
+      {"tick-heartbeat", &RaftScript::tick_heartbeat},
+      {"tick-election", &RaftScript::tick_election},
+      {"propose", &RaftScript::propose},
+      {"propose-conf-change", &RaftScript::propose_change},
+      {"process-ready", &RaftScript::process_ready},
+      {"process-append-thread", &RaftScript::process_append},
+      {"process-apply-thread", &RaftScript::process_apply},
+      {"deliver-msgs", &RaftScript::deliver},
+      {"replay", &RaftScript::replay},
+      {"inject-append", &RaftScript::inject_append},
+      {"inject-heartbeat", &RaftScript::inject_heartbeat},
+      {"stabilize", &RaftScript::stabilize},
+      {"run", &RaftScript::run_ticks},
+      {"compact", &RaftScript::compact},
+      {"transfer-leadership", &RaftScript::transfer},
+      {"report-unreachable", &RaftScript::report_unreachable},
+      {"send-snapshot", &RaftScript::send_snapshot},
+      {"snapshot-answers", &RaftScript::snapshot_replies},
+      {"answer-snapshot", &RaftScript::reply_to_snapshot},
+      {"damage", &RaftScript::corruption},
+      {"cut", &RaftScript::cut},
+      {"isolate", &RaftScript::isolate},
+      {"heal", &RaftScript::heal},
+      {"read", &RaftScript::read},
+      {"raft-log", &RaftScript::raft_log},
+      {"raft-state", &RaftScript::raft_state},
+      {"status", &RaftScript::status},
+      {"log-level", &RaftScript::log_level},
+      {"set-randomized-election-timeout", &RaftScript::ignore},
   };
   return kCommands;
 }
 
-std::vector<std::string> WorldScript::run(const Block& block) {
+std::vector<std::string> RaftScript::run(const Block& block) {
   const auto command = commands().find(block.command);
   if (command == commands().end()) {
     return {"error: unknown command " + block.command};
@@ -167,7 +167,7 @@ std::vector<std::string> WorldScript::run(const Block& block) {
   return answer.empty() ? Lines{"ok"} : answer;
 }
 
-ReplicaId WorldScript::replica(std::string_view text) const {
+ReplicaId RaftScript::replica(std::string_view text) const {
   const std::size_t dot = text.find('.');
   const Node node = node_named(text.substr(0, dot));
   const auto found = incarnations_.find(node);
@@ -177,7 +177,7 @@ ReplicaId WorldScript::replica(std::string_view text) const {
               dot == std::string_view::npos ? known : number(text.substr(dot + 1)))};
 }
 
-std::vector<ReplicaId> WorldScript::replicas(const Block& block, std::string_view key) const {
+std::vector<ReplicaId> RaftScript::replicas(const Block& block, std::string_view key) const {
   std::vector<ReplicaId> result;
   if (const conformance::Argument* argument = block.find(key)) {
     for (const std::string& value : argument->values) {
@@ -187,7 +187,7 @@ std::vector<ReplicaId> WorldScript::replicas(const Block& block, std::string_vie
   return result;
 }
 
-HostSettings WorldScript::host_settings(const Block& block, Node node) const {
+HostSettings RaftScript::host_settings(const Block& block, Node node) const {
   const auto seed = settings_.seeds.find(node);
   raft::Options options;
   options.election_ticks = settings_.election_ticks;
@@ -206,7 +206,7 @@ HostSettings WorldScript::host_settings(const Block& block, Node node) const {
           .taking = settings_.taking};
 }
 
-ReplicaLog WorldScript::first_log(const Block& block) const {
+ReplicaLog RaftScript::first_log(const Block& block) const {
   const Index index(number_of(block, "index").value_or(0));
   const raft::Membership membership{.voters = replicas(block, "voters"),
                                     .outgoing = {},
@@ -223,7 +223,7 @@ ReplicaLog WorldScript::first_log(const Block& block) const {
   return log;
 }
 
-std::vector<Node> WorldScript::nodes_of(const Block& block) const {
+std::vector<Node> RaftScript::nodes_of(const Block& block) const {
   std::vector<Node> nodes;
   for (const std::string_view position : positions(block)) {
     nodes.push_back(node_named(position));
@@ -231,7 +231,7 @@ std::vector<Node> WorldScript::nodes_of(const Block& block) const {
   return nodes.empty() ? world_.nodes() : nodes;
 }
 
-WorldScript::Lines WorldScript::add_nodes(const Block& block) {
+RaftScript::Lines RaftScript::add_nodes(const Block& block) {
   const ReplicaLog log = first_log(block);
   for (std::uint64_t count = number(positions(block).at(0)); count > 0; --count) {
     const Node node = ++last_node_;
@@ -240,21 +240,21 @@ WorldScript::Lines WorldScript::add_nodes(const Block& block) {
   return {};
 }
 
-WorldScript::Lines WorldScript::crash(const Block& block) {
+RaftScript::Lines RaftScript::crash(const Block& block) {
   for (const Node node : nodes_of(block)) {
     world_.crash(node);
   }
   return {};
 }
 
-WorldScript::Lines WorldScript::restart(const Block& block) {
+RaftScript::Lines RaftScript::restart(const Block& block) {
   for (const std::string_view node : positions(block)) {
     world_.restart(node_named(node));
   }
   return {};
 }
 
-WorldScript::Lines WorldScript::wipe(const Block& block) {
+RaftScript::Lines RaftScript::wipe(const Block& block) {
   const Node node = first_node(block);
   world_.crash(node);
   std::uint64_t& incarnation = incarnations_.emplace(node, 1).first->second;
@@ -263,7 +263,7 @@ WorldScript::Lines WorldScript::wipe(const Block& block) {
   return {};
 }
 
-WorldScript::Lines WorldScript::recover(const Block& block) {
+RaftScript::Lines RaftScript::recover(const Block& block) {
   const auto plan = world_.recover(nodes_of(block));
   if (!plan) {
     return {"refused: " + plan.error().message()};
@@ -272,48 +272,48 @@ WorldScript::Lines WorldScript::recover(const Block& block) {
           describe(plan->membership) + (plan->may_lose_acknowledged ? ", may lose" : "")};
 }
 
-WorldScript::Lines WorldScript::campaign(const Block& block) {
+RaftScript::Lines RaftScript::campaign(const Block& block) {
   world_.input(first_node(block), [](raft::Core& core) { core.campaign(); });
   return {};
 }
 
-WorldScript::Lines WorldScript::forget_leader(const Block& block) {
+RaftScript::Lines RaftScript::forget_leader(const Block& block) {
   world_.input(first_node(block), [](raft::Core& core) { core.forget_leader(); });
   return {};
 }
 
-void WorldScript::ticks(Node node, std::uint64_t times) {
+void RaftScript::ticks(Node node, std::uint64_t times) {
   for (; times > 0; --times) {
     world_.input(node, [](raft::Core& core) { core.tick(); });
   }
 }
 
-WorldScript::Lines WorldScript::tick(const Block& block) {
+RaftScript::Lines RaftScript::tick(const Block& block) {
   for (const Node node : nodes_of(block)) {
     ticks(node, number_of(block, "times").value_or(1));
   }
   return {};
 }
 
-WorldScript::Lines WorldScript::tick_heartbeat(const Block& block) {
+RaftScript::Lines RaftScript::tick_heartbeat(const Block& block) {
   const Node node = first_node(block);
   ticks(node, world_.host(node).settings().options.heartbeat_ticks);
   return {};
 }
 
-WorldScript::Lines WorldScript::tick_election(const Block& block) {
+RaftScript::Lines RaftScript::tick_election(const Block& block) {
   const Node node = first_node(block);
   ticks(node, world_.host(node).settings().options.election_ticks);
   return {};
 }
 
-WorldScript::Lines WorldScript::propose(const Block& block) {
+RaftScript::Lines RaftScript::propose(const Block& block) {
   const auto outcome =
       world_.propose(first_node(block), {.what = std::string(positions(block).at(1))});
   return outcome ? Lines{} : refusal(outcome.error());
 }
 
-WorldScript::Lines WorldScript::propose_change(const Block& block) {
+RaftScript::Lines RaftScript::propose_change(const Block& block) {
   Change change;
   change.leave = block.value("transition") == "explicit" ? raft::LeaveJoint::kExplicit
                                                          : raft::LeaveJoint::kAutomatic;
@@ -344,28 +344,28 @@ WorldScript::Lines WorldScript::propose_change(const Block& block) {
   return refusal(outcome.error());
 }
 
-WorldScript::Lines WorldScript::process_ready(const Block& block) {
+RaftScript::Lines RaftScript::process_ready(const Block& block) {
   for (const Node node : nodes_of(block)) {
     world_.process_ready(node);
   }
   return {};
 }
 
-WorldScript::Lines WorldScript::process_append(const Block& block) {
+RaftScript::Lines RaftScript::process_append(const Block& block) {
   for (const Node node : nodes_of(block)) {
     world_.process_append(node);
   }
   return {};
 }
 
-WorldScript::Lines WorldScript::process_apply(const Block& block) {
+RaftScript::Lines RaftScript::process_apply(const Block& block) {
   for (const Node node : nodes_of(block)) {
     world_.process_apply(node);
   }
   return {};
 }
 
-WorldScript::Lines WorldScript::deliver(const Block& block) {
+RaftScript::Lines RaftScript::deliver(const Block& block) {
   for (const std::string_view node : positions(block)) {
     world_.deliver(node_named(node), kind_named(block));
   }
@@ -377,7 +377,7 @@ WorldScript::Lines WorldScript::deliver(const Block& block) {
   return {};
 }
 
-WorldScript::Lines WorldScript::replay(const Block& block) {
+RaftScript::Lines RaftScript::replay(const Block& block) {
   const bool found = world_.replay({.from = node_named(*block.value("from")),
                                     .to = node_named(*block.value("to")),
                                     .kind = *kind_named(block),
@@ -385,10 +385,10 @@ WorldScript::Lines WorldScript::replay(const Block& block) {
   return found ? Lines{} : Lines{"error: no such message was sent"};
 }
 
-void WorldScript::inject(const Block& block, decltype(raft::Message::body) body) {
+void RaftScript::inject(const Block& block, decltype(raft::Message::body) body) {
   const Node from = node_named(*block.value("from"));
   const Node to = node_named(*block.value("to"));
-  const Letter* last = world_.last_sent(from, to);
+  const InFlightMessage* last = world_.last_sent(from, to);
   const auto* append =
       last == nullptr ? nullptr : std::get_if<raft::AppendEntries>(&last->message()->body);
   const raft::Session session = append == nullptr ? 1 : append->session;
@@ -405,7 +405,7 @@ void WorldScript::inject(const Block& block, decltype(raft::Message::body) body)
   });
 }
 
-WorldScript::Lines WorldScript::inject_append(const Block& block) {
+RaftScript::Lines RaftScript::inject_append(const Block& block) {
   const LogId previous = log_id(*block.value("previous"));
   inject(block, raft::AppendEntries{.term = Term(number_of(block, "term").value_or(0)),
                                     .session = 0,
@@ -415,7 +415,7 @@ WorldScript::Lines WorldScript::inject_append(const Block& block) {
   return {};
 }
 
-WorldScript::Lines WorldScript::inject_heartbeat(const Block& block) {
+RaftScript::Lines RaftScript::inject_heartbeat(const Block& block) {
   inject(block, raft::Heartbeat{.term = Term(number_of(block, "term").value_or(0)),
                                 .session = 0,
                                 .commit = Index(number_of(block, "commit").value_or(0)),
@@ -423,12 +423,12 @@ WorldScript::Lines WorldScript::inject_heartbeat(const Block& block) {
   return {};
 }
 
-WorldScript::Lines WorldScript::stabilize(const Block& block) {
+RaftScript::Lines RaftScript::stabilize(const Block& block) {
   world_.stabilize(nodes_of(block));
   return {};
 }
 
-WorldScript::Lines WorldScript::run_ticks(const Block& block) {
+RaftScript::Lines RaftScript::run_ticks(const Block& block) {
   const std::vector<Node> nodes = nodes_of(block);
   for (std::uint64_t left = number_of(block, "ticks").value_or(1); left > 0; --left) {
     for (const Node node : nodes) {
@@ -439,12 +439,12 @@ WorldScript::Lines WorldScript::run_ticks(const Block& block) {
   return {};
 }
 
-WorldScript::Lines WorldScript::compact(const Block& block) {
+RaftScript::Lines RaftScript::compact(const Block& block) {
   world_.host(first_node(block)).compact(Index(number(positions(block).at(1))));
   return {};
 }
 
-WorldScript::Lines WorldScript::transfer(const Block& block) {
+RaftScript::Lines RaftScript::transfer(const Block& block) {
   const ReplicaId to = replica(*block.value("to"));
   Result<void> outcome;
   world_.input(node_named(*block.value("from")),
@@ -452,16 +452,16 @@ WorldScript::Lines WorldScript::transfer(const Block& block) {
   return outcome ? Lines{} : refusal(outcome.error());
 }
 
-WorldScript::Lines WorldScript::report_unreachable(const Block& block) {
+RaftScript::Lines RaftScript::report_unreachable(const Block& block) {
   const ReplicaId peer = replica(positions(block).at(1));
   world_.input(first_node(block), [&](raft::Core& core) { core.on_unreachable(peer); });
   return {};
 }
 
-WorldScript::Lines WorldScript::send_snapshot(const Block& block) {
+RaftScript::Lines RaftScript::send_snapshot(const Block& block) {
   const Node from = first_node(block);
   const Node to = node_named(positions(block).at(1));
-  const Letter* last = world_.last_sent(from, to);
+  const InFlightMessage* last = world_.last_sent(from, to);
   const auto* append =
       last == nullptr ? nullptr : std::get_if<raft::AppendEntries>(&last->message()->body);
   if (append == nullptr) {
@@ -481,28 +481,28 @@ WorldScript::Lines WorldScript::send_snapshot(const Block& block) {
   return {};
 }
 
-WorldScript::Lines WorldScript::snapshot_answers(const Block& block) {
+RaftScript::Lines RaftScript::snapshot_replies(const Block& block) {
   world_.report_snapshots(positions(block).at(0) == "by-hand" ? SnapshotReports::kNever
                                                               : SnapshotReports::kMade);
   return {};
 }
 
-WorldScript::Lines WorldScript::answer_snapshot(const Block& block) {
-  const bool found = world_.answer_snapshot({.from = node_named(*block.value("from")),
-                                             .to = node_named(*block.value("to")),
-                                             .kind = {},
-                                             .nth = number_of(block, "nth").value_or(1)},
-                                            !flag_of(block, "lost", false));
+RaftScript::Lines RaftScript::reply_to_snapshot(const Block& block) {
+  const bool found = world_.reply_to_snapshot({.from = node_named(*block.value("from")),
+                                               .to = node_named(*block.value("to")),
+                                               .kind = {},
+                                               .nth = number_of(block, "nth").value_or(1)},
+                                              !flag_of(block, "lost", false));
   return found ? Lines{} : Lines{"error: so many snapshots were not asked for"};
 }
 
-WorldScript::Lines WorldScript::damage(const Block& block) {
+RaftScript::Lines RaftScript::corruption(const Block& block) {
   const Index from(number_of(block, "from").value_or(1));
-  world_.input(first_node(block), [&](raft::Core& core) { core.on_damaged(from); });
+  world_.input(first_node(block), [&](raft::Core& core) { core.on_corrupt(from); });
   return {};
 }
 
-WorldScript::Lines WorldScript::cut(const Block& block) {
+RaftScript::Lines RaftScript::cut(const Block& block) {
   const std::vector<Node> nodes = nodes_of(block);
   for (const Node other : nodes) {
     if (other != nodes.front()) {
@@ -513,7 +513,7 @@ WorldScript::Lines WorldScript::cut(const Block& block) {
   return {};
 }
 
-WorldScript::Lines WorldScript::isolate(const Block& block) {
+RaftScript::Lines RaftScript::isolate(const Block& block) {
   const std::vector<Node> island = nodes_of(block);
   for (const Node inside : island) {
     for (const Node outside : world_.nodes()) {
@@ -526,18 +526,18 @@ WorldScript::Lines WorldScript::isolate(const Block& block) {
   return {};
 }
 
-WorldScript::Lines WorldScript::heal(const Block& /*block*/) {
+RaftScript::Lines RaftScript::heal(const Block& /*block*/) {
   world_.heal();
   return {};
 }
 
-WorldScript::Lines WorldScript::read(const Block& block) {
+RaftScript::Lines RaftScript::read(const Block& block) {
   Result<std::uint64_t> outcome = 0;
   world_.input(first_node(block), [&](raft::Core& core) { outcome = core.read_index(); });
   return outcome ? Lines{} : refusal(outcome.error());
 }
 
-WorldScript::Lines WorldScript::raft_log(const Block& block) {
+RaftScript::Lines RaftScript::raft_log(const Block& block) {
   Lines lines;
   for (const Node node : nodes_of(block)) {
     const RaftHost& host = world_.host(node);
@@ -561,7 +561,7 @@ WorldScript::Lines WorldScript::raft_log(const Block& block) {
   return lines;
 }
 
-WorldScript::Lines WorldScript::raft_state(const Block& /*block*/) {
+RaftScript::Lines RaftScript::raft_state(const Block& /*block*/) {
   Lines lines;
   for (const Node node : world_.nodes()) {
     const raft::Core& core = world_.host(node).core();
@@ -573,7 +573,7 @@ WorldScript::Lines WorldScript::raft_state(const Block& /*block*/) {
     if (core.durable() < core.last().index) {
       line += " durable=" + std::to_string(core.durable().value());
     }
-    if (core.damaged()) {
+    if (core.corrupt()) {
       line += " damaged";
     }
     lines.push_back(std::move(line));
@@ -581,7 +581,7 @@ WorldScript::Lines WorldScript::raft_state(const Block& /*block*/) {
   return lines;
 }
 
-WorldScript::Lines WorldScript::status(const Block& block) {
+RaftScript::Lines RaftScript::status(const Block& block) {
   Lines lines;
   for (const raft::PeerStatus& peer : world_.host(first_node(block)).core().peers()) {
     lines.push_back(describe(peer.replica) + ": " + std::string(describe(peer.state)) +
@@ -591,13 +591,13 @@ WorldScript::Lines WorldScript::status(const Block& block) {
   return lines;
 }
 
-WorldScript::Lines WorldScript::log_level(const Block& block) {
+RaftScript::Lines RaftScript::log_level(const Block& block) {
   const std::string_view level = positions(block).at(0);
   quiet_ = level == "none";
   world_.tell_messages(level == "debug");
   return {};
 }
 
-WorldScript::Lines WorldScript::ignore(const Block& /*block*/) { return {}; }
+RaftScript::Lines RaftScript::ignore(const Block& /*block*/) { return {}; }
 
 }  // namespace lignum::world

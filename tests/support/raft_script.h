@@ -49,7 +49,7 @@ enum class RefusedChange : std::uint8_t { kNothing, kEmptyEntry };
 enum class EarlyChange : std::uint8_t { kRefused, kAfterOwnEntry };
 
 struct ScriptSettings {
-  WorldSettings world;
+  RaftClusterSettings world;
   // Where a script does not say.
   bool pre_vote = true;
   bool check_quorum = true;
@@ -57,25 +57,25 @@ struct ScriptSettings {
   Term first_term;
   RefusedChange refused_change = RefusedChange::kNothing;
   EarlyChange early_change = EarlyChange::kRefused;
-  Taking taking = Taking::kEager;
+  OutputPolicy taking = OutputPolicy::kEager;
   // Of a node's options; others get its number.
   std::map<Node, std::uint64_t> seeds;
 };
 
-class WorldScript {
+class RaftScript {
  public:
   using Block = conformance::Block;
 
-  explicit WorldScript(ScriptSettings settings);
+  explicit RaftScript(ScriptSettings settings);
 
   // Carries out one block; its answer. A block that makes no sense is answered "error: ...".
   std::vector<std::string> run(const Block& block);
 
-  [[nodiscard]] RaftWorld& world() { return world_; }
+  [[nodiscard]] RaftCluster& world() { return world_; }
 
  private:
   using Lines = std::vector<std::string>;
-  using Command = Lines (WorldScript::*)(const Block&);
+  using Command = Lines (RaftScript::*)(const Block&);
   static const std::map<std::string_view, Command>& commands();
 
   Lines add_nodes(const Block& block);
@@ -103,9 +103,9 @@ class WorldScript {
   Lines transfer(const Block& block);
   Lines report_unreachable(const Block& block);
   Lines send_snapshot(const Block& block);
-  Lines snapshot_answers(const Block& block);
-  Lines answer_snapshot(const Block& block);
-  Lines damage(const Block& block);
+  Lines snapshot_replies(const Block& block);
+  Lines reply_to_snapshot(const Block& block);
+  Lines corruption(const Block& block);
   Lines cut(const Block& block);
   Lines isolate(const Block& block);
   Lines heal(const Block& block);
@@ -127,7 +127,7 @@ class WorldScript {
   void inject(const Block& block, decltype(raft::Message::body) body);
 
   ScriptSettings settings_;
-  RaftWorld world_;
+  RaftCluster world_;
   bool quiet_ = false;
   // Highest node so far, and the incarnation of those that were wiped.
   Node last_node_ = 0;

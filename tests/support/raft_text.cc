@@ -76,7 +76,7 @@ std::string body_of(const raft::Message& message) {
             return field("term", body.term.value()) + " previous=" + describe(body.previous) +
                    field("commit", body.commit.value()) + list_of(body.entries);
           },
-          [](const raft::AppendReply& body) {
+          [](const raft::AppendEntriesReply& body) {
             return field("term", body.term.value()) + field("previous", body.previous.value()) +
                    (body.conflict ? " rejected conflict=" + describe(*body.conflict)
                                   : field("match", body.match.value()));
@@ -90,8 +90,8 @@ std::string body_of(const raft::Message& message) {
                    " " + describe(body.snapshot.membership);
           },
           [](const raft::TimeoutNow& body) { return field("term", body.term.value()); },
-          [](const raft::ReadRequest& body) { return field("term", body.term.value()); },
-          [](const raft::ReadReply& body) {
+          [](const raft::ReadIndexRequest& body) { return field("term", body.term.value()); },
+          [](const raft::ReadIndexReply& body) {
             return field("term", body.term.value()) + field("index", body.index.value());
           }},
       message.body);
@@ -139,12 +139,12 @@ std::string describe(const raft::Membership& membership) {
   return text.empty() ? "nobody" : text.substr(1);
 }
 
-std::string describe(const Letter& letter) {
-  const std::string way = describe(letter.from) + "->" + describe(letter.to) + " ";
-  if (const raft::Message* message = letter.message()) {
+std::string describe(const InFlightMessage& in_flight) {
+  const std::string way = describe(in_flight.from) + "->" + describe(in_flight.to) + " ";
+  if (const raft::Message* message = in_flight.message()) {
     return way + std::string(kind_of(*message)) + body_of(*message);
   }
-  return way + (std::holds_alternative<Persisted>(letter.body) ? "Persisted" : "Proposal");
+  return way + (std::holds_alternative<Persisted>(in_flight.body) ? "Persisted" : "Proposal");
 }
 
 std::string_view describe(raft::Role role) {
@@ -177,13 +177,13 @@ std::string_view kind_of(const raft::Message& message) {
   return std::visit(Overloaded{[](const raft::RequestVote&) { return "RequestVote"; },
                                [](const raft::RequestVoteReply&) { return "RequestVoteReply"; },
                                [](const raft::AppendEntries&) { return "AppendEntries"; },
-                               [](const raft::AppendReply&) { return "AppendReply"; },
+                               [](const raft::AppendEntriesReply&) { return "AppendReply"; },
                                [](const raft::Heartbeat&) { return "Heartbeat"; },
                                [](const raft::HeartbeatReply&) { return "HeartbeatReply"; },
                                [](const raft::InstallSnapshot&) { return "InstallSnapshot"; },
                                [](const raft::TimeoutNow&) { return "TimeoutNow"; },
-                               [](const raft::ReadRequest&) { return "ReadRequest"; },
-                               [](const raft::ReadReply&) { return "ReadReply"; }},
+                               [](const raft::ReadIndexRequest&) { return "ReadRequest"; },
+                               [](const raft::ReadIndexReply&) { return "ReadReply"; }},
                     message.body);
 }
 

@@ -25,7 +25,7 @@ std::string describe(LogId id);
 std::string describe(const Entry& entry);
 // "voters=(1 2 4) outgoing=(1 2 3) learners=(5)".
 std::string describe(const raft::Membership& membership);
-std::string describe(const Letter& letter);
+std::string describe(const InFlightMessage& in_flight);
 std::string_view describe(raft::Role role);
 std::string_view describe(raft::ProgressState state);
 // "AppendEntries" and so on.

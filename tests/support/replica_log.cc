@@ -106,15 +106,15 @@ void ReplicaLog::compact(Index index) {
   entries_.erase(entries_.begin(), entries_.begin() + dropped);
 }
 
-raft::Boot ReplicaLog::boot(ReplicaId self, Index commit) const {
-  raft::Boot boot{.self = self,
-                  .group = kGroup,
-                  .hard_state = hard_state_,
-                  .base = base_,
-                  .last = last(),
-                  .terms = {},
-                  .commit = commit,
-                  .configs = {{.index = base_.index, .membership = base_membership_}}};
+raft::InitialState ReplicaLog::boot(ReplicaId self, Index commit) const {
+  raft::InitialState boot{.self = self,
+                          .group = kGroup,
+                          .hard_state = hard_state_,
+                          .base = base_,
+                          .last = last(),
+                          .terms = {},
+                          .commit = commit,
+                          .configs = {{.index = base_.index, .membership = base_membership_}}};
   if (boot.hard_state.term < boot.last.term) {
     boot.hard_state.term = boot.last.term;
     boot.hard_state.vote.reset();

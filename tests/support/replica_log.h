@@ -50,7 +50,7 @@ class ReplicaLog {
   void append(Entry entry);
 
   // What a core finds that starts on this log: nothing above base is known to be committed.
-  [[nodiscard]] raft::Boot boot(ReplicaId self, Index commit) const;
+  [[nodiscard]] raft::InitialState boot(ReplicaId self, Index commit) const;
 
  private:
   LogId base_;

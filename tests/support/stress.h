@@ -7,7 +7,7 @@
 
 namespace lignum {
 
-[[nodiscard]] inline bool full_proof() {
+[[nodiscard]] inline bool full_stress() {
   const char* wanted = std::getenv("LIGNUM_STRESS");
   return wanted != nullptr && std::string_view(wanted) == "full";
 }

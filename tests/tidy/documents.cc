@@ -44,8 +44,8 @@ void check_link(const Tree& tree, const Finding& place, std::string_view target,
   }
   const std::size_t hash = std::min(target.find('#'), target.size());
   const std::string_view file = target.substr(0, hash);
-  const std::filesystem::path folder = std::filesystem::path(place.file).parent_path();
-  std::string path = file.empty() ? place.file : (folder / file).lexically_normal().string();
+  const std::filesystem::path directory = std::filesystem::path(place.file).parent_path();
+  std::string path = file.empty() ? place.file : (directory / file).lexically_normal().string();
   if (path.ends_with('/')) {
     path.pop_back();
   }

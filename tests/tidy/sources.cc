@@ -91,11 +91,12 @@ Findings check_targets(const Tree& tree) {
     }
     const std::filesystem::path source(path);
     bool named = false;
-    for (std::filesystem::path folder = source.parent_path(); !named;
-         folder = folder.parent_path()) {
-      const std::string name = folder.empty() ? path : source.lexically_relative(folder).string();
-      named = names_source(tree.text((folder / "CMakeLists.txt").string()), name);
-      if (folder.empty()) {
+    for (std::filesystem::path directory = source.parent_path(); !named;
+         directory = directory.parent_path()) {
+      const std::string name =
+          directory.empty() ? path : source.lexically_relative(directory).string();
+      named = names_source(tree.text((directory / "CMakeLists.txt").string()), name);
+      if (directory.empty()) {
         break;
       }
     }
@@ -120,7 +121,8 @@ Findings check_exit_codes(const Tree& tree) {
     if (inside && start != std::string_view::npos && line.substr(start).starts_with('k')) {
       const std::string_view name = line.substr(start, line.find_first_of(" =,", start) - start);
       if (!has_word(mapping, "Errc::" + std::string(name))) {
-        findings.push_back({header, number, std::string(name) + " is not in cli/output/exit_code.cc"});
+        findings.push_back(
+            {header, number, std::string(name) + " is not in cli/output/exit_code.cc"});
       }
     }
   }

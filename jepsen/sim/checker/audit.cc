@@ -36,7 +36,7 @@ namespace lignum::jepsen {
 
 namespace {
 
-void tell(World& world, const CheckReport& report) {
+void report_violations(World& world, const CheckReport& report) {
   for (const Violation& violation : report.violations.kept()) {
     world.violate(Verdict::kSafety, violation.describe());
   }
@@ -66,9 +66,9 @@ std::vector<Audit::Copy> Audit::copies() const {
   std::vector<Copy> copies;
   for (SimNode* node : nodes_) {
     if (node->state() != SimNode::State::kServing) continue;
-    const auto seats = node->host()->router().seats();
-    for (const auto& [group, seat] : *seats) {
-      const server::DataGroup* const data = seat->data();
+    const auto hosted_groups = node->host()->router().hosted_groups();
+    for (const auto& [group, hosted_group] : *hosted_groups) {
+      const server::DataGroup* const data = hosted_group->data();
       if (data == nullptr || replica_of(*node, group) == nullptr) continue;
       for (const auto& [stored, section] : data->state().shards()) {
         if (std::ranges::find(watched, net::shard_of(stored)) == watched.end()) continue;
@@ -111,9 +111,9 @@ void Audit::cut_power() {
 void Audit::compare_states() {
   std::map<GroupId, std::pair<HostNumber, std::map<ShardKey, server::Shard>>> first;
   for (SimNode* node : nodes_) {
-    const auto seats = node->host()->router().seats();
-    for (const auto& [group, seat] : *seats) {
-      const auto& shards = seat->data()->state().shards();
+    const auto hosted_groups = node->host()->router().hosted_groups();
+    for (const auto& [group, hosted_group] : *hosted_groups) {
+      const auto& shards = hosted_group->data()->state().shards();
       const auto [at, fresh] = first.try_emplace(group, node->number(), shards);
       if (fresh || at->second.second == shards) continue;
       world_.violate(Verdict::kSafety,
@@ -124,28 +124,31 @@ void Audit::compare_states() {
   }
 }
 
-void Audit::check_images() const {
+void Audit::check_snapshot_files() const {
   const WithoutBuggify plain;
   for (SimNode* node : nodes_) {
     const auto root = node->disk().root();
-    const auto images = root->open_directory(storage::kImagesDirectoryName);
-    const auto groups = images ? (*images)->list() : fail(Errc::kNotFound, "");
+    const auto snapshot_files = root->open_directory(storage::kSnapshotFilesDirectoryName);
+    const auto groups = snapshot_files ? (*snapshot_files)->list() : fail(Errc::kNotFound, "");
     for (const std::string& group : groups.value_or(std::vector<std::string>{})) {
-      const auto directory = (*images)->open_directory(group);
-      const auto names = directory ? storage::list_images(**directory) : fail(Errc::kNotFound, "");
+      const auto directory = (*snapshot_files)->open_directory(group);
+      const auto names =
+          directory ? storage::list_snapshot_files(**directory) : fail(Errc::kNotFound, "");
       for (const std::string& name : names.value_or(std::vector<std::string>{})) {
-        judge_image(*node, storage::check_image(**directory, name));
+        validate_snapshot_file(*node, storage::check_snapshot_file(**directory, name));
       }
     }
   }
 }
 
-void Audit::judge_image(const SimNode& node, const Result<storage::ImageCheck>& check) const {
+void Audit::validate_snapshot_file(const SimNode& node,
+                                   const Result<storage::SnapshotFileCheck>& check) const {
   const bool newer = !check && check.error().code() == Errc::kUnsupported;
-  const bool struck = damaged_ && node.images_struck();
-  if (check ? check->damage.empty() || struck : newer && struck) return;
-  world_.violate(Verdict::kSafety, fmt::format("node {}: {}", node.number(),
-                                               check ? check->damage : check.error().describe()));
+  const bool injected = corrupt_ && node.snapshot_files_corrupted();
+  if (check ? check->corruption.empty() || injected : newer && injected) return;
+  world_.violate(Verdict::kSafety,
+                 fmt::format("node {}: {}", node.number(),
+                             check ? check->corruption : check.error().describe()));
 }
 
 void Audit::add_logs(ShardKey shard, const Sections& sections) {
@@ -165,11 +168,11 @@ void Audit::add_logs(ShardKey shard, const Sections& sections) {
   }
 }
 
-void Audit::judge_all() {
+void Audit::check_all() {
   compare_states();
   const std::vector<Copy> all = copies();
   cut_power();
-  check_images();
+  check_snapshot_files();
   std::map<ShardKey, Sections> shards;
   for (const auto& [node, extent] : all) {
     auto values = read_replica_shard(node->disk(), node->plan().segments, extent);
@@ -181,16 +184,16 @@ void Audit::judge_all() {
         extent.start, *std::move(values)};
   }
   for (const auto& [shard, sections] : shards) add_logs(shard, sections);
-  tell(world_, check_history(workload_.history()));
+  report_violations(world_, check_history(workload_.history()));
 }
 
-void Audit::judge_rest() {
+void Audit::check_remaining() {
   const std::vector<Copy> all = copies();
   const std::map<GroupId, Index> leading = living();
   std::map<const Copy*, Index> reached;
   for (const Copy& copy : all) reached[&copy] = applied(*copy.node, copy.extent.group);
   cut_power();
-  check_images();
+  check_snapshot_files();
   std::set<ShardKey> whole;
   for (const Copy& copy : all) {
     const auto& [node, extent] = copy;
@@ -207,11 +210,11 @@ void Audit::judge_rest() {
   }
   for (const auto& [key, shard] : workload_.history().shards()) {
     if (whole.contains(key)) {
-      tell(world_, check_shard(key, shard));
+      report_violations(world_, check_shard(key, shard));
       continue;
     }
     ++world_.faults["shard given up"];
-    tell(world_, check_agreement(key, shard));
+    report_violations(world_, check_agreement(key, shard));
   }
 }
 

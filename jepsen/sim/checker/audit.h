@@ -29,14 +29,14 @@ namespace lignum::jepsen {
 class Audit {
  public:
   // All arguments must outlive this object. `damaged`: files at rest were damaged. For images only
-  // the nodes with images_struck() count.
-  Audit(World& world, Workload& workload, std::vector<SimNode*> nodes, bool damaged)
-      : world_(world), workload_(workload), nodes_(std::move(nodes)), damaged_(damaged) {}
+  // the nodes with snapshot_files_corrupted() count.
+  Audit(World& world, Workload& workload, std::vector<SimNode*> nodes, bool corrupt)
+      : world_(world), workload_(workload), nodes_(std::move(nodes)), corrupt_(corrupt) {}
 
   // Checks a cluster in which every node serves.
-  void judge_all();
+  void check_all();
   // Checks what is left after too much damage. Counts the shards without a leader.
-  void judge_rest();
+  void check_remaining();
 
  private:
   // The records of a shard that one replica has.
@@ -60,14 +60,15 @@ class Audit {
   // producers.
   void compare_states();
   // Every image on a node must be sound, or its check must report the damage.
-  void check_images() const;
-  void judge_image(const SimNode& node, const Result<storage::ImageCheck>& check) const;
+  void check_snapshot_files() const;
+  void validate_snapshot_file(const SimNode& node,
+                              const Result<storage::SnapshotFileCheck>& check) const;
   void cut_power();
 
   World& world_;
   Workload& workload_;
   const std::vector<SimNode*> nodes_;
-  const bool damaged_;
+  const bool corrupt_;
 };
 
 }  // namespace lignum::jepsen

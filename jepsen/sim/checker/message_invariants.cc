@@ -24,7 +24,7 @@ void SafetyChecks::on_send(SimNode& node, const net::PeerMessage& message) {
   const auto* const sent = std::get_if<raft::Message>(&message.body);
   if (sent == nullptr) return;
   if (!node.has(sent->from)) {
-    breach(node, message.group, "speaks for another member: " + show(sent->from));
+    violation(node, message.group, "speaks for another member: " + show(sent->from));
   }
   if (const auto* request = std::get_if<raft::RequestVote>(&sent->body)) {
     if (request->kind != raft::Campaign::kPreVote) {
@@ -36,7 +36,7 @@ void SafetyChecks::on_send(SimNode& node, const net::PeerMessage& message) {
       check_vote(node, message.group, {sent->from, reply->candidacy}, sent->to);
       check_electable(node, message.group, reply->candidacy, sent->to);
     }
-  } else if (const auto* ack = std::get_if<raft::AppendReply>(&sent->body)) {
+  } else if (const auto* ack = std::get_if<raft::AppendEntriesReply>(&sent->body)) {
     if (!ack->conflict) check_ack(node, message.group, *ack);
   }
 }
@@ -46,19 +46,19 @@ void SafetyChecks::check_vote(SimNode& node, GroupId group, const Ballot& ballot
   const Term term = ballot.second;
   const auto [given, first] = groups_[group].votes.try_emplace(ballot, vote);
   if (!first && given->second != vote) {
-    breach(node, group,
-           fmt::format("voted for {} in term {}, in which it has voted for {}", show(vote),
-                       term.value(), show(given->second)));
+    violation(node, group,
+              fmt::format("voted for {} in term {}, in which it has voted for {}", show(vote),
+                          term.value(), show(given->second)));
   }
   ++counts_.vote_probes;
-  const auto image = node.disk().crash(counts_.vote_probes, kNothingUnsynced);
-  const auto state = durable_hard_state(*image, group);
+  const auto crashed_disk = node.disk().crash(counts_.vote_probes, kNothingUnsynced);
+  const auto state = durable_hard_state(*crashed_disk, group);
   // Both copies of the vote may have been damaged since it was flushed.
   if (losses_expected_) return;
   if (!state) {
-    breach(node, group, "voted, and its disk has lost its vote: " + state.error().describe());
+    violation(node, group, "voted, and its disk has lost its vote: " + state.error().describe());
   } else if (state->term < term || (state->term == term && state->vote != vote)) {
-    breach(
+    violation(
         node, group,
         fmt::format("voted for {} in term {}, which is not on its disk", show(vote), term.value()));
   }
@@ -74,8 +74,8 @@ void SafetyChecks::check_votes_kept(const SimNode& node, const server::Replica& 
   const auto& [cast, vote] = *std::prev(later);
   const raft::Core& core = replica.core();
   if (core.term() > cast.second || (core.term() == cast.second && core.vote() == vote)) return;
-  breach(node, replica.group(),
-         fmt::format("forgot that it voted for {} in term {}", show(vote), cast.second.value()));
+  violation(node, replica.group(),
+            fmt::format("forgot that it voted for {} in term {}", show(vote), cast.second.value()));
 }
 
 // Whoever gets a vote has everything that the voter has (thesis 3.6.1), flushed or not: of what is
@@ -91,12 +91,12 @@ void SafetyChecks::check_electable(SimNode& node, GroupId group, Term term,
   const LogId last = found->core().last();
   const bool led = last.term >= term || found->core().leader();
   if (found->core().term() != term || led || asked->second >= last) return;
-  breach(node, group,
-         fmt::format("voted for {}, whose log ends in {}, before its own, which ends in {}",
-                     show(candidate), show(asked->second), show(last)));
+  violation(node, group,
+            fmt::format("voted for {}, whose log ends in {}, before its own, which ends in {}",
+                        show(candidate), show(asked->second), show(last)));
 }
 
-void SafetyChecks::check_ack(SimNode& node, GroupId group, const raft::AppendReply& reply) {
+void SafetyChecks::check_ack(SimNode& node, GroupId group, const raft::AppendEntriesReply& reply) {
   const server::Replica* const found = find_replica(node, group);
   if (found == nullptr) return;
   const server::Replica& replica = *found;
@@ -113,16 +113,17 @@ void SafetyChecks::check_ack(SimNode& node, GroupId group, const raft::AppendRep
   check_ack_of_leader(node, group, reply.term, promised);
   if (!probe_is_due(counts_.disk_probes)) return;
   ++counts_.disk_probes;
-  const auto image = node.disk().crash(counts_.disk_probes, kNothingUnsynced);
-  const auto there = durable_id_at(*image, node.plan().segments, group, reply.match);
+  const auto crashed_disk = node.disk().crash(counts_.disk_probes, kNothingUnsynced);
+  const auto there = durable_id_at(*crashed_disk, node.plan().segments, group, reply.match);
   if (reply.match > Index() && (!there || *there != promised)) {
-    breach(node, group,
-           fmt::format("acknowledged {}, which its disk does not hold", show(promised)));
+    violation(node, group,
+              fmt::format("acknowledged {}, which its disk does not hold", show(promised)));
   }
-  const auto state = durable_hard_state(*image, group);
+  const auto state = durable_hard_state(*crashed_disk, group);
   if (!state || state->term < promised.term) {
-    breach(node, group,
-           fmt::format("acknowledged {}, and its disk does not know of that term", show(promised)));
+    violation(
+        node, group,
+        fmt::format("acknowledged {}, and its disk does not know of that term", show(promised)));
   }
 }
 
@@ -136,8 +137,9 @@ void SafetyChecks::check_ack_of_leader(SimNode& node, GroupId group, Term term, 
   if (leader.role() != raft::Role::kLeader || leader.term() != term) return;
   if (promised.index < leader.base().index) return;
   if (leader.term_at(promised.index) != promised.term) {
-    breach(node, group,
-           fmt::format("acknowledged {}, which is not in the log of its leader", show(promised)));
+    violation(
+        node, group,
+        fmt::format("acknowledged {}, which is not in the log of its leader", show(promised)));
   }
 }
 

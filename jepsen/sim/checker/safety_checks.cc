@@ -97,37 +97,38 @@ std::string SafetyChecks::show(LogId id) {
   return fmt::format("({}, {})", id.term.value(), id.index.value());
 }
 
-void SafetyChecks::breach(const SimNode& node, GroupId group, const std::string& what) {
+void SafetyChecks::violation(const SimNode& node, GroupId group, const std::string& what) {
   world_.violate(Verdict::kSafety,
                  fmt::format("node {}, group {}: {}", node.number(), group.value(), what));
 }
 
-void SafetyChecks::look_at(SimNode& node) {
+void SafetyChecks::observe(SimNode& node) {
   // Also while its catalogue is being repaired: its other groups vote and lead meanwhile.
   if (node.state() == SimNode::State::kDown) return;
   for (const auto& [replica, seen] : watched(node).replicas) {
-    look_at_replica(node, *replica, *seen);
+    observe_replica(node, *replica, *seen);
   }
 }
 
-void SafetyChecks::look_at_replica(SimNode& node, const server::Replica& replica, Seen& seen) {
+void SafetyChecks::observe_replica(SimNode& node, const server::Replica& replica, Seen& seen) {
   const GroupId group = replica.group();
   const raft::Core& core = replica.core();
-  if (damage_expected_ && replica.log_damaged()) return;
+  if (corruption_expected_ && replica.log_corrupt()) return;
   const Index applied = replica.applied().index;
-  look_at_peers(node, replica, seen);
+  observe_peers(node, replica, seen);
   // Most of what runs on a node moves none of this.
-  if (same_life(node, replica, seen) && seen.term == core.term() && seen.commit == core.commit() &&
-      seen.applied == applied && seen.last == core.last() && seen.role == core.role() &&
-      seen.written == replica.log().last() && seen.durable == core.durable() && !core.damaged()) {
+  if (same_process(node, replica, seen) && seen.term == core.term() &&
+      seen.commit == core.commit() && seen.applied == applied && seen.last == core.last() &&
+      seen.role == core.role() && seen.written == replica.log().last() &&
+      seen.durable == core.durable() && !core.corrupt()) {
     return;
   }
-  look_at_state(node, replica, seen);
-  look_at_role(node, replica, seen);
-  look_at_log(node, replica, seen);
-  const bool same = same_life(node, replica, seen);
+  observe_state(node, replica, seen);
+  observe_role(node, replica, seen);
+  observe_log(node, replica, seen);
+  const bool same = same_process(node, replica, seen);
   const Index applied_before = same ? seen.applied : Index();
-  if (!losses_expected_ && (!same || applied != seen.applied)) states_.look_at(node, replica);
+  if (!losses_expected_ && (!same || applied != seen.applied)) states_.observe(node, replica);
   if (applied > applied_before) {
     world_.note(TraceKind::kCommit, node.number(), group.value(), applied.value());
     take_committed(node, replica, applied_before.next(), applied);
@@ -173,36 +174,36 @@ bool SafetyChecks::overruled(const server::Replica& replica, const Seen& seen) {
   return found->core().term_at(promised.index) != promised.term;
 }
 
-bool SafetyChecks::promised_for_good(GroupId group, const Seen& seen) {
+bool SafetyChecks::acked_is_committed(GroupId group, const Seen& seen) {
   return !losses_expected_ && groups_[group].committed.had(seen.promised, seen.promised_in);
 }
 
-void SafetyChecks::look_at_state(SimNode& node, const server::Replica& replica, Seen& seen) {
+void SafetyChecks::observe_state(SimNode& node, const server::Replica& replica, Seen& seen) {
   const GroupId group = replica.group();
   const raft::Core& core = replica.core();
   const Index applied = replica.applied().index;
-  if (core.damaged()) breach(node, group, "is damaged");
-  if (applied > core.commit()) breach(node, group, "applied what is not committed");
-  if (applied > core.durable()) breach(node, group, "applied what it has not flushed");
-  if (same_life(node, replica, seen)) {
-    if (core.term() < seen.term) breach(node, group, "its term went back");
-    if (core.commit() < seen.commit) breach(node, group, "its commit index went back");
-    if (applied < seen.applied) breach(node, group, "its applied index went back");
+  if (core.corrupt()) violation(node, group, "is damaged");
+  if (applied > core.commit()) violation(node, group, "applied what is not committed");
+  if (applied > core.durable()) violation(node, group, "applied what it has not flushed");
+  if (same_process(node, replica, seen)) {
+    if (core.term() < seen.term) violation(node, group, "its term went back");
+    if (core.commit() < seen.commit) violation(node, group, "its commit index went back");
+    if (applied < seen.applied) violation(node, group, "its applied index went back");
   } else {
     check_votes_kept(node, replica);
   }
-  look_at_promise(node, replica, seen);
+  observe_acked(node, replica, seen);
   const Index durable = core.durable();
   // None also where the index of its segment cannot be read just now.
   const auto there = replica.log().id_at(durable);
   if (durable > core.base().index &&
       (durable > replica.log().last().index || (there && there->term != core.term_at(durable)))) {
-    breach(node, group,
-           fmt::format("calls entry {} durable, which its log does not hold", durable.value()));
+    violation(node, group,
+              fmt::format("calls entry {} durable, which its log does not hold", durable.value()));
   }
 }
 
-void SafetyChecks::look_at_promise(SimNode& node, const server::Replica& replica, Seen& seen) {
+void SafetyChecks::observe_acked(SimNode& node, const server::Replica& replica, Seen& seen) {
   const GroupId group = replica.group();
   const raft::Core& core = replica.core();
   const Index applied = replica.applied().index;
@@ -210,68 +211,70 @@ void SafetyChecks::look_at_promise(SimNode& node, const server::Replica& replica
   // By index: the entries of a later leader may be fewer.
   const bool replaced =
       core.last().index < seen.promised.index || (kept && *kept != seen.promised.term);
-  const bool for_good = replaced && promised_for_good(group, seen);
+  const bool permanent = replaced && acked_is_committed(group, seen);
   // A repair learns this from a later leader, before the replica takes that leader's term.
   const bool excluded = replaced && groups_[group].committed.excludes(seen.promised);
   const bool outdated = replaced && core.term() > seen.promised_in && overruled(replica, seen);
-  if (!for_good && (excluded || outdated)) {
+  if (!permanent && (excluded || outdated)) {
     // A later leader replaces what was never committed: perhaps by entries of an earlier term, one
     // at a time; and a crash may come between the end of the old ones and the new ones.
     seen.promised = {.term = core.term_at(applied).value_or(Term()), .index = applied};
     seen.promised_in = core.term();
-  } else if (core.last() < seen.promised || for_good) {
-    breach(node, group,
-           fmt::format("its log ends in {}, and it has acknowledged {}", show(core.last()),
-                       show(seen.promised)));
+  } else if (core.last() < seen.promised || permanent) {
+    violation(node, group,
+              fmt::format("its log ends in {}, and it has acknowledged {}", show(core.last()),
+                          show(seen.promised)));
   }
   // A leader acknowledges nothing to others, and one that is alone nothing at all.
   if (!losses_expected_ && core.last().index < seen.applied) {
-    breach(node, group,
-           fmt::format("its log ends in {}, and it had applied entry {}", show(core.last()),
-                       seen.applied.value()));
+    violation(node, group,
+              fmt::format("its log ends in {}, and it had applied entry {}", show(core.last()),
+                          seen.applied.value()));
   }
 }
 
-void SafetyChecks::look_at_role(SimNode& node, const server::Replica& replica, const Seen& seen) {
+void SafetyChecks::observe_role(SimNode& node, const server::Replica& replica, const Seen& seen) {
   const raft::Core& core = replica.core();
   if (core.role() != raft::Role::kLeader) {
     if (seen.role == core.role()) return;
-    return world_.tell(
+    return world_.trace_event(
         TraceKind::kRole, node.number(), replica.group().value(), core.term().value(),
         [&] { return fmt::format("group {}: {}", replica.group().value(), raft::describe(core)); });
   }
-  const bool led = seen.leads() && same_life(node, replica, seen) && seen.term == core.term();
+  const bool led = seen.leads() && same_process(node, replica, seen) && seen.term == core.term();
   if (led) {
-    look_at_old_leader(node, replica, seen);
+    observe_old_leader(node, replica, seen);
     return;
   }
-  world_.tell(TraceKind::kRole, node.number(), replica.group().value(), core.term().value(), [&] {
-    return fmt::format("leads group {} in term {}: {}", replica.group().value(),
-                       core.term().value(), raft::describe(core));
-  });
+  world_.trace_event(TraceKind::kRole, node.number(), replica.group().value(), core.term().value(),
+                     [&] {
+                       return fmt::format("leads group {} in term {}: {}", replica.group().value(),
+                                          core.term().value(), raft::describe(core));
+                     });
   const auto [leader, first] =
       groups_[replica.group()].leaders.try_emplace(core.term(), core.self());
   counts_.leaders += first ? 1 : 0;
   if (!first && leader->second != core.self()) {
-    breach(node, replica.group(),
-           fmt::format("leads term {}, which {} led", core.term().value(), show(leader->second)));
+    violation(
+        node, replica.group(),
+        fmt::format("leads term {}, which {} led", core.term().value(), show(leader->second)));
   }
-  look_at_new_leader(node, replica);
+  observe_new_leader(node, replica);
 }
 
-void SafetyChecks::look_at_old_leader(SimNode& node, const server::Replica& replica,
+void SafetyChecks::observe_old_leader(SimNode& node, const server::Replica& replica,
                                       const Seen& seen) {
   const raft::Core& core = replica.core();
   const GroupId group = replica.group();
-  if (core.last() < seen.last) breach(node, group, "a leader's log became shorter");
+  if (core.last() < seen.last) violation(node, group, "a leader's log became shorter");
   const raft::Membership& committed = core.membership_at(core.commit());
   if (seen.joint && !core.membership().joint() && !committed.joint() &&
       committed != core.membership()) {
-    breach(node, group, "left a joint membership that is not committed");
+    violation(node, group, "left a joint membership that is not committed");
   }
   if (core.commit() <= seen.commit) return;
   if (core.term_at(core.commit()) != core.term()) {
-    breach(node, group, "a leader committed entries of an earlier term by their count");
+    violation(node, group, "a leader committed entries of an earlier term by their count");
   }
   const auto peers = core.peers();
   const auto held = [&](const raft::Membership& members, Index index) {
@@ -287,31 +290,31 @@ void SafetyChecks::look_at_old_leader(SimNode& node, const server::Replica& repl
   while (joint < core.commit() && !core.membership_at(joint).joint()) joint = joint.next();
   const bool decided = joint <= seen.commit || held(core.membership_at(joint), joint);
   if (!committed.joint() || !decided || !held(core.membership(), core.commit())) {
-    breach(node, group,
-           fmt::format("committed entry {} without a majority", core.commit().value()));
+    violation(node, group,
+              fmt::format("committed entry {} without a majority", core.commit().value()));
   }
 }
 
-void SafetyChecks::look_at_peers(SimNode& node, const server::Replica& replica, Seen& seen) {
+void SafetyChecks::observe_peers(SimNode& node, const server::Replica& replica, Seen& seen) {
   const raft::Core& core = replica.core();
   if (core.role() != raft::Role::kLeader) {
     seen.peers.clear();
     return;
   }
   std::vector<raft::PeerStatus> peers = core.peers();
-  if (seen.leads() && same_life(node, replica, seen) && seen.term == core.term()) {
+  if (seen.leads() && same_process(node, replica, seen) && seen.term == core.term()) {
     for (const raft::PeerStatus& peer : peers) {
       const auto before = std::ranges::find(seen.peers, peer.replica, &raft::PeerStatus::replica);
       if (before == seen.peers.end() || before->match <= peer.match) continue;
-      breach(node, replica.group(),
-             fmt::format("forgot that node {} holds entry {}", world_.hosts.at(peer.replica.node),
-                         before->match.value()));
+      violation(node, replica.group(),
+                fmt::format("forgot that node {} holds entry {}",
+                            world_.hosts.at(peer.replica.node), before->match.value()));
     }
   }
   seen.peers = std::move(peers);
 }
 
-void SafetyChecks::look_at_new_leader(SimNode& node, const server::Replica& replica) {
+void SafetyChecks::observe_new_leader(SimNode& node, const server::Replica& replica) {
   const raft::Core& core = replica.core();
   const CommittedLog& committed = groups_[replica.group()].committed;
   const Index newest = committed.last();
@@ -319,47 +322,48 @@ void SafetyChecks::look_at_new_leader(SimNode& node, const server::Replica& repl
   const bool newest_leader = groups_[replica.group()].leaders.rbegin()->first == core.term();
   if (newest_leader && newest > core.base().index &&
       core.term_at(newest) != committed.term_at(newest)) {
-    breach(node, replica.group(),
-           fmt::format("leads term {} without entry {}, which is committed", core.term().value(),
-                       newest.value()));
+    violation(node, replica.group(),
+              fmt::format("leads term {} without entry {}, which is committed", core.term().value(),
+                          newest.value()));
   }
   if (losses_expected_) return;
   const auto voted = [&](const ReplicaId& voter) {
-    const auto image = image_of(voter, counts_.vote_probes);
-    if (!image) return false;
-    const auto state = durable_hard_state(*image, replica.group());
+    const auto crashed_disk = crashed_disk_of(voter, counts_.vote_probes);
+    if (!crashed_disk) return false;
+    const auto state = durable_hard_state(*crashed_disk, replica.group());
     // Whoever has gone on to a later term may have voted.
     return state && (state->term > core.term() ||
                      (state->term == core.term() && state->vote == core.self()));
   };
   ++counts_.vote_probes;
   if (!by_quorum(core.membership(), voted)) {
-    breach(node, replica.group(),
-           fmt::format("leads term {} without the votes of a majority", core.term().value()));
+    violation(node, replica.group(),
+              fmt::format("leads term {} without the votes of a majority", core.term().value()));
   }
 }
 
 bool SafetyChecks::probe_is_due(std::uint64_t probes) {
-  if (damage_expected_) return false;
+  if (corruption_expected_) return false;
   return random_.chance(1, probes < kEarlyProbes ? kEarlyProbeOneIn : kProbeOneIn);
 }
 
-void SafetyChecks::look_at_log(SimNode& node, const server::Replica& replica, const Seen& seen) {
+void SafetyChecks::observe_log(SimNode& node, const server::Replica& replica, const Seen& seen) {
   const LogId last = replica.log().last();
   if (last == seen.written || last.index == Index()) return;
   auto& chains = groups_[replica.group()].chains;
   const auto [known, first] = chains.try_emplace(last, replica.log().last_chain());
   if (!first && known->second != replica.log().last_chain()) {
-    breach(node, replica.group(),
-           fmt::format("its log up to {} is another than that of another replica", show(last)));
+    violation(node, replica.group(),
+              fmt::format("its log up to {} is another than that of another replica", show(last)));
   }
   if (replica.core().last() != last) return;
   const auto [members, fresh] =
       groups_[replica.group()].members.try_emplace(last, replica.core().membership());
   if (!fresh && members->second != replica.core().membership()) {
-    breach(node, replica.group(),
-           fmt::format("with a log up to {} its members are others than those of another replica",
-                       show(last)));
+    violation(
+        node, replica.group(),
+        fmt::format("with a log up to {} its members are others than those of another replica",
+                    show(last)));
   }
 }
 
@@ -374,14 +378,15 @@ void SafetyChecks::take_committed(SimNode& node, const server::Replica& replica,
     const std::optional<Term> before = committed.term_at(index);
     counts_.committed_entries += before ? 0 : 1;
     if (!committed.note(entry, replica.core().term())) {
-      breach(node, replica.group(),
-             fmt::format("applied {}, where another replica applied an entry of term {}",
-                         show(entry), before.value_or(Term()).value()));
+      violation(node, replica.group(),
+                fmt::format("applied {}, where another replica applied an entry of term {}",
+                            show(entry), before.value_or(Term()).value()));
     }
   }
 }
 
-std::unique_ptr<SimDisk> SafetyChecks::image_of(const ReplicaId& member, std::uint64_t seed) const {
+std::unique_ptr<SimDisk> SafetyChecks::crashed_disk_of(const ReplicaId& member,
+                                                       std::uint64_t seed) const {
   const SimDisk* const disk = nodes_.at(world_.hosts.at(member.node))->disk_of(member);
   return disk == nullptr ? nullptr : disk->crash(seed, kNothingUnsynced);
 }
@@ -394,20 +399,21 @@ void SafetyChecks::probe_commit(SimNode& node, const server::Replica& replica) {
   const auto holds = [&](const ReplicaId& member) {
     const auto [known, first] = asked.try_emplace(member, false);
     if (first) {
-      const auto image = image_of(member, counts_.disk_probes);
-      known->second = image && durably_holds(*image, node.plan().segments, group, applied);
+      const auto crashed_disk = crashed_disk_of(member, counts_.disk_probes);
+      known->second =
+          crashed_disk && durably_holds(*crashed_disk, node.plan().segments, group, applied);
     }
     return known->second;
   };
   if (!holds(replica.core().self())) {
-    breach(node, group, fmt::format("applied {}, which its disk does not hold", show(applied)));
+    violation(node, group, fmt::format("applied {}, which its disk does not hold", show(applied)));
   }
   if (!held_since(replica.core(), applied.index, holds) &&
       !held_by_successors(group, applied, holds)) {
     const auto held = std::ranges::count_if(asked, &std::pair<const ReplicaId, bool>::second);
-    breach(node, group,
-           fmt::format("{} is committed, and on the disks of {} of {} members", show(applied), held,
-                       asked.size()));
+    violation(node, group,
+              fmt::format("{} is committed, and on the disks of {} of {} members", show(applied),
+                          held, asked.size()));
   }
 }
 

@@ -61,15 +61,15 @@ class SafetyChecks {
   void watch(std::vector<SimNode*> nodes);
   // Disks will be damaged at rest: a replica may be halted until it is repaired, and the contents
   // of a disk prove nothing. `beyond`: terms and votes may be lost, too.
-  void expect_damage(bool beyond) {
-    damage_expected_ = true;
+  void expect_corruption(bool beyond) {
+    corruption_expected_ = true;
     replicas_last_ = false;
     losses_expected_ = beyond;
   }
   // The nodes make and delete replicas while they run.
   void expect_moves() { replicas_last_ = false; }
   // Called after everything that ran on the node.
-  void look_at(SimNode& node);
+  void observe(SimNode& node);
   // Called when the node sends a message.
   void on_send(SimNode& node, const net::PeerMessage& message);
 
@@ -84,7 +84,7 @@ class SafetyChecks {
   [[nodiscard]] const Counts& counts() const { return counts_; }
 
  private:
-  static constexpr CrashImage kNothingUnsynced{.data = Survival::kNone, .names = Survival::kNone};
+  static constexpr CrashModel kNothingUnsynced{.data = Survival::kNone, .names = Survival::kNone};
 
   // The state of a replica at the last check.
   struct Seen {
@@ -129,19 +129,19 @@ class SafetyChecks {
   [[nodiscard]] const Watched& watched(SimNode& node);
   // Returns null if the node does not run or has no such group.
   [[nodiscard]] const server::Replica* find_replica(SimNode& node, GroupId group);
-  void look_at_replica(SimNode& node, const server::Replica& replica, Seen& seen);
-  void look_at_role(SimNode& node, const server::Replica& replica, const Seen& seen);
+  void observe_replica(SimNode& node, const server::Replica& replica, Seen& seen);
+  void observe_role(SimNode& node, const server::Replica& replica, const Seen& seen);
   // Checks a single replica and its changes, independent of its role.
   [[nodiscard]] bool overruled(const server::Replica& replica, const Seen& seen);
   // True if everything that the replica has promised was already committed. Then every later leader
   // has it, and none replaces it.
-  [[nodiscard]] bool promised_for_good(GroupId group, const Seen& seen);
-  void look_at_state(SimNode& node, const server::Replica& replica, Seen& seen);
+  [[nodiscard]] bool acked_is_committed(GroupId group, const Seen& seen);
+  void observe_state(SimNode& node, const server::Replica& replica, Seen& seen);
   // Checks that its log has everything that it acknowledged, unless a later leader replaced it.
-  void look_at_promise(SimNode& node, const server::Replica& replica, Seen& seen);
-  void look_at_peers(SimNode& node, const server::Replica& replica, Seen& seen);
-  void look_at_new_leader(SimNode& node, const server::Replica& replica);
-  void look_at_log(SimNode& node, const server::Replica& replica, const Seen& seen);
+  void observe_acked(SimNode& node, const server::Replica& replica, Seen& seen);
+  void observe_peers(SimNode& node, const server::Replica& replica, Seen& seen);
+  void observe_new_leader(SimNode& node, const server::Replica& replica);
+  void observe_log(SimNode& node, const server::Replica& replica, const Seen& seen);
   void take_committed(SimNode& node, const server::Replica& replica, Index from, Index to);
   // True if a majority of later members holds the entry. The log of a node that was away may end
   // before them: in a joint membership, or before the group moved to other nodes.
@@ -150,12 +150,12 @@ class SafetyChecks {
   void probe_commit(SimNode& node, const server::Replica& replica);
   // Returns the member's disk as a power cut would leave it, or has left it. Null if the member
   // never existed.
-  [[nodiscard]] std::unique_ptr<SimDisk> image_of(const ReplicaId& member,
-                                                  std::uint64_t seed) const;
-  void look_at_old_leader(SimNode& node, const server::Replica& replica, const Seen& seen);
+  [[nodiscard]] std::unique_ptr<SimDisk> crashed_disk_of(const ReplicaId& member,
+                                                         std::uint64_t seed) const;
+  void observe_old_leader(SimNode& node, const server::Replica& replica, const Seen& seen);
   void check_ack_of_leader(SimNode& node, GroupId group, Term term, LogId promised);
-  [[nodiscard]] static bool same_life(const SimNode& node, const server::Replica& replica,
-                                      const Seen& seen) {
+  [[nodiscard]] static bool same_process(const SimNode& node, const server::Replica& replica,
+                                         const Seen& seen) {
     return seen.life == node.lives() && seen.replica == &replica;
   }
   [[nodiscard]] bool probe_is_due(std::uint64_t probes);
@@ -164,8 +164,8 @@ class SafetyChecks {
   void check_vote(SimNode& node, GroupId group, const Ballot& ballot, const ReplicaId& vote);
   void check_votes_kept(const SimNode& node, const server::Replica& replica);
   void check_electable(SimNode& node, GroupId group, Term term, const ReplicaId& candidate);
-  void check_ack(SimNode& node, GroupId group, const raft::AppendReply& reply);
-  void breach(const SimNode& node, GroupId group, const std::string& what);
+  void check_ack(SimNode& node, GroupId group, const raft::AppendEntriesReply& reply);
+  void violation(const SimNode& node, GroupId group, const std::string& what);
   [[nodiscard]] std::string show(const ReplicaId& member) const;
   [[nodiscard]] static std::string show(LogId id);
 
@@ -177,7 +177,7 @@ class SafetyChecks {
   std::vector<Watched> watched_;
   std::map<GroupId, Group> groups_;
   Counts counts_;
-  bool damage_expected_ = false;
+  bool corruption_expected_ = false;
   bool losses_expected_ = false;
   // A node has the same replicas as long as it runs.
   bool replicas_last_ = true;

@@ -91,7 +91,7 @@ std::uint64_t digest_sessions(const server::ShardState& state) {
 }
 
 // Covers the table that requests use, not the state machine's own copy.
-std::uint64_t digest_catalogue(const server::Router& router) {
+std::uint64_t digest_metadata(const server::Router& router) {
   Digest digest;
   const auto table = router.table();
   digest.add(router.producers_end().value());
@@ -113,7 +113,7 @@ std::uint64_t digest_catalogue(const server::Router& router) {
   for (const auto& [name, user] : *router.users()) {
     digest.add(std::string_view(name));
     for (const server::Rule& rule : user.rules) {
-      digest.add(static_cast<std::uint64_t>(rule.right));
+      digest.add(static_cast<std::uint64_t>(rule.permission));
       digest.add(std::string_view(rule.names));
     }
     for (const server::UserKey& key : user.keys) digest.add(std::uint64_t{key.number});
@@ -123,14 +123,15 @@ std::uint64_t digest_catalogue(const server::Router& router) {
 
 }  // namespace
 
-std::optional<StateChecks::Known> StateChecks::look(SimNode& node, const server::Replica& replica) {
+std::optional<StateChecks::Known> StateChecks::capture(SimNode& node,
+                                                       const server::Replica& replica) {
   const server::Router& router = node.host()->router();
   Known now{.node = node.number(), .term = replica.applied().term, .closed = replica.closed_time()};
   if (replica.group() == kMetaGroup) {
-    now.state = digest_catalogue(router);
+    now.state = digest_metadata(router);
     return now;
   }
-  server::DataGroup* const data = router.seat(replica.group())->data();
+  server::DataGroup* const data = router.hosted_group(replica.group())->data();
   // The group has another replica after a repair.
   if (data == nullptr || &data->replica() != &replica) return std::nullopt;
   now.state = digest_shards(data->state());
@@ -140,10 +141,10 @@ std::optional<StateChecks::Known> StateChecks::look(SimNode& node, const server:
   return now;
 }
 
-void StateChecks::look_at(SimNode& node, const server::Replica& replica) {
+void StateChecks::observe(SimNode& node, const server::Replica& replica) {
   const Index index = replica.applied().index;
   if (index == Index() || replica.halted()) return;
-  const auto now = look(node, replica);
+  const auto now = capture(node, replica);
   if (!now) return;
   auto& group = known_[replica.group()];
   const auto [at, fresh] = group.try_emplace(index, *now);

@@ -22,7 +22,7 @@ class StateChecks {
   explicit StateChecks(World& world) : world_(world) {}
 
   // Called when a replica has applied an entry, and for each new replica.
-  void look_at(SimNode& node, const server::Replica& replica);
+  void observe(SimNode& node, const server::Replica& replica);
 
  private:
   // The state of the first replica that had applied an entry.
@@ -34,7 +34,7 @@ class StateChecks {
     // Over the sessions of producers. There are many, so only for some entries.
     std::optional<std::uint64_t> sessions{};
   };
-  [[nodiscard]] static std::optional<Known> look(SimNode& node, const server::Replica& replica);
+  [[nodiscard]] static std::optional<Known> capture(SimNode& node, const server::Replica& replica);
   void compare(GroupId group, Index index, const Known& now, const Known& known);
 
   World& world_;

@@ -16,39 +16,39 @@ namespace lignum::jepsen {
 class Workload;
 
 // The position of a record in the order of merged tails.
-struct MergedPlace {
+struct MergedPosition {
   TimeUs time = 0;
   ShardKey shard;
   Offset offset;
-  friend auto operator<=>(const MergedPlace&, const MergedPlace&) = default;
+  friend auto operator<=>(const MergedPosition&, const MergedPosition&) = default;
 };
 
 // The position of a reader.
-struct ReaderPlaces {
-  struct Place {
+struct ReaderPositions {
+  struct ShardPosition {
     // The offset after the last delivered record; none before the first one.
     std::optional<Offset> next;
     // What every tail since then has wanted.
     Wanted passing;
   };
   // Every shard that it reads.
-  std::map<ShardKey, Place> shards;
+  std::map<ShardKey, ShardPosition> shards;
   // The last delivered record, and the filter of its tail. Another filter may deliver older
   // records.
-  std::optional<MergedPlace> last;
+  std::optional<MergedPosition> last;
   std::uint32_t labels = kAllLabels;
 };
 
 // Adds the events of one tail to the history, so that the final check can find missed records.
 // Checks two things at once: the order of merged records, and that each record is unchanged.
 //
-// Owned by the user of the tail. If another tail continues from its cursor, ReaderPlaces carries
+// Owned by the user of the tail. If another tail continues from its cursor, ReaderPositions carries
 // the position of each shard over to the next witness.
-class TailWitness {
+class TailOrderChecker {
  public:
   // For a tail that continues from `places` and may deliver only `wanted`. The workload outlives
   // the witness.
-  TailWitness(Workload& workload, ReaderPlaces places, const Wanted& wanted);
+  TailOrderChecker(Workload& workload, ReaderPositions positions, const Wanted& wanted);
 
   // The tail was opened at the end of the log: it wants what is appended from now on.
   void begin_here();
@@ -59,22 +59,22 @@ class TailWitness {
   // The tail has ended. It must have delivered the last `count` wanted records before `ends`.
   void end_last(std::uint64_t count, const std::map<ShardKey, Offset>& ends);
 
-  [[nodiscard]] const ReaderPlaces& places() const { return places_; }
+  [[nodiscard]] const ReaderPositions& positions() const { return positions_; }
 
  private:
-  using Place = ReaderPlaces::Place;
+  using ShardPosition = ReaderPositions::ShardPosition;
   // Moves the tail forward to `offset`.
-  void go_to(ShardKey shard, Place& place, Offset offset);
-  void tell(ShardKey shard, Tail tail);
+  void go_to(ShardKey shard, ShardPosition& position, Offset offset);
+  void record_event(ShardKey shard, Tail tail);
   // Null, and a breach, if the tail does not read this shard.
-  [[nodiscard]] Place* place_of(ShardKey shard);
+  [[nodiscard]] ShardPosition* position_of(ShardKey shard);
   [[nodiscard]] Wanted asked(Wanted passing) const;
-  void breach(const std::string& what);
+  void violation(const std::string& what);
 
   Workload& workload_;
   // The number of the tail in the history.
   const std::uint32_t number_;
-  ReaderPlaces places_;
+  ReaderPositions positions_;
   const Wanted wanted_;
   // Records that this tail has delivered.
   std::uint64_t shown_ = 0;

@@ -107,7 +107,7 @@ Result<void> SimClient::append_expecting(std::string_view stream, ShardNumber sh
   return {};
 }
 
-void SimClient::open_tail(const TailOptions& options, std::function<void(SimTail&)> on_news,
+void SimClient::open_tail(const TailOptions& options, std::function<void(SimTail&)> on_update,
                           TailRoute route) {
   SimTail& tail = tails_.emplace_back(
       ++last_tail_,
@@ -118,7 +118,7 @@ void SimClient::open_tail(const TailOptions& options, std::function<void(SimTail
                                // Half of the tails read by groups, as those of many shards do.
                                .narrow_shards_max = world_.queue.steps() % 2 == 0 ? SIZE_MAX : 0},
       route);
-  tail.on_news = std::move(on_news);
+  tail.on_update = std::move(on_update);
   turn_tail(tail);
   turn();
 }
@@ -139,7 +139,7 @@ void SimClient::turn() {
 bool SimClient::turn_core() {
   if (core_.next_wakeup() <= world_.now()) core_.on_tick(world_.now());
   auto effects = core_.take_effects();
-  for (auto& effect : effects) carry_out(std::move(effect));
+  for (auto& effect : effects) execute(std::move(effect));
   auto ended = core_.take_ended();
   for (auto& end : ended) end.done(std::move(end.result));
   return !effects.empty() || !ended.empty();
@@ -191,10 +191,10 @@ void SimClient::turn_tail(SimTail& tail) {
     };
     core_.call(std::move(call), world_.now());
   }
-  if (!tail.closed) tail.on_news(tail);
+  if (!tail.closed) tail.on_update(tail);
 }
 
-void SimClient::carry_out(net::ClientCore::Effect effect) {
+void SimClient::execute(net::ClientCore::Effect effect) {
   const ConnectionId connection = effect.connection;
   if (const auto* open = std::get_if<net::ConnectionCore::OpenSocket>(&effect.what)) {
     const auto node = node_of_address(open->address);
@@ -307,9 +307,9 @@ void SimClient::on_stream_bytes(StreamNumber stream, std::vector<std::byte> byte
     auto found = sockets_.find(stream);
     if (found == sockets_.end()) return;
     net::MessageReader& reader = found->second.reader;
-    const std::span<std::byte> room = reader.prepare();
-    const std::size_t count = std::min(room.size(), rest.size());
-    std::memcpy(room.data(), rest.data(), count);
+    const std::span<std::byte> buffer = reader.prepare();
+    const std::size_t count = std::min(buffer.size(), rest.size());
+    std::memcpy(buffer.data(), rest.data(), count);
     reader.commit(count);
     rest = rest.subspan(count);
     while (true) {

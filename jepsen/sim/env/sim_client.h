@@ -57,7 +57,7 @@ class SimTail {
   const TailRoute route;
   net::TailReader reader;
   // Called when something has arrived. Read it with reader.next().
-  std::function<void(SimTail&)> on_news;
+  std::function<void(SimTail&)> on_update;
   // The client deletes the tail at its next turn.
   bool closed = false;
 };
@@ -69,7 +69,7 @@ class SimTail {
 // sets the timer. Owned by its user. Callbacks run from events, or during a call of the user. When
 // it is destroyed, its connections break, as those of a killed process, and no outcomes are
 // reported.
-class SimClient final : public StreamUser {
+class SimClient final : public StreamHandler {
  public:
   // World and network must outlive this object.
   SimClient(World& world, SimNetwork& network, SimClientOptions options);
@@ -83,7 +83,7 @@ class SimClient final : public StreamUser {
   Result<void> append(std::string_view stream, const Record& record, Client::AppendCallback done);
   Result<void> append_expecting(std::string_view stream, ShardNumber shard, Offset expected,
                                 const std::vector<Record>& records, Client::AppendCallback done);
-  void open_tail(const TailOptions& options, std::function<void(SimTail&)> on_news,
+  void open_tail(const TailOptions& options, std::function<void(SimTail&)> on_update,
                  TailRoute route = TailRoute::kLeaders);
   // Bytes of records without an outcome.
   [[nodiscard]] std::size_t buffered_bytes() const { return producer_.buffered_bytes(); }

@@ -46,7 +46,7 @@ void SimDirectory::abandon_pending() {
   }
 }
 
-SimNames SimDirectory::crashed(CrashDice& dice, Survival survival) const {
+SimNames SimDirectory::crashed(CrashRandom& dice, Survival survival) const {
   SimNames names = durable;
   const std::uint64_t percent = dice.draw_percent();
   for (const Change& change : pending) {
@@ -61,7 +61,7 @@ namespace {
 
 // Recursion ends with the tree: names come from open_directory() calls.
 // NOLINTNEXTLINE(misc-no-recursion)
-std::shared_ptr<SimDirectory> rebuilt(const SimDirectory& old, CrashDice* dice,
+std::shared_ptr<SimDirectory> rebuilt(const SimDirectory& old, CrashRandom* dice,
                                       const TreeCrash& crash) {
   auto copy = std::make_shared<SimDirectory>();
   for (const auto& [name, entry] : dice != nullptr ? old.crashed(*dice, crash.names) : old.now) {
@@ -94,7 +94,7 @@ void collect(const SimDirectory& directory, const std::string& prefix,
 
 }  // namespace
 
-std::shared_ptr<SimDirectory> crashed_tree(const SimDirectory& root, CrashDice& dice,
+std::shared_ptr<SimDirectory> crashed_tree(const SimDirectory& root, CrashRandom& dice,
                                            const TreeCrash& crash) {
   return rebuilt(root, &dice, crash);
 }

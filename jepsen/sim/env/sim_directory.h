@@ -47,7 +47,7 @@ struct SimDirectory {
   // A sync failed: the changes that are pending now will never be durable.
   void abandon_pending();
   // The names after a crash.
-  [[nodiscard]] SimNames crashed(CrashDice& dice, Survival survival) const;
+  [[nodiscard]] SimNames crashed(CrashRandom& dice, Survival survival) const;
 };
 
 // The parameters of crashed_tree(). `torn` is the file whose last sector is torn, or null.
@@ -56,8 +56,8 @@ struct TreeCrash {
   Survival names = Survival::kAll;
   const SimInode* torn = nullptr;
 };
-[[nodiscard]] std::shared_ptr<SimDirectory> crashed_tree(const SimDirectory& root, CrashDice& dice,
-                                                         const TreeCrash& crash);
+[[nodiscard]] std::shared_ptr<SimDirectory> crashed_tree(const SimDirectory& root,
+                                                         CrashRandom& dice, const TreeCrash& crash);
 // Returns a deep copy of the tree as the process sees it.
 [[nodiscard]] std::shared_ptr<SimDirectory> cloned_tree(const SimDirectory& root);
 

@@ -43,8 +43,8 @@ void SimDisk::crash_at(std::uint64_t operation) { world_->crash_at(operation); }
 void SimDisk::restart() { world_->restart(); }
 bool SimDisk::crashed() const { return world_->crashed(); }
 
-std::unique_ptr<SimDisk> SimDisk::crash(std::uint64_t seed, const CrashImage& image) const {
-  return std::unique_ptr<SimDisk>(new SimDisk(world_->crash(seed, image)));
+std::unique_ptr<SimDisk> SimDisk::crash(std::uint64_t seed, const CrashModel& crash_model) const {
+  return std::unique_ptr<SimDisk>(new SimDisk(world_->crash(seed, crash_model)));
 }
 
 std::unique_ptr<SimDisk> SimDisk::clone() const {
@@ -53,10 +53,10 @@ std::unique_ptr<SimDisk> SimDisk::clone() const {
 
 void SimDisk::fail(const DiskFault& fault) { world_->fail(fault); }
 void SimDisk::clear_faults() { world_->clear_faults(); }
-std::uint64_t SimDisk::faults_struck() const { return world_->faults_struck(); }
+std::uint64_t SimDisk::faults_injected() const { return world_->faults_injected(); }
 void SimDisk::set_capacity(std::uint64_t bytes) { world_->set_capacity(bytes); }
 std::uint64_t SimDisk::used_bytes() const { return world_->used_bytes(); }
-std::uint64_t SimDisk::free_bytes() const { return world_->room_left(); }
+std::uint64_t SimDisk::free_bytes() const { return world_->space_left(); }
 void SimDisk::set_files_max(std::size_t files) { world_->set_files_max(files); }
 std::size_t SimDisk::open_files() const { return world_->open_files(); }
 

@@ -31,7 +31,7 @@ enum class DiskOp : std::uint8_t {
   kAnyChange,      // in a fault: any of the above
   kOpen,           // open() of an existing file
   kRead,           // File::read_at
-  kLook,           // exists(), list(), size(), free_bytes(), check_place(), open_directory()
+  kStat,           // exists(), list(), size(), free_bytes(), check_path(), open_directory()
 };
 
 [[nodiscard]] std::string_view disk_op_name(DiskOp op);
@@ -48,7 +48,7 @@ struct DiskCall {
 enum class Survival : std::uint8_t { kNone, kAll, kRandom };
 
 // What a crash keeps of the changes that were not synced.
-struct CrashImage {
+struct CrashModel {
   Survival data = Survival::kRandom;   // sectors and sizes
   Survival names = Survival::kRandom;  // creations, renames, removals
   // Also tear the last sector written before the crash: its first part is new, the rest old.
@@ -130,7 +130,8 @@ class SimDisk {
   void restart();
   // Returns the disk after a power cut now, or at crash_at(). It has no pending changes, faults or
   // locks, the same capacity and options, and its operations() starts at 0.
-  [[nodiscard]] std::unique_ptr<SimDisk> crash(std::uint64_t seed, const CrashImage& image) const;
+  [[nodiscard]] std::unique_ptr<SimDisk> crash(std::uint64_t seed,
+                                               const CrashModel& crash_model) const;
   // Returns an independent copy of what the process sees now, with everything durable, as after a
   // clean shutdown.
   [[nodiscard]] std::unique_ptr<SimDisk> clone() const;
@@ -140,7 +141,7 @@ class SimDisk {
   void fail(const DiskFault& fault);
   void clear_faults();
   // Number of calls that failed because of a fault or the capacity.
-  [[nodiscard]] std::uint64_t faults_struck() const;
+  [[nodiscard]] std::uint64_t faults_injected() const;
 
   void set_capacity(std::uint64_t bytes);
   [[nodiscard]] std::uint64_t used_bytes() const;

@@ -91,34 +91,34 @@ class SimDirectoryHandle final : public storage::Directory {
 
   Result<std::unique_ptr<storage::File>> open(std::string_view name,
                                               storage::OpenMode mode) override {
-    return world_->open(place(), name, mode);
+    return world_->open(ref(), name, mode);
   }
   Result<void> rename(std::string_view from, std::string_view to) override {
-    return world_->rename(place(), from, to);
+    return world_->rename(ref(), from, to);
   }
-  Result<void> remove(std::string_view name) override { return world_->remove(place(), name); }
+  Result<void> remove(std::string_view name) override { return world_->remove(ref(), name); }
   [[nodiscard]] Result<bool> exists(std::string_view name) const override {
-    return world_->exists(place(), name);
+    return world_->exists(ref(), name);
   }
   [[nodiscard]] Result<std::vector<std::string>> list() const override {
-    return world_->list(place());
+    return world_->list(ref());
   }
   Result<std::unique_ptr<storage::Directory>> open_directory(std::string_view name) override {
-    return world_->open_directory(place(), name, *this);
+    return world_->open_directory(ref(), name, *this);
   }
   Result<std::unique_ptr<storage::DirectoryLock>> lock() override {
-    TRY(world_->lock(place()));
+    TRY(world_->lock(ref()));
     return std::make_unique<SimDirectoryLock<World>>(world_, directory_);
   }
   [[nodiscard]] Result<std::uint64_t> free_bytes() const override { return world_->free_bytes(); }
-  [[nodiscard]] Result<void> check_place() const override { return world_->check_place(place()); }
+  [[nodiscard]] Result<void> check_path() const override { return world_->check_path(ref()); }
   [[nodiscard]] std::string path() const override {
     return path_.empty() ? "sim:" : "sim:/" + path_.substr(0, path_.size() - 1);
   }
 
  private:
-  Result<void> sync_names() override { return world_->sync_directory(place()); }
-  [[nodiscard]] typename World::Place place() const { return {*directory_, path_}; }
+  Result<void> sync_names() override { return world_->sync_directory(ref()); }
+  [[nodiscard]] typename World::DirectoryRef ref() const { return {*directory_, path_}; }
 
   std::shared_ptr<World> world_;
   std::shared_ptr<SimDirectory> directory_;
@@ -141,33 +141,33 @@ std::unique_ptr<storage::Directory> SimDisk::World::root() {
   return std::make_unique<SimDirectoryHandle<World>>(shared_from_this(), root_, "");
 }
 
-Result<std::unique_ptr<storage::File>> SimDisk::World::open(const Place& place,
+Result<std::unique_ptr<storage::File>> SimDisk::World::open(const DirectoryRef& ref,
                                                             std::string_view name,
                                                             storage::OpenMode mode) {
   TRY(check_name(name));
   const MutexLock lock(mutex_);
-  const std::string path = place.path + std::string(name);
+  const std::string path = ref.path + std::string(name);
   TRY(refuse_if_dead(path));
-  const auto found = place.directory.now.find(name);
+  const auto found = ref.directory.now.find(name);
   const bool creates = mode == storage::OpenMode::kCreate;
-  if (creates && found != place.directory.now.end()) {
+  if (creates && found != ref.directory.now.end()) {
     return ::lignum::fail(Errc::kAlreadyExists, path + ": exists");
   }
-  const bool there = found != place.directory.now.end() && found->second.file;
-  if (creates ? place.directory.removed : !there) {
+  const bool there = found != ref.directory.now.end() && found->second.file;
+  if (creates ? ref.directory.removed : !there) {
     return std::unexpected(not_found(path));
   }
   if (open_files_ >= options_.files_max) {
     return ::lignum::fail(Errc::kTooManyFiles, path + ": too many open files");
   }
-  const Verdict verdict = judge({.op = creates ? DiskOp::kCreate : DiskOp::kOpen, .path = path});
+  const Verdict verdict = admit({.op = creates ? DiskOp::kCreate : DiskOp::kOpen, .path = path});
   std::shared_ptr<SimInode> inode;
   if (!creates) {
     inode = found->second.file;
   } else if (verdict.reaches_disk) {
     inode = std::make_shared<SimInode>();
     inode->links = 1;
-    place.directory.change({.to = std::string(name), .entry = {.file = inode}});
+    ref.directory.change({.to = std::string(name), .entry = {.file = inode}});
   }
   if (verdict.error) {
     return std::unexpected(*verdict.error);
@@ -183,28 +183,28 @@ Result<std::unique_ptr<storage::File>> SimDisk::World::open(const Place& place,
                                         mode == storage::OpenMode::kWriteSynced)});
 }
 
-Result<void> SimDisk::World::rename(const Place& place, std::string_view from,
+Result<void> SimDisk::World::rename(const DirectoryRef& ref, std::string_view from,
                                     std::string_view to) {
   TRY(check_name(from));
   TRY(check_name(to));
   const MutexLock lock(mutex_);
-  const std::string path = place.path + std::string(from) + " -> " + place.path + std::string(to);
+  const std::string path = ref.path + std::string(from) + " -> " + ref.path + std::string(to);
   TRY(refuse_if_dead(path));
-  const auto found = place.directory.now.find(from);
-  if (found == place.directory.now.end()) {
+  const auto found = ref.directory.now.find(from);
+  if (found == ref.directory.now.end()) {
     return std::unexpected(not_found(path));
   }
-  const auto target = place.directory.now.find(to);
-  if (target != place.directory.now.end() && target->second.directory) {
+  const auto target = ref.directory.now.find(to);
+  if (target != ref.directory.now.end() && target->second.directory) {
     return ::lignum::fail(Errc::kIo, path + ": the target is a directory");
   }
-  const Verdict verdict = judge({.op = DiskOp::kRename, .path = path});
+  const Verdict verdict = admit({.op = DiskOp::kRename, .path = path});
   if (verdict.reaches_disk && from != to) {
-    if (target != place.directory.now.end()) {
+    if (target != ref.directory.now.end()) {
       --target->second.file->links;
       unlinked_.emplace_back(target->second.file);
     }
-    place.directory.change(
+    ref.directory.change(
         {.from = std::string(from), .to = std::string(to), .entry = SimEntry(found->second)});
   }
   if (verdict.error) {
@@ -213,27 +213,27 @@ Result<void> SimDisk::World::rename(const Place& place, std::string_view from,
   return {};
 }
 
-Result<void> SimDisk::World::remove(const Place& place, std::string_view name) {
+Result<void> SimDisk::World::remove(const DirectoryRef& ref, std::string_view name) {
   TRY(check_name(name));
   const MutexLock lock(mutex_);
-  const std::string path = place.path + std::string(name);
+  const std::string path = ref.path + std::string(name);
   TRY(refuse_if_dead(path));
-  const auto found = place.directory.now.find(name);
-  if (found == place.directory.now.end()) {
+  const auto found = ref.directory.now.find(name);
+  if (found == ref.directory.now.end()) {
     return std::unexpected(not_found(path));
   }
   const SimEntry entry = found->second;
   if (entry.directory && !entry.directory->now.empty()) {
     return ::lignum::fail(Errc::kIo, path + ": the directory is not empty");
   }
-  const Verdict verdict = judge({.op = DiskOp::kRemove, .path = path});
+  const Verdict verdict = admit({.op = DiskOp::kRemove, .path = path});
   if (verdict.reaches_disk) {
     if (entry.file) {
       --entry.file->links;
       std::erase_if(unlinked_, [](const auto& weak) { return weak.expired(); });
       unlinked_.emplace_back(entry.file);
     }
-    place.directory.change({.from = std::string(name), .entry = entry});
+    ref.directory.change({.from = std::string(name), .entry = entry});
   }
   if (verdict.error) {
     return std::unexpected(*verdict.error);
@@ -241,57 +241,57 @@ Result<void> SimDisk::World::remove(const Place& place, std::string_view name) {
   return {};
 }
 
-Result<bool> SimDisk::World::exists(const Place& place, std::string_view name) {
+Result<bool> SimDisk::World::exists(const DirectoryRef& ref, std::string_view name) {
   TRY(check_name(name));
   const MutexLock lock(mutex_);
-  TRY(look(place.path + std::string(name)));
-  return place.directory.now.contains(name);
+  TRY(check_access(ref.path + std::string(name)));
+  return ref.directory.now.contains(name);
 }
 
-Result<std::vector<std::string>> SimDisk::World::list(const Place& place) {
+Result<std::vector<std::string>> SimDisk::World::list(const DirectoryRef& ref) {
   const MutexLock lock(mutex_);
-  TRY(look(place.path));
+  TRY(check_access(ref.path));
   std::vector<std::string> names;
-  for (const auto& [name, entry] : place.directory.now) {
+  for (const auto& [name, entry] : ref.directory.now) {
     names.push_back(name);
   }
   return names;
 }
 
-Result<void> SimDisk::World::sync_directory(const Place& place) {
+Result<void> SimDisk::World::sync_directory(const DirectoryRef& ref) {
   const MutexLock lock(mutex_);
-  const Verdict verdict = judge({.op = DiskOp::kSyncDirectory, .path = place.path});
+  const Verdict verdict = admit({.op = DiskOp::kSyncDirectory, .path = ref.path});
   if (verdict.error) {
     if (!crashed_) {
-      place.directory.abandon_pending();
+      ref.directory.abandon_pending();
     }
     return std::unexpected(*verdict.error);
   }
-  place.directory.sync();
+  ref.directory.sync();
   return {};
 }
 
 Result<std::unique_ptr<storage::Directory>> SimDisk::World::open_directory(
-    const Place& place, std::string_view name, storage::Directory& parent) {
+    const DirectoryRef& ref, std::string_view name, storage::Directory& parent) {
   TRY(check_name(name));
-  const std::string path = place.path + std::string(name) + "/";
+  const std::string path = ref.path + std::string(name) + "/";
   std::shared_ptr<SimDirectory> directory;
   {
     const MutexLock lock(mutex_);
     TRY(refuse_if_dead(path));
-    const auto found = place.directory.now.find(name);
-    if (found != place.directory.now.end()) {
+    const auto found = ref.directory.now.find(name);
+    if (found != ref.directory.now.end()) {
       if (!found->second.directory) {
         return ::lignum::fail(Errc::kIo, path + ": not a directory");
       }
-      TRY(look(path));
+      TRY(check_access(path));
       return std::make_unique<SimDirectoryHandle<World>>(shared_from_this(),
                                                          found->second.directory, path);
     }
-    const Verdict verdict = judge({.op = DiskOp::kMakeDirectory, .path = path});
+    const Verdict verdict = admit({.op = DiskOp::kMakeDirectory, .path = path});
     if (verdict.reaches_disk) {
       directory = std::make_shared<SimDirectory>();
-      place.directory.change({.to = std::string(name), .entry = {.directory = directory}});
+      ref.directory.change({.to = std::string(name), .entry = {.directory = directory}});
     }
     if (verdict.error) {
       return std::unexpected(*verdict.error);
@@ -301,13 +301,13 @@ Result<std::unique_ptr<storage::Directory>> SimDisk::World::open_directory(
   return std::make_unique<SimDirectoryHandle<World>>(shared_from_this(), directory, path);
 }
 
-Result<void> SimDisk::World::lock(const Place& place) {
+Result<void> SimDisk::World::lock(const DirectoryRef& ref) {
   const MutexLock lock(mutex_);
-  TRY(refuse_if_dead(place.path));
-  if (place.directory.locked) {
-    return ::lignum::fail(Errc::kLocked, "sim:/" + place.path + ": locked");
+  TRY(refuse_if_dead(ref.path));
+  if (ref.directory.locked) {
+    return ::lignum::fail(Errc::kLocked, "sim:/" + ref.path + ": locked");
   }
-  place.directory.locked = true;
+  ref.directory.locked = true;
   return {};
 }
 
@@ -316,25 +316,25 @@ void SimDisk::World::unlock(SimDirectory& directory) {
   directory.locked = false;
 }
 
-Result<void> SimDisk::World::check_place(const Place& place) {
+Result<void> SimDisk::World::check_path(const DirectoryRef& ref) {
   const MutexLock lock(mutex_);
-  TRY(look(place.path));
+  TRY(check_access(ref.path));
   const SimDirectory* at = root_.get();
-  std::string_view rest = place.path;
+  std::string_view rest = ref.path;
   while (at != nullptr && !rest.empty()) {
     const auto slash = rest.find('/');
     const auto found = at->now.find(rest.substr(0, slash));
     at = found == at->now.end() ? nullptr : found->second.directory.get();
     rest.remove_prefix(slash + 1);
   }
-  if (at == &place.directory) return {};
+  if (at == &ref.directory) return {};
   return ::lignum::fail(Errc::kNotFound,
-                        "sim:/" + place.path + ": it was removed, moved or replaced while in use");
+                        "sim:/" + ref.path + ": it was removed, moved or replaced while in use");
 }
 
 Result<std::uint64_t> SimDisk::World::free_bytes() {
   const MutexLock lock(mutex_);
-  TRY(look("sim:/"));
+  TRY(check_access("sim:/"));
   return left();
 }
 

@@ -39,13 +39,13 @@ Result<void> SimDisk::World::refuse_if_dead(const std::string& path) {
   return {};
 }
 
-Result<void> SimDisk::World::look(const std::string& path) {
-  auto verdict = judge({.op = DiskOp::kLook, .path = path});
+Result<void> SimDisk::World::check_access(const std::string& path) {
+  auto verdict = admit({.op = DiskOp::kStat, .path = path});
   if (verdict.error) return std::unexpected(*std::move(verdict.error));
   return {};
 }
 
-std::optional<Error> SimDisk::World::strike(const Attempt& call) {
+std::optional<Error> SimDisk::World::match_fault(const Attempt& call) {
   for (Fault& waiting : faults_) {
     const DiskFault& fault = waiting.fault;
     const bool kind_matches =
@@ -59,7 +59,7 @@ std::optional<Error> SimDisk::World::strike(const Attempt& call) {
     const bool due =
         fault.span == FaultSpan::kOnce ? waiting.seen == fault.nth : waiting.seen >= fault.nth;
     if (due) {
-      ++faults_struck_;
+      ++faults_injected_;
       // A sync fails with nothing else (storage/io/file.h).
       const bool sync = call.op == DiskOp::kSync || call.op == DiskOp::kSyncDirectory;
       return Error(sync ? Errc::kIo : fault.error, call.call().describe() + ": injected fault");
@@ -68,7 +68,7 @@ std::optional<Error> SimDisk::World::strike(const Attempt& call) {
   return std::nullopt;
 }
 
-SimDisk::World::Verdict SimDisk::World::judge(const Attempt& call) {
+SimDisk::World::Verdict SimDisk::World::admit(const Attempt& call) {
   if (crashed_) {
     return {.error = dead(call.path), .reaches_disk = false};
   }
@@ -81,7 +81,7 @@ SimDisk::World::Verdict SimDisk::World::judge(const Attempt& call) {
       return {.error = dead(call.path), .reaches_disk = true};
     }
   }
-  if (auto error = strike(call)) {
+  if (auto error = match_fault(call)) {
     return {.error = std::move(error), .reaches_disk = false};
   }
   return {};
@@ -98,24 +98,24 @@ std::uint64_t SimDisk::World::used() const {
   return total;
 }
 
-std::uint64_t SimDisk::World::room_for(std::uint64_t wanted) {
+std::uint64_t SimDisk::World::space_for(std::uint64_t wanted) {
   if (!used_at_most_) used_at_most_ = used();
   if (*used_at_most_ + wanted <= options_.capacity_bytes) {
     *used_at_most_ += wanted;
     return wanted;
   }
   const std::uint64_t taken = used();
-  const std::uint64_t room =
+  const std::uint64_t space =
       std::min(wanted, options_.capacity_bytes - std::min(taken, options_.capacity_bytes));
-  used_at_most_ = taken + room;
-  return room;
+  used_at_most_ = taken + space;
+  return space;
 }
 
 Result<std::size_t> SimDisk::World::read(SimInode& inode, const std::string& path,
                                          std::uint64_t position, std::span<std::byte> out) {
   const MutexLock lock(mutex_);
   const Verdict verdict =
-      judge({.op = DiskOp::kRead, .path = path, .position = position, .bytes = out.size()});
+      admit({.op = DiskOp::kRead, .path = path, .position = position, .bytes = out.size()});
   if (verdict.error) {
     return std::unexpected(*verdict.error);
   }
@@ -126,7 +126,7 @@ Result<void> SimDisk::World::write(SimInode& inode, const std::string& path, std
                                    Bytes data) {
   const MutexLock lock(mutex_);
   Verdict verdict =
-      judge({.op = DiskOp::kWrite, .path = path, .position = position, .bytes = data.size()});
+      admit({.op = DiskOp::kWrite, .path = path, .position = position, .bytes = data.size()});
   if (verdict.error && !verdict.reaches_disk && !crashed_) {
     data = data.first(data.size() / 2);
   } else if (verdict.error && !verdict.reaches_disk) {
@@ -134,12 +134,12 @@ Result<void> SimDisk::World::write(SimInode& inode, const std::string& path, std
   }
   const std::uint64_t end = position + data.size();
   if (end > inode.size()) {
-    const std::uint64_t room = room_for(end - inode.size());
-    if (end - inode.size() > room) {
-      const std::uint64_t fits = inode.size() + room;
+    const std::uint64_t space = space_for(end - inode.size());
+    if (end - inode.size() > space) {
+      const std::uint64_t fits = inode.size() + space;
       data = data.first(static_cast<std::size_t>(fits - std::min(fits, position)));
       if (!verdict.error) {
-        ++faults_struck_;
+        ++faults_injected_;
         verdict.error = Error(Errc::kNoSpace, path + ": the simulated disk is full");
       }
     }
@@ -153,7 +153,7 @@ Result<void> SimDisk::World::write(SimInode& inode, const std::string& path, std
 
 Result<void> SimDisk::World::sync(SimInode& inode, const std::string& path) {
   const MutexLock lock(mutex_);
-  const Verdict verdict = judge({.op = DiskOp::kSync, .path = path});
+  const Verdict verdict = admit({.op = DiskOp::kSync, .path = path});
   if (verdict.error) {
     // A process that dies in the call leaves the page cache as it was; a failed sync does not.
     if (!crashed_) {
@@ -170,10 +170,10 @@ Result<void> SimDisk::World::sync(SimInode& inode, const std::string& path) {
 
 Result<void> SimDisk::World::resize(SimInode& inode, const std::string& path, std::uint64_t bytes) {
   const MutexLock lock(mutex_);
-  const Verdict verdict = judge({.op = DiskOp::kResize, .path = path, .position = bytes});
+  const Verdict verdict = admit({.op = DiskOp::kResize, .path = path, .position = bytes});
   if (!verdict.error && bytes > inode.size() &&
-      room_for(bytes - inode.size()) < bytes - inode.size()) {
-    ++faults_struck_;
+      space_for(bytes - inode.size()) < bytes - inode.size()) {
+    ++faults_injected_;
     return ::lignum::fail(Errc::kNoSpace, path + ": the simulated disk is full");
   }
   if (verdict.reaches_disk) {
@@ -187,7 +187,7 @@ Result<void> SimDisk::World::resize(SimInode& inode, const std::string& path, st
 
 Result<std::uint64_t> SimDisk::World::size(const SimInode& inode, const std::string& path) {
   const MutexLock lock(mutex_);
-  TRY(look(path));
+  TRY(check_access(path));
   return inode.size();
 }
 
@@ -197,7 +197,7 @@ void SimDisk::World::close(SimInode& inode) {
   --open_files_;
 }
 
-std::uint64_t SimDisk::World::room_left() {
+std::uint64_t SimDisk::World::space_left() {
   const MutexLock lock(mutex_);
   return left();
 }
@@ -240,11 +240,12 @@ bool SimDisk::World::crashed() {
   return crashed_;
 }
 
-std::shared_ptr<SimDisk::World> SimDisk::World::crash(std::uint64_t seed, const CrashImage& image) {
+std::shared_ptr<SimDisk::World> SimDisk::World::crash(std::uint64_t seed,
+                                                      const CrashModel& crash_model) {
   const MutexLock lock(mutex_);
-  CrashDice dice(seed);
-  TreeCrash crash{.data = image.data, .names = image.names};
-  if (image.tear_last_sector) {
+  CrashRandom dice(seed);
+  TreeCrash crash{.data = crash_model.data, .names = crash_model.names};
+  if (crash_model.tear_last_sector) {
     std::uint64_t last = 0;
     for (const auto& [path, inode] : files_of(*root_)) {
       if (inode->last_pending_write() > last) {
@@ -272,9 +273,9 @@ void SimDisk::World::clear_faults() {
   faults_.clear();
 }
 
-std::uint64_t SimDisk::World::faults_struck() {
+std::uint64_t SimDisk::World::faults_injected() {
   const MutexLock lock(mutex_);
-  return faults_struck_;
+  return faults_injected_;
 }
 
 void SimDisk::World::set_capacity(std::uint64_t bytes) {

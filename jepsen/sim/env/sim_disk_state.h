@@ -43,27 +43,27 @@ class SimDisk::World : public std::enable_shared_from_this<SimDisk::World> {
   void close(SimInode& inode) EXCLUDES(mutex_);
 
   // Directory.
-  struct Place {
+  struct DirectoryRef {
     SimDirectory& directory;
     const std::string& path;
   };
-  Result<std::unique_ptr<storage::File>> open(const Place& place, std::string_view name,
+  Result<std::unique_ptr<storage::File>> open(const DirectoryRef& ref, std::string_view name,
                                               storage::OpenMode mode) EXCLUDES(mutex_);
-  Result<void> rename(const Place& place, std::string_view from, std::string_view to)
+  Result<void> rename(const DirectoryRef& ref, std::string_view from, std::string_view to)
       EXCLUDES(mutex_);
-  Result<void> remove(const Place& place, std::string_view name) EXCLUDES(mutex_);
-  Result<bool> exists(const Place& place, std::string_view name) EXCLUDES(mutex_);
-  Result<std::vector<std::string>> list(const Place& place) EXCLUDES(mutex_);
-  Result<void> sync_directory(const Place& place) EXCLUDES(mutex_);
+  Result<void> remove(const DirectoryRef& ref, std::string_view name) EXCLUDES(mutex_);
+  Result<bool> exists(const DirectoryRef& ref, std::string_view name) EXCLUDES(mutex_);
+  Result<std::vector<std::string>> list(const DirectoryRef& ref) EXCLUDES(mutex_);
+  Result<void> sync_directory(const DirectoryRef& ref) EXCLUDES(mutex_);
   // `parent` is the handle of `place`. It remembers a failed sync.
-  Result<std::unique_ptr<storage::Directory>> open_directory(const Place& place,
+  Result<std::unique_ptr<storage::Directory>> open_directory(const DirectoryRef& ref,
                                                              std::string_view name,
                                                              storage::Directory& parent)
       EXCLUDES(mutex_);
-  Result<void> lock(const Place& place) EXCLUDES(mutex_);
+  Result<void> lock(const DirectoryRef& ref) EXCLUDES(mutex_);
   void unlock(SimDirectory& directory) EXCLUDES(mutex_);
   Result<std::uint64_t> free_bytes() EXCLUDES(mutex_);
-  Result<void> check_place(const Place& place) EXCLUDES(mutex_);
+  Result<void> check_path(const DirectoryRef& ref) EXCLUDES(mutex_);
 
   // SimDisk.
   [[nodiscard]] std::uint64_t operations() EXCLUDES(mutex_);
@@ -71,15 +71,15 @@ class SimDisk::World : public std::enable_shared_from_this<SimDisk::World> {
   void crash_at(std::uint64_t operation) EXCLUDES(mutex_);
   void restart() EXCLUDES(mutex_);
   [[nodiscard]] bool crashed() EXCLUDES(mutex_);
-  [[nodiscard]] std::shared_ptr<World> crash(std::uint64_t seed, const CrashImage& image)
+  [[nodiscard]] std::shared_ptr<World> crash(std::uint64_t seed, const CrashModel& crash_model)
       EXCLUDES(mutex_);
   [[nodiscard]] std::shared_ptr<World> clone() EXCLUDES(mutex_);
   void fail(const DiskFault& fault) EXCLUDES(mutex_);
   void clear_faults() EXCLUDES(mutex_);
-  [[nodiscard]] std::uint64_t faults_struck() EXCLUDES(mutex_);
+  [[nodiscard]] std::uint64_t faults_injected() EXCLUDES(mutex_);
   void set_capacity(std::uint64_t bytes) EXCLUDES(mutex_);
   [[nodiscard]] std::uint64_t used_bytes() EXCLUDES(mutex_);
-  [[nodiscard]] std::uint64_t room_left() EXCLUDES(mutex_);
+  [[nodiscard]] std::uint64_t space_left() EXCLUDES(mutex_);
   void set_files_max(std::size_t files) EXCLUDES(mutex_);
   [[nodiscard]] std::size_t open_files() EXCLUDES(mutex_);
   void flip(std::string_view path, std::uint64_t byte, std::uint8_t mask) EXCLUDES(mutex_);
@@ -106,15 +106,15 @@ class SimDisk::World : public std::enable_shared_from_this<SimDisk::World> {
       return {.op = op, .path = path, .position = position, .bytes = bytes};
     }
   };
-  Verdict judge(const Attempt& attempt) REQUIRES(mutex_);
+  Verdict admit(const Attempt& attempt) REQUIRES(mutex_);
   // A call that changes nothing.
-  Result<void> look(const std::string& path) REQUIRES(mutex_);
-  std::optional<Error> strike(const Attempt& attempt) REQUIRES(mutex_);
+  Result<void> check_access(const std::string& path) REQUIRES(mutex_);
+  std::optional<Error> match_fault(const Attempt& attempt) REQUIRES(mutex_);
   Result<void> refuse_if_dead(const std::string& path) REQUIRES(mutex_);
   [[nodiscard]] std::uint64_t used() const REQUIRES(mutex_);
   [[nodiscard]] std::uint64_t left() const REQUIRES(mutex_);
   // Returns how many of the `wanted` bytes the disk has room for.
-  [[nodiscard]] std::uint64_t room_for(std::uint64_t wanted) REQUIRES(mutex_);
+  [[nodiscard]] std::uint64_t space_for(std::uint64_t wanted) REQUIRES(mutex_);
   // Returns the directory of the last component of `path`; CHECKs that it exists.
   SimDirectory& parent_of(std::string_view path) REQUIRES(mutex_);
   SimInode& file_at(std::string_view path) REQUIRES(mutex_);
@@ -132,7 +132,7 @@ class SimDisk::World : public std::enable_shared_from_this<SimDisk::World> {
   std::optional<std::uint64_t> crash_at_ GUARDED_BY(mutex_);
   bool crashed_ GUARDED_BY(mutex_) = false;
   std::vector<Fault> faults_ GUARDED_BY(mutex_);
-  std::uint64_t faults_struck_ GUARDED_BY(mutex_) = 0;
+  std::uint64_t faults_injected_ GUARDED_BY(mutex_) = 0;
   std::size_t open_files_ GUARDED_BY(mutex_) = 0;
   // An upper bound for the used bytes. Computed at the first write, increased while files grow, and
   // computed again only if the capacity might not suffice, because adding up all files at every

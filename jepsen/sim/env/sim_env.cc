@@ -21,7 +21,7 @@ namespace lignum::jepsen {
 
 using server::Pool;
 
-SimPools::SimPools(World& world, std::uint32_t node, Host host, const DiskPace& pace)
+SimThreadPools::SimThreadPools(World& world, std::uint32_t node, Host host, const DiskLatency& pace)
     : world_(world),
       node_(node),
       host_(std::move(host)),
@@ -35,7 +35,8 @@ SimPools::SimPools(World& world, std::uint32_t node, Host host, const DiskPace& 
   others_[4] = {.pool = Pool::kSearch, .width = kReaders, .jobs = {}};
 }
 
-bool SimPools::submit(Pool pool, std::uint32_t line, server::Work& work, server::WorkDone& done) {
+bool SimThreadPools::submit(Pool pool, std::uint32_t line, server::Work& work,
+                            server::WorkDone& done) {
   if (pool == Pool::kFlush) {
     Queue& queue = flushes_[line];
     queue.jobs.push_back({.work = std::move(work), .done = std::move(done)});
@@ -53,14 +54,14 @@ bool SimPools::submit(Pool pool, std::uint32_t line, server::Work& work, server:
   return true;
 }
 
-void SimPools::pump(Queue& queue) {
+void SimThreadPools::pump(Queue& queue) {
   while (!queue.jobs.empty() && queue.running < queue.width && !queue.failed) {
     if (queue.pool == Pool::kFlush && flushing_ >= pace_.flush_workers) return;
     start(queue);
   }
 }
 
-void SimPools::start(Queue& queue) {
+void SimThreadPools::start(Queue& queue) {
   Job job = std::move(queue.jobs.front());
   queue.jobs.pop_front();
   ++queue.running;
@@ -69,7 +70,7 @@ void SimPools::start(Queue& queue) {
               [this, &queue, moved = std::move(job)]() mutable { run(queue, std::move(moved)); });
 }
 
-void SimPools::run(Queue& queue, Job job) {
+void SimThreadPools::run(Queue& queue, Job job) {
   Result<void> outcome = job.work();
   job.work = nullptr;
   --queue.running;
@@ -83,8 +84,8 @@ void SimPools::run(Queue& queue, Job job) {
       return;
     }
   }
-  queue.last_news = std::max(queue.last_news, world_.now() + draw_time());
-  host_.later(queue.last_news - world_.now(),
+  queue.last_completion = std::max(queue.last_completion, world_.now() + draw_time());
+  host_.later(queue.last_completion - world_.now(),
               [done = std::move(job.done), result = std::move(outcome)]() mutable {
                 done(std::move(result));
               });
@@ -95,7 +96,7 @@ void SimPools::run(Queue& queue, Job job) {
   }
 }
 
-Moment SimPools::draw_time() {
+Moment SimThreadPools::draw_time() {
   Moment time = draw_between(random_, pace_.least, pace_.most);
   if (draw_chance(random_, pace_.stall_rate)) {
     ++world_.faults["disk stalled"];
@@ -104,25 +105,25 @@ Moment SimPools::draw_time() {
   return time;
 }
 
-SimPorts::SimPorts(SimNode& node, std::uint32_t line)
+SimEnv::SimEnv(SimNode& node, std::uint32_t line)
     : node_(node), line_(line), timer_(std::make_shared<Timer>()) {}
 
-SimPorts::~SimPorts() { timer_->due.reset(); }
+SimEnv::~SimEnv() { timer_->due.reset(); }
 
-server::Now SimPorts::now() const { return node_.clocks(); }
+server::Now SimEnv::now() const { return node_.clocks(); }
 
-void SimPorts::post(server::Task task) { node_.later(0, std::move(task)); }
+void SimEnv::post(server::Task task) { node_.later(0, std::move(task)); }
 
-void SimPorts::run(server::Pool pool, server::Work work, server::WorkDone done) {
+void SimEnv::run(server::Pool pool, server::Work work, server::WorkDone done) {
   if (node_.pools().submit(pool, line_, work, done)) return;
   node_.later(0, [refused = std::move(done)]() mutable {
     refused(fail(Errc::kOverloaded, "too much work waits for the disk"));
   });
 }
 
-void SimPorts::on_wake(std::function<void()> callback) { timer_->callback = std::move(callback); }
+void SimEnv::on_wake(std::function<void()> callback) { timer_->callback = std::move(callback); }
 
-void SimPorts::wake_at(std::int64_t monotonic_us) {
+void SimEnv::wake_at(std::int64_t monotonic_us) {
   timer_->due = monotonic_us;
   if (timer_->armed && timer_->armed_for <= monotonic_us) return;
   timer_->armed = true;
@@ -131,7 +132,7 @@ void SimPorts::wake_at(std::int64_t monotonic_us) {
               [&node = node_, timer = timer_, monotonic_us] { ring(node, timer, monotonic_us); });
 }
 
-void SimPorts::ring(SimNode& node, const std::shared_ptr<Timer>& timer, std::int64_t armed_for) {
+void SimEnv::ring(SimNode& node, const std::shared_ptr<Timer>& timer, std::int64_t armed_for) {
   // One that was overtaken by an earlier.
   if (!timer->armed || timer->armed_for != armed_for) return;
   timer->armed = false;
@@ -147,10 +148,10 @@ void SimPorts::ring(SimNode& node, const std::shared_ptr<Timer>& timer, std::int
   timer->callback();
 }
 
-void SimPorts::send(net::PeerMessage message) { node_.send(message); }
+void SimEnv::send(net::PeerMessage message) { node_.send(message); }
 
-void SimPorts::disk_failed(std::string text) { node_.disk_failed(std::move(text)); }
+void SimEnv::disk_failed(std::string text) { node_.disk_failed(std::move(text)); }
 
-void SimPorts::report(server::Severity severity, std::string text) { node_.report(severity, text); }
+void SimEnv::report(server::Severity severity, std::string text) { node_.report(severity, text); }
 
 }  // namespace lignum::jepsen

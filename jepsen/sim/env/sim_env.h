@@ -21,7 +21,7 @@
 namespace lignum::jepsen {
 
 // The speed of disk work.
-struct DiskPace {
+struct DiskLatency {
   Moment least = 20;
   Moment most = 300;
   // With this rate (per million) a piece takes up to `stall` longer.
@@ -39,7 +39,7 @@ struct DiskPace {
 // parallel on a few workers. The background and the preparing thread run their work in order, the
 // readers do not. Every piece takes some time before and after it uses the disk, so a crash can
 // happen before it, during it (SimDisk::crash_at), or before its result is reported.
-class SimPools {
+class SimThreadPools {
  public:
   // Limit for the waiting pieces of one pool. Further ones are refused, except for flushes.
   static constexpr std::size_t kWaitingMax = 1024;
@@ -52,12 +52,12 @@ class SimPools {
     std::function<void(std::string what)> disk_failed;
   };
 
-  SimPools(World& world, std::uint32_t node, Host host, const DiskPace& pace);
+  SimThreadPools(World& world, std::uint32_t node, Host host, const DiskLatency& pace);
 
   // Returns false if the work was refused; `work` and `done` are then unchanged.
   [[nodiscard]] bool submit(server::Pool pool, std::uint32_t line, server::Work& work,
                             server::WorkDone& done);
-  void set_pace(const DiskPace& pace) { pace_ = pace; }
+  void set_pace(const DiskLatency& pace) { pace_ = pace; }
 
  private:
   struct Job {
@@ -70,7 +70,7 @@ class SimPools {
     std::size_t running = 0;
     bool failed = false;
     // When the last result was reported. Results keep the order of the work.
-    Moment last_news = 0;
+    Moment last_completion = 0;
     std::deque<Job> jobs;
   };
 
@@ -82,7 +82,7 @@ class SimPools {
   World& world_;
   const std::uint32_t node_;
   const Host host_;
-  DiskPace pace_;
+  DiskLatency pace_;
   Random random_;
   std::map<std::uint32_t, Queue> flushes_;
   std::size_t flushing_ = 0;
@@ -94,14 +94,14 @@ class SimNode;
 // The Ports of a group on a simulated node.
 //
 // One for each group in one life of a node, and one for its start; owned by the group host. Tasks
-// and timers become events of the world's queue, disk work goes to the node's SimPools.
-class SimPorts final : public server::Ports {
+// and timers become events of the world's queue, disk work goes to the node's SimThreadPools.
+class SimEnv final : public server::Env {
  public:
   // `line` is the number of these ports within one life. The node must outlive them.
-  SimPorts(SimNode& node, std::uint32_t line);
-  ~SimPorts() override;
-  SimPorts(const SimPorts&) = delete;
-  SimPorts& operator=(const SimPorts&) = delete;
+  SimEnv(SimNode& node, std::uint32_t line);
+  ~SimEnv() override;
+  SimEnv(const SimEnv&) = delete;
+  SimEnv& operator=(const SimEnv&) = delete;
 
   [[nodiscard]] server::Now now() const override;
   void post(server::Task task) override;

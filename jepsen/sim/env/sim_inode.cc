@@ -91,17 +91,17 @@ void PagedBytes::put(const Part& part) {
   if (part.position() + part.size() > size_) resize(part.position() + part.size());
   std::size_t number = static_cast<std::size_t>(part.position() / kPageBytes);
   for (std::size_t at = 0; at < part.size(); ++number) {
-    const Bytes piece = part.piece(at);
-    if (piece.size() == kPageBytes) {
+    const Bytes chunk = part.chunk(at);
+    if (chunk.size() == kPageBytes) {
       own_pages()[number] = part.pages_[number - part.position() / kPageBytes];
     } else {
-      write_page(number, (part.position() + at) % kPageBytes, piece);
+      write_page(number, (part.position() + at) % kPageBytes, chunk);
     }
-    at += piece.size();
+    at += chunk.size();
   }
 }
 
-Bytes PagedBytes::Part::piece(std::size_t at) const {
+Bytes PagedBytes::Part::chunk(std::size_t at) const {
   static constexpr Page kZeros{};
   const std::uint64_t begin = position_ + at;
   const auto within = static_cast<std::size_t>(begin % kPageBytes);
@@ -217,7 +217,7 @@ std::uint64_t SimInode::last_pending_write() const {
   return last;
 }
 
-PagedBytes SimInode::crashed(CrashDice& dice, Survival data, bool tear) const {
+PagedBytes SimInode::crashed(CrashRandom& dice, Survival data, bool tear) const {
   PagedBytes result = durable_;
   const std::uint64_t percent = dice.draw_percent();
   const std::uint64_t last_write = last_pending_write();
@@ -235,7 +235,7 @@ PagedBytes SimInode::crashed(CrashDice& dice, Survival data, bool tear) const {
     for (std::size_t at = 0; at < written.size(); at += kSectorBytes) {
       const std::size_t count = std::min(kSectorBytes, written.size() - at);
       // Pages are whole sectors.
-      Bytes sector = written.piece(at).first(count);
+      Bytes sector = written.chunk(at).first(count);
       const bool last = change.call == last_write && at + count == written.size();
       if (tear && last) {
         sector = sector.first(static_cast<std::size_t>(dice.below(count)));

@@ -56,7 +56,7 @@ class PagedBytes::Part {
   [[nodiscard]] std::uint64_t position() const { return position_; }
   [[nodiscard]] std::size_t size() const { return size_; }
   // Returns the bytes from `at` on that are contiguous in memory, up to the end of the page.
-  [[nodiscard]] Bytes piece(std::size_t at) const;
+  [[nodiscard]] Bytes chunk(std::size_t at) const;
   // Returns a part of this part.
   [[nodiscard]] Part part(std::size_t at, std::size_t bytes) const;
 
@@ -69,9 +69,9 @@ class PagedBytes::Part {
 };
 
 // The random choices of a crash. The same seed gives the same choices on every platform.
-class CrashDice {
+class CrashRandom {
  public:
-  explicit CrashDice(std::uint64_t seed) : random_(seed, "crash") {}
+  explicit CrashRandom(std::uint64_t seed) : random_(seed, "crash") {}
   // 0 .. bound - 1; bound is not 0.
   std::uint64_t below(std::uint64_t bound) { return random_.below(bound); }
   // Draws a probability in percent for a group of choices. So in some groups most changes survive,
@@ -103,7 +103,7 @@ class SimInode {
   // Number of the last pending write. 0 if no write is pending.
   [[nodiscard]] std::uint64_t last_pending_write() const;
   // Returns the file after a crash. `tear`: tears the last sector of the last pending write.
-  [[nodiscard]] PagedBytes crashed(CrashDice& dice, Survival data, bool tear) const;
+  [[nodiscard]] PagedBytes crashed(CrashRandom& dice, Survival data, bool tear) const;
   [[nodiscard]] const PagedBytes& current() const { return now_; }
 
   // Sets both states, for damage or a new disk.

@@ -25,7 +25,7 @@ constexpr std::uint32_t kSplitRate = 60'000;
 SimNetwork::SimNetwork(World& world, std::size_t hosts)
     : world_(world), random_(world.stream("network")), hosts_(hosts), links_(hosts * hosts) {}
 
-void SimNetwork::join(HostNumber host, StreamUser& user) { hosts_.at(host).user = &user; }
+void SimNetwork::join(HostNumber host, StreamHandler& user) { hosts_.at(host).user = &user; }
 
 void SimNetwork::die(HostNumber host, Death death) {
   hosts_.at(host) = {.user = nullptr, .death = death};
@@ -56,13 +56,13 @@ void SimNetwork::send(HostNumber host, StreamNumber number, std::vector<std::byt
   Stream& stream = found->second;
   const std::size_t own = stream.ends[0] == host ? 0 : 1;
   if (!stream.to.at(own).open) return;
-  const LinkWeather& weather = link_to(stream, 1 - own).weather;
-  if (draw_chance(random_, weather.reset_rate)) {
+  const LinkConditions& link_conditions = link_to(stream, 1 - own).link_conditions;
+  if (draw_chance(random_, link_conditions.reset_rate)) {
     ++world_.faults["connection broken"];
     break_stream(number);
     return;
   }
-  if (draw_chance(random_, weather.corrupt_rate)) turn_a_bit(bytes);
+  if (draw_chance(random_, link_conditions.corrupt_rate)) flip_random_bit(bytes);
   enqueue(number, 1 - own, {.kind = ItemKind::kBytes, .bytes = std::move(bytes)});
 }
 
@@ -76,7 +76,7 @@ void SimNetwork::close(HostNumber host, StreamNumber number) {
   forget_if_closed(number);
 }
 
-void SimNetwork::turn_a_bit(std::vector<std::byte>& bytes) {
+void SimNetwork::flip_random_bit(std::vector<std::byte>& bytes) {
   if (bytes.empty()) return;
   ++world_.faults["bit turned over in flight"];
   const std::uint64_t bit = random_.below(bytes.size() * 8);
@@ -86,13 +86,13 @@ void SimNetwork::turn_a_bit(std::vector<std::byte>& bytes) {
 bool SimNetwork::send_message(HostNumber from, HostNumber to, std::vector<std::byte> bytes,
                               std::size_t kind) {
   Link& way = link(from, to);
-  const LinkWeather& weather = way.weather;
-  if (way.cut || draw_chance(random_, weather.loss_rate)) {
+  const LinkConditions& link_conditions = way.link_conditions;
+  if (way.cut || draw_chance(random_, link_conditions.loss_rate)) {
     ++world_.faults["message lost"];
     return !way.cut;
   }
-  if (weather.replay_rate > 0) {
-    if (!way.remembered.empty() && draw_chance(random_, weather.replay_rate)) {
+  if (link_conditions.replay_rate > 0) {
+    if (!way.remembered.empty() && draw_chance(random_, link_conditions.replay_rate)) {
       ++world_.faults["message replayed"];
       const auto which = static_cast<std::ptrdiff_t>(random_.below(way.remembered.size()));
       pass_message(from, to, std::next(way.remembered.begin(), which)->second);
@@ -100,11 +100,11 @@ bool SimNetwork::send_message(HostNumber from, HostNumber to, std::vector<std::b
     const auto [at, fresh] = way.remembered.try_emplace(kind);
     if (fresh || random_.chance(1, 8)) at->second = bytes;
   }
-  if (draw_chance(random_, weather.duplicate_rate)) {
+  if (draw_chance(random_, link_conditions.duplicate_rate)) {
     ++world_.faults["message doubled"];
     pass_message(from, to, bytes);
   }
-  if (draw_chance(random_, weather.corrupt_rate)) turn_a_bit(bytes);
+  if (draw_chance(random_, link_conditions.corrupt_rate)) flip_random_bit(bytes);
   pass_message(from, to, std::move(bytes));
   return hosts_.at(to).user != nullptr;
 }
@@ -112,8 +112,8 @@ bool SimNetwork::send_message(HostNumber from, HostNumber to, std::vector<std::b
 void SimNetwork::pass_message(HostNumber from, HostNumber to, std::vector<std::byte> bytes) {
   Link& way = link(from, to);
   const Moment begins = std::max(world_.now(), way.clogged_until);
-  Moment arrives = begins + draw_delay(way.weather);
-  if (draw_chance(random_, way.weather.reorder_rate)) {
+  Moment arrives = begins + draw_delay(way.link_conditions);
+  if (draw_chance(random_, way.link_conditions.reorder_rate)) {
     ++world_.faults["message out of order"];
   } else {
     arrives = way.last_arrival = std::max(way.last_arrival, arrives);
@@ -132,11 +132,11 @@ void SimNetwork::heal() {
   }
 }
 
-Moment SimNetwork::draw_delay(const LinkWeather& weather) {
-  Moment delay = draw_between(random_, weather.delay_least, weather.delay_most);
-  if (draw_chance(random_, weather.tail_rate)) {
+Moment SimNetwork::draw_delay(const LinkConditions& link_conditions) {
+  Moment delay = draw_between(random_, link_conditions.delay_min, link_conditions.delay_max);
+  if (draw_chance(random_, link_conditions.tail_rate)) {
     ++world_.faults["long delay"];
-    delay += draw_between(random_, 0, weather.tail);
+    delay += draw_between(random_, 0, link_conditions.tail);
   }
   return delay;
 }
@@ -176,9 +176,9 @@ void SimNetwork::retry(StreamNumber number, std::size_t end) {
 
 void SimNetwork::pass(StreamNumber number, std::size_t end, Item item) {
   Stream& stream = streams_.at(number);
-  const LinkWeather& weather = link_to(stream, end).weather;
-  Moment delay = draw_delay(weather);
-  if (draw_chance(random_, weather.loss_rate)) {
+  const LinkConditions& link_conditions = link_to(stream, end).link_conditions;
+  Moment delay = draw_delay(link_conditions);
+  if (draw_chance(random_, link_conditions.loss_rate)) {
     ++world_.faults["packet lost"];
     delay += kRetransmission;
   }
@@ -226,7 +226,7 @@ void SimNetwork::accept(StreamNumber number, Stream& stream) {
 }
 
 void SimNetwork::deliver(Stream& stream, StreamNumber number, std::size_t end, Item item) {
-  StreamUser& user = *hosts_.at(stream.ends.at(end)).user;
+  StreamHandler& user = *hosts_.at(stream.ends.at(end)).user;
   switch (item.kind) {
     case ItemKind::kOpen:
       user.on_stream_opened(number);

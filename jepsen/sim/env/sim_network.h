@@ -18,9 +18,9 @@ namespace lignum::jepsen {
 using Moment = net::Moment;
 
 // The delays and fault rates of a link.
-struct LinkWeather {
-  Moment delay_least = 50;
-  Moment delay_most = 500;
+struct LinkConditions {
+  Moment delay_min = 50;
+  Moment delay_max = 500;
   // With this rate something takes `tail` longer.
   std::uint32_t tail_rate = 0;
   Moment tail = 50'000;
@@ -41,7 +41,7 @@ struct LinkWeather {
 // SimNetwork has one for every ordered pair of hosts, so partitions can be asymmetric. Rates are
 // per million.
 struct Link {
-  LinkWeather weather;
+  LinkConditions link_conditions;
   // Nothing gets through.
   bool cut = false;
   // Nothing gets through until this time.
@@ -59,9 +59,9 @@ using HostNumber = std::uint32_t;
 using StreamNumber = std::uint64_t;
 
 // Receives the events of a host on the network.
-class StreamUser {
+class StreamHandler {
  public:
-  virtual ~StreamUser() = default;
+  virtual ~StreamHandler() = default;
   // The stream is open. Called at both ends.
   virtual void on_stream_opened(StreamNumber stream) = 0;
   virtual void on_stream_bytes(StreamNumber stream, std::vector<std::byte> bytes) = 0;
@@ -101,7 +101,7 @@ class SimNetwork {
     return links_[from * hosts_.size() + to];
   }
   // Connects `user` to the network as this host. Nodes listen, clients connect.
-  void join(HostNumber host, StreamUser& user);
+  void join(HostNumber host, StreamHandler& user);
   // The host is gone, with its ends of all streams, until it joins again.
   void die(HostNumber host, Death death);
 
@@ -141,16 +141,16 @@ class SimNetwork {
     std::array<Direction, 2> to;
   };
   struct Host {
-    StreamUser* user = nullptr;
+    StreamHandler* user = nullptr;
     Death death = Death::kReset;
   };
 
   [[nodiscard]] Link& link_to(const Stream& stream, std::size_t end) {
     return link(stream.ends.at(1 - end), stream.ends.at(end));
   }
-  void turn_a_bit(std::vector<std::byte>& bytes);
+  void flip_random_bit(std::vector<std::byte>& bytes);
   void pass_message(HostNumber from, HostNumber to, std::vector<std::byte> bytes);
-  [[nodiscard]] Moment draw_delay(const LinkWeather& weather);
+  [[nodiscard]] Moment draw_delay(const LinkConditions& link_conditions);
   void enqueue(StreamNumber number, std::size_t end, Item item);
   // Sends an item over the link.
   void pass(StreamNumber number, std::size_t end, Item item);

@@ -20,13 +20,13 @@
 #include <variant>
 #include <vector>
 
+#include "jepsen/mutants/mutant.h"
 #include "jepsen/sim/env/sim_disk.h"
 #include "jepsen/sim/env/sim_env.h"
 #include "jepsen/sim/env/sim_network.h"
 #include "jepsen/sim/env/sim_server.h"
 #include "jepsen/sim/env/world.h"
 #include "jepsen/sim/nemesis/resource_faults.h"
-#include "jepsen/mutants/mutant.h"
 #include "net/peer/peer_message.h"
 #include "net/peer/raft_codec.h"
 #include "net/wire/budget.h"
@@ -57,14 +57,14 @@ namespace lignum::jepsen {
 
 namespace {
 
-constexpr Moment kBootLeast = 1'000;
-constexpr Moment kBootMost = 30'000;
+constexpr Moment kBootMin = 1'000;
+constexpr Moment kBootMax = 30'000;
 constexpr Moment kStopMax = 10'000'000;
 // Small, so that it is used up now and then.
 constexpr std::uint64_t kReserveBytes = std::uint64_t{256} << 10;
 // Per million of the messages that nothing can bring to where they go.
 constexpr std::uint32_t kUnreachableRate = 200'000;
-constexpr Moment kUnreachableMost = 50'000;
+constexpr Moment kUnreachableMax = 50'000;
 // Incarnations are numbered by disk, then by node.
 constexpr std::uint64_t kNodesMax = 1000;
 constexpr std::string_view kAddressStart = "node-";
@@ -101,9 +101,9 @@ ReplicaId replica_of(HostNumber node, std::size_t disks_lost) {
 struct SimNode::Life {
   std::unique_ptr<storage::Directory> root;
   std::unique_ptr<storage::StateStore> store;
-  std::unique_ptr<SimPools> pools;
+  std::unique_ptr<SimThreadPools> pools;
   std::uint32_t lines = 0;
-  std::unique_ptr<SimPorts> boot_ports;
+  std::unique_ptr<SimEnv> boot_env;
   std::unique_ptr<server::GroupHost> host;
   std::unique_ptr<server::ServiceContext> services;
   std::unique_ptr<SimServer> server;
@@ -111,7 +111,7 @@ struct SimNode::Life {
 };
 
 SimNode::SimNode(World& world, SimNetwork& network, HostNumber number, const NodePlan& plan,
-                 NodeWatcher& watcher)
+                 NodeObserver& watcher)
     : world_(world),
       network_(network),
       number_(number),
@@ -136,9 +136,9 @@ SimNode::~SimNode() = default;
 
 server::GroupHost* SimNode::host() { return life_ ? life_->host.get() : nullptr; }
 
-std::string SimNode::open_work() {
+std::string SimNode::pending_counts() {
   if (state_ != State::kServing) return {};
-  for (const auto& [group, work] : life_->host->open_work()) {
+  for (const auto& [group, work] : life_->host->pending_counts()) {
     if (const std::string text = server::describe(work); !text.empty()) {
       return fmt::format("group {}: {}", group.value(), text);
     }
@@ -149,7 +149,7 @@ std::string SimNode::open_work() {
   return held == 0 ? std::string() : fmt::format("{} bytes of requests held", held);
 }
 
-SimPools& SimNode::pools() {
+SimThreadPools& SimNode::pools() {
   CHECK(life_ != nullptr);
   return *life_->pools;
 }
@@ -157,11 +157,11 @@ SimPools& SimNode::pools() {
 void SimNode::start() {
   CHECK(state_ == State::kDown);
   state_ = State::kBooting;
-  ++life_number_;
-  later(draw_between(random_, kBootLeast, kBootMost), [this] { boot(); });
+  ++boot_count_;
+  later(draw_between(random_, kBootMin, kBootMax), [this] { boot(); });
 }
 
-server::GroupHostParts SimNode::parts(Life& life) {
+server::GroupHostDeps SimNode::deps(Life& life) {
   CHECK(bootstrap_.has_value());
   server::BootstrapOptions bootstrap = *bootstrap_;
   bootstrap.node = self_.node;
@@ -178,10 +178,10 @@ server::GroupHostParts SimNode::parts(Life& life) {
             *store = storage::MemoryStateStore();
             return {};
           },
-          .make_ports = [this, &life](GroupId) -> std::unique_ptr<server::Ports> {
-            return std::make_unique<SimPorts>(*this, life.lines++);
+          .make_env = [this, &life](GroupId) -> std::unique_ptr<server::Env> {
+            return std::make_unique<SimEnv>(*this, life.lines++);
           },
-          .boot_ports = *life.boot_ports,
+          .boot_env = *life.boot_env,
           .defaults = {.shards = plan_.shards},
           .producer_sessions_max = plan_.producer_sessions_max,
           .raft = raft,
@@ -189,7 +189,7 @@ server::GroupHostParts SimNode::parts(Life& life) {
           .repair_tick_us = plan_.tick_us,
           .clock_proof_us = plan_.clock_proof_us,
           .replace_after_us = plan_.replace_after_us,
-          .snapshot_piece_bytes = plan_.snapshot_piece_bytes,
+          .snapshot_chunk_bytes = plan_.snapshot_chunk_bytes,
           .snapshot_bytes_per_second = plan_.snapshot_bytes_per_second,
           .begin_repair = server::repair_segmented_log(plan_.segments),
           .scrub = plan_.scrub};
@@ -209,23 +209,23 @@ void SimNode::boot() {
   life_ = std::make_unique<Life>();
   Life& life = *life_;
   life.root = storage::with_disk_reserve(disk_->root(), kReserveBytes);
-  life.store = std::make_unique<ScarceStore>(store_, *disk_);
-  life.pools = std::make_unique<SimPools>(
+  life.store = std::make_unique<ResourceLimitedStore>(store_, *disk_);
+  life.pools = std::make_unique<SimThreadPools>(
       world_, number_,
-      SimPools::Host{
+      SimThreadPools::Host{
           .later = [this](Moment delay,
                           EventQueue::Action action) { later(delay, std::move(action)); },
           .disk_failed = [this](std::string what) { disk_failed(std::move(what)); }},
       pace_);
-  life.boot_ports = std::make_unique<SimPorts>(*this, life.lines++);
-  life.host = std::make_unique<server::GroupHost>(parts(life));
-  life.host->router().set_inner_client(inner_client_);
+  life.boot_env = std::make_unique<SimEnv>(*this, life.lines++);
+  life.host = std::make_unique<server::GroupHost>(deps(life));
+  life.host->router().set_internal_client(internal_client_);
   const auto opened = life.host->open();
   if (disk_->crashed()) return;  // settle() sees it
   if (!opened) {
     const std::string why = opened.error().describe();
-    if (opened.error().code() == Errc::kIo && disk_->faults_struck() > 0) return disk_failed(why);
-    end_life(Death::kReset);
+    if (opened.error().code() == Errc::kIo && disk_->faults_injected() > 0) return disk_failed(why);
+    end_process(Death::kReset);
     disk_->restart();
     // On a new disk that is full there is no room for a directory: whoever runs it tries again.
     const Errc want = opened.error().code();
@@ -236,17 +236,17 @@ void SimNode::boot() {
     return;
   }
   made_ = true;
-  world_.tell(TraceKind::kBoot, number_, opened->groups, opened->halted, [&opened] {
+  world_.trace_event(TraceKind::kBoot, number_, opened->groups, opened->halted, [&opened] {
     return fmt::format("{} groups, {} halted, {} bytes of log{}", opened->groups, opened->halted,
                        opened->log_bytes, opened->made ? ", new" : "");
   });
-  if (opened->halted > opened->mending && disk_->faults_struck() > 0) {
+  if (opened->halted > opened->repairing && disk_->faults_injected() > 0) {
     return disk_failed("a group could not be read");
   }
-  if (opened->halted > opened->mending) {
+  if (opened->halted > opened->repairing) {
     watcher_.on_refused(*this, fmt::format("{} groups are halted", opened->halted));
   }
-  if (opened->mending > 0) watcher_.on_mending(*this, opened->mending);
+  if (opened->repairing > 0) watcher_.on_repairing(*this, opened->repairing);
   const auto address_of = [&hosts = world_.hosts](NodeId node) {
     return hosts.contains(node) ? std::optional(node_address(hosts.at(node))) : std::nullopt;
   };
@@ -254,12 +254,12 @@ void SimNode::boot() {
   budgets.memory = net::Budget({.name = "memory", .units = plan_.memory_bytes, .bytes = true});
   life.services = std::make_unique<server::ServiceContext>(
       server::ServiceContext{.router = life.host->router(),
-                             .facts = {.node_id = self_.node.value()},
+                             .info = {.node_id = self_.node.value()},
                              .address_of = address_of,
                              .access = {.reachable = true, .insecure = true},
                              .budgets = budgets});
   // A node whose catalogue has to be repaired talks to the others before it serves anybody.
-  if (opened->mending > 0) network_.join(number_, *this);
+  if (opened->repairing > 0) network_.join(number_, *this);
   life.host->start([this] { serve(); });
 }
 
@@ -273,12 +273,12 @@ void SimNode::serve() {
                                                    .outstanding_max = plan_.outstanding_max});
   state_ = State::kServing;
   network_.join(number_, *this);
-  world_.note(TraceKind::kServing, number_, life_number_);
+  world_.note(TraceKind::kServing, number_, boot_count_);
 }
 
 void SimNode::later(Moment delay, EventQueue::Action action) {
-  world_.queue.after(delay, [this, life = life_number_, moved = std::move(action)]() mutable {
-    if (life == life_number_) run(std::move(moved));
+  world_.queue.after(delay, [this, life = boot_count_, moved = std::move(action)]() mutable {
+    if (life == boot_count_) run(std::move(moved));
   });
 }
 
@@ -292,9 +292,9 @@ void SimNode::run(EventQueue::Action action) {
 }
 
 bool SimNode::lost_a_group() {
-  if (!life_ || !life_->host || disk_->faults_struck() == 0) return false;
+  if (!life_ || !life_->host || disk_->faults_injected() == 0) return false;
   return std::ranges::any_of(life_->host->replicas(), [](const server::Replica* replica) {
-    return replica->core().damaged();
+    return replica->core().corrupt();
   });
 }
 
@@ -316,8 +316,8 @@ void SimNode::settle() {
   }
 }
 
-void SimNode::end_life(Death death) {
-  ++life_number_;
+void SimNode::end_process(Death death) {
+  ++boot_count_;
   network_.die(number_, death);
   deferred_.clear();
   life_.reset();
@@ -327,11 +327,11 @@ void SimNode::end_life(Death death) {
   state_ = State::kDown;
 }
 
-void SimNode::power_cut(const CrashImage& image) {
-  world_.tell(TraceKind::kCrash, number_, 1, life_number_,
-              [this] { return "power cut " + death_.value_or(""); });
-  if (state_ != State::kDown) end_life(random_.chance(1, 2) ? Death::kSilent : Death::kReset);
-  disk_ = disk_->crash(random_.next(), image);
+void SimNode::power_cut(const CrashModel& crash_model) {
+  world_.trace_event(TraceKind::kCrash, number_, 1, boot_count_,
+                     [this] { return "power cut " + death_.value_or(""); });
+  if (state_ != State::kDown) end_process(random_.chance(1, 2) ? Death::kSilent : Death::kReset);
+  disk_ = disk_->crash(random_.next(), crash_model);
   clock_.reboot(draw_between(random_, 1'000'000, 1'000'000'000), world_.now());
 }
 
@@ -348,31 +348,32 @@ Index SimNode::proven(GroupId group) {
   const auto loaded = storage::load_identity(*root);
   const auto identity = loaded.value_or(std::nullopt);
   if (!identity) return {};
-  const auto images = root->open_directory(storage::kImagesDirectoryName);
-  auto directory = images ? (*images)->open_directory(server::group_directory_name(group))
-                          : std::unexpected(images.error());
+  const auto snapshot_files = root->open_directory(storage::kSnapshotFilesDirectoryName);
+  auto directory = snapshot_files
+                       ? (*snapshot_files)->open_directory(server::group_directory_name(group))
+                       : std::unexpected(snapshot_files.error());
   if (!directory) return {};
-  SimPorts ports(*this, 0);
+  SimEnv env(*this, 0);
   const server::Checkpoints checkpoints(group, storage::group_incarnation(identity->cluster, group),
-                                        *store_, *std::move(directory), ports);
+                                        *store_, *std::move(directory), env);
   const auto evidence = checkpoints.evidence();
   return evidence ? evidence->index : Index();
 }
 
-void SimNode::wipe(Comeback comeback) {
-  world_.tell(TraceKind::kCrash, number_, 3, life_number_, [] { return "its disk is lost"; });
+void SimNode::wipe(RejoinMode rejoin_mode) {
+  world_.trace_event(TraceKind::kCrash, number_, 3, boot_count_, [] { return "its disk is lost"; });
   if (state_ != State::kDown) {
-    end_life(random_.chance(1, 2) ? Death::kSilent : Death::kReset);
+    end_process(random_.chance(1, 2) ? Death::kSilent : Death::kReset);
     clock_.reboot(draw_between(random_, 1'000'000, 1'000'000'000), world_.now());
   }
   auto lost = std::exchange(disk_, std::make_unique<SimDisk>(plan_.disk));
   made_ = false;
-  images_struck_ = false;
+  snapshot_files_corrupted_ = false;
   lose_state_store();
-  if (comeback == Comeback::kSameMember) return;
+  if (rejoin_mode == RejoinMode::kSameMember) return;
   lost_.emplace(self_, std::move(lost));
   self_ = replica_of(number_, lost_.size());
-  if (comeback == Comeback::kAnotherMember) return;
+  if (rejoin_mode == RejoinMode::kAnotherMember) return;
   self_.node = NodeId(0);
   bootstrap_.reset();
 }
@@ -390,15 +391,15 @@ void SimNode::put_back(const Copy& copy) {
 
 void SimNode::kill() {
   CHECK(state_ != State::kDown);
-  world_.tell(TraceKind::kCrash, number_, 0, life_number_, [] { return "process ends"; });
-  end_life(Death::kReset);
+  world_.trace_event(TraceKind::kCrash, number_, 0, boot_count_, [] { return "process ends"; });
+  end_process(Death::kReset);
   disk_->restart();
 }
 
 void SimNode::stop() {
   if (state_ != State::kServing || paused_ || life_->stopping) return;
   life_->stopping = true;
-  world_.note(TraceKind::kCrash, number_, 2, life_number_);
+  world_.note(TraceKind::kCrash, number_, 2, boot_count_);
   life_->server->drain();
   life_->host->stop([this] { stopped_ = true; });
   // The process does not wait for ever.
@@ -418,7 +419,7 @@ void SimNode::resume() {
   for (EventQueue::Action& action : std::exchange(deferred_, {})) later(0, std::move(action));
 }
 
-void SimNode::set_pace(const DiskPace& pace) {
+void SimNode::set_pace(const DiskLatency& pace) {
   pace_ = pace;
   if (life_) life_->pools->set_pace(pace);
 }
@@ -426,7 +427,7 @@ void SimNode::set_pace(const DiskPace& pace) {
 void SimNode::send(const net::PeerMessage& message) {
   watcher_.on_send(*this, message);
   if (const auto* const raft = std::get_if<raft::Message>(&message.body)) {
-    world_.tell(TraceKind::kSend, number_, message.group.value(), raft->body.index(), [&] {
+    world_.trace_event(TraceKind::kSend, number_, message.group.value(), raft->body.index(), [&] {
       return fmt::format("group {}: {}", message.group.value(), raft::describe(*raft));
     });
   }
@@ -440,7 +441,7 @@ void SimNode::send(const net::PeerMessage& message) {
                                           std::move(encoded.head), kind_of(message));
   // As where a connection breaks: now and then, and a while later.
   if (sent || !draw_chance(random_, kUnreachableRate)) return;
-  later(draw_between(random_, 0, kUnreachableMost), [this, to = message.to()] {
+  later(draw_between(random_, 0, kUnreachableMax), [this, to = message.to()] {
     if (host() != nullptr) host()->unreachable(to.node);
   });
 }
@@ -450,9 +451,9 @@ void SimNode::on_message(std::vector<std::byte> bytes) {
     net::MessageReader& reader = reader_;
     auto received = reader.next();
     for (Bytes rest(moved); !rest.empty() && received;) {
-      const std::span<std::byte> room = reader.prepare();
-      const std::size_t count = std::min(room.size(), rest.size());
-      std::memcpy(room.data(), rest.data(), count);
+      const std::span<std::byte> buffer = reader.prepare();
+      const std::size_t count = std::min(buffer.size(), rest.size());
+      std::memcpy(buffer.data(), rest.data(), count);
       reader.commit(count);
       rest = rest.subspan(count);
       received = reader.next();
@@ -477,8 +478,8 @@ void SimNode::disk_failed(std::string text) {
 }
 
 void SimNode::report(server::Severity severity, const std::string& text) {
-  world_.tell(TraceKind::kReport, number_, static_cast<std::uint64_t>(severity), text_hash(text),
-              [&text] { return text; });
+  world_.trace_event(TraceKind::kReport, number_, static_cast<std::uint64_t>(severity),
+                     text_hash(text), [&text] { return text; });
 }
 
 void SimNode::on_stream_opened(StreamNumber stream) {

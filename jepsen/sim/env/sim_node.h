@@ -44,7 +44,7 @@ struct NodePlan {
   std::uint32_t data_groups = 2;
   std::uint32_t shards = 2;
   server::SegmentStoreOptions segments;
-  DiskPace pace;
+  DiskLatency pace;
   SimDiskOptions disk{.capacity_bytes = std::uint64_t{1} << 30, .keeps_calls = false};
   // Number of nodes that the cluster starts with. Each one is a voter of every group. Others join.
   std::uint32_t members = 1;
@@ -52,9 +52,9 @@ struct NodePlan {
   // Each node waits this much longer than the previous one before it campaigns.
   raft::Ticks priority_step = 0;
   std::int64_t tick_us = 50'000;
-  std::size_t snapshot_piece_bytes = net::kSnapshotPieceBytes;
-  std::uint64_t snapshot_bytes_per_second = server::TransferPace::kBytesPerSecond;
-  server::ScrubPace scrub;
+  std::size_t snapshot_chunk_bytes = net::kSnapshotChunkBytes;
+  std::uint64_t snapshot_bytes_per_second = server::TransferRateLimiter::kBytesPerSecond;
+  server::ScrubRate scrub;
   // See Placer.
   std::int64_t replace_after_us = 600'000'000;
   // See ConfirmedClock::kProofUs.
@@ -71,9 +71,9 @@ class SimNode;
 
 // Observes the nodes. Called from events of a node, never during calls of its host, except for
 // on_send.
-class NodeWatcher {
+class NodeObserver {
  public:
-  virtual ~NodeWatcher() = default;
+  virtual ~NodeObserver() = default;
   // Something ran on the node, so its state may have changed.
   virtual void on_settled(SimNode& node) = 0;
   // The node sends a message. Called during a call of its host, so it must not change anything.
@@ -84,7 +84,7 @@ class NodeWatcher {
   // The node refused to start and is down, or some of its groups refused and stay closed.
   virtual void on_refused(SimNode& node, const std::string& why) = 0;
   // The node starts and must first repair `groups` of its logs from other nodes.
-  virtual void on_mending(SimNode& node, std::size_t groups) = 0;
+  virtual void on_repairing(SimNode& node, std::size_t groups) = 0;
   // The node starts without an identity. It goes on when join() is called.
   virtual void on_joining(SimNode& node) = 0;
 };
@@ -102,16 +102,16 @@ class NodeWatcher {
 // node is paused, everything waits until it resumes.
 //
 // A node that loses its disk becomes another member, because it has forgotten what it promised.
-class SimNode final : public StreamUser {
+class SimNode final : public StreamHandler {
  public:
   enum class State : std::uint8_t { kDown, kBooting, kServing };
   // The identity of a node after its disk is lost. kAnotherNode: the one that it gets when it
   // joins. kSameMember is a mistake, for tests of the checks.
-  enum class Comeback : std::uint8_t { kAnotherMember, kAnotherNode, kSameMember };
+  enum class RejoinMode : std::uint8_t { kAnotherMember, kAnotherNode, kSameMember };
 
   // All references must outlive the node. `number` is also its host number in the network.
   SimNode(World& world, SimNetwork& network, HostNumber number, const NodePlan& plan,
-          NodeWatcher& watcher);
+          NodeObserver& watcher);
   ~SimNode() override;
   SimNode(const SimNode&) = delete;
   SimNode& operator=(const SimNode&) = delete;
@@ -138,35 +138,37 @@ class SimNode final : public StreamUser {
   // Returns the newest entry of a group's log that a checkpoint or an image proves to have been
   // flushed.
   [[nodiscard]] Index proven(GroupId group);
-  [[nodiscard]] std::uint64_t lives() const { return life_number_; }
+  [[nodiscard]] std::uint64_t lives() const { return boot_count_; }
 
   // Records that images on its disk were damaged.
-  void note_images_struck() { images_struck_ = true; }
-  [[nodiscard]] bool images_struck() const { return images_struck_; }
+  void note_snapshot_files_corrupted() { snapshot_files_corrupted_ = true; }
+  [[nodiscard]] bool snapshot_files_corrupted() const { return snapshot_files_corrupted_; }
   // Its disk has a data directory.
   [[nodiscard]] bool has_data() const { return made_; }
   // The open work of one group: "group 1: 3 reads parked". Empty if there is none, or if the node
   // does not serve.
-  [[nodiscard]] std::string open_work();
+  [[nodiscard]] std::string pending_counts();
   // For work on the data directory while the node is down.
   [[nodiscard]] storage::StateStore& store() { return *store_; }
 
   // Lets its later lives ask other nodes.
-  void set_inner_client(server::Router::InnerClient client) { inner_client_ = std::move(client); }
+  void set_internal_client(server::Router::InternalClient client) {
+    internal_client_ = std::move(client);
+  }
   // The cluster has taken it in.
   void join(const server::JoinOutcome& joined);
   // Actions on the node. start() is for a node that is down, power_cut() and wipe() for any node,
   // the others for a node that is not down.
   void start();
-  void power_cut(const CrashImage& image);
+  void power_cut(const CrashModel& crash_model);
   // Replaces its disk by an empty one.
-  void wipe(Comeback comeback);
+  void wipe(RejoinMode rejoin_mode);
   void kill();
   // Starts an orderly shutdown. The node is down when it has completed.
   void stop();
   void pause();
   void resume();
-  void set_pace(const DiskPace& pace);
+  void set_pace(const DiskLatency& pace);
   SimClock& clock() { return clock_; }
   // A copy of its data directory. The node must have been stopped.
   struct Copy {
@@ -185,7 +187,7 @@ class SimNode final : public StreamUser {
   }
   // Runs `action` after `delay`, in this life and while the node is not paused.
   void later(Moment delay, EventQueue::Action action);
-  [[nodiscard]] SimPools& pools();
+  [[nodiscard]] SimThreadPools& pools();
   void send(const net::PeerMessage& message);
   void disk_failed(std::string text);
   void report(server::Severity severity, const std::string& text);
@@ -206,8 +208,8 @@ class SimNode final : public StreamUser {
   void settle();
   // A disk error has halted one of its groups.
   [[nodiscard]] bool lost_a_group();
-  void end_life(Death death);
-  [[nodiscard]] server::GroupHostParts parts(Life& life);
+  void end_process(Death death);
+  [[nodiscard]] server::GroupHostDeps deps(Life& life);
   // A replica that a node gets later has a higher incarnation than the node.
   [[nodiscard]] static bool belongs(const ReplicaId& replica, const ReplicaId& node) {
     return replica.node == node.node && replica.incarnation >= node.incarnation;
@@ -217,26 +219,26 @@ class SimNode final : public StreamUser {
   SimNetwork& network_;
   const HostNumber number_;
   const NodePlan plan_;
-  NodeWatcher& watcher_;
+  NodeObserver& watcher_;
   Random random_;
   ReplicaId self_;
   // What its data directory is made of.
   std::optional<server::BootstrapOptions> bootstrap_;
   std::unique_ptr<SimDisk> disk_;
   bool made_ = false;
-  bool images_struck_ = false;
+  bool snapshot_files_corrupted_ = false;
   // The disks of its former members.
   std::map<ReplicaId, std::unique_ptr<SimDisk>> lost_;
   std::shared_ptr<storage::MemoryStateStore> store_;
   SimClock clock_;
-  DiskPace pace_;
+  DiskLatency pace_;
   // For messages from other nodes, which arrive complete or not at all.
   net::MessageReader reader_{net::kPeerLimits};
   State state_ = State::kDown;
   bool paused_ = false;
   std::deque<EventQueue::Action> deferred_;
-  std::uint64_t life_number_ = 0;
-  server::Router::InnerClient inner_client_;
+  std::uint64_t boot_count_ = 0;
+  server::Router::InternalClient internal_client_;
   std::unique_ptr<Life> life_;
   std::optional<std::string> death_;
   bool stopped_ = false;

@@ -65,9 +65,9 @@ SimServer::~SimServer() {
 void SimServer::open(StreamNumber stream) {
   auto connection = std::make_shared<Connection>();
   // Three accounts, so that connections both share and compete.
-  const net::ConnectionFacts facts{.peer = std::to_string(stream % 3)};
+  const net::ConnectionInfo info{.peer = std::to_string(stream % 3)};
   connection->session =
-      std::make_unique<net::RpcSession>(shared_, facts, [this, stream] { pump_later(stream); });
+      std::make_unique<net::RpcSession>(shared_, info, [this, stream] { pump_later(stream); });
   static_cast<void>(connection->session->on_tick(node_.clocks().monotonic_us));
   connections_.insert_or_assign(stream, std::move(connection));
 }
@@ -92,9 +92,9 @@ void SimServer::drain() {
 
 void SimServer::feed(Connection& connection) {
   if (connection.unread.empty() || !connection.session->wants_read()) return;
-  const std::span<std::byte> room = connection.session->prepare();
-  const std::size_t count = std::min(room.size(), connection.unread.size());
-  std::memcpy(room.data(), connection.unread.data(), count);
+  const std::span<std::byte> buffer = connection.session->prepare();
+  const std::size_t count = std::min(buffer.size(), connection.unread.size());
+  std::memcpy(buffer.data(), connection.unread.data(), count);
   connection.session->commit(count);
   connection.unread.erase(connection.unread.begin(),
                           connection.unread.begin() + static_cast<std::ptrdiff_t>(count));
@@ -143,19 +143,19 @@ void SimServer::handle(const net::RequestContext& context, wire::Request request
                     .payload = std::move(payload),
                     .caller = {.address = context.peer},
                     .memory = context.memory},
-                   [reply = std::move(reply)](server::Answer answer) mutable {
-                     reply(std::move(answer.response), std::move(answer.payload));
+                   [reply = std::move(reply)](server::ServiceReply service_reply) mutable {
+                     reply(std::move(service_reply.response), std::move(service_reply.payload));
                    });
 }
 
 void SimServer::flush(StreamNumber stream, Connection& connection) {
   std::vector<std::byte> bytes;
-  std::array<Bytes, 16> pieces;
-  while (const std::size_t count = connection.session->output(pieces)) {
+  std::array<Bytes, 16> buffers;
+  while (const std::size_t count = connection.session->output(buffers)) {
     std::size_t total = 0;
-    for (const Bytes& piece : std::span(pieces).first(count)) {
-      bytes.insert(bytes.end(), piece.begin(), piece.end());
-      total += piece.size();
+    for (const Bytes& buffer : std::span(buffers).first(count)) {
+      bytes.insert(bytes.end(), buffer.begin(), buffer.end());
+      total += buffer.size();
     }
     connection.session->sent(total);
   }

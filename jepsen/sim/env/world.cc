@@ -106,9 +106,9 @@ std::string_view verdict_name(Verdict verdict) {
 }
 
 void World::violate(Verdict verdict, std::string what) {
-  tell(TraceKind::kPhase, 0, static_cast<std::uint64_t>(verdict), 0,
-       [&what] { return "VIOLATION: " + what; });
-  if (!breach_) breach_ = {.verdict = verdict, .at = now(), .what = std::move(what)};
+  trace_event(TraceKind::kPhase, 0, static_cast<std::uint64_t>(verdict), 0,
+              [&what] { return "VIOLATION: " + what; });
+  if (!violation_) violation_ = {.verdict = verdict, .at = now(), .what = std::move(what)};
 }
 
 Moment draw_between(Random& random, Moment least, Moment most) {

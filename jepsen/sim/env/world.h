@@ -83,7 +83,7 @@ enum class TraceKind : std::uint8_t {
   kRole,     // a replica changed its role
   kReport,   // a message for a node's operator
   kPhase,    // the run enters its next phase
-  kRare,     // a rare path was taken on purpose
+  kBuggify,  // a rare path was taken on purpose
   kSend,     // a node sends a Raft message to another one
 };
 
@@ -133,7 +133,7 @@ enum class Verdict : std::uint8_t {
 [[nodiscard]] std::string_view verdict_name(Verdict verdict);
 
 // A broken promise, which ends the run.
-struct Breach {
+struct InvariantViolation {
   Verdict verdict = Verdict::kSafety;
   Moment at = 0;
   std::string what;
@@ -148,7 +148,7 @@ struct Breach {
 class World {
  public:
   // `story` gets the trace as text. Null: no text.
-  World(std::uint64_t seed, std::FILE* story) : trace(story), seed_(seed) {}
+  World(std::uint64_t seed, std::FILE* trace_output) : trace(trace_output), seed_(seed) {}
 
   EventQueue queue;
   Trace trace;
@@ -165,13 +165,13 @@ class World {
   // Ends the run with a breach. Only the first one counts, because later ones may be its
   // consequences.
   void violate(Verdict verdict, std::string what);
-  [[nodiscard]] const std::optional<Breach>& breach() const { return breach_; }
+  [[nodiscard]] const std::optional<InvariantViolation>& violation() const { return violation_; }
 
   void note(TraceKind kind, std::uint32_t who, std::uint64_t a = 0, std::uint64_t b = 0) {
     trace.note({.kind = kind, .at = now(), .who = who, .a = a, .b = b});
   }
   template <class Text>
-  void tell(TraceKind kind, std::uint32_t who, std::uint64_t a, std::uint64_t b, Text text) {
+  void trace_event(TraceKind kind, std::uint32_t who, std::uint64_t a, std::uint64_t b, Text text) {
     const Trace::Event event{.kind = kind, .at = now(), .who = who, .a = a, .b = b};
     if (trace.read()) {
       trace.note(event, text);
@@ -182,7 +182,7 @@ class World {
 
  private:
   const std::uint64_t seed_;
-  std::optional<Breach> breach_;
+  std::optional<InvariantViolation> violation_;
 };
 
 // Uniform in [least, most], which must not be empty.

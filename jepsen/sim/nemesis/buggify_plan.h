@@ -13,23 +13,23 @@
 namespace lignum::jepsen {
 
 // The rate of each point, per million decisions.
-using RareRates = std::array<std::uint32_t, kBuggifyPoints.size()>;
+using BuggifyRates = std::array<std::uint32_t, kBuggifyPoints.size()>;
 
 // Draws a rate for a quarter of the points; for none in some runs. `random` is that of the plan.
 // Newer points use a stream with their name, so that the runs of older seeds do not change.
-[[nodiscard]] RareRates draw_rare_rates(Random& random, std::uint64_t seed);
+[[nodiscard]] BuggifyRates draw_buggify_rates(Random& random, std::uint64_t seed);
 
 // Decides in a simulated run which of the rare paths in raft/base/buggify.h are taken.
 //
 // While it exists, it is the decider of its thread. Each point has its own stream of random numbers
 // and its own rate from the plan; most rates are 0. Every rare path that is taken is in the trace.
 // Owned by a Run.
-class RarePaths final : public BuggifyDecider {
+class BuggifyPlan final : public BuggifyDecider {
  public:
-  RarePaths(World& world, const RareRates& rates);
-  ~RarePaths() override;
-  RarePaths(const RarePaths&) = delete;
-  RarePaths& operator=(const RarePaths&) = delete;
+  BuggifyPlan(World& world, const BuggifyRates& rates);
+  ~BuggifyPlan() override;
+  BuggifyPlan(const BuggifyPlan&) = delete;
+  BuggifyPlan& operator=(const BuggifyPlan&) = delete;
 
   [[nodiscard]] bool decide(Buggify point) override;
   // Takes no more rare paths.
@@ -39,7 +39,7 @@ class RarePaths final : public BuggifyDecider {
 
  private:
   World& world_;
-  const RareRates rates_;
+  const BuggifyRates rates_;
   std::vector<Random> streams_;
   std::array<std::uint64_t, kBuggifyPoints.size()> counts_{};
   bool ended_ = false;

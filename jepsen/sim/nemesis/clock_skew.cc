@@ -12,47 +12,48 @@
 
 namespace lignum::jepsen {
 
-AstrayClocks::AstrayClocks(World& world, std::vector<SimNode*> nodes, const AstrayPlan& plan)
+ClockSkewNemesis::ClockSkewNemesis(World& world, std::vector<SimNode*> nodes,
+                                   const ClockSkewPlan& plan)
     : world_(world),
       nodes_(std::move(nodes)),
       plan_(plan),
       random_(world.stream("astray clocks")) {}
 
-void AstrayClocks::set_always_wrong() {
+void ClockSkewNemesis::apply_permanent_skew() {
   for (std::size_t i = 0; i < plan_.always; ++i) {
     ++world_.faults["wall clock always wrong"];
     nodes_[i]->clock().jump_wall(draw_distance());
   }
 }
 
-void AstrayClocks::begin() {
-  striking_ = plan_.every > 0;
+void ClockSkewNemesis::begin() {
+  injecting_ = plan_.every > 0;
   plan_next();
   if (plan_.down_for == 0) return;
   world_.queue.after(plan_.down_at, [this] {
-    if (striking_) stop_all();
+    if (injecting_) stop_all();
   });
 }
 
-void AstrayClocks::plan_next() {
-  if (!striking_) return;
+void ClockSkewNemesis::plan_next() {
+  if (!injecting_) return;
   world_.queue.after(draw_between(random_, plan_.every / 2, plan_.every * 3 / 2), [this] {
-    if (!striking_) return;
-    strike();
+    if (!injecting_) return;
+    inject();
     plan_next();
   });
 }
 
-void AstrayClocks::strike() {
+void ClockSkewNemesis::inject() {
   ++world_.faults["wall clock astray"];
   SimNode& node = *nodes_[random_.below(nodes_.size())];
   const std::int64_t by = draw_distance();
   node.clock().jump_wall(by);
-  const Moment lasts = draw_between(random_, net::kMillisecond, plan_.lasts_most);
+  const Moment lasts = draw_between(random_, net::kMillisecond, plan_.duration_max);
   world_.queue.after(lasts, [&node, by] { node.clock().jump_wall(-by); });
 }
 
-void AstrayClocks::stop_all() {
+void ClockSkewNemesis::stop_all() {
   ++world_.faults["all nodes down"];
   for (SimNode* node : nodes_) {
     if (node->state() != SimNode::State::kDown) node->kill();
@@ -66,7 +67,7 @@ void AstrayClocks::stop_all() {
   });
 }
 
-std::int64_t AstrayClocks::draw_distance() {
+std::int64_t ClockSkewNemesis::draw_distance() {
   const std::int64_t most = net::kSecond << random_.below(29);
   const std::int64_t distance = draw_between(random_, most / 2, most);
   return random_.chance(2, 3) ? distance : -distance;

@@ -8,11 +8,11 @@
 
 namespace lignum::jepsen {
 
-struct AstrayPlan {
+struct ClockSkewPlan {
   // Mean time between two clock errors. 0: never.
   Moment every = 0;
   // Upper limit for the duration of an error.
-  Moment lasts_most = 0;
+  Moment duration_max = 0;
   // Number of nodes, from the first one on, whose clocks are always wrong.
   std::size_t always = 0;
   // All nodes are killed once, `down_at` after the start, for `down_for`. 0: never.
@@ -27,28 +27,28 @@ struct AstrayPlan {
 // runs all nodes are down for a while, so that nobody counts confirmed time. Owned by a Run. Used
 // only in runs without other clock faults (run_plan.cc), so that the true age of each record is
 // known.
-class AstrayClocks {
+class ClockSkewNemesis {
  public:
   // The nodes must outlive this object.
-  AstrayClocks(World& world, std::vector<SimNode*> nodes, const AstrayPlan& plan);
+  ClockSkewNemesis(World& world, std::vector<SimNode*> nodes, const ClockSkewPlan& plan);
   // Called before the nodes start.
-  void set_always_wrong();
+  void apply_permanent_skew();
   void begin();
   // Starts no further errors. Clocks that are wrong now still become right.
-  void end() { striking_ = false; }
+  void end() { injecting_ = false; }
 
  private:
   void plan_next();
-  void strike();
+  void inject();
   void stop_all();
   // Between one second and ten years, in either direction.
   [[nodiscard]] std::int64_t draw_distance();
 
   World& world_;
   const std::vector<SimNode*> nodes_;
-  const AstrayPlan plan_;
+  const ClockSkewPlan plan_;
   Random random_;
-  bool striking_ = false;
+  bool injecting_ = false;
 };
 
 }  // namespace lignum::jepsen

@@ -39,31 +39,31 @@ namespace lignum::jepsen {
 
 namespace {
 
-constexpr CrashImage kNothingUnsynced{.data = Survival::kNone, .names = Survival::kNone};
+constexpr CrashModel kNothingUnsynced{.data = Survival::kNone, .names = Survival::kNone};
 constexpr int kTries = 8;
 constexpr std::size_t kAnyBytes = std::size_t{64} << 20;
 
 // The directory of a group's log, and what it hangs on.
-struct LogPlace {
+struct LogLocation {
   std::unique_ptr<storage::Directory> root;
   std::unique_ptr<storage::Directory> groups;
   std::unique_ptr<storage::Directory> directory;
   storage::SegmentedLogOptions options;
 };
 
-Result<LogPlace> place_of(SimDisk& disk, GroupId group) {
-  LogPlace place{.root = disk.root(), .groups = {}, .directory = {}, .options = {}};
-  TRY_ASSIGN(identity, storage::load_identity(*place.root));
+Result<LogLocation> location_of(SimDisk& disk, GroupId group) {
+  LogLocation location{.root = disk.root(), .groups = {}, .directory = {}, .options = {}};
+  TRY_ASSIGN(identity, storage::load_identity(*location.root));
   if (!identity) return fail(Errc::kNotFound, "there is no node yet");
-  TRY_ASSIGN(groups, place.root->open_directory(storage::kGroupsDirectoryName));
-  place.groups = std::move(groups);
-  TRY_ASSIGN(directory, place.groups->open_directory(server::group_directory_name(group)));
-  place.directory = std::move(directory);
-  place.options = {.group = group,
-                   .incarnation = storage::group_incarnation(identity->cluster, group),
-                   .node = identity->incarnation,
-                   .background = {}};
-  return place;
+  TRY_ASSIGN(groups, location.root->open_directory(storage::kGroupsDirectoryName));
+  location.groups = std::move(groups);
+  TRY_ASSIGN(directory, location.groups->open_directory(server::group_directory_name(group)));
+  location.directory = std::move(directory);
+  location.options = {.group = group,
+                      .incarnation = storage::group_incarnation(identity->cluster, group),
+                      .node = identity->incarnation,
+                      .background = {}};
+  return location;
 }
 
 std::string log_path(GroupId group, const std::string& name) {
@@ -72,18 +72,18 @@ std::string log_path(GroupId group, const std::string& name) {
 }
 
 // Nothing depends on them, so any of them may be damaged.
-void strike_finders(SimNode& node, Random& random) {
+void corrupt_search_indexes(SimNode& node, Random& random) {
   for (const SimDisk::FileInfo& file : node.disk().files()) {
-    if (!file.path.ends_with(storage::kFinderSuffix) || file.bytes == 0) continue;
+    if (!file.path.ends_with(storage::kSearchIndexSuffix) || file.bytes == 0) continue;
     if (random.chance(1, 2)) node.disk().flip(file.path, random.below(file.bytes), 1);
   }
 }
 
 // Returns nothing unless the segment is packed.
-std::optional<std::vector<std::byte>> unpacked_bytes(storage::Directory& directory,
-                                                     const std::string& name) {
+std::optional<std::vector<std::byte>> uncompressed_bytes(storage::Directory& directory,
+                                                         const std::string& name) {
   const auto file = storage::open_segment(directory, name);
-  if (!file || storage::as_packed(**file) == nullptr) return std::nullopt;
+  if (!file || storage::as_compressed(**file) == nullptr) return std::nullopt;
   std::vector<std::byte> bytes((*file)->size().value_or(0));
   if (!(*file)->read_at(0, bytes)) return std::nullopt;
   return bytes;
@@ -91,12 +91,13 @@ std::optional<std::vector<std::byte>> unpacked_bytes(storage::Directory& directo
 
 }  // namespace
 
-bool disks_struck(const World& world) {
-  return world.faults.contains(kDamageAtRest) || world.faults.contains(kDiskError) ||
+bool disk_faults_injected(const World& world) {
+  return world.faults.contains(kCorruptionAtRest) || world.faults.contains(kDiskError) ||
          world.faults.contains(kDiskErrorInRecovery);
 }
 
-std::vector<Damage::Frame> Damage::frames_of(Bytes bytes, const storage::SegmentRecord& record) {
+std::vector<CorruptionInjector::Frame> CorruptionInjector::frames_of(
+    Bytes bytes, const storage::SegmentRecord& record) {
   std::vector<Frame> frames;
   const std::uint64_t end =
       record.sealed ? std::min<std::uint64_t>(record.frames_end, bytes.size()) : bytes.size();
@@ -110,9 +111,9 @@ std::vector<Damage::Frame> Damage::frames_of(Bytes bytes, const storage::Segment
     }
     Frame found{.begin = at, .end = at + frame->bytes, .flushed = frame->envelope.flushed};
     const auto* const header = std::get_if<EntryHeader>(&frame->body);
-    found.sound = header == nullptr ||
-                  storage::payload_intact(
-                      *header, bytes.subspan(at + frame->payload_at(), header->payload_bytes));
+    found.intact = header == nullptr ||
+                   storage::payload_intact(
+                       *header, bytes.subspan(at + frame->payload_at(), header->payload_bytes));
     if (header != nullptr) {
       found.index = found.first = found.last = header->index;
       found.chain = storage::chain_after(*header);
@@ -129,46 +130,48 @@ std::vector<Damage::Frame> Damage::frames_of(Bytes bytes, const storage::Segment
   return frames;
 }
 
-bool Damage::holds(SimNode& node, GroupId group, const Struck& struck) const {
+bool CorruptionInjector::holds(SimNode& node, GroupId group, const CorruptedRange& injected) const {
   const WithoutBuggify plain;
-  const auto image = node.disk().crash(1, kNothingUnsynced);
-  const auto place = place_of(*image, group);
-  if (!place) return false;
-  const auto survey = storage::LogSurvey::make(*place->directory, place->options, {});
-  if (!survey) return false;
-  storage::LogMark at{.id = {.term = {}, .index = Index(struck.first.value() - 1)}, .chain = {}};
-  while (at.id.index < struck.last) {
-    const auto items = survey->read_kept(at.id.index, struck.last, kAnyBytes);
+  const auto snapshot_file = node.disk().crash(1, kNothingUnsynced);
+  const auto location = location_of(*snapshot_file, group);
+  if (!location) return false;
+  const auto corruption_map =
+      storage::CorruptionMap::make(*location->directory, location->options, {});
+  if (!corruption_map) return false;
+  storage::LogPosition at{.id = {.term = {}, .index = Index(injected.first.value() - 1)},
+                          .chain = {}};
+  while (at.id.index < injected.last) {
+    const auto items = corruption_map->read_retained(at.id.index, injected.last, kAnyBytes);
     if (!items || items->empty()) return false;
-    for (const storage::KeptItem& item : *items) {
+    for (const storage::RetainedItem& item : *items) {
       // A hole there makes up for one here, not for an entry.
-      if (item.skip_to && item.skip_to->id.index >= struck.entry) return false;
+      if (item.skip_to && item.skip_to->id.index >= injected.entry) return false;
       at = item.skip_to ? *item.skip_to
-                        : storage::LogMark{.id = item.entry.header.id(),
-                                           .chain = storage::chain_after(item.entry.header)};
+                        : storage::LogPosition{.id = item.entry.header.id(),
+                                               .chain = storage::chain_after(item.entry.header)};
     }
   }
-  return at.chain == struck.chain;
+  return at.chain == injected.chain;
 }
 
-Index Damage::imaged(SimNode& node, GroupId group) {
-  const auto image = node.disk().crash(1, kNothingUnsynced);
-  const auto root = image->root();
-  const auto images = root->open_directory(storage::kImagesDirectoryName);
-  if (!images) return {};
-  const auto directory = (*images)->open_directory(server::group_directory_name(group));
+Index CorruptionInjector::snapshot_index(SimNode& node, GroupId group) {
+  const auto snapshot_file = node.disk().crash(1, kNothingUnsynced);
+  const auto root = snapshot_file->root();
+  const auto snapshot_files = root->open_directory(storage::kSnapshotFilesDirectoryName);
+  if (!snapshot_files) return {};
+  const auto directory = (*snapshot_files)->open_directory(server::group_directory_name(group));
   if (!directory) return {};
-  const auto names = storage::list_images(**directory);
+  const auto names = storage::list_snapshot_files(**directory);
   if (!names || names->empty()) return {};
-  const auto info = storage::read_image_info(**directory, names->front());
+  const auto info = storage::read_snapshot_file_info(**directory, names->front());
   return info ? info->applied.index : Index();
 }
 
-bool Damage::may_go(const Target& target, const Frame& frame) const {
+bool CorruptionInjector::may_corrupt(const Target& target, const Frame& frame) const {
   if (reach_.unproven || target.record.sealed) return true;
-  const bool imaged = frame.index && *frame.index <= target.proven;
-  // Where the last entry goes only a leader can say where the end was: strike_end() looks whether
-  // one can be elected.
+  const bool snapshot_index = frame.index && *frame.index <= target.proven;
+  // Where the last entry goes only a leader can say where the end was: corrupt_log_end() looks
+  // whether one can be elected.
   bool end_stays = target.last || reach_.beyond;
   std::uint64_t proven_bytes = 0;
   for (const Frame& later : target.frames) {
@@ -180,81 +183,85 @@ bool Damage::may_go(const Target& target, const Frame& frame) const {
   for (const Frame& later : target.torn) {
     if (later.begin >= target.end) torn_proves = std::max(torn_proves, later.flushed);
   }
-  return frame.begin < proven_bytes || ((imaged || frame.begin < torn_proves) && end_stays);
+  return frame.begin < proven_bytes || ((snapshot_index || frame.begin < torn_proves) && end_stays);
 }
 
-std::optional<Damage::Struck> Damage::struck(const Target& target) const {
+std::optional<CorruptionInjector::CorruptedRange> CorruptionInjector::injected(
+    const Target& target) const {
   // It may be all that proves an entry which was struck before.
   const auto covers = [&target](const Frame& torn) {
     return torn.end > target.begin && torn.begin < target.end;
   };
   if (std::ranges::any_of(target.torn, covers)) return std::nullopt;
-  std::optional<Struck> struck;
+  std::optional<CorruptedRange> injected;
   for (const Frame& frame : target.frames) {
     if (frame.end <= target.begin || frame.begin >= target.end) continue;
     if (target.last && !frame.index) continue;
-    if (!may_go(target, frame)) return std::nullopt;
+    if (!may_corrupt(target, frame)) return std::nullopt;
     if (!frame.first) continue;
-    if (!struck) struck = Struck{.first = *frame.first, .last = {}, .entry = {}, .chain = {}};
-    if (struck->entry == Index()) struck->entry = frame.index.value_or(Index());
-    struck->last = frame.last;
-    struck->chain = frame.chain;
+    if (!injected)
+      injected = CorruptedRange{.first = *frame.first, .last = {}, .entry = {}, .chain = {}};
+    if (injected->entry == Index()) injected->entry = frame.index.value_or(Index());
+    injected->last = frame.last;
+    injected->chain = frame.chain;
   }
-  return struck && struck->entry > Index() ? struck : std::nullopt;
+  return injected && injected->entry > Index() ? injected : std::nullopt;
 }
 
-bool Damage::allowed(SimNode& node, const Target& target) const {
-  const auto entries = struck(target);
+bool CorruptionInjector::allowed(SimNode& node, const Target& target) const {
+  const auto entries = injected(target);
   return entries && (reach_.beyond || others_hold(node, target.group, *entries));
 }
 
-bool Damage::others_hold(SimNode& node, GroupId group, const Struck& struck) const {
+bool CorruptionInjector::others_hold(SimNode& node, GroupId group,
+                                     const CorruptedRange& injected) const {
   std::size_t copies = 0;
   for (SimNode* other : nodes_) {
-    if (other != &node && holds(*other, group, struck)) ++copies;
+    if (other != &node && holds(*other, group, injected)) ++copies;
   }
   return copies >= nodes_.size() / 2 + 1;
 }
 
-bool Damage::knows_end(SimNode& node, GroupId group) {
+bool CorruptionInjector::knows_end(SimNode& node, GroupId group) {
   const WithoutBuggify plain;
-  const auto image = node.disk().crash(1, kNothingUnsynced);
-  const auto place = place_of(*image, group);
-  if (!place) return false;
-  const auto survey = storage::LogSurvey::make(
-      *place->directory, place->options,
-      {.index = node.proven(group), .source = "a checkpoint", .mark = std::nullopt});
-  return survey && std::ranges::none_of(survey->segments(), &storage::SurveyedSegment::open_ended);
+  const auto snapshot_file = node.disk().crash(1, kNothingUnsynced);
+  const auto location = location_of(*snapshot_file, group);
+  if (!location) return false;
+  const auto corruption_map = storage::CorruptionMap::make(
+      *location->directory, location->options,
+      {.index = node.proven(group), .source = "a checkpoint", .position = std::nullopt});
+  return corruption_map &&
+         std::ranges::none_of(corruption_map->segments(), &storage::ScannedSegment::open_ended);
 }
 
-bool Damage::others_elect(const SimNode& node, GroupId group) const {
+bool CorruptionInjector::others_elect(const SimNode& node, GroupId group) const {
   const auto electors = std::ranges::count_if(
       nodes_, [&](SimNode* other) { return other != &node && knows_end(*other, group); });
   return static_cast<std::size_t>(electors) >= nodes_.size() / 2 + 1;
 }
 
-std::string_view Damage::strike(SimNode& node, Random& random) {
-  if (loses_images(node) && random.chance(1, 5)) return strike_beside(node, random);
-  strike_finders(node, random);
+std::string_view CorruptionInjector::inject(SimNode& node, Random& random) {
+  if (loses_snapshot_files(node) && random.chance(1, 5)) return corrupt_other_file(node, random);
+  corrupt_search_indexes(node, random);
   for (int tries = 0; tries < kTries; ++tries) {
     const GroupId group(static_cast<std::uint32_t>(random.below(node.plan().data_groups + 1)));
     auto target = draw_target(node, group, random);
     if (!target) continue;
     const std::uint64_t kind = random.below(8);
-    const std::string_view done = target->packed ? strike_packed(node, *target, random)
-                                  : kind < 2     ? strike_segment(node, *target, random)
-                                  : kind < 5     ? strike_bit(node, *target, random)
-                                                 : strike_blocks(node, *target, random);
+    const std::string_view done = target->compressed ? corrupt_compressed(node, *target, random)
+                                  : kind < 2         ? corrupt_segment(node, *target, random)
+                                  : kind < 5         ? corrupt_bit(node, *target, random)
+                                                     : corrupt_blocks(node, *target, random);
     if (!done.empty()) return done;
   }
   return {};
 }
 
-std::string_view Damage::strike_end(SimNode& node, Random& random) const {
+std::string_view CorruptionInjector::corrupt_log_end(SimNode& node, Random& random) const {
   for (int tries = 0; tries < kTries; ++tries) {
     const GroupId group(static_cast<std::uint32_t>(random.below(node.plan().data_groups + 1)));
     auto target = draw_target(node, group, random);
-    if (!target || target->record.sealed || loses_images(node)) continue;
+    if (!target || target->record.sealed || loses_snapshot_files(node)) continue;
     const Index proven = node.proven(group);
     target->proven = proven;
     const auto entry = [](const Frame& frame) { return frame.index.has_value(); };
@@ -273,7 +280,7 @@ std::string_view Damage::strike_end(SimNode& node, Random& random) const {
   return {};
 }
 
-std::optional<std::uint64_t> Damage::aim_before_torn(Target& target) {
+std::optional<std::uint64_t> CorruptionInjector::target_before_torn(Target& target) {
   const auto entry = [](const Frame& frame) { return frame.index.has_value(); };
   const auto last = std::ranges::find_if(target.frames.rbegin(), target.frames.rend(), entry);
   if (last == target.frames.rend()) return std::nullopt;
@@ -288,35 +295,35 @@ std::optional<std::uint64_t> Damage::aim_before_torn(Target& target) {
   return last->payload + last->payload_bytes;
 }
 
-bool Damage::tear_last(SimNode& node, Target& target, Random& random) const {
+bool CorruptionInjector::tear_last(SimNode& node, Target& target, Random& random) const {
   std::vector<Frame>& frames = target.frames;
   while (!frames.empty() && !frames.back().index) frames.pop_back();
   if (frames.size() < 2 || frames.back().payload_bytes == 0) return false;
   Frame torn = frames.back();
   const Frame& before = frames[frames.size() - 2];
   if (!before.first || !before.index) return false;
-  const Struck both{
+  const CorruptedRange both{
       .first = *before.first, .last = torn.last, .entry = *before.index, .chain = torn.chain};
   if (!reach_.beyond && !others_hold(node, target.group, both)) return false;
   target.bytes[torn.payload + random.below(torn.payload_bytes)] ^= std::byte{1};
   std::fill(target.bytes.begin() + static_cast<std::ptrdiff_t>(torn.end), target.bytes.end(),
             std::byte{0});
-  torn.sound = false;
+  torn.intact = false;
   frames.pop_back();
   target.torn.push_back(torn);
   return true;
 }
 
-std::string_view Damage::strike_before_torn(SimNode& node, Random& random) const {
-  if (!reach_.beyond && loses_images(node)) return {};
+std::string_view CorruptionInjector::corrupt_before_torn(SimNode& node, Random& random) const {
+  if (!reach_.beyond && loses_snapshot_files(node)) return {};
   const std::uint64_t groups = std::uint64_t{node.plan().data_groups} + 1;
   const std::uint64_t first = random.below(groups);
   for (std::uint64_t i = 0; i < groups; ++i) {
     const GroupId group(static_cast<std::uint32_t>((first + i) % groups));
     auto target = draw_target(node, group, random, Part::kActive);
     if (!target) continue;
-    auto entry_end = aim_before_torn(*target);
-    if (!entry_end && tear_last(node, *target, random)) entry_end = aim_before_torn(*target);
+    auto entry_end = target_before_torn(*target);
+    if (!entry_end && tear_last(node, *target, random)) entry_end = target_before_torn(*target);
     if (!entry_end || !allowed(node, *target)) continue;
     if (!reach_.beyond && !others_elect(node, group)) continue;
     const auto at = [&target](std::uint64_t byte) {
@@ -331,30 +338,32 @@ std::string_view Damage::strike_before_torn(SimNode& node, Random& random) const
 }
 
 // Both are kept twice; what is checked by neither copy is not looked at.
-std::string_view Damage::strike_beside(SimNode& node, Random& random) const {
+std::string_view CorruptionInjector::corrupt_other_file(SimNode& node, Random& random) const {
   std::vector<std::string> paths;
   for (const SimDisk::FileInfo& file : node.disk().files()) {
-    const bool image = file.path.starts_with(storage::kImagesDirectoryName);
+    const bool snapshot_file = file.path.starts_with(storage::kSnapshotFilesDirectoryName);
     const bool manifest = reach_.beyond && file.path.ends_with(storage::kManifestName);
-    if (image || manifest) paths.push_back(file.path);
+    if (snapshot_file || manifest) paths.push_back(file.path);
   }
   if (paths.empty()) return {};
   const std::string& path = paths[random.below(paths.size())];
   const std::size_t bytes = node.disk().contents(path).size();
   if (bytes == 0) return {};
   node.disk().flip(path, random.below(bytes), static_cast<std::uint8_t>(1U << random.below(8)));
-  if (path.starts_with(storage::kImagesDirectoryName)) node.note_images_struck();
+  if (path.starts_with(storage::kSnapshotFilesDirectoryName)) node.note_snapshot_files_corrupted();
   return path.ends_with(storage::kManifestName) ? "bit of a manifest rotten"
                                                 : "bit of an image rotten";
 }
 
-std::optional<Damage::Target> Damage::draw_target(SimNode& node, GroupId group, Random& random,
-                                                  Part part) const {
+std::optional<CorruptionInjector::Target> CorruptionInjector::draw_target(SimNode& node,
+                                                                          GroupId group,
+                                                                          Random& random,
+                                                                          Part part) const {
   // A copy, so that nothing of the disk's own faults is used up.
   const auto copy = node.disk().clone();
-  const auto place = place_of(*copy, group);
-  if (!place) return std::nullopt;
-  const auto read = storage::read_manifest(*place->directory);
+  const auto location = location_of(*copy, group);
+  if (!location) return std::nullopt;
+  const auto read = storage::read_manifest(*location->directory);
   if (!read) return std::nullopt;
   const auto& segments = read->manifest.segments;
   Target target{
@@ -362,20 +371,21 @@ std::optional<Damage::Target> Damage::draw_target(SimNode& node, GroupId group, 
       .path = {},
       .record = part == Part::kActive ? segments.back() : segments[random.below(segments.size())]};
   const std::string name = storage::segment_file_name(target.record.id);
-  if (!place->directory->exists(name).value_or(false)) return std::nullopt;
+  if (!location->directory->exists(name).value_or(false)) return std::nullopt;
   target.path = log_path(group, name);
-  const auto unpacked = unpacked_bytes(*place->directory, name);
-  target.packed = unpacked.has_value();
-  target.bytes = unpacked.value_or(node.disk().contents(target.path));
+  const auto decompressed = uncompressed_bytes(*location->directory, name);
+  target.compressed = decompressed.has_value();
+  target.bytes = decompressed.value_or(node.disk().contents(target.path));
   for (const Frame& frame : frames_of(target.bytes, target.record)) {
-    (frame.sound ? target.frames : target.torn).push_back(frame);
+    (frame.intact ? target.frames : target.torn).push_back(frame);
   }
-  if (reach_.beyond || !loses_images(node)) target.proven = imaged(node, group);
+  if (reach_.beyond || !loses_snapshot_files(node)) target.proven = snapshot_index(node, group);
   if (target.frames.empty()) return std::nullopt;
   return target;
 }
 
-std::string_view Damage::strike_segment(SimNode& node, Target& target, Random& random) const {
+std::string_view CorruptionInjector::corrupt_segment(SimNode& node, Target& target,
+                                                     Random& random) const {
   if (!target.record.sealed) return {};
   if (random.chance(1, 2)) {
     const std::uint64_t byte = target.record.footer_at + random.below(target.record.footer_bytes);
@@ -391,22 +401,24 @@ std::string_view Damage::strike_segment(SimNode& node, Target& target, Random& r
 }
 
 // A bit of the file costs a whole piece of the segment.
-std::string_view Damage::strike_packed(SimNode& node, Target& target, Random& random) const {
+std::string_view CorruptionInjector::corrupt_compressed(SimNode& node, Target& target,
+                                                        Random& random) const {
   const std::uint64_t byte = random.below(node.disk().contents(target.path).size());
   const auto copy = node.disk().clone();
   copy->flip(target.path, byte, 1);
-  const auto place = place_of(*copy, target.group);
-  if (!place) return {};
+  const auto location = location_of(*copy, target.group);
+  if (!location) return {};
   target.begin = storage::kFramesStart;
   target.end = target.record.frames_end;
   const auto after =
-      unpacked_bytes(*place->directory, storage::segment_file_name(target.record.id));
+      uncompressed_bytes(*location->directory, storage::segment_file_name(target.record.id));
   if (after != target.bytes && !allowed(node, target)) return {};
   node.disk().flip(target.path, byte, 1);
   return "bit of a packed segment rotten";
 }
 
-std::string_view Damage::strike_bit(SimNode& node, Target& target, Random& random) const {
+std::string_view CorruptionInjector::corrupt_bit(SimNode& node, Target& target,
+                                                 Random& random) const {
   const Frame& victim = target.frames[random.below(target.frames.size())];
   if (!victim.index) return {};
   target.begin = victim.begin + random.below(victim.end - victim.begin);
@@ -416,7 +428,8 @@ std::string_view Damage::strike_bit(SimNode& node, Target& target, Random& rando
   return "bit rotten";
 }
 
-std::string_view Damage::strike_blocks(SimNode& node, Target& target, Random& random) const {
+std::string_view CorruptionInjector::corrupt_blocks(SimNode& node, Target& target,
+                                                    Random& random) const {
   const Frame& victim = target.frames[random.below(target.frames.size())];
   const std::uint64_t unit = random.chance(1, 2) ? kSectorBytes : storage::kBlockBytes;
   std::vector<std::byte>& bytes = target.bytes;
@@ -439,19 +452,20 @@ std::string_view Damage::strike_blocks(SimNode& node, Target& target, Random& ra
   return lost ? "write lost" : "write misdirected";
 }
 
-bool Damage::healed(std::string& where) const {
+bool CorruptionInjector::healed(std::string& where) const {
   const WithoutBuggify plain;
   for (SimNode* node : nodes_) {
     for (std::uint32_t number = 0; number <= node->plan().data_groups; ++number) {
       const auto copy = node->disk().clone();
-      const auto place = place_of(*copy, GroupId(number));
-      const auto survey = place ? storage::LogSurvey::make(*place->directory, place->options, {})
-                                : std::unexpected(place.error());
-      if (survey && survey->sound()) continue;
+      const auto location = location_of(*copy, GroupId(number));
+      const auto corruption_map =
+          location ? storage::CorruptionMap::make(*location->directory, location->options, {})
+                   : std::unexpected(location.error());
+      if (corruption_map && corruption_map->intact()) continue;
       where = fmt::format("node {}, group {}: its log is still damaged: {}", node->number(), number,
-                          survey ? "" : survey.error().describe());
-      for (std::size_t i = 0; survey && i < survey->segments().size(); ++i) {
-        where += survey->segments()[i].trouble;
+                          corruption_map ? "" : corruption_map.error().describe());
+      for (std::size_t i = 0; corruption_map && i < corruption_map->segments().size(); ++i) {
+        where += corruption_map->segments()[i].error;
       }
       return false;
     }

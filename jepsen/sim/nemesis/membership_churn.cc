@@ -21,30 +21,30 @@
 
 namespace lignum::jepsen {
 
-bool Losses::lost(const ReplicaId& member) const {
+bool DiskLosses::lost(const ReplicaId& member) const {
   return !nodes_.at(world_.hosts.at(member.node))->has(member);
 }
 
-void Losses::on_change(GroupId group, Index index, const raft::Membership& members) {
+void DiskLosses::on_change(GroupId group, Index index, const raft::Membership& members) {
   changes_[group].push_back({.index = index, .members = members});
 }
 
-bool Losses::enough(const std::vector<ReplicaId>& voters, const SimNode* also) const {
+bool DiskLosses::enough(const std::vector<ReplicaId>& voters, const SimNode* also) const {
   const auto left = std::ranges::count_if(voters, [&](const ReplicaId& voter) {
     return !lost(voter) && (also == nullptr || !also->has(voter));
   });
   return 2 * static_cast<std::size_t>(left) > voters.size();
 }
 
-bool Losses::enough(const raft::Membership& members, const SimNode& also) const {
+bool DiskLosses::enough(const raft::Membership& members, const SimNode& also) const {
   return enough(members.voters, &also) && (!members.joint() || enough(members.outgoing, &also));
 }
 
-bool Losses::may_decide(const std::vector<ReplicaId>& voters) const {
+bool DiskLosses::may_become_voters(const std::vector<ReplicaId>& voters) const {
   return enough(voters, nullptr);
 }
 
-bool Losses::may_lose(const SimNode& node) const {
+bool DiskLosses::may_lose(const SimNode& node) const {
   std::size_t groups = node.plan().data_groups;
   for (SimNode* each : nodes_) {
     if (each->state() != SimNode::State::kServing) continue;
@@ -56,7 +56,7 @@ bool Losses::may_lose(const SimNode& node) const {
   return true;
 }
 
-bool Losses::any_missing() const {
+bool DiskLosses::any_missing() const {
   return std::ranges::any_of(nodes_, [this](SimNode* each) {
     if (each->state() != SimNode::State::kServing) return false;
     return std::ranges::any_of(each->host()->replicas(), [this](const server::Replica* replica) {
@@ -70,7 +70,7 @@ bool Losses::any_missing() const {
   });
 }
 
-bool Losses::may_lose(const SimNode& node, GroupId group) const {
+bool DiskLosses::may_lose(const SimNode& node, GroupId group) const {
   std::vector<const raft::Core*> cores;
   for (SimNode* each : nodes_) {
     if (each->state() != SimNode::State::kServing) continue;
@@ -99,7 +99,7 @@ bool Losses::may_lose(const SimNode& node, GroupId group) const {
 namespace {
 
 // No node has this number, nor a higher one.
-constexpr std::uint32_t kStrangersFrom = 1000;
+constexpr std::uint32_t kUnknownNodesFrom = 1000;
 constexpr Moment kRestoreEvery = 100 * net::kMillisecond;
 
 raft::MemberRole role_in(const raft::Membership& members, const ReplicaId& replica) {
@@ -115,11 +115,11 @@ raft::MemberRole draw_role(Random& random) {
 
 }  // namespace
 
-Churn::Churn(World& world, std::vector<SimNode*> nodes, Losses& losses)
+MembershipChurn::MembershipChurn(World& world, std::vector<SimNode*> nodes, DiskLosses& losses)
     : world_(world), nodes_(std::move(nodes)), losses_(losses) {}
 
-std::vector<Churn::Seat> Churn::leaders() const {
-  std::vector<Seat> all;
+std::vector<MembershipChurn::LeaderReplica> MembershipChurn::leaders() const {
+  std::vector<LeaderReplica> all;
   for (SimNode* node : nodes_) {
     if (node->state() != SimNode::State::kServing || node->paused()) continue;
     for (server::Replica* replica : node->host()->replicas()) {
@@ -131,12 +131,12 @@ std::vector<Churn::Seat> Churn::leaders() const {
   return all;
 }
 
-SimNode* Churn::draw_leader(Random& random) const {
-  const std::vector<Seat> all = leaders();
+SimNode* MembershipChurn::draw_leader(Random& random) const {
+  const std::vector<LeaderReplica> all = leaders();
   return all.empty() ? nullptr : all[random.below(all.size())].node;
 }
 
-std::vector<raft::MemberChange> Churn::changes_to(
+std::vector<raft::MemberChange> MembershipChurn::changes_to(
     const raft::Membership& now, const std::vector<raft::MemberRole>& wanted) const {
   std::vector<raft::MemberChange> changes;
   for (const SimNode* node : nodes_) {
@@ -147,28 +147,31 @@ std::vector<raft::MemberChange> Churn::changes_to(
   return changes;
 }
 
-std::vector<ReplicaId> Churn::lost_of(const raft::Membership& members) const {
+std::vector<ReplicaId> MembershipChurn::lost_of(const raft::Membership& members) const {
   std::vector<ReplicaId> all = members.members();
   std::erase_if(all, [this](const ReplicaId& member) { return !losses_.lost(member); });
   return all;
 }
 
-bool Churn::ask(server::Replica& replica, std::span<const raft::MemberChange> changes) {
+bool MembershipChurn::send_request(server::Replica& replica,
+                                   std::span<const raft::MemberChange> changes) {
   const auto next =
       raft::enter_joint(replica.core().membership(), changes, raft::LeaveJoint::kAutomatic);
-  if (next && !losses_.may_decide(next->voters)) return false;
+  if (next && !losses_.may_become_voters(next->voters)) return false;
   const auto appended = replica.change_membership(changes);
   if (!appended) return false;
   losses_.on_change(replica.group(), appended->index, replica.core().membership());
   return true;
 }
 
-SimNode* Churn::change(Random& random, const SimNode* only) {
-  std::vector<Seat> all = leaders();
-  if (only != nullptr) std::erase_if(all, [&](const Seat& seat) { return seat.node != only; });
+SimNode* MembershipChurn::change(Random& random, const SimNode* only) {
+  std::vector<LeaderReplica> all = leaders();
+  if (only != nullptr)
+    std::erase_if(all,
+                  [&](const LeaderReplica& hosted_group) { return hosted_group.node != only; });
   if (all.empty() || nodes_.size() < 3) return nullptr;
-  const Seat& seat = all[random.below(all.size())];
-  server::Replica& replica = *seat.replica;
+  const LeaderReplica& hosted_group = all[random.below(all.size())];
+  server::Replica& replica = *hosted_group.replica;
   std::vector<raft::MemberRole> wanted;
   wanted.reserve(nodes_.size());
   for (std::size_t i = 0; i < nodes_.size(); ++i) wanted.push_back(draw_role(random));
@@ -182,13 +185,13 @@ SimNode* Churn::change(Random& random, const SimNode* only) {
       changes.push_back({.replica = member, .role = raft::MemberRole::kNone});
     }
   }
-  if (changes.empty() || !ask(replica, changes)) return nullptr;
+  if (changes.empty() || !send_request(replica, changes)) return nullptr;
   ++world_.faults["members changed"];
-  return seat.node;
+  return hosted_group.node;
 }
 
-void Churn::ask_for_the_impossible(Random& random) {
-  const std::vector<Seat> all = leaders();
+void MembershipChurn::request_invalid_change(Random& random) {
+  const std::vector<LeaderReplica> all = leaders();
   if (all.empty()) return;
   server::Replica& replica = *all[random.below(all.size())].replica;
   std::vector<raft::MemberChange> changes;
@@ -202,7 +205,7 @@ void Churn::ask_for_the_impossible(Random& random) {
     for (std::uint32_t i = 0; i < raft::kMembersMax + 1; ++i) {
       const bool votes = !one_kind && i % 2 == 0;
       changes.push_back(
-          {.replica = {.node = NodeId(kStrangersFrom + i), .incarnation = NodeIncarnation(1)},
+          {.replica = {.node = NodeId(kUnknownNodesFrom + i), .incarnation = NodeIncarnation(1)},
            .role = votes ? raft::MemberRole::kVoter : raft::MemberRole::kLearner});
     }
   }
@@ -210,8 +213,8 @@ void Churn::ask_for_the_impossible(Random& random) {
   world_.violate(Verdict::kSafety, "a group was given members that it can not have");
 }
 
-void Churn::transfer(Random& random) {
-  const std::vector<Seat> all = leaders();
+void MembershipChurn::transfer(Random& random) {
+  const std::vector<LeaderReplica> all = leaders();
   if (all.empty()) return;
   server::Replica& replica = *all[random.below(all.size())].replica;
   const ReplicaId to = nodes_[random.below(nodes_.size())]->self();
@@ -224,9 +227,9 @@ void Churn::transfer(Random& random) {
   }
 }
 
-void Churn::replace_lost(Random& random) {
-  for (const Seat& seat : leaders()) {
-    const raft::Membership& members = seat.replica->core().membership();
+void MembershipChurn::replace_lost(Random& random) {
+  for (const LeaderReplica& hosted_group : leaders()) {
+    const raft::Membership& members = hosted_group.replica->core().membership();
     std::vector<raft::MemberChange> changes;
     for (const ReplicaId& member : lost_of(members)) {
       changes.push_back({.replica = member, .role = raft::MemberRole::kNone});
@@ -244,47 +247,48 @@ void Churn::replace_lost(Random& random) {
         changes.push_back({.replica = learner, .role = raft::MemberRole::kVoter});
       }
     }
-    if (!changes.empty() && ask(*seat.replica, changes)) ++world_.faults["lost member replaced"];
+    if (!changes.empty() && send_request(*hosted_group.replica, changes))
+      ++world_.faults["lost member replaced"];
   }
 }
 
-void Churn::restore() {
+void MembershipChurn::restore() {
   if (!std::exchange(restoring_, true)) restore_step();
 }
 
-void Churn::restore_step() {
+void MembershipChurn::restore_step() {
   const std::vector<raft::MemberRole> wanted(nodes_.size(), raft::MemberRole::kVoter);
-  for (const Seat& seat : leaders()) {
-    const raft::Membership& members = seat.replica->core().membership();
+  for (const LeaderReplica& hosted_group : leaders()) {
+    const raft::Membership& members = hosted_group.replica->core().membership();
     auto changes = changes_to(members, wanted);
     for (const ReplicaId& member : lost_of(members)) {
       changes.push_back({.replica = member, .role = raft::MemberRole::kNone});
     }
-    if (changes.empty() || ask(*seat.replica, changes)) continue;
+    if (changes.empty() || send_request(*hosted_group.replica, changes)) continue;
     // Who is new and lacks too much begins as a learner. What must wait for that, or for an earlier
     // change, is tried again.
     std::erase_if(changes, [&](const auto& change) { return members.contains(change.replica); });
     for (raft::MemberChange& change : changes) change.role = raft::MemberRole::kLearner;
-    if (!changes.empty()) (void)ask(*seat.replica, changes);
+    if (!changes.empty()) (void)send_request(*hosted_group.replica, changes);
   }
   world_.queue.after(kRestoreEvery, [this] { restore_step(); });
 }
 
 namespace {
 
-constexpr Moment kLookEvery = 50 * net::kMillisecond;
+constexpr Moment kCheckInterval = 50 * net::kMillisecond;
 
 }  // namespace
 
-Promotions::Promotions(World& world, std::vector<SimNode*> nodes)
+LeaderPromoter::LeaderPromoter(World& world, std::vector<SimNode*> nodes)
     : world_(world), nodes_(std::move(nodes)), random_(world.stream("promotions")) {}
 
-void Promotions::begin() {
+void LeaderPromoter::begin() {
   running_ = nodes_.size() > 1 && random_.chance(1, 2);
-  if (running_) look();
+  if (running_) poll();
 }
 
-void Promotions::look() {
+void LeaderPromoter::poll() {
   if (!running_) return;
   for (SimNode* node : nodes_) {
     if (node->state() != SimNode::State::kServing) continue;
@@ -294,10 +298,10 @@ void Promotions::look() {
       if (std::exchange(before, now) < now) promote(*node, replica->group());
     }
   }
-  world_.queue.after(kLookEvery, [this] { look(); });
+  world_.queue.after(kCheckInterval, [this] { poll(); });
 }
 
-void Promotions::promote(const SimNode& node, GroupId group) {
+void LeaderPromoter::promote(const SimNode& node, GroupId group) {
   for (SimNode* each : nodes_) {
     if (each->state() != SimNode::State::kServing || each->paused()) continue;
     for (server::Replica* replica : each->host()->replicas()) {

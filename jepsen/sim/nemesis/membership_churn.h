@@ -37,10 +37,10 @@ namespace lignum::jepsen {
 // one half of it.) Nodes that are only down count as present, because they come back.
 //
 // Owned by Faults.
-class Losses {
+class DiskLosses {
  public:
   // All arguments must outlive this object.
-  Losses(const World& world, std::vector<SimNode*> nodes)
+  DiskLosses(const World& world, std::vector<SimNode*> nodes)
       : world_(world), nodes_(std::move(nodes)) {}
 
   // True if the node of `member` has become another member.
@@ -55,7 +55,7 @@ class Losses {
   // True if a voter of some group has lost its disk, and was not replaced yet.
   [[nodiscard]] bool any_missing() const;
   // True if these may become the voters of a group.
-  [[nodiscard]] bool may_decide(const std::vector<ReplicaId>& voters) const;
+  [[nodiscard]] bool may_become_voters(const std::vector<ReplicaId>& voters) const;
 
  private:
   struct Change {
@@ -79,17 +79,17 @@ class Losses {
 // one would begin to clean its log. A lost member is removed from its groups, and the new member on
 // the same node is added, as a voter or first as a learner. Until that is done, no group gets a set
 // of voters of which half are lost (membership_churn.h). Owned by Faults.
-class Churn {
+class MembershipChurn {
  public:
   // All arguments must outlive this object.
-  Churn(World& world, std::vector<SimNode*> nodes, Losses& losses);
+  MembershipChurn(World& world, std::vector<SimNode*> nodes, DiskLosses& losses);
 
   // Changes the voters and learners of one group, and the leader of one group. With `only`, the
   // first is a group that this node leads. Returns the leader of a group whose members change, or
   // null. Does nothing if no group has a leader.
   SimNode* change(Random& random, const SimNode* only = nullptr);
   // Asks a leader for invalid members: none that votes, or too many.
-  void ask_for_the_impossible(Random& random);
+  void request_invalid_change(Random& random);
   void transfer(Random& random);
   // Does one step in every group with a leader to replace lost members by the new members on their
   // nodes.
@@ -100,22 +100,22 @@ class Churn {
   [[nodiscard]] SimNode* draw_leader(Random& random) const;
 
  private:
-  struct Seat {
+  struct LeaderReplica {
     SimNode* node;
     server::Replica* replica;
   };
   // The leaders of all groups that have one.
-  [[nodiscard]] std::vector<Seat> leaders() const;
+  [[nodiscard]] std::vector<LeaderReplica> leaders() const;
   [[nodiscard]] std::vector<raft::MemberChange> changes_to(
       const raft::Membership& now, const std::vector<raft::MemberRole>& wanted) const;
   [[nodiscard]] std::vector<ReplicaId> lost_of(const raft::Membership& members) const;
   void restore_step();
   // Returns false if the leader refuses, or must not be asked.
-  bool ask(server::Replica& replica, std::span<const raft::MemberChange> changes);
+  bool send_request(server::Replica& replica, std::span<const raft::MemberChange> changes);
 
   World& world_;
   const std::vector<SimNode*> nodes_;
-  Losses& losses_;
+  DiskLosses& losses_;
   bool restoring_ = false;
 };
 
@@ -123,17 +123,17 @@ class Churn {
 // depend only on that snapshot.
 //
 // Owned by a Run. Uses its own stream of random numbers.
-class Promotions {
+class LeaderPromoter {
  public:
   // World and nodes must outlive this object.
-  Promotions(World& world, std::vector<SimNode*> nodes);
+  LeaderPromoter(World& world, std::vector<SimNode*> nodes);
 
   // Starts, in half of all runs. Runs until end().
   void begin();
   void end() { running_ = false; }
 
  private:
-  void look();
+  void poll();
   void promote(const SimNode& node, GroupId group);
 
   World& world_;

@@ -54,16 +54,16 @@ std::vector<std::string> group_files(const SimDisk& disk, std::string_view end) 
   std::vector<std::string> paths;
   for (const SimDisk::FileInfo& file : disk.files()) {
     const bool group = file.path.starts_with(storage::kGroupsDirectoryName) ||
-                       file.path.starts_with(storage::kImagesDirectoryName);
+                       file.path.starts_with(storage::kSnapshotFilesDirectoryName);
     if (group && file.path.ends_with(end)) paths.push_back(file.path);
   }
   return paths;
 }
 
-std::vector<std::string> images_of(const SimDisk& disk) {
+std::vector<std::string> snapshot_files_of(const SimDisk& disk) {
   std::vector<std::string> paths = group_files(disk, "");
   std::erase_if(paths, [](const std::string& path) {
-    return !path.starts_with(storage::kImagesDirectoryName);
+    return !path.starts_with(storage::kSnapshotFilesDirectoryName);
   });
   return paths;
 }
@@ -77,7 +77,7 @@ std::string_view flip_within(SimDisk& disk, const std::string& path, std::uint64
   return what;
 }
 
-std::string_view strike_identity(SimNode& node, Random& random) {
+std::string_view corrupt_identity(SimNode& node, Random& random) {
   SimDisk& disk = node.disk();
   const auto read = storage::read_identity(*disk.clone()->root());
   const auto found = read.value_or(std::nullopt);
@@ -138,7 +138,7 @@ std::string_view lose_hard_state(SimDisk& disk, GroupId group, std::size_t copy)
   return "write of terms and votes lost";
 }
 
-std::string_view strike_hard_state(SimNode& node, Random& random) {
+std::string_view corrupt_hard_state(SimNode& node, Random& random) {
   SimDisk& disk = node.disk();
   const auto copy = disk.clone();
   const auto root = copy->root();
@@ -170,7 +170,7 @@ std::string_view strike_hard_state(SimNode& node, Random& random) {
                      "bit of terms and votes rotten");
 }
 
-std::string_view strike_manifest(SimNode& node, Random& random) {
+std::string_view corrupt_manifest(SimNode& node, Random& random) {
   SimDisk& disk = node.disk();
   const GroupId group(static_cast<std::uint32_t>(random.below(node.plan().data_groups + 1)));
   const auto copy = disk.clone();
@@ -182,12 +182,13 @@ std::string_view strike_manifest(SimNode& node, Random& random) {
   if (!read || read->good.size() != 2) return {};
   const std::string path = group_path(group, storage::kManifestName);
   // What neither copy covers is not looked at.
-  const storage::ManifestRead::Copy& struck = read->good[random.below(2)];
-  return flip_within(disk, path, struck.position, struck.bytes, random, "bit of a manifest rotten");
+  const storage::ManifestRead::Copy& injected = read->good[random.below(2)];
+  return flip_within(disk, path, injected.position, injected.bytes, random,
+                     "bit of a manifest rotten");
 }
 
 // The block that names a segment; its frames say so, too.
-std::string_view strike_header(SimNode& node, Random& random) {
+std::string_view corrupt_header(SimNode& node, Random& random) {
   const std::vector<std::string> paths = group_files(node.disk(), ".seg");
   if (paths.empty()) return {};
   return flip_within(node.disk(), paths[random.below(paths.size())], 0, storage::kBlockBytes,
@@ -197,10 +198,10 @@ std::string_view strike_header(SimNode& node, Random& random) {
 // What an editor or a backup leaves beside images. Nobody has to care.
 std::string_view leave_stray_file(SimNode& node, Random& random) {
   SimDisk& disk = node.disk();
-  const std::vector<std::string> images = images_of(disk);
-  if (images.empty()) return {};
+  const std::vector<std::string> snapshot_files = snapshot_files_of(disk);
+  if (snapshot_files.empty()) return {};
   // One character is another one.
-  std::string path = images[random.below(images.size())];
+  std::string path = snapshot_files[random.below(snapshot_files.size())];
   const std::size_t name = path.rfind('/') + 1;
   path[name + random.below(path.size() - name)] = "~!x"[random.below(3)];
   if (exists(disk, path)) return {};
@@ -232,8 +233,8 @@ std::string_view both_copies(SimNode& node, Random& random) {
 // Both kinds of blocks that name a version name it here, and end in their checksum.
 constexpr std::size_t kVersionAt = 4;
 // Of an image, whose header comes first.
-constexpr std::size_t kImageHeaderBytes = 64;
-constexpr std::size_t kImageCrcAt = 12;
+constexpr std::size_t kSnapshotFileHeaderBytes = 64;
+constexpr std::size_t kSnapshotFileCrcAt = 12;
 
 void seal_block(std::vector<std::byte>& bytes, std::size_t block) {
   constexpr std::size_t kCovered = storage::kBlockBytes - sizeof(std::uint32_t);
@@ -244,18 +245,18 @@ void seal_block(std::vector<std::byte>& bytes, std::size_t block) {
 std::string_view another_version(SimNode& node, Random& random) {
   constexpr std::uint32_t kNewer = 1000;
   SimDisk& disk = node.disk();
-  std::vector<std::string> paths = images_of(disk);
+  std::vector<std::string> paths = snapshot_files_of(disk);
   paths.emplace_back(storage::kIdentityFileName);
   paths.emplace_back(storage::kHardStateFileName);
   const std::string& path = paths[random.below(paths.size())];
   if (!exists(disk, path)) return {};
   std::vector<std::byte> bytes = disk.contents(path);
-  if (path.starts_with(storage::kImagesDirectoryName)) {
-    if (bytes.size() < kImageHeaderBytes) return {};
+  if (path.starts_with(storage::kSnapshotFilesDirectoryName)) {
+    if (bytes.size() < kSnapshotFileHeaderBytes) return {};
     store_le<std::uint32_t>(bytes, kVersionAt, kNewer);
-    store_le<std::uint32_t>(bytes, kImageCrcAt, 0);
-    const std::uint32_t crc = crc32c(Bytes(bytes).first(kImageHeaderBytes));
-    store_le<std::uint32_t>(bytes, kImageCrcAt, crc);
+    store_le<std::uint32_t>(bytes, kSnapshotFileCrcAt, 0);
+    const std::uint32_t crc = crc32c(Bytes(bytes).first(kSnapshotFileHeaderBytes));
+    store_le<std::uint32_t>(bytes, kSnapshotFileCrcAt, crc);
   } else {
     if (bytes.size() < 2 * storage::kBlockBytes) return {};
     for (const std::size_t block : {std::size_t{0}, storage::kBlockBytes}) {
@@ -268,10 +269,10 @@ std::string_view another_version(SimNode& node, Random& random) {
 }
 
 // Ends before its end, or behind it.
-std::string_view move_end_of_image(SimNode& node, Random& random) {
+std::string_view move_end_of_snapshot_file(SimNode& node, Random& random) {
   constexpr std::size_t kLastBytes = 24;
   SimDisk& disk = node.disk();
-  const auto paths = images_of(disk);
+  const auto paths = snapshot_files_of(disk);
   if (paths.empty()) return {};
   const std::string& path = paths[random.below(paths.size())];
   std::vector<std::byte> bytes = disk.contents(path);
@@ -323,30 +324,30 @@ std::string_view mishap(SimNode& node, const SimNode& other, Random& random) {
 
 }  // namespace
 
-std::string_view strike_node_file(SimNode& node, Random& random) {
+std::string_view corrupt_node_file(SimNode& node, Random& random) {
   if (random.chance(1, 8)) return leave_stray_file(node, random);
-  return random.chance(1, 5) ? strike_header(node, random) : strike_kept_twice(node, random);
+  return random.chance(1, 5) ? corrupt_header(node, random) : corrupt_mirrored_file(node, random);
 }
 
-std::string_view strike_kept_twice(SimNode& node, Random& random) {
+std::string_view corrupt_mirrored_file(SimNode& node, Random& random) {
   const WithoutBuggify plain;
   switch (random.below(4)) {
     case 0:
-      return strike_identity(node, random);
+      return corrupt_identity(node, random);
     case 1:
-      return strike_manifest(node, random);
+      return corrupt_manifest(node, random);
     default:
-      return strike_hard_state(node, random);
+      return corrupt_hard_state(node, random);
   }
 }
 
-std::string_view strike_beyond(SimNode& node, const SimNode& other, Random& random) {
+std::string_view corrupt_beyond_tolerance(SimNode& node, const SimNode& other, Random& random) {
   const WithoutBuggify plain;
   switch (random.below(7)) {
     case 0:
       return another_version(node, random);
     case 1:
-      return move_end_of_image(node, random);
+      return move_end_of_snapshot_file(node, random);
     case 2:
     case 3:
       return both_copies(node, random);

@@ -34,8 +34,8 @@ std::vector<CutLink> cut_alone(PartitionShape shape, HostNumber node, HostNumber
   std::vector<CutLink> cuts;
   for (HostNumber other = from; other < until; ++other) {
     if (other == node) continue;
-    if (shape != PartitionShape::kMute) cuts.push_back({.from = other, .to = node});
-    if (shape != PartitionShape::kDeaf) cuts.push_back({.from = node, .to = other});
+    if (shape != PartitionShape::kOutboundCut) cuts.push_back({.from = other, .to = node});
+    if (shape != PartitionShape::kInboundCut) cuts.push_back({.from = node, .to = other});
   }
   return cuts;
 }
@@ -82,8 +82,8 @@ std::vector<CutLink> make_partition(PartitionShape shape, Random& random, HostNu
                                     HostNumber nodes, HostNumber hosts) {
   switch (shape) {
     case PartitionShape::kOne:
-    case PartitionShape::kDeaf:
-    case PartitionShape::kMute:
+    case PartitionShape::kInboundCut:
+    case PartitionShape::kOutboundCut:
       return cut_alone(shape, node, 0, random.chance(1, 2) ? hosts : nodes);
     case PartitionShape::kClients:
       return cut_alone(PartitionShape::kOne, node, nodes, hosts);

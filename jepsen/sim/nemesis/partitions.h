@@ -20,8 +20,8 @@ struct CutLink {
 
 enum class PartitionShape : std::uint8_t {
   kOne,             // one node is isolated
-  kDeaf,            // one node can send but not receive
-  kMute,            // one node can receive but not send
+  kInboundCut,      // one node can send but not receive
+  kOutboundCut,     // one node can receive but not send
   kHalves,          // two sides; one has a majority
   kMajoritiesRing,  // every node sees a majority, no two the same one
   kBridge,          // two sides, connected only by one node

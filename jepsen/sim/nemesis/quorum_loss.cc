@@ -25,7 +25,7 @@ namespace {
 
 // Of one step on one node; the last one is left in peace.
 constexpr int kAttemptsMax = 4;
-constexpr std::uint64_t kCallsMost = 60;
+constexpr std::uint64_t kRecoveryCallsMax = 60;
 
 using Work = std::function<Result<void>(server::OfflineNode&)>;
 
@@ -35,7 +35,7 @@ class Recovery {
       : world_(world), survivors_(survivors), random_(random) {}
 
   Result<void> run() {
-    std::string facts;
+    std::string summary;
     for (SimNode* node : survivors_) {
       std::string lines;
       TRY(work_on(*node, [&lines](server::OfflineNode& offline) -> Result<void> {
@@ -45,9 +45,9 @@ class Recovery {
         }
         return {};
       }));
-      facts += lines;
+      summary += lines;
     }
-    TRY_ASSIGN(read, server::parse_survivors(facts, "facts"));
+    TRY_ASSIGN(read, server::parse_survivors(summary, "facts"));
     std::map<GroupId, std::vector<raft::Survivor>> groups;
     for (const server::GroupSurvivor& each : read) groups[each.group].push_back(each.survivor);
     for (const auto& [group, known] : groups) TRY(recover(group, known));
@@ -61,7 +61,7 @@ class Recovery {
       SimDisk& disk = node.disk();
       disk.restart();
       if (attempt < kAttemptsMax && random_.chance(1, 3)) {
-        disk.crash_at(disk.operations() + 1 + random_.below(kCallsMost));
+        disk.crash_at(disk.operations() + 1 + random_.below(kRecoveryCallsMax));
       }
       Result<void> done = open_and(node, work);
       const bool died = disk.crashed();
@@ -105,8 +105,8 @@ class Recovery {
         TRY(offline.recover({.group = group, .survivor = each}, plan));
         return {};
       }));
-      world_.tell(TraceKind::kFault, node.number(), group.value(), plan.entry.index.value(),
-                  [&] { return fmt::format("group {} is recovered here", group.value()); });
+      world_.trace_event(TraceKind::kFault, node.number(), group.value(), plan.entry.index.value(),
+                         [&] { return fmt::format("group {} is recovered here", group.value()); });
     }
     return {};
   }

@@ -22,7 +22,7 @@ constexpr std::uint64_t kStoreBytes = std::uint64_t{64} << 10;
 }  // namespace
 
 // The disk takes a little more, or nothing.
-void Faults::disk_full(SimNode& node) {
+void SimNemesis::disk_full(SimNode& node) {
   ++world_.faults["disk full"];
   node.disk().set_capacity(node.disk().used_bytes() + random_.below(std::uint64_t{256} << 10));
   world_.queue.after(draw_span(),
@@ -30,37 +30,37 @@ void Faults::disk_full(SimNode& node) {
 }
 
 // The process opens a few more files, or none.
-void Faults::files_out(SimNode& node) {
+void SimNemesis::fd_exhaustion(SimNode& node) {
   ++world_.faults["descriptors run out"];
   node.disk().set_files_max(random_.below(node.disk().open_files() + 3));
   world_.queue.after(draw_span(),
                      [&node] { node.disk().set_files_max(SimDiskOptions{}.files_max); });
 }
 
-Result<void> ScarceStore::take_room() {
+Result<void> ResourceLimitedStore::reserve_space() {
   if (disk_.free_bytes() < kStoreBytes) return fail(Errc::kNoSpace, "no room for the state store");
   opened_ = true;
   return {};
 }
 
-Result<void> ScarceStore::write(const std::vector<storage::StateWrite>& batch) {
-  TRY(take_room());
+Result<void> ResourceLimitedStore::write(const std::vector<storage::StateWrite>& batch) {
+  TRY(reserve_space());
   return pairs_->write(batch);
 }
 
-Result<void> ScarceStore::scan(
+Result<void> ResourceLimitedStore::scan(
     std::string_view prefix,
     const std::function<Result<void>(std::string_view key, std::string_view value)>& visit) {
-  if (!opened_) TRY(take_room());
+  if (!opened_) TRY(reserve_space());
   return pairs_->scan(prefix, visit);
 }
 
-Result<void> ScarceStore::drop(std::string_view prefix) {
-  TRY(take_room());
+Result<void> ResourceLimitedStore::drop(std::string_view prefix) {
+  TRY(reserve_space());
   return pairs_->drop(prefix);
 }
 
-void end_shortages(SimNode& node) {
+void end_resource_faults(SimNode& node) {
   node.disk().set_capacity(SimDiskOptions{}.capacity_bytes);
   node.disk().set_files_max(SimDiskOptions{}.files_max);
 }

@@ -1,7 +1,7 @@
 #pragma once
 
 // Simulates shortages of a node: a full disk (Faults::disk_full) and missing file descriptors
-// (Faults::files_out).
+// (Faults::fd_exhaustion).
 //
 // A shortage is not a failure of the disk. The node refuses what it cannot do, and continues by
 // itself after the shortage. SimNode::disk_failed() detects a node that takes a shortage for a
@@ -21,14 +21,14 @@
 namespace lignum::jepsen {
 
 // Ends all shortages of the node.
-void end_shortages(SimNode& node);
+void end_resource_faults(SimNode& node);
 
 // The state store of one life of a node. Like a database on the node's disk, it cannot be opened or
 // written while the disk is full.
-class ScarceStore final : public storage::StateStore {
+class ResourceLimitedStore final : public storage::StateStore {
  public:
   // `disk` must outlive the store.
-  ScarceStore(std::shared_ptr<storage::MemoryStateStore> pairs, const SimDisk& disk)
+  ResourceLimitedStore(std::shared_ptr<storage::MemoryStateStore> pairs, const SimDisk& disk)
       : pairs_(std::move(pairs)), disk_(disk) {}
 
   Result<void> write(const std::vector<storage::StateWrite>& batch) override;
@@ -38,7 +38,7 @@ class ScarceStore final : public storage::StateStore {
   Result<void> drop(std::string_view prefix) override;
 
  private:
-  Result<void> take_room();
+  Result<void> reserve_space();
 
   const std::shared_ptr<storage::MemoryStateStore> pairs_;
   const SimDisk& disk_;

@@ -55,11 +55,11 @@ Rollback::Rollback(World& world, NodePlan plan)
 Rollback::~Rollback() = default;
 
 void Rollback::on_refused(SimNode& /*node*/, const std::string& why) {
-  (void)breach("the node does not start: " + why);
+  (void)violation("the node does not start: " + why);
 }
 
-bool Rollback::breach(const std::string& what) {
-  if (!world_.breach()) world_.violate(Verdict::kSafety, "rollback: " + what);
+bool Rollback::violation(const std::string& what) {
+  if (!world_.violation()) world_.violate(Verdict::kSafety, "rollback: " + what);
   return false;
 }
 
@@ -78,14 +78,14 @@ void Rollback::run_for(Moment span) {
   const Moment until = world_.now() + span;
   bool passed = false;
   world_.queue.after(span, [&passed] { passed = true; });
-  while (!passed && !world_.breach() && world_.now() <= until) world_.queue.step();
+  while (!passed && !world_.violation() && world_.now() <= until) world_.queue.step();
 }
 
 bool Rollback::wait_for(const std::string& what, const std::function<bool()>& done) {
   const Moment until = world_.now() + 60 * net::kSecond;
-  while (!done() && !world_.breach() && world_.now() < until) run_for(20 * net::kMillisecond);
-  if (world_.breach()) return false;
-  return done() || breach(what);
+  while (!done() && !world_.violation() && world_.now() < until) run_for(20 * net::kMillisecond);
+  if (world_.violation()) return false;
+  return done() || violation(what);
 }
 
 bool Rollback::stop_node() {
@@ -147,10 +147,10 @@ void Rollback::read_on(Reader& reader) {
   } else {
     options.start = {.kind = TailStart::Kind::kCursor, .cursor = reader.cursor};
   }
-  reader.client->open_tail(options, [this, &reader](SimTail& tail) { on_news(reader, tail); });
+  reader.client->open_tail(options, [this, &reader](SimTail& tail) { on_update(reader, tail); });
 }
 
-void Rollback::on_news(Reader& reader, SimTail& tail) {
+void Rollback::on_update(Reader& reader, SimTail& tail) {
   while (!tail.closed) {
     const auto next = tail.reader.next();
     const ReadRecord* record = nullptr;
@@ -164,7 +164,7 @@ void Rollback::on_news(Reader& reader, SimTail& tail) {
       const Value value = value_of(record->value);
       const auto [at, first] = reader.seen.try_emplace(std::pair(key, record->offset), value);
       if (first || at->second == value) continue;
-      (void)breach("a reader was given two records for one offset");
+      (void)violation("a reader was given two records for one offset");
       return;
     }
     tail.closed = true;
@@ -207,7 +207,7 @@ bool Rollback::read_all(Records& log) {
         record = std::get_if<ReadRecord>(&*item);
       }
       if (record == nullptr) {
-        if (!next) (void)breach("the log cannot be read: " + next.error().describe());
+        if (!next) (void)violation("the log cannot be read: " + next.error().describe());
         ended = tail.closed = true;
         return;
       }
@@ -218,22 +218,22 @@ bool Rollback::read_all(Records& log) {
   return wait_for("the log is not read to its end", [&ended] { return ended; });
 }
 
-bool Rollback::judge() {
+bool Rollback::verify() {
   appending_ = false;
   if (!wait_for("an append has no outcome", [this] { return open_ == 0; })) return false;
   Records log;
   if (!read_all(log)) return false;
   std::set<Value> values;
-  for (const auto& [place, value] : log) {
+  for (const auto& [position, value] : log) {
     if (!values.insert(value).second) {
-      return breach(fmt::format("{}.{} is in the log twice", value.client(), value.sequence()));
+      return violation(fmt::format("{}.{} is in the log twice", value.client(), value.sequence()));
     }
   }
-  for (const auto& [place, value] : acked_) {
-    const auto found = log.find(place);
+  for (const auto& [position, value] : acked_) {
+    const auto found = log.find(position);
     if (found != log.end() && found->second == value) continue;
-    return breach(fmt::format("{}.{} was acknowledged at offset {} and is not there",
-                              value.client(), value.sequence(), place.second.value()));
+    return violation(fmt::format("{}.{} was acknowledged at offset {} and is not there",
+                                 value.client(), value.sequence(), position.second.value()));
   }
   return wait_for("a reader was not refused, and has not seen the log as it is", [&] {
     return std::ranges::all_of(readers_, [&](const auto& reader) { return reader->seen == log; });
@@ -257,7 +257,7 @@ void Rollback::play() {
     appending_ = true;
     run_for(draw_between(random_, 0, 3 * net::kSecond));
   };
-  for (int round = 0; round < kRounds && !world_.breach(); ++round) {
+  for (int round = 0; round < kRounds && !world_.violation(); ++round) {
     load();
     if (!copy()) return;
     load();
@@ -265,7 +265,7 @@ void Rollback::play() {
     if (!put_back()) return;
     load();
     away_ = false;
-    if (!judge()) return;
+    if (!verify()) return;
   }
 }
 

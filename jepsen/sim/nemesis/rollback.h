@@ -30,7 +30,7 @@ namespace lignum::jepsen {
 //     value twice;
 //   - each reader has seen exactly this log. A reader that had seen more must have been refused and
 //     have started again; otherwise it would miss records, or have records of two histories.
-class Rollback final : public NodeWatcher {
+class Rollback final : public NodeObserver {
  public:
   // `plan` has the limits of the node. The world must outlive this object, and must run no events
   // after play().
@@ -46,7 +46,7 @@ class Rollback final : public NodeWatcher {
   void on_send(SimNode& /*node*/, const net::PeerMessage& /*message*/) override {}
   void on_down(SimNode& /*node*/) override {}
   void on_refused(SimNode& node, const std::string& why) override;
-  void on_mending(SimNode& /*node*/, std::size_t /*groups*/) override {}
+  void on_repairing(SimNode& /*node*/, std::size_t /*groups*/) override {}
   void on_joining(SimNode& /*node*/) override {}
 
  private:
@@ -74,13 +74,13 @@ class Rollback final : public NodeWatcher {
   bool make_stream();
   void append(std::uint32_t writer);
   void read_on(Reader& reader);
-  void on_news(Reader& reader, SimTail& tail);
+  void on_update(Reader& reader, SimTail& tail);
   bool copy();
   bool put_back();
-  bool judge();
+  bool verify();
   // Reads the log from its first record to its end.
   bool read_all(Records& log);
-  [[nodiscard]] bool breach(const std::string& what);
+  [[nodiscard]] bool violation(const std::string& what);
 
   World& world_;
   Random random_;

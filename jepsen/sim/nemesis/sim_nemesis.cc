@@ -41,53 +41,65 @@ constexpr Moment kForEver = Moment{1} << 50;
 
 }  // namespace
 
-struct Faults::Kind {
+struct SimNemesis::Kind {
   std::string_view name;
   Moment FaultPlan::* mean;
-  void (Faults::*strike)(SimNode& node);
+  void (SimNemesis::*inject)(SimNode& node);
 };
 
-const std::vector<Faults::Kind>& Faults::kinds() {
+const std::vector<SimNemesis::Kind>& SimNemesis::kinds() {
   static const std::vector<Kind> kKinds = {
-      {.name = "power cut", .mean = &FaultPlan::power_cut, .strike = &Faults::cut_power},
+      {.name = "power cut", .mean = &FaultPlan::power_cut, .inject = &SimNemesis::cut_power},
       {.name = "power cut in a disk call",
        .mean = &FaultPlan::power_cut_in_call,
-       .strike = &Faults::cut_power_in_call},
-      {.name = "process killed", .mean = &FaultPlan::kill, .strike = &Faults::kill},
-      {.name = "shutdown", .mean = &FaultPlan::stop, .strike = &Faults::stop},
-      {.name = "pause", .mean = &FaultPlan::pause, .strike = &Faults::pause},
-      {.name = "leader deposed", .mean = &FaultPlan::depose, .strike = &Faults::depose},
-      {.name = "members changed", .mean = &FaultPlan::members, .strike = &Faults::change_members},
-      {.name = "leadership handed over", .mean = &FaultPlan::transfer, .strike = &Faults::transfer},
-      {.name = "slow disk", .mean = &FaultPlan::slow_disk, .strike = &Faults::slow_disk},
-      {.name = kDiskError, .mean = &FaultPlan::disk_error, .strike = &Faults::disk_error},
-      {.name = "disk full", .mean = &FaultPlan::disk_full, .strike = &Faults::disk_full},
-      {.name = "wall clock jumped", .mean = &FaultPlan::clock_jump, .strike = &Faults::jump_clock},
-      {.name = "clock drift", .mean = &FaultPlan::clock_drift, .strike = &Faults::drift_clock},
-      {.name = "partition", .mean = &FaultPlan::partition, .strike = &Faults::partition},
-      {.name = "link clogged", .mean = &FaultPlan::clog, .strike = &Faults::clog},
-      {.name = kDamageAtRest, .mean = &FaultPlan::damage, .strike = &Faults::damage},
-      {.name = "disk wiped", .mean = &FaultPlan::wipe, .strike = &Faults::wipe},
-      {.name = "file damaged", .mean = &FaultPlan::files, .strike = &Faults::damage_files},
-      {.name = "quorum lost", .mean = &FaultPlan::quorum, .strike = &Faults::lose_quorum},
+       .inject = &SimNemesis::cut_power_in_call},
+      {.name = "process killed", .mean = &FaultPlan::kill, .inject = &SimNemesis::kill},
+      {.name = "shutdown", .mean = &FaultPlan::stop, .inject = &SimNemesis::stop},
+      {.name = "pause", .mean = &FaultPlan::pause, .inject = &SimNemesis::pause},
+      {.name = "leader deposed", .mean = &FaultPlan::depose, .inject = &SimNemesis::depose},
+      {.name = "members changed",
+       .mean = &FaultPlan::members,
+       .inject = &SimNemesis::change_members},
+      {.name = "leadership handed over",
+       .mean = &FaultPlan::transfer,
+       .inject = &SimNemesis::transfer},
+      {.name = "slow disk", .mean = &FaultPlan::slow_disk, .inject = &SimNemesis::slow_disk},
+      {.name = kDiskError, .mean = &FaultPlan::disk_error, .inject = &SimNemesis::disk_error},
+      {.name = "disk full", .mean = &FaultPlan::disk_full, .inject = &SimNemesis::disk_full},
+      {.name = "wall clock jumped",
+       .mean = &FaultPlan::clock_jump,
+       .inject = &SimNemesis::jump_clock},
+      {.name = "clock drift", .mean = &FaultPlan::clock_drift, .inject = &SimNemesis::drift_clock},
+      {.name = "partition", .mean = &FaultPlan::partition, .inject = &SimNemesis::partition},
+      {.name = "link clogged", .mean = &FaultPlan::clog, .inject = &SimNemesis::clog},
+      {.name = kCorruptionAtRest,
+       .mean = &FaultPlan::corruption,
+       .inject = &SimNemesis::corruption},
+      {.name = "disk wiped", .mean = &FaultPlan::wipe, .inject = &SimNemesis::wipe},
+      {.name = "file damaged", .mean = &FaultPlan::files, .inject = &SimNemesis::corrupt_files},
+      {.name = "quorum lost", .mean = &FaultPlan::quorum, .inject = &SimNemesis::lose_quorum},
       {.name = "power fails everywhere",
        .mean = &FaultPlan::blackout,
-       .strike = &Faults::black_out},
-      {.name = "descriptors run out", .mean = &FaultPlan::files_out, .strike = &Faults::files_out},
-      {.name = "cluster changed", .mean = &FaultPlan::growth, .strike = &Faults::grow}};
+       .inject = &SimNemesis::cut_all_power},
+      {.name = "descriptors run out",
+       .mean = &FaultPlan::fd_exhaustion,
+       .inject = &SimNemesis::fd_exhaustion},
+      {.name = "cluster changed", .mean = &FaultPlan::placement, .inject = &SimNemesis::grow}};
   return kKinds;
 }
 
-Faults::Faults(World& world, SimNetwork& network, std::vector<SimNode*> nodes,
-               const FaultPlan& plan)
+SimNemesis::SimNemesis(World& world, SimNetwork& network, std::vector<SimNode*> nodes,
+                       const FaultPlan& plan)
     : world_(world),
       network_(network),
       nodes_(std::move(nodes)),
       plan_(plan),
       losses_(world, nodes_),
       churn_(world, nodes_, losses_),
-      growth_(world, network, nodes_, losses_),
-      damage_(nodes_, {.beyond = plan.beyond, .unproven = plan.unproven, .images = plan.images}),
+      placement_(world, network, nodes_, losses_),
+      corruption_(nodes_, {.beyond = plan.beyond,
+                           .unproven = plan.unproven,
+                           .snapshot_files = plan.snapshot_files}),
       random_(world.stream("faults")),
       restarts_(world.stream("restarts")),
       recoveries_(world.stream("recoveries")),
@@ -96,40 +108,40 @@ Faults::Faults(World& world, SimNetwork& network, std::vector<SimNode*> nodes,
   for (const Kind& kind : kinds()) schedules_.push_back(world.stream(kind.name));
 }
 
-void Faults::begin() {
-  striking_ = true;
+void SimNemesis::begin() {
+  injecting_ = true;
   for (std::size_t kind = 0; kind < kinds().size(); ++kind) plan_next(kind, 0);
   if (plan_.wipe > 0) replace_lost();
-  if (plan_.growth > 0) growth_.begin();
+  if (plan_.placement > 0) placement_.begin();
 }
 
-void Faults::plan_next(std::size_t kind, std::uint64_t number) {
+void SimNemesis::plan_next(std::size_t kind, std::uint64_t number) {
   const Moment mean = plan_.*kinds()[kind].mean;
   if (mean == 0) return;
   const Moment pause = draw_between(schedules_[kind], mean / 2, mean + mean / 2);
   world_.queue.after(pause, [this, kind, number] {
-    if (!striking_) return;
-    strike({.kind = kind, .number = number});
+    if (!injecting_) return;
+    inject({.kind = kind, .number = number});
     plan_next(kind, number + 1);
   });
 }
 
-void Faults::strike(StrikeId id) {
+void SimNemesis::inject(InjectionId id) {
   if (plan_.only && !plan_.only->contains(id)) return;
   const Kind& kind = kinds()[id.kind];
   random_ = Random(world_.seed() + (id.number << 8U), kind.name);
   SimNode& node = *nodes_[random_.below(nodes_.size())];
-  struck_.push_back({.id = id, .what = kind.name, .at = world_.now(), .node = node.number()});
-  world_.tell(TraceKind::kFault, node.number(), id.kind, id.number,
-              [&kind] { return std::string(kind.name); });
-  (this->*kind.strike)(node);
+  injected_.push_back({.id = id, .what = kind.name, .at = world_.now(), .node = node.number()});
+  world_.trace_event(TraceKind::kFault, node.number(), id.kind, id.number,
+                     [&kind] { return std::string(kind.name); });
+  (this->*kind.inject)(node);
 }
 
-void Faults::end(std::size_t held) {
-  striking_ = false;
+void SimNemesis::end(std::size_t held) {
+  injecting_ = false;
   network_.heal();
   CHECK(plan_.wipe == 0 || held == 0);
-  if (!gone_.empty()) make_gone_anew();
+  if (!gone_.empty()) recreate_lost_nodes();
   if (plan_.changes_members()) churn_.restore();
   while (held_.size() < held) held_.insert(static_cast<HostNumber>(random_.below(nodes_.size())));
   for (SimNode* node : nodes_) {
@@ -137,20 +149,20 @@ void Faults::end(std::size_t held) {
     node->set_pace({});
     node->clock().set_drift(0, world_.now());
     node->disk().clear_faults();
-    end_shortages(*node);
-    if (held_.contains(node->number())) put_out_of_order(*node);
+    end_resource_faults(*node);
+    if (held_.contains(node->number())) disable_node(*node);
     if (node->state() == SimNode::State::kDown && !held_.contains(node->number())) node->start();
   }
 }
 
-void Faults::put_out_of_order(SimNode& node) {
+void SimNemesis::disable_node(SimNode& node) {
   const raft::Options& raft = node.plan().raft;
   // Without pre-vote whoever hears nobody deposes every leader, and one that leads goes on for ever
   // without check-quorum.
   const std::uint64_t ways = !raft.pre_vote ? 2 : raft.check_quorum ? 4 : 3;
   const std::uint64_t way = random_.below(ways);
   if (way == 0) {
-    if (node.state() != SimNode::State::kDown) node.power_cut(draw_image());
+    if (node.state() != SimNode::State::kDown) node.power_cut(draw_crash_model());
     return;
   }
   if (node.state() == SimNode::State::kDown) node.start();
@@ -163,24 +175,24 @@ void Faults::put_out_of_order(SimNode& node) {
   }
 }
 
-void Faults::release() {
+void SimNemesis::release() {
   if (!held_.empty()) network_.heal();
   for (const HostNumber number : std::exchange(held_, {})) {
     SimNode& node = *nodes_.at(number);
     // What its disk was doing comes to nothing.
-    if (node.state() != SimNode::State::kDown) node.power_cut(draw_image());
+    if (node.state() != SimNode::State::kDown) node.power_cut(draw_crash_model());
     node.set_pace({});
     node.clock().set_drift(0, world_.now());
-    end_shortages(node);
+    end_resource_faults(node);
     if (node.state() == SimNode::State::kDown) node.start();
   }
 }
 
-Moment Faults::draw_span(Random& random) const {
-  return draw_between(random, plan_.lasts_least, plan_.lasts_most);
+Moment SimNemesis::draw_span(Random& random) const {
+  return draw_between(random, plan_.duration_min, plan_.duration_max);
 }
 
-CrashImage Faults::draw_image() {
+CrashModel SimNemesis::draw_crash_model() {
   constexpr std::array kSurvivals = {Survival::kNone, Survival::kAll, Survival::kRandom,
                                      Survival::kRandom};
   return {.data = kSurvivals.at(random_.below(kSurvivals.size())),
@@ -188,111 +200,111 @@ CrashImage Faults::draw_image() {
           .tear_last_sector = random_.chance(1, 3)};
 }
 
-void Faults::restart_later(SimNode& node) {
-  const Moment wait = striking_ ? draw_span(restarts_) : Moment{1000};
+void SimNemesis::restart_later(SimNode& node) {
+  const Moment wait = injecting_ ? draw_span(restarts_) : Moment{1000};
   world_.queue.after(wait, [this, &node] {
     if (node.state() != SimNode::State::kDown || held_.contains(node.number())) return;
-    const bool loses = striking_ && draw_chance(restarts_, plan_.lose_state_rate);
+    const bool loses = injecting_ && draw_chance(restarts_, plan_.lose_state_rate);
     if (loses && !stores_kept_.contains(node.number())) {
       ++world_.faults["state store lost"];
       node.lose_state_store();
     }
-    if (striking_ && draw_chance(restarts_, plan_.crash_in_recovery_rate)) {
+    if (injecting_ && draw_chance(restarts_, plan_.crash_in_recovery_rate)) {
       ++world_.faults["power cut in recovery"];
       node.disk().crash_at(node.disk().operations() + 1 + restarts_.below(60));
     }
-    if (striking_) fail_while_starting(node);
-    if (ends_struck_.erase(node.number()) > 0 && striking_) {
-      strike_end(node, recoveries_);
+    if (injecting_) fail_while_starting(node);
+    if (ends_corrupted_.erase(node.number()) > 0 && injecting_) {
+      corrupt_log_end(node, recoveries_);
     }
-    if (striking_) strike_before_torn(node);
+    if (injecting_) corrupt_before_torn(node);
     node.start();
   });
 }
 
-void Faults::strike_end(SimNode& node, Random& random) {
-  const std::string_view what = damage_.strike_end(node, random);
+void SimNemesis::corrupt_log_end(SimNode& node, Random& random) {
+  const std::string_view what = corruption_.corrupt_log_end(node, random);
   if (what.empty()) return;
-  count_damage(what);
+  count_corruption(what);
   stores_kept_.insert(node.number());
 }
 
-void Faults::strike_before_torn(SimNode& node) {
+void SimNemesis::corrupt_before_torn(SimNode& node) {
   // Who needs a leader must not be needed for electing one.
-  const bool bearable = plan_.images && plan_.members == 0;
-  if (plan_.damage == 0 || !(plan_.beyond || bearable)) return;
+  const bool tolerable = plan_.snapshot_files && plan_.members == 0;
+  if (plan_.corruption == 0 || !(plan_.beyond || tolerable)) return;
   // Beyond what is promised it may be the end of a group: not in every run.
   if (!torn_ends_.chance(1, plan_.beyond ? 8 : 2)) return;
-  count_damage(damage_.strike_before_torn(node, torn_ends_));
+  count_corruption(corruption_.corrupt_before_torn(node, torn_ends_));
 }
 
-void Faults::count_damage(std::string_view what) {
+void SimNemesis::count_corruption(std::string_view what) {
   if (what.empty()) return;
   ++world_.faults[what];
-  ++world_.faults[kDamageAtRest];
+  ++world_.faults[kCorruptionAtRest];
 }
 
-void Faults::fail_while_starting(SimNode& node) {
+void SimNemesis::fail_while_starting(SimNode& node) {
   if (!draw_chance(recoveries_, plan_.error_in_recovery_rate)) return;
   ++world_.faults[kDiskErrorInRecovery];
   node.disk().fail(draw_disk_fault(recoveries_, 100));
 }
 
-void Faults::cut_power(SimNode& node) {
+void SimNemesis::cut_power(SimNode& node) {
   if (node.state() == SimNode::State::kDown) return;
   ++world_.faults["power cut"];
-  node.power_cut(draw_image());
+  node.power_cut(draw_crash_model());
   restart_later(node);
 }
 
-void Faults::cut_power_in_call(SimNode& node) {
+void SimNemesis::cut_power_in_call(SimNode& node) {
   if (node.state() == SimNode::State::kDown || node.disk().crashed()) return;
   ++world_.faults["power cut in a disk call"];
   node.disk().crash_at(node.disk().operations() + 1 + random_.below(40));
 }
 
-void Faults::black_out(SimNode& /*node*/) {
+void SimNemesis::cut_all_power(SimNode& /*node*/) {
   ++world_.faults["power fails everywhere"];
   for (SimNode* node : nodes_) {
-    const CrashImage image = draw_image();
+    const CrashModel crash_model = draw_crash_model();
     if (node->state() == SimNode::State::kDown) {
       // Its process had ended, perhaps; now the page cache goes, too.
-      node->power_cut(image);
+      node->power_cut(crash_model);
       continue;
     }
     if (!node->disk().crashed()) {
       node->disk().crash_at(node->disk().operations() + 1 + random_.below(3));
     }
     const Moment wait = draw_between(random_, 0, kBlackoutWithin);
-    world_.queue.after(wait, [this, node, image, life = node->lives()] {
-      if (!striking_ || node->lives() != life) return;
-      node->power_cut(image);
+    world_.queue.after(wait, [this, node, crash_model, life = node->lives()] {
+      if (!injecting_ || node->lives() != life) return;
+      node->power_cut(crash_model);
       restart_later(*node);
     });
   }
 }
 
-void Faults::kill(SimNode& node) {
+void SimNemesis::kill(SimNode& node) {
   if (node.state() == SimNode::State::kDown) return;
   ++world_.faults["process killed"];
   node.kill();
   restart_later(node);
 }
 
-void Faults::stop(SimNode& node) {
+void SimNemesis::stop(SimNode& node) {
   if (node.state() != SimNode::State::kServing || node.paused()) return;
   ++world_.faults["shutdown"];
   node.stop();
 }
 
-void Faults::pause(SimNode& node) {
+void SimNemesis::pause(SimNode& node) {
   if (node.state() == SimNode::State::kDown || node.paused()) return;
   ++world_.faults["pause"];
   node.pause();
   world_.queue.after(draw_span(), [&node] { node.resume(); });
 }
 
-void Faults::depose(SimNode& /*node*/) {
+void SimNemesis::depose(SimNode& /*node*/) {
   SimNode* const leader = churn_.draw_leader(random_);
   if (leader == nullptr) return;
   ++world_.faults["leader deposed"];
@@ -308,114 +320,117 @@ void Faults::depose(SimNode& /*node*/) {
   if (plan_.members > 0 && random_.chance(1, 2)) (void)churn_.change(random_, leader);
   world_.queue.after(draw_span(), [this, cuts, deposed = leader->number()] {
     reconnect(cuts);
-    SimNode* const next = striking_ ? churn_.draw_leader(random_) : nullptr;
+    SimNode* const next = injecting_ ? churn_.draw_leader(random_) : nullptr;
     if (next != nullptr && next->number() != deposed) cut_power(*next);
   });
 }
 
-void Faults::change_members(SimNode& /*node*/) {
+void SimNemesis::change_members(SimNode& /*node*/) {
   SimNode* const leader = churn_.change(random_);
-  if (random_.chance(1, 8)) churn_.ask_for_the_impossible(random_);
+  if (random_.chance(1, 8)) churn_.request_invalid_change(random_);
   if (leader == nullptr || !random_.chance(1, 2)) return;
   // In the middle of it.
   world_.queue.after(draw_between(random_, 0, 100'000), [this, leader] {
-    if (striking_) cut_power(*leader);
+    if (injecting_) cut_power(*leader);
   });
 }
 
-void Faults::transfer(SimNode& /*node*/) { churn_.transfer(random_); }
+void SimNemesis::transfer(SimNode& /*node*/) { churn_.transfer(random_); }
 
-void Faults::slow_disk(SimNode& node) {
+void SimNemesis::slow_disk(SimNode& node) {
   ++world_.faults["slow disk"];
-  DiskPace pace;
+  DiskLatency pace;
   pace.least = draw_between(random_, 500, 20'000);
   // Also longer than an election takes.
   pace.most = pace.least + draw_between(random_, 0, random_.chance(1, 3) ? 2'000'000 : 200'000);
   node.set_pace(pace);
   world_.queue.after(draw_span(), [this, &node] {
-    if (striking_) node.set_pace(plan_.pace);
+    if (injecting_) node.set_pace(plan_.pace);
   });
 }
 
-DiskFault Faults::draw_disk_fault(Random& random, std::uint64_t calls_most) const {
+DiskFault SimNemesis::draw_disk_fault(Random& random, std::uint64_t calls_max) const {
   constexpr std::array kOps = {DiskOp::kWrite,        DiskOp::kSync,          DiskOp::kAnyChange,
-                               DiskOp::kRead,         DiskOp::kOpen,          DiskOp::kLook,
+                               DiskOp::kRead,         DiskOp::kOpen,          DiskOp::kStat,
                                DiskOp::kRead,         DiskOp::kCreate,        DiskOp::kRename,
                                DiskOp::kRemove,       DiskOp::kSyncDirectory, DiskOp::kResize,
                                DiskOp::kMakeDirectory};
-  constexpr std::array kFiles = {storage::kIdentityFileName,    storage::kHardStateFileName,
-                                 storage::kImagesDirectoryName, storage::kImagePartName,
-                                 storage::kManifestName,        ".seg"};
+  constexpr std::array kFiles = {storage::kIdentityFileName,
+                                 storage::kHardStateFileName,
+                                 storage::kSnapshotFilesDirectoryName,
+                                 storage::kSnapshotFilePartName,
+                                 storage::kManifestName,
+                                 ".seg"};
   DiskFault fault{.op = kOps.at(random.below(kOps.size())), .error = Errc::kIo};
   const std::string_view part = random.chance(1, 2) ? kFiles.at(random.below(kFiles.size())) : "";
   fault.path_part = plan_.disk_error_part.empty() ? part : plan_.disk_error_part;
-  if (!fault.path_part.empty()) calls_most = random.chance(1, 2) ? 2 : 8;
-  fault.nth = 1 + random.below(calls_most);
+  if (!fault.path_part.empty()) calls_max = random.chance(1, 2) ? 2 : 8;
+  fault.nth = 1 + random.below(calls_max);
   return fault;
 }
 
-void Faults::disk_error(SimNode& node) {
+void SimNemesis::disk_error(SimNode& node) {
   if (node.state() != SimNode::State::kServing) return;
   ++world_.faults[kDiskError];
   node.disk().fail(draw_disk_fault(random_, 8));
 }
 
-void Faults::damage(SimNode& node) {
+void SimNemesis::corruption(SimNode& node) {
   // Half of it is found by a start, the rest by whoever reads.
   const bool up = node.state() != SimNode::State::kDown;
   const bool cut = up && random_.chance(1, 2);
-  if (cut) node.power_cut(draw_image());
-  const auto strikes = 1 + random_.below(3);
-  for (std::uint64_t i = 0; i < strikes; ++i) {
-    count_damage(damage_.strike(node, random_));
+  if (cut) node.power_cut(draw_crash_model());
+  const auto injections = 1 + random_.below(3);
+  for (std::uint64_t i = 0; i < injections; ++i) {
+    count_corruption(corruption_.inject(node, random_));
   }
   if (cut) restart_later(node);
 }
 
-void Faults::damage_files(SimNode& node) {
+void SimNemesis::corrupt_files(SimNode& node) {
   const SimNode& other = *nodes_[random_.below(nodes_.size())];
   // Who needs a leader must not be needed for electing one.
-  const bool all = plan_.images && plan_.members == 0;
-  const bool end = plan_.damage > 0 && all && random_.chance(1, 3);
+  const bool all = plan_.snapshot_files && plan_.members == 0;
+  const bool end = plan_.corruption > 0 && all && random_.chance(1, 3);
   // An image that a shutdown leaves proves more than one of a while ago.
   if (end && node.state() == SimNode::State::kServing && !node.paused()) {
-    ends_struck_.insert(node.number());
+    ends_corrupted_.insert(node.number());
     return node.stop();
   }
   const bool up = node.state() != SimNode::State::kDown;
   const bool cut = up && random_.chance(1, 2);
-  if (cut) node.power_cut(draw_image());
+  if (cut) node.power_cut(draw_crash_model());
   if (end) {
-    strike_end(node, random_);
+    corrupt_log_end(node, random_);
     if (cut) restart_later(node);
     return;
   }
   const bool beyond = plan_.beyond && random_.chance(1, 2);
-  const std::string_view what = beyond         ? strike_beyond(node, other, random_)
-                                : plan_.beyond ? strike_kept_twice(node, random_)
-                                               : strike_node_file(node, random_);
-  if (beyond && !what.empty()) node.note_images_struck();
-  count_damage(what);
+  const std::string_view what = beyond         ? corrupt_beyond_tolerance(node, other, random_)
+                                : plan_.beyond ? corrupt_mirrored_file(node, random_)
+                                               : corrupt_node_file(node, random_);
+  if (beyond && !what.empty()) node.note_snapshot_files_corrupted();
+  count_corruption(what);
   if (cut) restart_later(node);
 }
 
-void Faults::wipe(SimNode& node) {
+void SimNemesis::wipe(SimNode& node) {
   if (!losses_.may_lose(node)) return;
   ++world_.faults["disk wiped"];
   const bool up = node.state() != SimNode::State::kDown;
-  node.wipe(plan_.comeback);
+  node.wipe(plan_.rejoin_mode);
   if (up) restart_later(node);
 }
 
-void Faults::replace_lost() {
+void SimNemesis::replace_lost() {
   world_.queue.after(draw_between(replacements_, 0, kReplaceEvery), [this] {
-    if (!striking_) return;
+    if (!injecting_) return;
     churn_.replace_lost(replacements_);
     replace_lost();
   });
 }
 
-void Faults::lose_quorum(SimNode& /*node*/) {
+void SimNemesis::lose_quorum(SimNode& /*node*/) {
   if (std::exchange(quorum_lost_, true)) return;
   std::vector<SimNode*> left = nodes_;
   std::vector<SimNode*> gone;
@@ -424,39 +439,39 @@ void Faults::lose_quorum(SimNode& /*node*/) {
     gone.push_back(*next);
     left.erase(next);
   }
-  for (SimNode* node : nodes_) node->power_cut(draw_image());
-  for (SimNode* node : left) end_shortages(*node);
+  for (SimNode* node : nodes_) node->power_cut(draw_crash_model());
+  for (SimNode* node : left) end_resource_faults(*node);
   if (recover_from_lost_quorum(world_, left, random_)) {
     ++world_.faults["quorum lost"];
     gone_ = std::move(gone);
-    const bool comes_back = random_.chance(1, 2);
+    const bool rejoins = random_.chance(1, 2);
     for (const SimNode* node : gone_) {
-      if (!comes_back) held_.insert(node->number());
+      if (!rejoins) held_.insert(node->number());
     }
     world_.queue.after(draw_span(), [this] {
-      if (striking_) make_gone_anew();
+      if (injecting_) recreate_lost_nodes();
     });
   }
   for (SimNode* node : nodes_) restart_later(*node);
 }
 
-void Faults::make_gone_anew() {
+void SimNemesis::recreate_lost_nodes() {
   for (SimNode* node : std::exchange(gone_, {})) {
-    node->wipe(SimNode::Comeback::kAnotherMember);
+    node->wipe(SimNode::RejoinMode::kAnotherMember);
     held_.erase(node->number());
     restart_later(*node);
   }
   churn_.restore();
 }
 
-void Faults::jump_clock(SimNode& node) {
+void SimNemesis::jump_clock(SimNode& node) {
   ++world_.faults["wall clock jumped"];
   // 10 ms to about five minutes, either way.
   const Moment reach = Moment{10'000} << random_.below(15);
   node.clock().jump_wall(draw_between(random_, -reach, reach));
 }
 
-void Faults::drift_clock(SimNode& node) {
+void SimNemesis::drift_clock(SimNode& node) {
   ++world_.faults["clock drift"];
   // From a fifth to five times the true rate.
   const bool slow = random_.chance(1, 2);
@@ -465,7 +480,7 @@ void Faults::drift_clock(SimNode& node) {
                          world_.now());
 }
 
-void Faults::partition(SimNode& node) {
+void SimNemesis::partition(SimNode& node) {
   const auto nodes = static_cast<HostNumber>(nodes_.size());
   const std::vector<CutLink> cuts =
       draw_partition(random_, node.number(), nodes, static_cast<HostNumber>(network_.hosts()));
@@ -476,12 +491,12 @@ void Faults::partition(SimNode& node) {
 }
 
 // At the end everything is healed at once: what is cut after that is to stay so.
-void Faults::reconnect(const std::vector<CutLink>& cuts) {
-  if (!striking_) return;
+void SimNemesis::reconnect(const std::vector<CutLink>& cuts) {
+  if (!injecting_) return;
   for (const CutLink& cut : cuts) network_.link(cut.from, cut.to).cut = false;
 }
 
-void Faults::clog(SimNode& node) {
+void SimNemesis::clog(SimNode& node) {
   ++world_.faults["link clogged"];
   const auto other = static_cast<HostNumber>(random_.below(network_.hosts()));
   const bool out = random_.chance(1, 2);

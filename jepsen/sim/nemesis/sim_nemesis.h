@@ -22,15 +22,15 @@
 namespace lignum::jepsen {
 
 // The n-th strike of a kind.
-struct StrikeId {
+struct InjectionId {
   std::size_t kind = 0;
   std::uint64_t number = 0;
-  friend auto operator<=>(const StrikeId&, const StrikeId&) = default;
+  friend auto operator<=>(const InjectionId&, const InjectionId&) = default;
 };
 
 // A strike that has occurred.
-struct StrikeRecord {
-  StrikeId id;
+struct InjectionRecord {
+  InjectionId id;
   std::string_view what;
   Moment at = 0;
   HostNumber node = 0;
@@ -54,20 +54,20 @@ struct FaultPlan {
   Moment transfer = 0;
   // Disks.
   // How long disk work takes while things go wrong.
-  DiskPace pace;
+  DiskLatency pace;
   Moment slow_disk = 0;
   Moment disk_error = 0;  // a call fails
   // Only calls whose paths contain this. Empty: any.
   std::string_view disk_error_part;
   Moment disk_full = 0;
-  Moment files_out = 0;  // no descriptor is left (resource_faults.h)
+  Moment fd_exhaustion = 0;  // no descriptor is left (resource_faults.h)
   // Damage at rest, if a majority of the other nodes have good copies (log_corruption.h).
-  Moment damage = 0;
+  Moment corruption = 0;
   // Damage of the node's files that have two copies, one copy at a time (node_file_corruption.h).
   // With other damage, also of the ends of logs.
   Moment files = 0;
   // Also damage images of the last node. Not with nodes that are held down at the end.
-  bool images = false;
+  bool snapshot_files = false;
   // Damage any number of copies. Groups may then be lost, but must never reply wrongly.
   bool beyond = false;
   // Also damage that cannot be distinguished from a torn write, so that entries are lost silently.
@@ -83,8 +83,8 @@ struct FaultPlan {
   Moment quorum = 0;
   // The cluster itself decides where its replicas lie (placement_workload.h). Not together with
   // `members`, `wipe`, `quorum` and damage at rest.
-  Moment growth = 0;
-  SimNode::Comeback comeback = SimNode::Comeback::kAnotherMember;
+  Moment placement = 0;
+  SimNode::RejoinMode rejoin_mode = SimNode::RejoinMode::kAnotherMember;
   // Clocks.
   Moment clock_jump = 0;
   Moment clock_drift = 0;
@@ -92,15 +92,15 @@ struct FaultPlan {
   Moment partition = 0;
   Moment clog = 0;
   // How long a node stays down or paused, a link cut, or a disk slow.
-  Moment lasts_least = 5'000;
-  Moment lasts_most = 3'000'000;
+  Moment duration_min = 5'000;
+  Moment duration_max = 3'000'000;
   // Per million restarts: the state store is lost; the power fails again during recovery; a disk
   // call fails.
   std::uint32_t lose_state_rate = 0;
   std::uint32_t crash_in_recovery_rate = 0;
   std::uint32_t error_in_recovery_rate = 0;
   // If set, only these strikes occur.
-  std::optional<std::set<StrikeId>> only{};
+  std::optional<std::set<InjectionId>> only{};
 
   // True if members may change. At the end every node is then made a voter of every group again.
   [[nodiscard]] bool changes_members() const { return members > 0 || wipe > 0 || quorum > 0; }
@@ -112,10 +112,10 @@ struct FaultPlan {
 // never does. Time, node and strength of the n-th strike of a kind depend only on the seed, not on
 // other events. So single strikes can be left out while all others stay the same (shrink.h). Only
 // strikes against leaders depend on who leads at that moment.
-class Faults {
+class SimNemesis {
  public:
   // Nodes and network must outlive this object.
-  Faults(World& world, SimNetwork& network, std::vector<SimNode*> nodes, const FaultPlan& plan);
+  SimNemesis(World& world, SimNetwork& network, std::vector<SimNode*> nodes, const FaultPlan& plan);
 
   void begin();
   // With some chance, makes one of the disk calls of the coming start fail.
@@ -131,11 +131,11 @@ class Faults {
   }
   // Starts a node that went down again after a while.
   void restart_later(SimNode& node);
-  [[nodiscard]] const std::vector<StrikeRecord>& struck() const { return struck_; }
-  [[nodiscard]] Growth& growth() { return growth_; }
+  [[nodiscard]] const std::vector<InjectionRecord>& injected() const { return injected_; }
+  [[nodiscard]] PlacementWorkload& placement() { return placement_; }
   // Returns true if all damage at rest was repaired. Otherwise `where` says what is still damaged.
   [[nodiscard]] bool healed(std::string& where) const {
-    return plan_.damage == 0 || damage_.healed(where);
+    return plan_.corruption == 0 || corruption_.healed(where);
   }
 
  private:
@@ -144,20 +144,20 @@ class Faults {
   static const std::vector<Kind>& kinds();
 
   void plan_next(std::size_t kind, std::uint64_t number);
-  void strike(StrikeId id);
+  void inject(InjectionId id);
   [[nodiscard]] Moment draw_span() { return draw_span(random_); }
   [[nodiscard]] Moment draw_span(Random& random) const;
-  [[nodiscard]] CrashImage draw_image();
+  [[nodiscard]] CrashModel draw_crash_model();
   // Draws a disk call that will fail: one of the next ones, or the next one of its kind on some
   // file.
-  [[nodiscard]] DiskFault draw_disk_fault(Random& random, std::uint64_t calls_most) const;
+  [[nodiscard]] DiskFault draw_disk_fault(Random& random, std::uint64_t calls_max) const;
 
   // Puts a node out of order: down, with a stuck disk, or unable to send to or receive from other
   // nodes.
-  void put_out_of_order(SimNode& node);
+  void disable_node(SimNode& node);
   void cut_power(SimNode& node);
   void cut_power_in_call(SimNode& node);
-  void black_out(SimNode& node);
+  void cut_all_power(SimNode& node);
   void kill(SimNode& node);
   void stop(SimNode& node);
   void pause(SimNode& node);
@@ -167,18 +167,18 @@ class Faults {
   void slow_disk(SimNode& node);
   void disk_error(SimNode& node);
   void disk_full(SimNode& node);
-  void files_out(SimNode& node);
-  void damage(SimNode& node);
-  void damage_files(SimNode& node);
-  void strike_end(SimNode& node, Random& random);
+  void fd_exhaustion(SimNode& node);
+  void corruption(SimNode& node);
+  void corrupt_files(SimNode& node);
+  void corrupt_log_end(SimNode& node, Random& random);
   // For a node that is about to start: worsens the damage that its crash may have left.
-  void strike_before_torn(SimNode& node);
-  void count_damage(std::string_view what);
+  void corrupt_before_torn(SimNode& node);
+  void count_corruption(std::string_view what);
   void wipe(SimNode& node);
   void replace_lost();
-  void grow(SimNode& node) { growth_.change(node, random_); }
+  void grow(SimNode& node) { placement_.change(node, random_); }
   void lose_quorum(SimNode& node);
-  void make_gone_anew();
+  void recreate_lost_nodes();
   void jump_clock(SimNode& node);
   void drift_clock(SimNode& node);
   void partition(SimNode& node);
@@ -189,10 +189,10 @@ class Faults {
   SimNetwork& network_;
   const std::vector<SimNode*> nodes_;
   const FaultPlan plan_;
-  Losses losses_;
-  Churn churn_;
-  Growth growth_;
-  Damage damage_;
+  DiskLosses losses_;
+  MembershipChurn churn_;
+  PlacementWorkload placement_;
+  CorruptionInjector corruption_;
   // For the current strike.
   Random random_;
   Random restarts_;
@@ -201,16 +201,16 @@ class Faults {
   Random torn_ends_;
   // For the times of the strikes of each kind.
   std::vector<Random> schedules_;
-  std::vector<StrikeRecord> struck_;
+  std::vector<InjectionRecord> injected_;
   std::set<HostNumber> held_;
   // Lost with a quorum, and not recreated yet.
   std::vector<SimNode*> gone_;
   bool quorum_lost_ = false;
   // Nodes whose logs lose their ends before the next start. Only the state store then proves where
   // those logs ended.
-  std::set<HostNumber> ends_struck_;
+  std::set<HostNumber> ends_corrupted_;
   std::set<HostNumber> stores_kept_;
-  bool striking_ = false;
+  bool injecting_ = false;
 };
 
 }  // namespace lignum::jepsen

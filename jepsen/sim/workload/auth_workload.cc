@@ -33,10 +33,10 @@ namespace lignum::jepsen {
 
 namespace {
 
-using server::Right;
+using server::Permission;
 
 constexpr const char* kName = "tenant";
-constexpr std::array kRights = {Right::kRead, Right::kWrite, Right::kManage};
+constexpr std::array kRights = {Permission::kRead, Permission::kWrite, Permission::kManage};
 constexpr Moment kPauseMost = 100 * net::kMillisecond;
 constexpr std::uint32_t kDeadlineMs = 3000;
 constexpr Moment kChangeWithin = 2 * net::kSecond;
@@ -49,103 +49,107 @@ bool serves(const SimNode& node) {
 
 }  // namespace
 
-Tenant::Tenant(World& world, std::vector<SimNode*> nodes, const Workload& workload)
+AuthWorkload::AuthWorkload(World& world, std::vector<SimNode*> nodes, const Workload& workload)
     : world_(world),
       nodes_(std::move(nodes)),
       workload_(workload),
       random_(world.stream("tenant")) {}
 
-void Tenant::begin() {
+void AuthWorkload::begin() {
   stream_ = workload_.streams().front().name;
   running_ = true;
   act();
 }
 
-void Tenant::act() {
+void AuthWorkload::act() {
   if (!running_) return;
   if (random_.chance(1, kChangesOneIn)) {
     std::vector<server::Rule> rules;
-    for (const Right right : kRights) {
-      if (random_.chance(1, 2)) rules.push_back({.right = right, .names = stream_});
+    for (const Permission permission : kRights) {
+      if (random_.chance(1, 2)) rules.push_back({.permission = permission, .names = stream_});
     }
     change(rules);
   } else if (SimNode& node = *nodes_[random_.below(nodes_.size())]; serves(node)) {
-    ask(node);
+    send_request(node);
   }
   world_.queue.after(draw_between(random_, 0, kPauseMost), [this] { act(); });
 }
 
-Tenant::Asked Tenant::draw_request() {
-  Asked asked;
+AuthWorkload::PendingRequest AuthWorkload::draw_request() {
+  PendingRequest pending;
   const std::uint64_t id = workload_.streams().front().id.value();
   switch (random_.below(5)) {
     case 0:
-      asked.right = Right::kWrite;
-      asked.request.mutable_create_stream()->set_name(stream_);
+      pending.permission = Permission::kWrite;
+      pending.request.mutable_create_stream()->set_name(stream_);
       break;
     case 1:
-      asked.right = Right::kManage;
-      asked.request.mutable_trim()->set_stream(id);
+      pending.permission = Permission::kManage;
+      pending.request.mutable_trim()->set_stream(id);
       break;
     case 2:
-      asked.right = Right::kAnyRight;
-      asked.tells = true;
-      asked.request.mutable_offsets()->set_stream(id);
+      pending.permission = Permission::kAnyPermission;
+      pending.tells = true;
+      pending.request.mutable_offsets()->set_stream(id);
       break;
     default:
-      asked.right = Right::kRead;
-      asked.tells = true;
-      asked.request.mutable_read()->set_stream(id);
-      asked.request.mutable_read()->set_bytes_max(1);
+      pending.permission = Permission::kRead;
+      pending.tells = true;
+      pending.request.mutable_read()->set_stream(id);
+      pending.request.mutable_read()->set_bytes_max(1);
       // At the watermark it waits, and the rules change meanwhile.
-      if (random_.chance(1, 2)) asked.request.mutable_read()->set_from_offset(random_.below(2000));
-      asked.request.mutable_read()->set_wait_ms(static_cast<std::uint32_t>(random_.below(2000)));
+      if (random_.chance(1, 2))
+        pending.request.mutable_read()->set_from_offset(random_.below(2000));
+      pending.request.mutable_read()->set_wait_ms(static_cast<std::uint32_t>(random_.below(2000)));
   }
-  asked.request.set_deadline_ms(kDeadlineMs);
-  return asked;
+  pending.request.set_deadline_ms(kDeadlineMs);
+  return pending;
 }
 
-void Tenant::ask(SimNode& node) {
-  auto asked = std::make_shared<Asked>(draw_request());
-  asked->users = node.host()->router().users();
-  asked->change = change_;
+void AuthWorkload::send_request(SimNode& node) {
+  auto pending = std::make_shared<PendingRequest>(draw_request());
+  pending->users = node.host()->router().users();
+  pending->change = change_;
   const server::Caller caller{.encrypted = true,
                               .login = std::make_shared<const net::Login>(
                                   net::Login{.user = kName, .key = net::hash_key(kName)})};
-  server::dispatch(
-      node.services(), {.request = asked->request, .payload = {}, .caller = caller},
-      [this, &node, asked](const server::Answer& answer) { judge(node, *asked, answer); });
+  server::dispatch(node.services(), {.request = pending->request, .payload = {}, .caller = caller},
+                   [this, &node, pending](const server::ServiceReply& service_reply) {
+                     verify(node, *pending, service_reply);
+                   });
 }
 
-bool Tenant::allows(const server::AccessTable& users, Right right) const {
+bool AuthWorkload::allows(const server::AccessTable& users, Permission permission) const {
   const auto user = users.find(kName);
-  return user != users.end() && user->second.may(right, stream_);
+  return user != users.end() && user->second.may(permission, stream_);
 }
 
-void Tenant::judge(SimNode& node, const Asked& asked, const server::Answer& answer) {
+void AuthWorkload::verify(SimNode& node, const PendingRequest& pending,
+                          const server::ServiceReply& service_reply) {
   if (node.host() == nullptr) return;
   const auto users = node.host()->router().users();
-  const Errc code = static_cast<Errc>(answer.response.failure().code());
+  const Errc code = static_cast<Errc>(service_reply.response.failure().code());
   const bool refused = code == Errc::kPermissionDenied || code == Errc::kUnauthenticated;
   // A change may have been allowed when it began.
-  const bool forbidden = (asked.tells || asked.users == users) && !allows(*users, asked.right);
-  if (!answer.response.has_failure() && forbidden) {
+  const bool forbidden =
+      (pending.tells || pending.users == users) && !allows(*users, pending.permission);
+  if (!service_reply.response.has_failure() && forbidden) {
     world_.violate(Verdict::kSafety,
                    fmt::format("a user was served request {}, and node {} knew that it had no "
                                "right to it",
-                               static_cast<int>(asked.request.body_case()), node.number()));
+                               static_cast<int>(pending.request.body_case()), node.number()));
   }
-  if (!refused || asked.change != change_ || !rules_) return;
+  if (!refused || pending.change != change_ || !rules_) return;
   const server::User known{.name = kName, .rules = *rules_, .keys = {}};
-  if (!known.may(asked.right, stream_)) return;
+  if (!known.may(pending.permission, stream_)) return;
   world_.violate(Verdict::kSafety,
                  fmt::format("node {} refuses request {} to a user who was given the right before: "
                              "{}",
-                             node.number(), static_cast<int>(asked.request.body_case()),
-                             answer.response.failure().message()));
+                             node.number(), static_cast<int>(pending.request.body_case()),
+                             service_reply.response.failure().message()));
 }
 
-Payload Tenant::next_command(const std::vector<server::Rule>& rules) const {
+Payload AuthWorkload::next_command(const std::vector<server::Rule>& rules) const {
   // An administrator has to come first.
   server::AccessTable known;
   for (SimNode* node : nodes_) {
@@ -155,7 +159,7 @@ Payload Tenant::next_command(const std::vector<server::Rule>& rules) const {
   }
   if (known.empty()) {
     return server::encode_add_user(
-        {.name = "admin", .rules = {{.right = Right::kAdmin, .names = {}}}, .keys = {}},
+        {.name = "admin", .rules = {{.permission = Permission::kAdmin, .names = {}}}, .keys = {}},
         net::hash_key("admin"));
   }
   const server::User user{.name = kName, .rules = rules, .keys = {}};
@@ -163,7 +167,7 @@ Payload Tenant::next_command(const std::vector<server::Rule>& rules) const {
                                : server::encode_add_user(user, net::hash_key(kName));
 }
 
-void Tenant::change(const std::vector<server::Rule>& rules) {
+void AuthWorkload::change(const std::vector<server::Rule>& rules) {
   const auto leader = std::ranges::find_if(nodes_, [](SimNode* node) {
     return serves(*node) && node->host()->replicas().front()->admitting();
   });
@@ -185,14 +189,14 @@ void Tenant::change(const std::vector<server::Rule>& rules) {
       });
 }
 
-void Tenant::settle() {
+void AuthWorkload::settle() {
   if (!std::exchange(settling_, true)) rules_.reset();
   if (settled()) return;
   change({});
   world_.queue.after(kChangeWithin, [this] { settle(); });
 }
 
-bool Tenant::known_everywhere() const {
+bool AuthWorkload::known_everywhere() const {
   return std::ranges::all_of(nodes_, [this](SimNode* node) {
     if (!serves(*node)) return false;
     const auto users = node->host()->router().users();

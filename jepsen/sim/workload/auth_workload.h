@@ -27,10 +27,10 @@ namespace lignum::jepsen {
 // - no node refuses what the user was given before the request, however far the node is behind.
 //
 // After all faults, a change has to be in force on every node within a second. Owned by a Run.
-class Tenant {
+class AuthWorkload {
  public:
   // All arguments must outlive this object.
-  Tenant(World& world, std::vector<SimNode*> nodes, const Workload& workload);
+  AuthWorkload(World& world, std::vector<SimNode*> nodes, const Workload& workload);
 
   // Runs until end().
   void begin();
@@ -43,9 +43,9 @@ class Tenant {
   [[nodiscard]] bool known_everywhere() const;
 
  private:
-  struct Asked {
+  struct PendingRequest {
     wire::Request request;
-    server::Right right = server::Right::kRead;
+    server::Permission permission = server::Permission::kRead;
     // The reply tells what is in the stream, so the rules count that hold when it leaves.
     bool tells = false;
     // Of the node, and of the administrator, at the time of the request.
@@ -54,13 +54,14 @@ class Tenant {
   };
 
   void act();
-  void ask(SimNode& node);
-  [[nodiscard]] Asked draw_request();
-  void judge(SimNode& node, const Asked& asked, const server::Answer& answer);
+  void send_request(SimNode& node);
+  [[nodiscard]] PendingRequest draw_request();
+  void verify(SimNode& node, const PendingRequest& pending,
+              const server::ServiceReply& service_reply);
   // Replaces the rules of the user. The first calls create an administrator and the user.
   void change(const std::vector<server::Rule>& rules);
   [[nodiscard]] Payload next_command(const std::vector<server::Rule>& rules) const;
-  [[nodiscard]] bool allows(const server::AccessTable& users, server::Right right) const;
+  [[nodiscard]] bool allows(const server::AccessTable& users, server::Permission permission) const;
 
   World& world_;
   const std::vector<SimNode*> nodes_;

@@ -64,40 +64,41 @@ const net::ClusterKeys& signing_keys() {
 
 }  // namespace
 
-Backups::Backups(World& world, std::vector<SimNode*> nodes, Workload& workload, bool moves)
+BackupWorkload::BackupWorkload(World& world, std::vector<SimNode*> nodes, Workload& workload,
+                               bool moves)
     : world_(world),
       nodes_(std::move(nodes)),
       workload_(workload),
       moves_(moves),
       random_(world.stream("backups")) {}
 
-bool Backups::wait_until(Moment at) {
+bool BackupWorkload::wait_until(Moment at) {
   bool passed = false;
   world_.queue.at(at, [&passed] { passed = true; });
   while (!passed) world_.queue.step();
-  return !world_.breach();
+  return !world_.violation();
 }
 
-net::CallResult Backups::ask_node(SimNode& node, const wire::Request& request) {
-  const auto answer = std::make_shared<std::optional<server::Answer>>();
-  server::dispatch(node.services(),
-                   {.request = request, .payload = {}, .caller = {.has_token = true}},
-                   [answer](server::Answer given) { *answer = std::move(given); });
+net::CallResult BackupWorkload::ask_node(SimNode& node, const wire::Request& request) {
+  const auto service_reply = std::make_shared<std::optional<server::ServiceReply>>();
+  server::dispatch(
+      node.services(), {.request = request, .payload = {}, .caller = {.has_token = true}},
+      [service_reply](server::ServiceReply given) { *service_reply = std::move(given); });
   // A node that dies never replies.
   const Moment deadline = world_.now() + 2 * Moment{kDeadlineMs} * net::kMillisecond;
-  while (!*answer && world_.now() < deadline && !world_.breach()) {
+  while (!*service_reply && world_.now() < deadline && !world_.violation()) {
     if (!world_.queue.step()) break;
   }
-  if (const std::optional<server::Answer>& given = *answer) return result_of(*given);
+  if (const std::optional<server::ServiceReply>& given = *service_reply) return result_of(*given);
   return {.error = Error(Errc::kTimeout, "no reply"), .response = {}, .payload = {}};
 }
 
-net::CallResult Backups::ask(const wire::Request& request) {
+net::CallResult BackupWorkload::send_request(const wire::Request& request) {
   const Moment deadline = world_.now() + kPatience;
   wire::Request asked = request;
   asked.set_deadline_ms(kDeadlineMs);
   net::CallResult result{.error = Error(Errc::kTimeout, "no node"), .response = {}, .payload = {}};
-  while (world_.now() < deadline && !world_.breach()) {
+  while (world_.now() < deadline && !world_.violation()) {
     SimNode& node = *nodes_[random_.below(nodes_.size())];
     if (serves(node)) {
       result = ask_node(node, asked);
@@ -108,8 +109,8 @@ net::CallResult Backups::ask(const wire::Request& request) {
   return result;
 }
 
-void Backups::make_until(Moment end) {
-  while (world_.now() < end && !world_.breach()) {
+void BackupWorkload::make_until(Moment end) {
+  while (world_.now() < end && !world_.violation()) {
     store_.clock += draw_between(random_, kDayUs / 2, 4 * kDayUs);
     make_one();
     if (random_.chance(1, 6)) lose_object();
@@ -117,10 +118,10 @@ void Backups::make_until(Moment end) {
   }
 }
 
-void Backups::lose_object() {
+void BackupWorkload::lose_object() {
   if (store_.objects.empty()) return;
-  const auto place = static_cast<std::ptrdiff_t>(random_.below(store_.objects.size()));
-  const auto object = std::next(store_.objects.begin(), place);
+  const auto nth = static_cast<std::ptrdiff_t>(random_.below(store_.objects.size()));
+  const auto object = std::next(store_.objects.begin(), nth);
   if (random_.chance(1, 2) || object->second.empty()) {
     store_.objects.erase(object);
   } else {
@@ -128,11 +129,11 @@ void Backups::lose_object() {
     object->second.back() ^= std::byte{1};
     store_.written[object->first] = store_.clock + ++touches_;
   }
-  sound_.clear();
+  intact_.clear();
   ++world_.faults["object of a backup lost"];
 }
 
-MemoryStore::Fault Backups::draw_fault(MemoryStore::Call call, const std::string& name) {
+MemoryStore::Fault BackupWorkload::draw_fault(MemoryStore::Call call, const std::string& name) {
   using Fault = MemoryStore::Fault;
   if (!draw_chance(random_, fault_rate_)) return Fault::kNone;
   ++world_.faults["store of backups failed"];
@@ -144,15 +145,15 @@ MemoryStore::Fault Backups::draw_fault(MemoryStore::Call call, const std::string
   }
   if (random_.chance(1, 3) && !store_.objects.empty()) {
     // An old write arrives once more, which renews the date of its object.
-    const auto place = static_cast<std::ptrdiff_t>(random_.below(store_.objects.size()));
-    const std::string& again = std::next(store_.objects.begin(), place)->first;
+    const auto nth = static_cast<std::ptrdiff_t>(random_.below(store_.objects.size()));
+    const std::string& again = std::next(store_.objects.begin(), nth)->first;
     store_.written[again] = store_.clock + ++touches_;
     return Fault::kNone;
   }
   return random_.chance(1, 2) ? Fault::kFails : Fault::kReplyIsLost;
 }
 
-void Backups::make_one() {
+void BackupWorkload::make_one() {
   fault_rate_ = random_.chance(1, 3) ? 30'000 : 0;
   store_.fault = [this](MemoryStore::Call call, const std::string& name) {
     return draw_fault(call, name);
@@ -166,7 +167,7 @@ void Backups::make_one() {
           signing_keys().sign_backup(request.read_group().sign()));
       return result;
     }
-    result = ask(request);
+    result = send_request(request);
     if (result.response.has_read_group()) {
       result.response.mutable_read_group()->set_cluster_key(signing_keys().public_key());
     }
@@ -176,33 +177,35 @@ void Backups::make_one() {
   options.bundle_bytes = kSmallBundle;
   const auto outcome = net::make_backup(cluster, store_, options);
   if (outcome) {
-    net::BackupFolder folder(store_, net::cluster_name(outcome->backup.cluster_id()));
+    net::BackupRepository repository(store_, net::cluster_name(outcome->backup.cluster_id()));
     const auto expired =
-        net::expire_backups(folder, outcome->name, draw_between(random_, kDayUs, 12 * kDayUs));
+        net::expire_backups(repository, outcome->name, draw_between(random_, kDayUs, 12 * kDayUs));
     if (expired) world_.faults["backups expired"] += expired->backups;
   }
   store_.fault = nullptr;
   store_.lists_late = false;
-  if (world_.breach() || !outcome) return;
+  if (world_.violation() || !outcome) return;
   ++world_.faults[outcome->complete() ? "backups" : "incomplete backups"];
-  judge(*outcome, invoked);
+  verify(*outcome, invoked);
 }
 
-void Backups::judge(const net::BackupOutcome& outcome, Moment invoked) {
+void BackupWorkload::verify(const net::BackupResult& outcome, Moment invoked) {
   const WithoutBuggify plain;
-  const auto breach = [this](const std::string& why) {
+  const auto violation = [this](const std::string& why) {
     world_.violate(Verdict::kSafety, "a backup cannot be restored: " + why);
   };
-  sound_.insert(net::backup_time(net::order_of(outcome.backup)));
-  const auto checked = net::check_backups(store_, [](const auto&) { return Result<void>(); });
-  if (!checked) return breach(checked.error().message());
-  for (const std::string& damage : checked->damage) {
-    const auto is_named = [&damage](const std::string& time) { return damage.contains(time); };
-    if (std::ranges::any_of(sound_, is_named)) return breach(damage);
+  intact_.insert(net::backup_time(net::order_of(outcome.backup)));
+  const auto checked = net::verify_backups(store_, [](const auto&) { return Result<void>(); });
+  if (!checked) return violation(checked.error().message());
+  for (const std::string& corruption : checked->corruption) {
+    const auto is_named = [&corruption](const std::string& time) {
+      return corruption.contains(time);
+    };
+    if (std::ranges::any_of(intact_, is_named)) return violation(corruption);
   }
-  net::BackupFolder folder(store_, net::cluster_name(outcome.backup.cluster_id()));
-  const auto disk = restore(folder, outcome.backup);
-  if (!disk) return breach(disk.error().message());
+  net::BackupRepository repository(store_, net::cluster_name(outcome.backup.cluster_id()));
+  const auto disk = restore(repository, outcome.backup);
+  if (!disk) return violation(disk.error().message());
   Extents extents;
   for (const schema::GroupBackup& group : outcome.backup.groups()) {
     // A group may be out of reach, and a stream deleted. But no fault of these runs loses records.
@@ -210,18 +213,18 @@ void Backups::judge(const net::BackupOutcome& outcome, Moment invoked) {
       return world_.violate(Verdict::kSafety, "a backup lacks records: " + group.missing());
     }
     if (!group.has_list() || !group.missing().empty()) continue;
-    const auto added = add_extents(folder, group, extents);
-    if (!added) return breach(added.error().message());
+    const auto added = add_extents(repository, group, extents);
+    if (!added) return violation(added.error().message());
   }
   // The group that is missing may have the end of any shard.
   if (moves_ && !outcome.complete()) return;
   for (const auto& [shard, sections] : extents) {
     const auto read = read_shard(shard, sections, **disk, invoked);
-    if (!read) return breach(read.error().message());
+    if (!read) return violation(read.error().message());
   }
 }
 
-Result<std::size_t> Backups::groups_on(const SimDisk& disk) const {
+Result<std::size_t> BackupWorkload::groups_on(const SimDisk& disk) const {
   const auto copy = disk.clone();
   const auto root = copy->root();
   storage::MemoryStateStore states;
@@ -234,24 +237,24 @@ Result<std::size_t> Backups::groups_on(const SimDisk& disk) const {
   return node->survivors().size();
 }
 
-Result<std::unique_ptr<SimDisk>> Backups::restore(net::BackupFolder& folder,
-                                                  const schema::BackupRecord& backup) {
+Result<std::unique_ptr<SimDisk>> BackupWorkload::restore(net::BackupRepository& repository,
+                                                         const schema::BackupRecord& backup) {
   server::RestoreOptions options{.cluster = {},
                                  .incarnation = NodeIncarnation(1),
                                  .segments = nodes_.front()->plan().segments};
   options.cluster.bytes[0] = std::byte{8};
   SimDisk whole({.keeps_calls = false});
-  TRY(server::restore_backup(*whole.root(), folder, backup, options));
+  TRY(server::restore_backup(*whole.root(), repository, backup, options));
   TRY_ASSIGN(groups, groups_on(whole));
   if (std::cmp_less(groups, backup.groups_size()))
     return fail(Errc::kCorrupt, "a group does not start");
 
   SimDisk dying({.keeps_calls = false});
   dying.crash_at(1 + random_.below(whole.operations()));
-  static_cast<void>(server::restore_backup(*dying.root(), folder, backup, options));
+  static_cast<void>(server::restore_backup(*dying.root(), repository, backup, options));
   std::unique_ptr<SimDisk> disk = dying.crash(random_.next(), {});
   ++world_.faults["restore killed"];
-  const auto again = server::restore_backup(*disk->root(), folder, backup, options);
+  const auto again = server::restore_backup(*disk->root(), repository, backup, options);
   // It is refused if the first one had finished.
   if (!again && again.error().code() != Errc::kAlreadyExists) return std::unexpected(again.error());
   disk = disk->crash(random_.next(), {});
@@ -262,9 +265,9 @@ Result<std::unique_ptr<SimDisk>> Backups::restore(net::BackupFolder& folder,
   return disk;
 }
 
-Result<void> Backups::add_extents(net::BackupFolder& folder, const schema::GroupBackup& group,
-                                  Extents& extents) const {
-  TRY_ASSIGN(state, folder.state(group));
+Result<void> BackupWorkload::add_extents(net::BackupRepository& repository,
+                                         const schema::GroupBackup& group, Extents& extents) const {
+  TRY_ASSIGN(state, repository.state(group));
   for (const schema::ShardEnd& shard : state.shards()) {
     const ShardKey key = net::key_of(shard);
     const bool is_watched = std::ranges::find(workload_.streams(), key.stream,
@@ -278,9 +281,9 @@ Result<void> Backups::add_extents(net::BackupFolder& folder, const schema::Group
   return {};
 }
 
-Result<void> Backups::read_shard(ShardKey shard,
-                                 const std::map<std::uint32_t, ShardExtent>& sections,
-                                 SimDisk& disk, Moment invoked) {
+Result<void> BackupWorkload::read_shard(ShardKey shard,
+                                        const std::map<std::uint32_t, ShardExtent>& sections,
+                                        SimDisk& disk, Moment invoked) {
   const Offset end = sections.rbegin()->second.next;
   Offset from = end;
   std::vector<Value> values;

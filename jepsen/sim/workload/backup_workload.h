@@ -31,7 +31,7 @@
 namespace lignum::jepsen {
 
 // A store of backups in memory, whose objects, clock and faults a test controls.
-class MemoryStore final : public storage::BackupStore {
+class MemoryStore final : public storage::ObjectStore {
  public:
   std::map<std::string, std::vector<std::byte>> objects;
   // When each was last written.
@@ -45,8 +45,8 @@ class MemoryStore final : public storage::BackupStore {
   // Called first in each call, with the name of the object or folder. It may use the store.
   std::function<Fault(Call, const std::string&)> fault;
 
-  [[nodiscard]] Result<storage::StoredObjects> list(std::string_view folder) override {
-    const std::string start = std::string(folder) + "/";
+  [[nodiscard]] Result<storage::StoredObjects> list(std::string_view repository) override {
+    const std::string start = std::string(repository) + "/";
     TRY(outcome_of(fault_of(Call::kList, start)));
     storage::StoredObjects found;
     for (const auto& [name, bytes] : objects) {
@@ -55,7 +55,7 @@ class MemoryStore final : public storage::BackupStore {
     }
     return found;
   }
-  [[nodiscard]] Result<std::vector<std::string>> folders() override {
+  [[nodiscard]] Result<std::vector<std::string>> directories() override {
     std::set<std::string> names;
     for (const auto& [name, bytes] : objects) names.insert(name.substr(0, name.find('/')));
     return std::vector<std::string>(names.begin(), names.end());
@@ -71,17 +71,17 @@ class MemoryStore final : public storage::BackupStore {
     return found->second;
   }
   [[nodiscard]] Result<void> put(const std::string& name, Bytes bytes) override {
-    const Fault struck = fault_of(Call::kPut, name);
-    if (happens(struck)) {
+    const Fault injected = fault_of(Call::kPut, name);
+    if (happens(injected)) {
       objects[name].assign(bytes.begin(), bytes.end());
       written[name] = clock;
     }
-    return outcome_of(struck);
+    return outcome_of(injected);
   }
   [[nodiscard]] Result<void> remove(const std::string& name) override {
-    const Fault struck = fault_of(Call::kRemove, name);
-    if (happens(struck)) objects.erase(name);
-    return outcome_of(struck);
+    const Fault injected = fault_of(Call::kRemove, name);
+    if (happens(injected)) objects.erase(name);
+    return outcome_of(injected);
   }
   [[nodiscard]] Result<TimeUs> now() override { return clock; }
 
@@ -89,12 +89,12 @@ class MemoryStore final : public storage::BackupStore {
   [[nodiscard]] Fault fault_of(Call call, const std::string& name) const {
     return fault ? fault(call, name) : Fault::kNone;
   }
-  static bool happens(Fault struck) {
-    return struck == Fault::kNone || struck == Fault::kReplyIsLost;
+  static bool happens(Fault injected) {
+    return injected == Fault::kNone || injected == Fault::kReplyIsLost;
   }
-  static Result<void> outcome_of(Fault struck) {
-    if (struck == Fault::kNone) return {};
-    if (struck == Fault::kRefused) return fail(Errc::kPermissionDenied, "the store refuses");
+  static Result<void> outcome_of(Fault injected) {
+    if (injected == Fault::kNone) return {};
+    if (injected == Fault::kRefused) return fail(Errc::kPermissionDenied, "the store refuses");
     return fail(Errc::kUnavailable, "the store failed");
   }
 };
@@ -107,10 +107,10 @@ class MemoryStore final : public storage::BackupStore {
 // A backup has all records up to one moment. So each shard on the restored disk goes into the
 // history as a linearizable read of the whole shard: the final check finds records that are
 // missing, changed, or there twice. Owned by a Run.
-class Backups {
+class BackupWorkload {
  public:
   // All arguments must outlive this object. `moves`: shards move between groups.
-  Backups(World& world, std::vector<SimNode*> nodes, Workload& workload, bool moves);
+  BackupWorkload(World& world, std::vector<SimNode*> nodes, Workload& workload, bool moves);
 
   // Makes one backup after the other until `end`, or until a breach. Runs the events of the world.
   void make_until(Moment end);
@@ -119,20 +119,20 @@ class Backups {
   // Runs events until `at`. False after a breach.
   bool wait_until(Moment at);
   // As a client: tries again, also other nodes.
-  [[nodiscard]] net::CallResult ask(const wire::Request& request);
+  [[nodiscard]] net::CallResult send_request(const wire::Request& request);
   [[nodiscard]] net::CallResult ask_node(SimNode& node, const wire::Request& request);
   void make_one();
   [[nodiscard]] MemoryStore::Fault draw_fault(MemoryStore::Call call, const std::string& name);
   void lose_object();
-  void judge(const net::BackupOutcome& outcome, Moment invoked);
+  void verify(const net::BackupResult& outcome, Moment invoked);
   // Returns a disk with the restored backup, after a power failure.
-  [[nodiscard]] Result<std::unique_ptr<SimDisk>> restore(net::BackupFolder& folder,
+  [[nodiscard]] Result<std::unique_ptr<SimDisk>> restore(net::BackupRepository& repository,
                                                          const schema::BackupRecord& backup);
   // The number of groups with which a node starts from this disk.
   [[nodiscard]] Result<std::size_t> groups_on(const SimDisk& disk) const;
   // What a backup has of each section, by shard.
   using Extents = std::map<ShardKey, std::map<std::uint32_t, ShardExtent>>;
-  [[nodiscard]] Result<void> add_extents(net::BackupFolder& folder,
+  [[nodiscard]] Result<void> add_extents(net::BackupRepository& repository,
                                          const schema::GroupBackup& group, Extents& extents) const;
   // Adds what the restored disk has of the shard to the history, as a read.
   [[nodiscard]] Result<void> read_shard(ShardKey shard,
@@ -150,7 +150,7 @@ class Backups {
   // Counts the writes of others, so that none gives an object a date that it had before.
   TimeUs touches_ = 0;
   // The times of the backups that must be sound: those made since the store last lost an object.
-  std::set<std::string> sound_;
+  std::set<std::string> intact_;
 };
 
 }  // namespace lignum::jepsen

@@ -37,7 +37,7 @@ constexpr Moment kReadDeadline = 5 * net::kSecond;
 
 }  // namespace
 
-User::User(Workload& workload, HostNumber host, std::uint32_t number)
+ClientWorkload::ClientWorkload(Workload& workload, HostNumber host, std::uint32_t number)
     : workload_(workload),
       world_(workload.world_),
       host_(host),
@@ -47,9 +47,9 @@ User::User(Workload& workload, HostNumber host, std::uint32_t number)
   start_client();
 }
 
-User::~User() = default;
+ClientWorkload::~ClientWorkload() = default;
 
-void User::start_client() {
+void ClientWorkload::start_client() {
   client_number_ = workload_.new_client();
   sequence_ = 0;
   scanning_.reset();
@@ -64,13 +64,13 @@ void User::start_client() {
                        .on_acknowledged = [this] { ++workload_.counts_.requests; }});
 }
 
-void User::begin() {
+void ClientWorkload::begin() {
   running_ = true;
   if (number_ < workload_.plan_.tails) follow();
   plan_next();
 }
 
-void User::kill_client() {
+void ClientWorkload::kill_client() {
   ++workload_.counts_.killed;
   finish();
   following_.reset();
@@ -79,7 +79,7 @@ void User::kill_client() {
   if (number_ < workload_.plan_.tails) follow();
 }
 
-void User::finish() {
+void ClientWorkload::finish() {
   for (const auto& [id, open] : std::exchange(open_, {})) {
     ++workload_.counts_.unknown;
     workload_.history_.shard(open.shard).add(open.append);
@@ -87,24 +87,24 @@ void User::finish() {
   client_.reset();
 }
 
-void User::plan_next() {
+void ClientWorkload::plan_next() {
   if (!running_) return;
   const WorkloadPlan& plan = workload_.plan_;
-  world_.queue.after(draw_between(random_, plan.pause_least, plan.pause_most), [this] {
+  world_.queue.after(draw_between(random_, plan.pause_min, plan.pause_max), [this] {
     if (!running_) return;
     act();
     plan_next();
   });
 }
 
-void User::act() {
+void ClientWorkload::act() {
   const WorkloadPlan& plan = workload_.plan_;
   if (draw_chance(random_, plan.kill_rate)) {
     ++world_.faults["client killed"];
     kill_client();
     return;
   }
-  if (random_.chance(1, 100)) return append_broken();
+  if (random_.chance(1, 100)) return append_invalid();
   if (random_.chance(1, 100)) return ask_for_time();
   if (random_.chance(1, 200) && !scanning_) return scan_levels();
   const std::uint64_t draw = random_.below(100);
@@ -119,38 +119,38 @@ void User::act() {
   }
 }
 
-User::Place User::draw_place() {
+ClientWorkload::ShardTarget ClientWorkload::draw_shard_target() {
   const WorkloadStream& stream = workload_.streams_[random_.below(workload_.streams_.size())];
   return {.stream = &stream,
           .shard = ShardNumber(static_cast<std::uint32_t>(random_.below(stream.shards)))};
 }
 
-Record User::draw_record(Place place, Value value) {
+Record ClientWorkload::draw_record(ShardTarget target, Value value) {
   Record record;
   record.value = record_bytes(value, random_.below(workload_.plan_.value_bytes_max + 1));
   // A key that leads to this shard.
   std::uint64_t salt = value.sequence() * 64;
   do {
     record.key = to_bytes(fmt::format("k{}", salt++));
-  } while (net::shard_of_key(*record.key, place.stream->shards) != place.shard);
+  } while (net::shard_of_key(*record.key, target.stream->shards) != target.shard);
   if (random_.chance(1, 4)) record.level = Level(static_cast<std::uint8_t>(1 + random_.below(24)));
   if (value.sequence() % 8 == 0) record.fields.push_back({.name = "trace", .value = "7"});
-  workload_.book_.note(value, record);
+  workload_.registry_.note(value, record);
   if (record.level) {
-    workload_.history_.shard(place.key())
+    workload_.history_.shard(target.key())
         .add(Label{.value = value, .label = level_bit(record.level)});
   }
   return record;
 }
 
-User::OpenId User::open(Place place, Append append) {
+ClientWorkload::OpenId ClientWorkload::open(ShardTarget target, Append append) {
   append.invoked = world_.now();
   append.promise = Promise::kInOrder;
-  open_.emplace(next_open_, Open{.shard = place.key(), .append = append});
+  open_.emplace(next_open_, Open{.shard = target.key(), .append = append});
   return next_open_++;
 }
 
-void User::close(OpenId id, const Result<AppendAck>& outcome) {
+void ClientWorkload::close(OpenId id, const Result<AppendAck>& outcome) {
   const auto found = open_.find(id);
   if (found == open_.end()) return;
   Open open = found->second;
@@ -165,12 +165,12 @@ void User::close(OpenId id, const Result<AppendAck>& outcome) {
     counts.records += append.count;
     Offset& end = ends_[open.shard];
     end = std::max(end, outcome->offset + append.count);
-    workload_.book_.note(*outcome, append.count);
+    workload_.registry_.note(*outcome, append.count);
     workload_.history_.shard(open.shard)
-        .add(Stamp{.who = append.value.client(),
-                   .from = outcome->offset,
-                   .count = append.count,
-                   .time = outcome->append_time});
+        .add(AppendTimes{.who = append.value.client(),
+                         .from = outcome->offset,
+                         .count = append.count,
+                         .time = outcome->append_time});
     if (ShardKey{.stream = outcome->stream, .shard = outcome->shard} != open.shard) {
       world_.violate(Verdict::kSafety, "an append was acknowledged in another shard");
     }
@@ -185,60 +185,60 @@ void User::close(OpenId id, const Result<AppendAck>& outcome) {
     append.outcome = Outcome::kFailed;
     ++counts.failed;
   }
-  world_.tell(TraceKind::kOutcome, host_, static_cast<std::uint64_t>(append.outcome),
-              append.offset ? append.offset->value() : 0, [&] {
-                return fmt::format("append {}.{} to {}/{}: {}", append.value.client(),
-                                   append.value.sequence(), open.shard.stream.value(),
-                                   open.shard.shard.value(),
-                                   outcome ? fmt::format("ok at {}", append.offset->value())
-                                           : outcome.error().describe());
-              });
+  world_.trace_event(TraceKind::kOutcome, host_, static_cast<std::uint64_t>(append.outcome),
+                     append.offset ? append.offset->value() : 0, [&] {
+                       return fmt::format("append {}.{} to {}/{}: {}", append.value.client(),
+                                          append.value.sequence(), open.shard.stream.value(),
+                                          open.shard.shard.value(),
+                                          outcome ? fmt::format("ok at {}", append.offset->value())
+                                                  : outcome.error().describe());
+                     });
   workload_.history_.shard(open.shard).add(append);
 }
 
-void User::append() {
+void ClientWorkload::append() {
   const WorkloadPlan& plan = workload_.plan_;
-  const Place place = draw_place();
+  const ShardTarget target = draw_shard_target();
   const std::uint64_t burst = 1 + random_.below(plan.burst_max);
   for (std::uint64_t i = 0; i < burst && open_.size() < plan.in_flight_max; ++i) {
     const Value value(client_number_, sequence_++);
-    const Record record = draw_record(place, value);
-    const OpenId id = open(place, {.value = value});
+    const Record record = draw_record(target, value);
+    const OpenId id = open(target, {.value = value});
     const auto taken = client_->append(
-        place.stream->name, record, [this, id](const Result<AppendAck>& ack) { close(id, ack); });
+        target.stream->name, record, [this, id](const Result<AppendAck>& ack) { close(id, ack); });
     if (!taken) open_.erase(id);
   }
 }
 
-void User::append_expecting() {
-  const Place place = draw_place();
+void ClientWorkload::append_expecting() {
+  const ShardTarget target = draw_shard_target();
   if (open_.size() >= workload_.plan_.in_flight_max) return;
-  const Offset known = ends_[place.key()];
+  const Offset known = ends_[target.key()];
   const Offset expected = random_.chance(1, 8) ? known.next() : known;
   const auto count = static_cast<std::uint32_t>(1 + random_.below(3));
   std::vector<Record> records;
   records.reserve(count);
   const Value first(client_number_, sequence_);
   for (std::uint32_t i = 0; i < count; ++i) {
-    records.push_back(draw_record(place, Value(client_number_, sequence_++)));
+    records.push_back(draw_record(target, Value(client_number_, sequence_++)));
   }
-  const OpenId id = open(place, {.value = first, .count = count, .expected = expected});
+  const OpenId id = open(target, {.value = first, .count = count, .expected = expected});
   const auto taken =
-      client_->append_expecting(place.stream->name, place.shard, expected, records,
+      client_->append_expecting(target.stream->name, target.shard, expected, records,
                                 [this, id](const Result<AppendAck>& ack) { close(id, ack); });
   if (!taken) open_.erase(id);
 }
 
 // More than a record, a batch, or the span of its times may be.
-void User::append_oversized() {
-  const Place place = draw_place();
+void ClientWorkload::append_oversized() {
+  const ShardTarget target = draw_shard_target();
   const auto refused = [this](const Result<AppendAck>& ack) {
     if (ack) world_.violate(Verdict::kSafety, "what is over a limit was taken");
   };
   Record record;
   record.value.resize(kRecordBytesMax);
   const std::uint64_t way = random_.below(3);
-  if (way == 0) return (void)client_->append(place.stream->name, record, refused);
+  if (way == 0) return (void)client_->append(target.stream->name, record, refused);
   std::vector<Record> records(2);
   records.front().time = std::numeric_limits<TimeMs>::min();
   records.back().time = std::numeric_limits<TimeMs>::max();
@@ -246,18 +246,18 @@ void User::append_oversized() {
     record.value.resize(kRecordBytesMax - 100);
     records.assign(kBatchBytesMax / kRecordBytesMax + 1, record);
   }
-  (void)client_->append_expecting(place.stream->name, place.shard, ends_[place.key()], records,
+  (void)client_->append_expecting(target.stream->name, target.shard, ends_[target.key()], records,
                                   refused);
 }
 
-void User::append_broken() {
+void ClientWorkload::append_invalid() {
   if (random_.chance(1, 8)) return append_oversized();
-  const Place place = draw_place();
+  const ShardTarget target = draw_shard_target();
   net::Call call;
-  call.request.mutable_append()->set_stream(place.stream->id.value());
-  call.request.mutable_append()->set_shard(place.shard.value());
-  call.payload = Payload(broken_batch(random_));
-  call.shard = place.key();
+  call.request.mutable_append()->set_stream(target.stream->id.value());
+  call.request.mutable_append()->set_shard(target.shard.value());
+  call.payload = Payload(invalid_batch(random_));
+  call.shard = target.key();
   call.deadline = world_.now() + kReadDeadline;
   call.done = [this](const net::CallResult& result) {
     if (result.error || !result.response.has_append()) return;
@@ -266,61 +266,62 @@ void User::append_broken() {
   client_->call(std::move(call));
 }
 
-void User::trim() {
-  const Place place = draw_place();
-  const Offset end = ends_[place.key()];
+void ClientWorkload::trim() {
+  const ShardTarget target = draw_shard_target();
+  const Offset end = ends_[target.key()];
   if (end == Offset()) return;
   // Now and then all of it, before a tail has seen it; and a lower one right behind, which comes
   // while the first is on its way.
   const Offset before = random_.chance(1, 2) ? end : Offset(random_.below(end.value() + 1));
-  trim_to(place, before);
-  if (random_.chance(1, 2)) trim_to(place, Offset(before.value() / 2));
+  trim_to(target, before);
+  if (random_.chance(1, 2)) trim_to(target, Offset(before.value() / 2));
 }
 
-void User::trim_to(Place place, Offset before) {
-  workload_.history_.shard(place.key()).add(Trim{.start = before, .at = world_.now()});
+void ClientWorkload::trim_to(ShardTarget target, Offset before) {
+  workload_.history_.shard(target.key()).add(Trim{.start = before, .at = world_.now()});
   net::Call call;
-  call.request.mutable_trim()->set_stream(place.stream->id.value());
-  call.request.mutable_trim()->set_shard(place.shard.value());
+  call.request.mutable_trim()->set_stream(target.stream->id.value());
+  call.request.mutable_trim()->set_shard(target.shard.value());
   call.request.mutable_trim()->set_before_offset(before.value());
-  call.shard = place.key();
+  call.shard = target.key();
   call.deadline = world_.now() + kReadDeadline;
-  call.done = [this, place,
-               told = Trimmed{.client = client_number_,
-                              .from = Offset(),
-                              .first_kept = before,
-                              .invoked = world_.now(),
-                              .returned = 0}](const net::CallResult& result) {
-    on_trimmed(place, told, result);
+  call.done = [this, target,
+               requested = Trimmed{.client = client_number_,
+                                   .from = Offset(),
+                                   .first_kept = before,
+                                   .invoked = world_.now(),
+                                   .returned = 0}](const net::CallResult& result) {
+    on_trimmed(target, requested, result);
   };
   client_->call(std::move(call));
 }
 
 // From here on every read below that start has to be told the same.
-void User::on_trimmed(Place place, Trimmed told, const net::CallResult& result) {
+void ClientWorkload::on_trimmed(ShardTarget target, Trimmed requested,
+                                const net::CallResult& result) {
   if (result.error || !result.response.has_trim()) return;
   const Offset start(result.response.trim().start_offset());
-  if (start < told.first_kept) {
+  if (start < requested.first_kept) {
     return world_.violate(Verdict::kSafety,
                           fmt::format("a trim to {} was acknowledged, and the shard begins at {}",
-                                      told.first_kept.value(), start.value()));
+                                      requested.first_kept.value(), start.value()));
   }
   if (start == Offset()) return;
-  told.from = Offset(start.value() - 1);
-  told.first_kept = start;
-  told.returned = world_.now();
-  workload_.history_.shard(place.key()).add(told);
+  requested.from = Offset(start.value() - 1);
+  requested.first_kept = start;
+  requested.returned = world_.now();
+  workload_.history_.shard(target.key()).add(requested);
 }
 
-void User::probe_shard(Place place, const std::function<void()>& acked) {
+void ClientWorkload::probe_shard(ShardTarget target, const std::function<void()>& acked) {
   if (!client_) return;
   const Value value(client_number_, sequence_++);
-  const OpenId id = open(place, {.value = value});
-  const auto again = [this, place, acked] {
+  const OpenId id = open(target, {.value = value});
+  const auto again = [this, target, acked] {
     world_.queue.after(100 * net::kMillisecond,
-                       [this, place, acked] { probe_shard(place, acked); });
+                       [this, target, acked] { probe_shard(target, acked); });
   };
-  const auto taken = client_->append(place.stream->name, draw_record(place, value),
+  const auto taken = client_->append(target.stream->name, draw_record(target, value),
                                      [this, id, acked, again](const Result<AppendAck>& ack) {
                                        close(id, ack);
                                        if (ack) {
@@ -335,7 +336,7 @@ void User::probe_shard(Place place, const std::function<void()>& acked) {
   }
 }
 
-void User::probe(const std::function<void()>& acked) {
+void ClientWorkload::probe(const std::function<void()>& acked) {
   for (const WorkloadStream& stream : workload_.streams_) {
     for (std::uint32_t shard = 0; shard < stream.shards; ++shard) {
       probe_shard({.stream = &stream, .shard = ShardNumber(shard)}, acked);

@@ -28,13 +28,13 @@ namespace lignum::jepsen {
 //
 // Owned by a Workload. If its client is killed, the user continues with a new one and a new client
 // number in the history. The open appends of the old client stay unknown.
-class User {
+class ClientWorkload {
  public:
   // The workload must outlive this object. `host` is its host number in the network.
-  User(Workload& workload, HostNumber host, std::uint32_t number);
-  ~User();
-  User(const User&) = delete;
-  User& operator=(const User&) = delete;
+  ClientWorkload(Workload& workload, HostNumber host, std::uint32_t number);
+  ~ClientWorkload();
+  ClientWorkload(const ClientWorkload&) = delete;
+  ClientWorkload& operator=(const ClientWorkload&) = delete;
 
   // Runs operations until quiet().
   void begin();
@@ -55,7 +55,7 @@ class User {
     Append append;
   };
   using OpenId = std::uint64_t;
-  struct Place {
+  struct ShardTarget {
     const WorkloadStream* stream;
     ShardNumber shard;
     [[nodiscard]] ShardKey key() const { return {.stream = stream->id, .shard = shard}; }
@@ -73,24 +73,24 @@ class User {
   void scan_levels();
   void on_scanned(SimTail& tail);
   // Sends a request that every node must refuse.
-  void append_broken();
+  void append_invalid();
   void append_oversized();
   void trim();
-  void trim_to(Place place, Offset before);
+  void trim_to(ShardTarget target, Offset before);
   // `told.first_kept` is the requested offset.
-  void on_trimmed(Place place, Trimmed told, const net::CallResult& result);
+  void on_trimmed(ShardTarget target, Trimmed requested, const net::CallResult& result);
   void follow();
-  void on_tail_news(SimTail& tail);
+  void on_tail_update(SimTail& tail);
   // Returns a witness for a tail over all streams from the beginning.
-  [[nodiscard]] std::unique_ptr<TailWitness> witness_all(std::uint32_t labels);
-  void probe_shard(Place place, const std::function<void()>& acked);
+  [[nodiscard]] std::unique_ptr<TailOrderChecker> make_order_checker(std::uint32_t labels);
+  void probe_shard(ShardTarget target, const std::function<void()>& acked);
 
-  [[nodiscard]] Place draw_place();
-  [[nodiscard]] Record draw_record(Place place, Value value);
-  OpenId open(Place place, Append append);
+  [[nodiscard]] ShardTarget draw_shard_target();
+  [[nodiscard]] Record draw_record(ShardTarget target, Value value);
+  OpenId open(ShardTarget target, Append append);
   void close(OpenId id, const Result<AppendAck>& outcome);
   // `read` is the request. Its end is set if it was linearizable.
-  void on_read(Place place, Read read, const net::CallResult& result);
+  void on_read(ShardTarget target, Read read, const net::CallResult& result);
 
   Workload& workload_;
   World& world_;
@@ -110,8 +110,8 @@ class User {
   // For the parameters of searches.
   Random searches_;
   // The witnesses of the tail that it follows and of the one that it reads to the end.
-  std::unique_ptr<TailWitness> following_;
-  std::unique_ptr<TailWitness> scanning_;
+  std::unique_ptr<TailOrderChecker> following_;
+  std::unique_ptr<TailOrderChecker> scanning_;
   // Ends of the acknowledged records when the second tail was opened.
   std::map<ShardKey, Offset> scan_ends_;
 };

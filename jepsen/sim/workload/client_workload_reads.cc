@@ -63,28 +63,28 @@ std::vector<Value> values_from(const wire::ReadReply& reply, const Payload& payl
 
 }  // namespace
 
-void User::read() {
-  const Place place = draw_place();
-  const Offset end = ends_[place.key()];
-  const Offset start = std::min(starts_[place.key()], end);
+void ClientWorkload::read() {
+  const ShardTarget target = draw_shard_target();
+  const Offset end = ends_[target.key()];
+  const Offset start = std::min(starts_[target.key()], end);
   // Mostly near the end, where things happen.
   const std::uint64_t back =
       std::min<std::uint64_t>(random_.chance(1, 8) ? end - start : 24, end - start);
   const Offset from(end.value() - random_.below(back + 1));
   net::Call call;
   wire::ReadRequest& request = *call.request.mutable_read();
-  request.set_stream(place.stream->id.value());
-  request.set_shard(place.shard.value());
+  request.set_stream(target.stream->id.value());
+  request.set_shard(target.shard.value());
   request.set_from_offset(from.value());
   request.set_bytes_max(kReadBytes);
   const bool linearizable = random_.chance(3, 4);
   request.set_linearizable(linearizable);
   // Whoever is asked answers from what it has applied, or finds who leads.
-  if (linearizable || random_.chance(1, 2)) call.shard = place.key();
+  if (linearizable || random_.chance(1, 2)) call.shard = target.key();
   call.deadline = world_.now() + kReadDeadline;
-  call.done = [this, place, from, linearizable,
+  call.done = [this, target, from, linearizable,
                invoked = world_.now()](const net::CallResult& result) {
-    on_read(place,
+    on_read(target,
             {.client = client_number_,
              .from = from,
              .end = linearizable ? std::optional(Offset()) : std::nullopt,
@@ -95,21 +95,21 @@ void User::read() {
   client_->call(std::move(call));
 }
 
-void User::ask_for_time() {
-  const Place place = draw_place();
+void ClientWorkload::ask_for_time() {
+  const ShardTarget target = draw_shard_target();
   net::Call call;
   wire::OffsetsRequest& request = *call.request.mutable_offsets();
-  request.set_stream(place.stream->id.value());
-  request.set_shard(place.shard.value());
+  request.set_stream(target.stream->id.value());
+  request.set_shard(target.shard.value());
   request.set_linearizable(random_.chance(1, 2));
   // Clocks may be anywhere: what is asked for may be older or younger than all there is. Mostly it
   // is the time of a record, or right beside one.
   TimeUs time = SimClock::kEpochUs + draw_between(random_, -world_.now(), 2 * world_.now());
-  if (searches_.chance(3, 4)) time = workload_.book_.draw_time(searches_).value_or(time);
+  if (searches_.chance(3, 4)) time = workload_.registry_.draw_time(searches_).value_or(time);
   request.set_at_us(time);
-  call.shard = place.key();
+  call.shard = target.key();
   call.deadline = world_.now() + kReadDeadline;
-  call.done = [this, place, time](const net::CallResult& result) {
+  call.done = [this, target, time](const net::CallResult& result) {
     if (result.error || !result.response.has_offsets()) return;
     const wire::OffsetsReply& reply = result.response.offsets();
     const bool bounded = reply.start_offset() <= reply.watermark();
@@ -126,18 +126,18 @@ void User::ask_for_time() {
                   .end = Offset(reply.watermark()),
                   .exact = !workload_.plan_.unreadable};
     if (reply.has_offset()) search.found = Offset(reply.offset());
-    workload_.history_.shard(place.key()).add(search);
+    workload_.history_.shard(target.key()).add(search);
   };
   client_->call(std::move(call));
 }
 
-void User::on_read(Place place, Read read, const net::CallResult& result) {
-  ShardHistory& history = workload_.history_.shard(place.key());
+void ClientWorkload::on_read(ShardTarget target, Read read, const net::CallResult& result) {
+  ShardHistory& history = workload_.history_.shard(target.key());
   if (result.error) {
     if (result.error->code() == Errc::kTrimmed && result.response.has_failure() &&
         result.response.failure().has_start_offset()) {
       const Offset first(result.response.failure().start_offset());
-      starts_[place.key()] = first;
+      starts_[target.key()] = first;
       history.add(Trimmed{.client = read.client,
                           .from = read.from,
                           .first_kept = first,
@@ -149,37 +149,38 @@ void User::on_read(Place place, Read read, const net::CallResult& result) {
   const wire::ReadReply& reply = result.response.read();
   const std::vector<Value> values = values_from(reply, result.payload, read.from);
   const Offset end(reply.watermark());
-  ends_[place.key()] = std::max(ends_[place.key()], end);
+  ends_[target.key()] = std::max(ends_[target.key()], end);
   ++workload_.counts_.reads;
-  world_.tell(TraceKind::kOutcome, host_, 10 + values.size(), end.value(), [&] {
-    return fmt::format("read {}/{} from {}: {} records, end {}", place.stream->id.value(),
-                       place.shard.value(), read.from.value(), values.size(), end.value());
+  world_.trace_event(TraceKind::kOutcome, host_, 10 + values.size(), end.value(), [&] {
+    return fmt::format("read {}/{} from {}: {} records, end {}", target.stream->id.value(),
+                       target.shard.value(), read.from.value(), values.size(), end.value());
   });
   if (read.end) read.end = end;
   history.add(read, values);
 }
 
-std::unique_ptr<TailWitness> User::witness_all(std::uint32_t labels) {
-  ReaderPlaces places;
+std::unique_ptr<TailOrderChecker> ClientWorkload::make_order_checker(std::uint32_t labels) {
+  ReaderPositions positions;
   for (const WorkloadStream& stream : workload_.streams_) {
     for (std::uint32_t number = 0; number < stream.shards; ++number) {
-      places.shards[{.stream = stream.id, .shard = ShardNumber(number)}];
+      positions.shards[{.stream = stream.id, .shard = ShardNumber(number)}];
     }
   }
-  return std::make_unique<TailWitness>(workload_, std::move(places), Wanted{.labels = labels});
+  return std::make_unique<TailOrderChecker>(workload_, std::move(positions),
+                                            Wanted{.labels = labels});
 }
 
-void User::follow() {
+void ClientWorkload::follow() {
   TailOptions options;
   for (const WorkloadStream& stream : workload_.streams_) options.streams.push_back(stream.name);
   options.start.kind = TailStart::Kind::kEarliest;
   options.follow = true;
   options.skip_gaps = true;
-  following_ = witness_all(kAllLabels);
-  client_->open_tail(options, [this](SimTail& tail) { on_tail_news(tail); });
+  following_ = make_order_checker(kAllLabels);
+  client_->open_tail(options, [this](SimTail& tail) { on_tail_update(tail); });
 }
 
-void User::scan_levels() {
+void ClientWorkload::scan_levels() {
   constexpr std::array<std::string_view, 10> kFilters = {
       "warn",  "3",       "info..error", "1..4",  "debug..info",
       "fatal", "Warning", "crit..panic", "trace", "error..fatal"};
@@ -195,12 +196,12 @@ void User::scan_levels() {
   options.start.kind = TailStart::Kind::kEarliest;
   options.level_mask = *mask;
   options.skip_gaps = true;
-  scanning_ = witness_all(*mask);
-  scan_ends_ = workload_.book_.ends();
+  scanning_ = make_order_checker(*mask);
+  scan_ends_ = workload_.registry_.ends();
   client_->open_tail(options, [this](SimTail& tail) { on_scanned(tail); });
 }
 
-void User::on_scanned(SimTail& tail) {
+void ClientWorkload::on_scanned(SimTail& tail) {
   while (scanning_) {
     const auto next = tail.reader.next();
     if (next && !next->has_value()) return;
@@ -217,12 +218,13 @@ void User::on_scanned(SimTail& tail) {
   }
 }
 
-void User::on_tail_news(SimTail& tail) {
+void ClientWorkload::on_tail_update(SimTail& tail) {
   while (following_) {
     auto next = tail.reader.next();
     if (!next) {
-      world_.tell(TraceKind::kOutcome, host_, 3, static_cast<std::uint64_t>(next.error().code()),
-                  [&] { return "tail ended: " + next.error().describe(); });
+      world_.trace_event(TraceKind::kOutcome, host_, 3,
+                         static_cast<std::uint64_t>(next.error().code()),
+                         [&] { return "tail ended: " + next.error().describe(); });
       tail.closed = true;
       following_.reset();
       world_.queue.after(net::kSecond, [this] {

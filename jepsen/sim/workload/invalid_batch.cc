@@ -44,7 +44,7 @@ constexpr std::size_t kRecordCountAt = 57;
 constexpr std::size_t kRecordAttributesAt = kBatchHeaderBytes + 1;
 constexpr std::size_t kOffsetDeltaAt = kBatchHeaderBytes + 3;
 
-std::vector<std::byte> sound_batch(Codec codec) {
+std::vector<std::byte> valid_batch(Codec codec) {
   static constexpr std::array<char, 400> kText{};
   const std::array headers = {level_header(Level::kTrace)};
   BatchBuilder builder;
@@ -115,7 +115,7 @@ constexpr std::uint64_t kWays = 13;
 
 // Another batch of one record, whose bytes are these.
 std::vector<std::byte> with_records(Bytes records, Codec codec) {
-  std::vector<std::byte> batch = sound_batch(Codec::kNone);
+  std::vector<std::byte> batch = valid_batch(Codec::kNone);
   batch.resize(kBatchHeaderBytes);
   store_be<std::uint16_t>(batch, kAttributesAt, static_cast<std::uint8_t>(codec));
   batch.insert(batch.end(), records.begin(), records.end());
@@ -158,7 +158,7 @@ std::vector<std::byte> header_bytes(std::string_view name, std::string_view valu
 }
 
 // One record that is not what the format says.
-std::vector<std::byte> broken_record(Random& random) {
+std::vector<std::byte> invalid_record(Random& random) {
   std::vector<std::byte> header = header_bytes("trace", "7");
   switch (random.below(9)) {
     case 2:
@@ -197,9 +197,9 @@ std::vector<std::byte> broken_record(Random& random) {
     }
     default: {
       const std::vector<std::byte> value(kRecordBytesMax + 1);
-      const auto packed = compress(Codec::kZstd, encode({.value = Bytes(value)}));
-      CHECK(packed.has_value());
-      return with_records(*packed, Codec::kZstd);
+      const auto compressed = compress(Codec::kZstd, encode({.value = Bytes(value)}));
+      CHECK(compressed.has_value());
+      return with_records(*compressed, Codec::kZstd);
     }
   }
 }
@@ -210,11 +210,11 @@ const std::vector<std::byte>& bomb(Codec codec) {
     std::map<Codec, std::vector<std::byte>> bombs;
     const std::vector<std::byte> zeros(kDecompressedBytesMax + 1);
     for (const Codec each : {Codec::kGzip, Codec::kSnappy, Codec::kLz4, Codec::kZstd}) {
-      auto packed = compress(each, zeros);
-      CHECK(packed.has_value());
+      auto compressed = compress(each, zeros);
+      CHECK(compressed.has_value());
       // A length is enough, which snappy says first.
-      if (each == Codec::kSnappy) packed->resize(4);
-      bombs.emplace(each, *std::move(packed));
+      if (each == Codec::kSnappy) compressed->resize(4);
+      bombs.emplace(each, *std::move(compressed));
     }
     return bombs;
   }();
@@ -222,7 +222,7 @@ const std::vector<std::byte>& bomb(Codec codec) {
 }
 
 // Records as snappy-java frames them, of which a part is missing.
-std::vector<std::byte> broken_frames(Random& random) {
+std::vector<std::byte> invalid_frames(Random& random) {
   constexpr std::array<std::uint8_t, 16> kHead = {0x82, 'S', 'N', 'A', 'P', 'P', 'Y', 0,
                                                   0,    0,   0,   1,   0,   0,   0,   1};
   const auto block = compress(Codec::kSnappy, Bytes(encode({})).first(4));
@@ -237,10 +237,10 @@ std::vector<std::byte> broken_frames(Random& random) {
 }
 
 // What is compressed does not come apart, or into no records.
-std::vector<std::byte> broken_packing(Random& random) {
+std::vector<std::byte> invalid_compression(Random& random) {
   constexpr std::array kCodecs = {Codec::kGzip, Codec::kSnappy, Codec::kLz4, Codec::kZstd};
   const Codec codec = kCodecs.at(random.below(kCodecs.size()));
-  std::vector<std::byte> batch = sound_batch(codec);
+  std::vector<std::byte> batch = valid_batch(codec);
   switch (random.below(6)) {
     case 0:
       batch.resize(kBatchHeaderBytes + (batch.size() - kBatchHeaderBytes) / 2);
@@ -260,15 +260,15 @@ std::vector<std::byte> broken_packing(Random& random) {
     case 4:
       return with_records(bomb(codec), codec);
     default:
-      return broken_frames(random);
+      return invalid_frames(random);
   }
 }
 
 }  // namespace
 
-std::vector<std::byte> broken_batch(Random& random) {
+std::vector<std::byte> invalid_batch(Random& random) {
   if (random.chance(1, 8)) {
-    std::vector<std::byte> batch = sound_batch(Codec::kNone);
+    std::vector<std::byte> batch = valid_batch(Codec::kNone);
     batch[kAttributesAt + random.below(batch.size() - kAttributesAt)] ^=
         static_cast<std::byte>(1U << random.below(8));
     return batch;
@@ -276,14 +276,14 @@ std::vector<std::byte> broken_batch(Random& random) {
   std::vector<std::byte> batch;
   switch (random.below(3)) {
     case 0:
-      batch = sound_batch(Codec::kNone);
+      batch = valid_batch(Codec::kNone);
       spoil(batch, random.below(kWays), random);
       break;
     case 1:
-      batch = broken_record(random);
+      batch = invalid_record(random);
       break;
     default:
-      batch = broken_packing(random);
+      batch = invalid_compression(random);
   }
   sign(batch);
   // What it says of its own length is another thing.

@@ -10,6 +10,6 @@
 namespace lignum::jepsen {
 
 // Returns a record batch with one error. Its checksum is right, unless that is the error.
-[[nodiscard]] std::vector<std::byte> broken_batch(Random& random);
+[[nodiscard]] std::vector<std::byte> invalid_batch(Random& random);
 
 }  // namespace lignum::jepsen

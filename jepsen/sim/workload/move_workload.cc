@@ -35,8 +35,8 @@ namespace lignum::jepsen {
 
 namespace {
 
-constexpr Moment kAttemptMost = net::kSecond;
-constexpr Moment kLateMost = 15 * net::kSecond;
+constexpr Moment kAttemptMax = net::kSecond;
+constexpr Moment kLateMax = 15 * net::kSecond;
 
 bool leads(SimNode& node, GroupId group) {
   if (node.state() != SimNode::State::kServing) return false;
@@ -47,36 +47,36 @@ bool leads(SimNode& node, GroupId group) {
 
 }  // namespace
 
-net::CallResult result_of(const server::Answer& answer) {
+net::CallResult result_of(const server::ServiceReply& service_reply) {
   std::vector<std::byte> payload;
-  for (const Payload& piece : answer.payload) {
-    payload.insert(payload.end(), piece.bytes().begin(), piece.bytes().end());
+  for (const Payload& chunk : service_reply.payload) {
+    payload.insert(payload.end(), chunk.bytes().begin(), chunk.bytes().end());
   }
-  return {.error = net::failure_of(answer.response),
-          .response = answer.response,
+  return {.error = net::failure_of(service_reply.response),
+          .response = service_reply.response,
           .payload = Payload(std::move(payload))};
 }
 
-Courier::Courier(World& world, SimNetwork& network, std::vector<SimNode*> nodes)
+SimInternalClient::SimInternalClient(World& world, SimNetwork& network, std::vector<SimNode*> nodes)
     : world_(world), network_(network), nodes_(std::move(nodes)), random_(world.stream("courier")) {
   for (SimNode* const node : nodes_) {
-    node->set_inner_client([this, node](net::Call call, Moment limit) {
-      const auto errand = std::make_shared<Errand>(
-          Errand{.from = *node, .life = node->lives(), .call = std::move(call)});
-      errand->call.request.set_deadline_ms(
+    node->set_internal_client([this, node](net::Call call, Moment limit) {
+      const auto pending_call = std::make_shared<PendingCall>(
+          PendingCall{.from = *node, .life = node->lives(), .call = std::move(call)});
+      pending_call->call.request.set_deadline_ms(
           static_cast<std::uint32_t>(1 + limit / net::kMillisecond));
-      node->later(limit, [errand] {
-        finish(*errand, {.error = Error(Errc::kTimeout, "no reply"),
-                         .maybe_processed = true,
-                         .response = {},
-                         .payload = {}});
+      node->later(limit, [pending_call] {
+        finish(*pending_call, {.error = Error(Errc::kTimeout, "no reply"),
+                               .maybe_processed = true,
+                               .response = {},
+                               .payload = {}});
       });
-      attempt(errand);
+      attempt(pending_call);
     });
   }
 }
 
-SimNode& Courier::choose(const net::Call& call) {
+SimNode& SimInternalClient::choose(const net::Call& call) {
   if (const auto named = node_of_address(call.address)) return *nodes_[*named];
   const std::size_t first = random_.below(nodes_.size());
   // Its knowledge of the leaders may be old.
@@ -87,73 +87,77 @@ SimNode& Courier::choose(const net::Call& call) {
   return *nodes_[first];
 }
 
-void Courier::attempt(const ErrandPtr& errand) {
-  if (errand->done) return;
-  SimNode& to = choose(errand->call);
-  const Moment delay = network_.link(errand->from.number(), to.number()).weather.delay_most;
+void SimInternalClient::attempt(const PendingCallPtr& pending_call) {
+  if (pending_call->done) return;
+  SimNode& to = choose(pending_call->call);
+  const Moment delay =
+      network_.link(pending_call->from.number(), to.number()).link_conditions.delay_max;
   world_.queue.after(draw_between(random_, 1, delay),
-                     [this, errand, &to] { deliver(errand, to, true); });
-  if (errand->call.request.section().has_command() && random_.chance(1, 3)) {
-    world_.queue.after(draw_between(random_, 1, kLateMost), [this, errand] {
-      if (repeats_) deliver(errand, choose(errand->call), false);
+                     [this, pending_call, &to] { deliver(pending_call, to, true); });
+  if (pending_call->call.request.section().has_command() && random_.chance(1, 3)) {
+    world_.queue.after(draw_between(random_, 1, kLateMax), [this, pending_call] {
+      if (repeats_) deliver(pending_call, choose(pending_call->call), false);
     });
   }
-  if (errand->call.retry == net::Retry::kNever) return;
-  errand->from.later(kAttemptMost, [this, errand, number = ++errand->attempt] {
-    if (number == errand->attempt) attempt(errand);
+  if (pending_call->call.retry == net::Retry::kNever) return;
+  pending_call->from.later(kAttemptMax, [this, pending_call, number = ++pending_call->attempt] {
+    if (number == pending_call->attempt) attempt(pending_call);
   });
 }
 
-void Courier::deliver(const ErrandPtr& errand, SimNode& to, bool reply) {
+void SimInternalClient::deliver(const PendingCallPtr& pending_call, SimNode& to, bool reply) {
   const auto blocked = [this](const SimNode& one, const SimNode& other) {
     return network_.link(one.number(), other.number()).blocked(world_.now());
   };
-  if (to.state() != SimNode::State::kServing || blocked(errand->from, to)) return;
-  to.later(0, [this, errand, &to, reply, blocked] {
-    const net::Call& call = errand->call;
+  if (to.state() != SimNode::State::kServing || blocked(pending_call->from, to)) return;
+  to.later(0, [this, pending_call, &to, reply, blocked] {
+    const net::Call& call = pending_call->call;
     server::dispatch(
         to.services(),
         {.request = call.request, .payload = call.payload, .caller = server::Caller::node()},
-        [this, errand, &to, reply, blocked](const server::Answer& answer) {
-          SimNode& from = errand->from;
-          if (!reply || from.lives() != errand->life || blocked(to, from)) return;
-          const Moment delay = network_.link(to.number(), from.number()).weather.delay_most;
+        [this, pending_call, &to, reply, blocked](const server::ServiceReply& service_reply) {
+          SimNode& from = pending_call->from;
+          if (!reply || from.lives() != pending_call->life || blocked(to, from)) return;
+          const Moment delay = network_.link(to.number(), from.number()).link_conditions.delay_max;
           from.later(draw_between(random_, 1, delay),
-                     [this, errand, result = result_of(answer)] { on_reply(errand, result); });
+                     [this, pending_call, result = result_of(service_reply)] {
+                       on_reply(pending_call, result);
+                     });
         });
   });
 }
 
-void Courier::on_reply(const ErrandPtr& errand, net::CallResult result) {
+void SimInternalClient::on_reply(const PendingCallPtr& pending_call, net::CallResult result) {
   const bool passes =
       result.error && (result.error->may_retry() || result.error->outcome_unknown());
-  if (!passes || errand->call.retry == net::Retry::kNever)
-    return finish(*errand, std::move(result));
-  errand->from.later(draw_between(random_, 5, 50) * net::kMillisecond,
-                     [this, errand, number = ++errand->attempt] {
-                       if (number == errand->attempt) attempt(errand);
-                     });
+  if (!passes || pending_call->call.retry == net::Retry::kNever)
+    return finish(*pending_call, std::move(result));
+  pending_call->from.later(draw_between(random_, 5, 50) * net::kMillisecond,
+                           [this, pending_call, number = ++pending_call->attempt] {
+                             if (number == pending_call->attempt) attempt(pending_call);
+                           });
 }
 
-void Courier::finish(Errand& errand, net::CallResult result) {
-  if (std::exchange(errand.done, true)) return;
-  std::exchange(errand.call.done, nullptr)(std::move(result));
+void SimInternalClient::finish(PendingCall& pending_call, net::CallResult result) {
+  if (std::exchange(pending_call.done, true)) return;
+  std::exchange(pending_call.call.done, nullptr)(std::move(result));
 }
 
-Moves::Moves(World& world, SimNetwork& network, const std::vector<SimNode*>& nodes, Moment every)
+MoveWorkload::MoveWorkload(World& world, SimNetwork& network, const std::vector<SimNode*>& nodes,
+                           Moment every)
     : world_(world),
       nodes_(nodes),
       every_(every),
-      courier_(world, network, nodes),
+      internal_client_(world, network, nodes),
       random_(world.stream("moves")) {}
 
-void Moves::begin() {
+void MoveWorkload::begin() {
   running_ = true;
   act();
   balance();
 }
 
-void Moves::balance() {
+void MoveWorkload::balance() {
   for (SimNode* const node : nodes_) {
     if (node->state() == SimNode::State::kServing)
       node->services().balancer->on_tick(node->services());
@@ -161,18 +165,18 @@ void Moves::balance() {
   world_.queue.after(net::kSecond, [this] { balance(); });
 }
 
-void Moves::end() {
+void MoveWorkload::end() {
   running_ = false;
-  courier_.calm_down();
+  internal_client_.stop_duplicating();
 }
 
-SimNode* Moves::leader() const {
+SimNode* MoveWorkload::leader() const {
   const auto found = std::ranges::find_if(
       nodes_, [](SimNode* node) { return !node->paused() && leads(*node, kMetaGroup); });
   return found == nodes_.end() ? nullptr : *found;
 }
 
-void Moves::act() {
+void MoveWorkload::act() {
   world_.queue.after(running_ ? draw_between(random_, 1, 2 * every_) : net::kSecond,
                      [this] { act(); });
   SimNode* const node = leader();
@@ -193,79 +197,82 @@ void Moves::act() {
   move(*node, stream, shard, others[random_.below(others.size())]);
 }
 
-void Moves::move(SimNode& leader, const net::StreamRoute& stream, ShardNumber shard, GroupId to) {
+void MoveWorkload::move(SimNode& leader, const net::StreamRoute& stream, ShardNumber shard,
+                        GroupId to) {
   wire::Request request;
   request.set_deadline_ms(5000);
-  wire::MoveWish& wish = *request.mutable_shards()->mutable_move();
-  wish.set_stream(stream.name);
-  wish.set_shard(shard.value());
-  wish.set_group(to.value());
-  world_.tell(TraceKind::kOutcome, leader.number(), shard.value(), to.value(), [&] {
+  wire::MoveShardRequest& move_request = *request.mutable_shards()->mutable_move();
+  move_request.set_stream(stream.name);
+  move_request.set_shard(shard.value());
+  move_request.set_group(to.value());
+  world_.trace_event(TraceKind::kOutcome, leader.number(), shard.value(), to.value(), [&] {
     return fmt::format("move {}/{} to group {}", stream.name, shard.value(), to.value());
   });
   server::dispatch(leader.services(),
                    {.request = request, .payload = {}, .caller = {.has_token = true}},
-                   [this](const server::Answer& answer) {
-                     if (answer.response.shards().move().withdrawn())
+                   [this](const server::ServiceReply& service_reply) {
+                     if (service_reply.response.shards().move().withdrawn())
                        ++world_.faults["move withdrawn"];
                    });
 }
 
-void Moves::look_at(SimNode& node) {
-  for (const auto seats = node.host()->router().seats(); const auto& [group, seat] : *seats) {
-    server::DataGroup* const data = seat->data();
-    if (data == nullptr || seat->released() || data->replica().halted()) continue;
+void MoveWorkload::observe(SimNode& node) {
+  for (const auto hosted_groups = node.host()->router().hosted_groups();
+       const auto& [group, hosted_group] : *hosted_groups) {
+    server::DataGroup* const data = hosted_group->data();
+    if (data == nullptr || hosted_group->released() || data->replica().halted()) continue;
     const Index applied = data->replica().applied().index;
     if (std::exchange(looked_[{node.number(), group}], applied) == applied) continue;
     for (const auto& [stored, section] : data->state().shards()) note(group, stored, section);
   }
 }
 
-void Moves::note(GroupId group, ShardKey stored, const server::Shard& section) {
+void MoveWorkload::note(GroupId group, ShardKey stored, const server::Shard& section) {
   const auto [at, fresh] = seen_.try_emplace(
       stored, Seen{.group = group, .first = section.first, .after = section.after});
   if (fresh && net::section_of(stored) > 0) ++world_.faults["shard moved"];
   Seen& seen = at->second;
-  if (seen.group != group || seen.first != section.first) return breach(stored, "has begun twice");
+  if (seen.group != group || seen.first != section.first)
+    return violation(stored, "has begun twice");
   seen.start = std::max(seen.start, section.start);
   seen.next = std::max(seen.next, section.next);
   seen.last_append = std::max(seen.last_append, section.last_append);
   seen.sealed = seen.sealed || section.successor.has_value();
   if (section.next > section.first && section.last_append <= section.after) {
-    return breach(stored, "has records from before its time");
+    return violation(stored, "has records from before its time");
   }
   if (section.successor && section.next != section.successor->first) {
-    return breach(stored, "does not end at its seal");
+    return violation(stored, "does not end at its seal");
   }
   compare(stored);
   compare(net::stored_key(net::shard_of(stored), net::section_of(stored) + 1));
 }
 
-void Moves::compare(ShardKey later_key) {
+void MoveWorkload::compare(ShardKey later_key) {
   const auto later = seen_.find(later_key);
   if (later == seen_.end() || net::section_of(later_key) == 0) return;
   const auto found =
       seen_.find(net::stored_key(net::shard_of(later_key), net::section_of(later_key) - 1));
   if (found == seen_.end() || !found->second.sealed) {
-    return breach(later_key, "is open beside the one before");
+    return violation(later_key, "is open beside the one before");
   }
   const Seen& before = found->second;
   if (before.next != later->second.first || before.last_append > later->second.after) {
-    return breach(later_key, "does not begin where the one before ends");
+    return violation(later_key, "does not begin where the one before ends");
   }
   if (later->second.start > later->second.first && before.start < before.next) {
-    breach(later_key, "is trimmed before the one before");
+    violation(later_key, "is trimmed before the one before");
   }
 }
 
-void Moves::breach(ShardKey stored, const char* what) {
+void MoveWorkload::violation(ShardKey stored, const char* what) {
   world_.violate(Verdict::kSafety,
                  fmt::format("section {} of shard {}/{} {}", net::section_of(stored),
                              stored.stream.value(), net::shard_of(stored).shard.value(), what));
 }
 
-std::string Moves::unfinished_in(const net::RoutingTable& table, GroupId group,
-                                 const server::ShardState& state) {
+std::string MoveWorkload::unfinished_in(const net::RoutingTable& table, GroupId group,
+                                        const server::ShardState& state) {
   for (const auto& [stored, section] : state.shards()) {
     const ShardKey shard = net::shard_of(stored);
     const net::StreamRoute* const stream = table.find(shard);
@@ -285,13 +292,14 @@ std::string Moves::unfinished_in(const net::RoutingTable& table, GroupId group,
   return {};
 }
 
-std::string Moves::unfinished() const {
+std::string MoveWorkload::unfinished() const {
   for (SimNode* const node : nodes_) {
     if (node->state() != SimNode::State::kServing) continue;
     const server::Router& router = node->host()->router();
-    for (const auto seats = router.seats(); const auto& [group, seat] : *seats) {
-      if (seat->data() == nullptr) continue;
-      std::string left = unfinished_in(*router.table(), group, seat->data()->state());
+    for (const auto hosted_groups = router.hosted_groups();
+         const auto& [group, hosted_group] : *hosted_groups) {
+      if (hosted_group->data() == nullptr) continue;
+      std::string left = unfinished_in(*router.table(), group, hosted_group->data()->state());
       if (!left.empty()) return left;
     }
   }

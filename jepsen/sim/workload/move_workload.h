@@ -22,35 +22,35 @@
 namespace lignum::jepsen {
 
 // The answer of a node as a client gets it.
-[[nodiscard]] net::CallResult result_of(const server::Answer& answer);
+[[nodiscard]] net::CallResult result_of(const server::ServiceReply& service_reply);
 
 // Stands in for the inner clients of the nodes: brings a request to the node that can serve it, and
 // repeats it like the real client. Requests and replies are lost on links that are cut, and some
 // requests arrive once more, much later. Owned by Moves.
-class Courier {
+class SimInternalClient {
  public:
   // All arguments must outlive this object.
-  Courier(World& world, SimNetwork& network, std::vector<SimNode*> nodes);
+  SimInternalClient(World& world, SimNetwork& network, std::vector<SimNode*> nodes);
 
   // No request arrives late any more.
-  void calm_down() { repeats_ = false; }
+  void stop_duplicating() { repeats_ = false; }
 
  private:
-  struct Errand {
+  struct PendingCall {
     SimNode& from;
     std::uint64_t life = 0;
     net::Call call;
     int attempt = 0;
     bool done = false;
   };
-  using ErrandPtr = std::shared_ptr<Errand>;
+  using PendingCallPtr = std::shared_ptr<PendingCall>;
 
-  void attempt(const ErrandPtr& errand);
+  void attempt(const PendingCallPtr& pending_call);
   [[nodiscard]] SimNode& choose(const net::Call& call);
   // Without `reply`, nobody waits for it.
-  void deliver(const ErrandPtr& errand, SimNode& to, bool reply);
-  void on_reply(const ErrandPtr& errand, net::CallResult result);
-  static void finish(Errand& errand, net::CallResult result);
+  void deliver(const PendingCallPtr& pending_call, SimNode& to, bool reply);
+  void on_reply(const PendingCallPtr& pending_call, net::CallResult result);
+  static void finish(PendingCall& pending_call, net::CallResult result);
 
   World& world_;
   SimNetwork& network_;
@@ -63,15 +63,15 @@ class Courier {
 //
 // It checks the sections in every state that a replica has applied: each is in one group, begins
 // where the one before ends, has later times, and is trimmed only after that one. Owned by a Run.
-class Moves {
+class MoveWorkload {
  public:
   // All arguments must outlive this object. The nodes have not started yet.
-  Moves(World& world, SimNetwork& network, const std::vector<SimNode*>& nodes, Moment every);
+  MoveWorkload(World& world, SimNetwork& network, const std::vector<SimNode*>& nodes, Moment every);
 
   void begin();
   // From now on it only withdraws what is still planned.
   void end();
-  void look_at(SimNode& node);
+  void observe(SimNode& node);
   // Where the catalogue and the groups do not agree yet. Empty: nowhere.
   [[nodiscard]] std::string unfinished() const;
 
@@ -93,7 +93,7 @@ class Moves {
   void move(SimNode& leader, const net::StreamRoute& stream, ShardNumber shard, GroupId to);
   void note(GroupId group, ShardKey stored, const server::Shard& section);
   void compare(ShardKey later_key);
-  void breach(ShardKey stored, const char* what);
+  void violation(ShardKey stored, const char* what);
   [[nodiscard]] SimNode* leader() const;
   [[nodiscard]] static std::string unfinished_in(const net::RoutingTable& table, GroupId group,
                                                  const server::ShardState& state);
@@ -101,7 +101,7 @@ class Moves {
   World& world_;
   const std::vector<SimNode*> nodes_;
   const Moment every_;
-  Courier courier_;
+  SimInternalClient internal_client_;
   Random random_;
   bool running_ = false;
   // By stored key.

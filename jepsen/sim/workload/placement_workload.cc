@@ -54,37 +54,39 @@ bool on_node(const std::vector<ReplicaId>& replicas, NodeId node) {
 }
 
 // What place_replicas() needs to know.
-struct Places {
+struct Placements {
   std::vector<server::PlacementNode> nodes;
   std::vector<server::GroupReplicas> groups;
 };
 
-Places places_of(const net::RoutingTable& table) {
-  Places places;
+Placements placements_of(const net::RoutingTable& table) {
+  Placements placements;
   for (const net::NodeRoute& node : table.nodes()) {
     if (node.address.empty()) continue;
-    places.nodes.push_back(
+    placements.nodes.push_back(
         {.node = node.replica.node, .zone = node.zone, .leaving = node.draining});
   }
   for (const auto& [group, route] : table.group_routes()) {
-    places.groups.push_back({.group = group, .nodes = {}});
-    for (const ReplicaId& each : route.replicas) places.groups.back().nodes.push_back(each.node);
+    placements.groups.push_back({.group = group, .nodes = {}});
+    for (const ReplicaId& each : route.replicas)
+      placements.groups.back().nodes.push_back(each.node);
   }
-  return places;
+  return placements;
 }
 
-bool same(const raft::Membership& members, const server::WantedMembers& catalogue) {
-  const server::WantedMembers wanted = server::keep_members(catalogue, members, {});
+bool same(const raft::Membership& members, const server::DesiredMembers& metadata) {
+  const server::DesiredMembers wanted = server::keep_members(metadata, members, {});
   return !members.joint() && std::ranges::is_permutation(members.voters, wanted.voters) &&
          std::ranges::is_permutation(members.learners, wanted.learners);
 }
 
 }  // namespace
 
-Growth::Growth(World& world, SimNetwork& network, std::vector<SimNode*> nodes, const Losses& losses)
+PlacementWorkload::PlacementWorkload(World& world, SimNetwork& network, std::vector<SimNode*> nodes,
+                                     const DiskLosses& losses)
     : world_(world), network_(network), nodes_(std::move(nodes)), losses_(losses) {}
 
-void Growth::begin() {
+void PlacementWorkload::begin() {
   Random random = world_.stream("joins");
   for (SimNode* node : nodes_) {
     if (!node->has_identity()) start_later(*node, draw_between(random, 0, kJoinWithin));
@@ -92,14 +94,14 @@ void Growth::begin() {
   greet();
 }
 
-void Growth::start_later(SimNode& node, Moment wait) {
+void PlacementWorkload::start_later(SimNode& node, Moment wait) {
   world_.queue.after(wait, [&node, life = node.lives()] {
     if (node.lives() == life) node.start();
   });
 }
 
 // As nodes do with each connection that they open.
-void Growth::greet() {
+void PlacementWorkload::greet() {
   const bool zones = world_.seed() % 2 == 0;
   for (SimNode* from : nodes_) {
     if (!serves(*from)) continue;
@@ -119,7 +121,7 @@ void Growth::greet() {
   world_.queue.after(kGreetEvery, [this] { greet(); });
 }
 
-void Growth::check_voters() {
+void PlacementWorkload::check_voters() {
   for (SimNode* node : nodes_) {
     if (!serves(*node)) continue;
     for (const server::Replica* replica : node->host()->replicas()) {
@@ -136,15 +138,16 @@ void Growth::check_voters() {
   }
 }
 
-void Growth::check_deleted() {
+void PlacementWorkload::check_deleted() {
   for (SimNode* node : nodes_) {
     if (!serves(*node)) continue;
-    const auto seats = node->host()->router().seats();
+    const auto hosted_groups = node->host()->router().hosted_groups();
     std::erase_if(replicas_, [&](const auto& known) {
       const auto& [group, replica] = known;
       if (!node->has(replica)) return false;
-      const auto seat = seats->find(group);
-      if (seat != seats->end() && seat->second->self() == replica) return false;
+      const auto hosted_group = hosted_groups->find(group);
+      if (hosted_group != hosted_groups->end() && hosted_group->second->self() == replica)
+        return false;
       if (is_member(group, replica)) {
         world_.violate(Verdict::kSafety,
                        fmt::format("node {} has deleted its replica of group {}, which is a member",
@@ -152,11 +155,12 @@ void Growth::check_deleted() {
       }
       return true;
     });
-    for (const auto& [group, seat] : *seats) replicas_.emplace(group, seat->self());
+    for (const auto& [group, hosted_group] : *hosted_groups)
+      replicas_.emplace(group, hosted_group->self());
   }
 }
 
-bool Growth::is_member(GroupId group, const ReplicaId& replica) const {
+bool PlacementWorkload::is_member(GroupId group, const ReplicaId& replica) const {
   std::size_t asked = 0;
   std::size_t voters = 0;
   for (SimNode* node : nodes_) {
@@ -174,7 +178,7 @@ bool Growth::is_member(GroupId group, const ReplicaId& replica) const {
   return 2 * asked > voters;
 }
 
-SimNode* Growth::leader(const SimNode& from) const {
+SimNode* PlacementWorkload::leader(const SimNode& from) const {
   for (SimNode* node : nodes_) {
     if (!serves(*node) || !node->host()->replicas().front()->admitting()) continue;
     const bool cut = network_.link(from.number(), node->number()).blocked(world_.now()) ||
@@ -184,7 +188,7 @@ SimNode* Growth::leader(const SimNode& from) const {
   return nullptr;
 }
 
-void Growth::join(SimNode& node) {
+void PlacementWorkload::join(SimNode& node) {
   // The reply may never come.
   node.later(kAskEvery, [this, &node] {
     if (!node.has_identity()) join(node);
@@ -208,7 +212,7 @@ void Growth::join(SimNode& node) {
   });
 }
 
-void Growth::add_group(SimNode& leader) const {
+void PlacementWorkload::add_group(SimNode& leader) const {
   if (leader.host()->router().table()->groups().size() >= kGroupsMax) return;
   leader.host()->router().on_meta(
       [this, deadline = leader.clocks().monotonic_us + kPatience](server::MetaGroup& meta) {
@@ -220,14 +224,14 @@ void Growth::add_group(SimNode& leader) const {
 }
 
 // A node without an address is replaced only if an operator removes it.
-bool Growth::greeted(const SimNode& node) const {
+bool PlacementWorkload::greeted(const SimNode& node) const {
   const Table newest = table();
   return newest && std::ranges::any_of(newest->nodes(), [&](const net::NodeRoute& route) {
            return route.replica == node.self() && !route.address.empty();
          });
 }
 
-void Growth::wipe(SimNode& node, Moment wait) {
+void PlacementWorkload::wipe(SimNode& node, Moment wait) {
   // The log of a node that is down may have members that no other one knows.
   const bool known = std::ranges::all_of(
       nodes_, [](const SimNode* each) { return serves(*each) || !each->has_data(); });
@@ -236,11 +240,11 @@ void Growth::wipe(SimNode& node, Moment wait) {
   // another voter missing that would be one too many.
   if (losses_.any_missing()) return;
   ++world_.faults["disk wiped"];
-  node.wipe(SimNode::Comeback::kAnotherNode);
+  node.wipe(SimNode::RejoinMode::kAnotherNode);
   start_later(node, wait);
 }
 
-void Growth::change(SimNode& node, Random& random) {
+void PlacementWorkload::change(SimNode& node, Random& random) {
   const std::uint64_t way = random.below(6);
   const Moment replace_after = node.plan().replace_after_us;
   const Moment wait = draw_between(random, 0, 3 * replace_after);
@@ -276,7 +280,7 @@ void Growth::change(SimNode& node, Random& random) {
   });
 }
 
-Growth::Table Growth::table() const {
+PlacementWorkload::Table PlacementWorkload::table() const {
   Table newest;
   for (SimNode* node : nodes_) {
     if (node->state() != SimNode::State::kServing) continue;
@@ -286,14 +290,14 @@ Growth::Table Growth::table() const {
   return newest;
 }
 
-bool Growth::replaced(const SimNode& node) const {
+bool PlacementWorkload::replaced(const SimNode& node) const {
   const Table newest = table();
   if (!newest) return false;
-  Places places = places_of(*newest);
-  for (server::PlacementNode& each : places.nodes) {
+  Placements placements = placements_of(*newest);
+  for (server::PlacementNode& each : placements.nodes) {
     each.leaving = each.leaving || each.node == node.self().node;
   }
-  if (std::ranges::count(places.nodes, false, &server::PlacementNode::leaving) <
+  if (std::ranges::count(placements.nodes, false, &server::PlacementNode::leaving) <
       std::ptrdiff_t{server::kReplicasPerGroup}) {
     return true;
   }
@@ -305,21 +309,21 @@ bool Growth::replaced(const SimNode& node) const {
 namespace {
 
 // "1.1000, 4.2002 (without an address)"
-std::string places(const std::vector<ReplicaId>& replicas, const net::RoutingTable& table) {
-  std::vector<std::string> places;
+std::string placements(const std::vector<ReplicaId>& replicas, const net::RoutingTable& table) {
+  std::vector<std::string> placements;
   for (const ReplicaId& replica : replicas) {
     const bool known = std::ranges::any_of(table.nodes(), [&](const net::NodeRoute& node) {
       return node.replica.node == replica.node && !node.address.empty();
     });
-    places.push_back(fmt::format("{}.{}{}", replica.node.value(), replica.incarnation.value(),
-                                 known ? "" : " (without an address)"));
+    placements.push_back(fmt::format("{}.{}{}", replica.node.value(), replica.incarnation.value(),
+                                     known ? "" : " (without an address)"));
   }
-  return fmt::format("{}", fmt::join(places, ", "));
+  return fmt::format("{}", fmt::join(placements, ", "));
 }
 
 }  // namespace
 
-std::string Growth::unfinished_on(SimNode& node, const net::RoutingTable& table) {
+std::string PlacementWorkload::unfinished_on(SimNode& node, const net::RoutingTable& table) {
   if (std::ranges::find(table.nodes(), node.self(), &net::NodeRoute::replica) ==
       table.nodes().end()) {
     return fmt::format("node {} does not belong to the cluster", node.number());
@@ -337,23 +341,24 @@ std::string Growth::unfinished_on(SimNode& node, const net::RoutingTable& table)
     if (wanted != (found != here.end())) {
       return fmt::format("node {} {} a replica of group {}, which is to be on {}", node.number(),
                          wanted ? "lacks" : "still has", group.value(),
-                         places(route.replicas, table));
+                         placements(route.replicas, table));
     }
-    const server::WantedMembers members = server::wanted_members(&table, group);
+    const server::DesiredMembers members = server::desired_members(&table, group);
     if (wanted && !same(found->second->core().membership(), members)) {
       return fmt::format("node {}, group {}: members are not voters {} and learners {}: {}",
-                         node.number(), group.value(), places(members.voters, table),
-                         places(members.learners, table), raft::describe(found->second->core()));
+                         node.number(), group.value(), placements(members.voters, table),
+                         placements(members.learners, table),
+                         raft::describe(found->second->core()));
     }
   }
   return {};
 }
 
-std::string Growth::unfinished() const {
+std::string PlacementWorkload::unfinished() const {
   const Table newest = table();
   if (!newest) return "no node serves";
-  const Places places = places_of(*newest);
-  if (!server::place_replicas(places.nodes, places.groups).empty()) {
+  const Placements placements = placements_of(*newest);
+  if (!server::place_replicas(placements.nodes, placements.groups).empty()) {
     return "the catalogue wants replicas where they should not be";
   }
   for (SimNode* node : nodes_) {

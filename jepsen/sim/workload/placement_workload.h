@@ -28,10 +28,11 @@ namespace lignum::jepsen {
 //
 // Twice a second it checks two promises: a group that had three voters never has fewer, and a node
 // deletes a replica only after the group has removed it.
-class Growth {
+class PlacementWorkload {
  public:
   // All arguments must outlive this object.
-  Growth(World& world, SimNetwork& network, std::vector<SimNode*> nodes, const Losses& losses);
+  PlacementWorkload(World& world, SimNetwork& network, std::vector<SimNode*> nodes,
+                    const DiskLosses& losses);
 
   // The nodes begin to greet each other, and those without data start one after the other.
   void begin();
@@ -68,7 +69,7 @@ class Growth {
   World& world_;
   SimNetwork& network_;
   const std::vector<SimNode*> nodes_;
-  const Losses& losses_;
+  const DiskLosses& losses_;
   // The voters of each group at the newest commit index that a leader had.
   struct Voters {
     Index commit;

@@ -101,9 +101,11 @@ std::uint64_t rest_of(const AnyRecord& record) {
 
 }  // namespace
 
-void RecordBook::note(Value value, const Record& record) { rests_[value] = rest_of(record); }
+void RecordRegistry::note(Value value, const Record& record) {
+  metadata_hashes_[value] = rest_of(record);
+}
 
-void RecordBook::note(const AppendAck& ack, std::uint32_t count) {
+void RecordRegistry::note(const AppendAck& ack, std::uint32_t count) {
   Offset& end = ends_[{.stream = ack.stream, .shard = ack.shard}];
   end = std::max(end, ack.offset + count);
   if (times_.size() < kTimesMax) {
@@ -113,12 +115,12 @@ void RecordBook::note(const AppendAck& ack, std::uint32_t count) {
   }
 }
 
-bool RecordBook::matches(Value value, const ReadRecord& record) const {
-  const auto known = rests_.find(value);
-  return known != rests_.end() && known->second == rest_of(record);
+bool RecordRegistry::matches(Value value, const ReadRecord& record) const {
+  const auto known = metadata_hashes_.find(value);
+  return known != metadata_hashes_.end() && known->second == rest_of(record);
 }
 
-std::optional<TimeUs> RecordBook::draw_time(Random& random) const {
+std::optional<TimeUs> RecordRegistry::draw_time(Random& random) const {
   if (times_.empty()) return std::nullopt;
   const TimeUs time = times_[random.below(times_.size())];
   return time + static_cast<TimeUs>(random.below(3)) - 1;

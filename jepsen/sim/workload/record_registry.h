@@ -28,7 +28,7 @@ inline constexpr std::size_t kValueBytesMin = 12;
 // get is compared with them.
 //
 // Owned by a Workload; one thread.
-class RecordBook {
+class RecordRegistry {
  public:
   // Remembers a record before it is appended.
   void note(Value value, const Record& record);
@@ -47,7 +47,7 @@ class RecordBook {
   static constexpr std::size_t kTimesMax = 4096;
 
   // By value: a hash of the rest of the record.
-  std::map<Value, std::uint64_t> rests_;
+  std::map<Value, std::uint64_t> metadata_hashes_;
   std::map<ShardKey, Offset> ends_;
   // The newest append times, unordered.
   std::vector<TimeUs> times_;

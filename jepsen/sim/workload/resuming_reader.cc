@@ -32,7 +32,7 @@ namespace lignum::jepsen {
 
 namespace {
 
-constexpr Moment kStayMost = 2 * net::kSecond;
+constexpr Moment kStayMax = 2 * net::kSecond;
 constexpr Moment kPauseMost = 200 * net::kMillisecond;
 // Shorter than the time that a run waits for open requests.
 constexpr Moment kSettleMax = 40 * net::kSecond;
@@ -61,15 +61,15 @@ void ask_with_query(TailOptions& options) {
 
 }  // namespace
 
-Wanderer::Wanderer(Workload& workload, HostNumber host)
+ResumingReader::ResumingReader(Workload& workload, HostNumber host)
     : workload_(workload),
       world_(workload.world_),
       host_(host),
       random_(world_.stream(fmt::format("wanderer {}", host))) {}
 
-Wanderer::~Wanderer() = default;
+ResumingReader::~ResumingReader() = default;
 
-void Wanderer::start_client() {
+void ResumingReader::start_client() {
   client_.reset();
   std::vector<std::string> endpoints = workload_.endpoints();
   std::ranges::rotate(
@@ -83,28 +83,28 @@ void Wanderer::start_client() {
                                                          .on_acknowledged = [] {}});
 }
 
-void Wanderer::begin() {
+void ResumingReader::begin() {
   running_ = true;
   start_client();
   later();
 }
 
-void Wanderer::quiet() { running_ = false; }
+void ResumingReader::quiet() { running_ = false; }
 
-void Wanderer::settle() {
+void ResumingReader::settle() {
   settle_by_ = world_.now() + kSettleMax;
   // Closes the open tail at its next event.
   leave_in_ = 0;
-  if (!witness_) later();
+  if (!order_checker_) later();
 }
 
-void Wanderer::later() {
+void ResumingReader::later() {
   world_.queue.after(draw_between(random_, 0, kPauseMost), [this, before = tails_] {
-    if (client_ && !witness_ && before == tails_ && (running_ || settle_by_)) go_on();
+    if (client_ && !order_checker_ && before == tails_ && (running_ || settle_by_)) go_on();
   });
 }
 
-void Wanderer::go_on() {
+void ResumingReader::go_on() {
   if (settle_by_ && world_.now() > *settle_by_) {
     settle_by_.reset();
     return world_.violate(Verdict::kLiveness,
@@ -115,37 +115,38 @@ void Wanderer::go_on() {
   open();
 }
 
-Wanderer::Journey Wanderer::new_journey() {
-  Journey journey;
+ResumingReader::ResumeState ResumingReader::new_resume_state() {
+  ResumeState resume_state;
   const auto& streams = workload_.streams_;
   const bool all = reads_all_ || random_.chance(2, 3);
   const std::size_t only = random_.below(streams.size());
   if (!all && random_.chance(1, 3)) {
-    journey.shard = ShardNumber(static_cast<std::uint32_t>(random_.below(streams[only].shards)));
+    resume_state.shard =
+        ShardNumber(static_cast<std::uint32_t>(random_.below(streams[only].shards)));
   }
   for (std::size_t i = 0; i < streams.size(); ++i) {
     if (!all && i != only) continue;
-    journey.streams.push_back(streams[i].name);
+    resume_state.streams.push_back(streams[i].name);
     for (std::uint32_t number = 0; number < streams[i].shards; ++number) {
-      if (journey.shard && *journey.shard != ShardNumber(number)) continue;
-      journey.places.shards[{.stream = streams[i].id, .shard = ShardNumber(number)}];
+      if (resume_state.shard && *resume_state.shard != ShardNumber(number)) continue;
+      resume_state.positions.shards[{.stream = streams[i].id, .shard = ShardNumber(number)}];
     }
   }
   // The order of the names must not matter.
-  if (random_.chance(1, 2)) std::ranges::reverse(journey.streams);
-  return journey;
+  if (random_.chance(1, 2)) std::ranges::reverse(resume_state.streams);
+  return resume_state;
 }
 
-void Wanderer::choose_start(Journey& journey, TailOptions& options, Wanted& wanted) {
+void ResumingReader::choose_start(ResumeState& resume_state, TailOptions& options, Wanted& wanted) {
   TailStart& start = options.start;
   start.kind = TailStart::Kind::kEarliest;
   if (settle_by_) return;
   const std::uint64_t draw = random_.below(10);
-  const auto time = workload_.book_.draw_time(random_);
+  const auto time = workload_.registry_.draw_time(random_);
   if (draw < 3 && time) {
     start.kind = TailStart::Kind::kTime;
     start.time = *time;
-    for (auto& [shard, place] : journey.places.shards) place.passing.since = *time;
+    for (auto& [shard, position] : resume_state.positions.shards) position.passing.since = *time;
     wanted.since = *time;
   } else if (draw < 4) {
     start.kind = TailStart::Kind::kLatest;
@@ -155,11 +156,12 @@ void Wanderer::choose_start(Journey& journey, TailOptions& options, Wanted& want
     options.follow = false;
     last_count_ = start.count;
     // Where the last records begin is checked when the tail has ended.
-    for (auto& [shard, place] : journey.places.shards) place.passing.called_after = kNever;
+    for (auto& [shard, position] : resume_state.positions.shards)
+      position.passing.called_after = kNever;
   }
 }
 
-void Wanderer::choose_filter(TailOptions& options, Wanted& wanted) {
+void ResumingReader::choose_filter(TailOptions& options, Wanted& wanted) {
   constexpr std::array<std::string_view, 6> kFilters = {"warn", "1..4",        "debug..info",
                                                         "3",    "info..error", "trace"};
   if (!settle_by_ && random_.chance(1, 2)) {
@@ -171,37 +173,37 @@ void Wanderer::choose_filter(TailOptions& options, Wanted& wanted) {
   constexpr std::uint64_t kQueryEvery = 4;
   if (options.level_mask != 0xFFFFFFFFU && tails_ % kQueryEvery == 0) ask_with_query(options);
   if (settle_by_ || !random_.chance(1, 6)) return;
-  options.until = workload_.book_.draw_time(random_);
+  options.until = workload_.registry_.draw_time(random_);
   wanted.until = options.until.value_or(wanted.until);
 }
 
-void Wanderer::open() {
+void ResumingReader::open() {
   TailOptions options;
   options.follow = !settle_by_ && random_.chance(2, 3);
   options.skip_gaps = true;
   options.buffer_bytes_max =
       pick(random_, std::array<std::size_t, 3>{1, 200'000, options.buffer_bytes_max});
   Wanted wanted;
-  if (reads_all_ || !journey_ || (!settle_by_ && random_.chance(1, 8))) {
-    journey_ = new_journey();
-    choose_start(*journey_, options, wanted);
+  if (reads_all_ || !resume_state_ || (!settle_by_ && random_.chance(1, 8))) {
+    resume_state_ = new_resume_state();
+    choose_start(*resume_state_, options, wanted);
   } else {
-    options.start = {.kind = TailStart::Kind::kCursor, .cursor = journey_->cursor};
+    options.start = {.kind = TailStart::Kind::kCursor, .cursor = resume_state_->cursor};
   }
   choose_filter(options, wanted);
-  options.streams = journey_->streams;
-  options.shard = journey_->shard;
+  options.streams = resume_state_->streams;
+  options.shard = resume_state_->shard;
   start_ = options.start.kind;
   follows_ = options.follow;
   settled_ = false;
-  ends_ = workload_.book_.ends();
+  ends_ = workload_.registry_.ends();
   leave_in_ = cursor_in_ =
       settle_by_ ? std::uint64_t{1} << 60
                  : 1 + random_.below(pick(random_, std::array<std::uint64_t, 3>{4, 60, 2000}));
   // Sometimes the reader dies later than it has stored its cursor.
   if (random_.chance(1, 4)) leave_in_ += random_.below(20);
-  witness_ = std::make_unique<TailWitness>(workload_, journey_->places, wanted);
-  world_.tell(TraceKind::kOutcome, host_, 30, tails_, [&] {
+  order_checker_ = std::make_unique<TailOrderChecker>(workload_, resume_state_->positions, wanted);
+  world_.trace_event(TraceKind::kOutcome, host_, 30, tails_, [&] {
     return fmt::format("tail of kind {} from '{}', levels {:#x}, {}", static_cast<int>(start_),
                        options.start.cursor, options.level_mask,
                        options.follow ? "following" : "to the end");
@@ -210,22 +212,22 @@ void Wanderer::open() {
   client_->open_tail(
       options,
       [this, number](SimTail& tail) {
-        if (number == tails_ && witness_) on_news(tail);
+        if (number == tails_ && order_checker_) on_update(tail);
       },
       random_.chance(1, 2) ? TailRoute::kAnyNode : TailRoute::kLeaders);
   if (settle_by_) return;
-  world_.queue.after(draw_between(random_, 0, kStayMost), [this, number] {
+  world_.queue.after(draw_between(random_, 0, kStayMax), [this, number] {
     // At any position.
-    if (number == tails_ && witness_) leave_in_ = 0;
+    if (number == tails_ && order_checker_) leave_in_ = 0;
   });
 }
 
-void Wanderer::on_news(SimTail& tail) {
+void ResumingReader::on_update(SimTail& tail) {
   if (!std::exchange(settled_, tail.reader.settled()) && settled_ &&
       start_ == TailStart::Kind::kLatest) {
-    witness_->begin_here();
+    order_checker_->begin_here();
   }
-  while (witness_) {
+  while (order_checker_) {
     if (leave_in_ == 0) {
       if (cursor_in_ > 0) keep_cursor(tail);
       return leave(tail);
@@ -238,32 +240,32 @@ void Wanderer::on_news(SimTail& tail) {
   }
 }
 
-void Wanderer::take(SimTail& tail, const ::lignum::Tail::Item& item) {
+void ResumingReader::take(SimTail& tail, const ::lignum::Tail::Item& item) {
   if (std::holds_alternative<::lignum::Tail::End>(item)) return on_end(tail);
-  if (const auto* const gap = std::get_if<Gap>(&item)) return witness_->take(*gap);
+  if (const auto* const gap = std::get_if<Gap>(&item)) return order_checker_->take(*gap);
   const auto* const record = std::get_if<ReadRecord>(&item);
   CHECK(record != nullptr);
-  witness_->take(*record);
+  order_checker_->take(*record);
   --leave_in_;
   if (cursor_in_ == 0) return;
   --cursor_in_;
   if (cursor_in_ == 0) keep_cursor(tail);
 }
 
-void Wanderer::on_end(SimTail& tail) {
+void ResumingReader::on_end(SimTail& tail) {
   if (start_ == TailStart::Kind::kLast) {
-    witness_->end_last(last_count_, ends_);
+    order_checker_->end_last(last_count_, ends_);
   } else {
-    witness_->end(ends_);
+    order_checker_->end(ends_);
   }
   if (settle_by_ && std::exchange(reads_all_, true)) settle_by_.reset();
   if (cursor_in_ > 0) keep_cursor(tail);
   leave(tail);
 }
 
-void Wanderer::on_error(SimTail& tail, const Error& error) {
-  world_.tell(TraceKind::kOutcome, host_, 31, static_cast<std::uint64_t>(error.code()),
-              [&] { return "tail ended: " + error.describe(); });
+void ResumingReader::on_error(SimTail& tail, const Error& error) {
+  world_.trace_event(TraceKind::kOutcome, host_, 31, static_cast<std::uint64_t>(error.code()),
+                     [&] { return "tail ended: " + error.describe(); });
   const bool wrong = std::ranges::find(kWrong, error.code()) != kWrong.end();
   if (wrong || (error.code() == Errc::kCorrupt && !workload_.plan_.unreadable)) {
     world_.violate(Verdict::kSafety, "a tail ended with " + error.describe());
@@ -271,21 +273,21 @@ void Wanderer::on_error(SimTail& tail, const Error& error) {
   leave(tail);
 }
 
-void Wanderer::keep_cursor(const SimTail& tail) {
-  CHECK(journey_.has_value());
+void ResumingReader::keep_cursor(const SimTail& tail) {
+  CHECK(resume_state_.has_value());
   if (!tail.reader.settled()) return;
-  journey_->cursor = tail.reader.cursor();
-  journey_->places = witness_->places();
+  resume_state_->cursor = tail.reader.cursor();
+  resume_state_->positions = order_checker_->positions();
   // Without follow each shard has its own end, so the next records may be older.
-  if (!follows_) journey_->places.last.reset();
+  if (!follows_) resume_state_->positions.last.reset();
 }
 
-void Wanderer::leave(SimTail& tail) {
-  CHECK(journey_.has_value());
+void ResumingReader::leave(SimTail& tail) {
+  CHECK(resume_state_.has_value());
   // The tail never found its beginning, so there is no cursor.
-  if (journey_->cursor.empty()) journey_.reset();
+  if (resume_state_->cursor.empty()) resume_state_.reset();
   tail.closed = true;
-  witness_.reset();
+  order_checker_.reset();
   later();
 }
 

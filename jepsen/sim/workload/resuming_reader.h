@@ -27,13 +27,13 @@ class Workload;
 //
 // Owned by a Workload; has its own client and host. tail_order_checker.h adds what it reads to the
 // history. When all faults have ended, it reads everything once more.
-class Wanderer {
+class ResumingReader {
  public:
   // The workload must outlive this object.
-  Wanderer(Workload& workload, HostNumber host);
-  ~Wanderer();
-  Wanderer(const Wanderer&) = delete;
-  Wanderer& operator=(const Wanderer&) = delete;
+  ResumingReader(Workload& workload, HostNumber host);
+  ~ResumingReader();
+  ResumingReader(const ResumingReader&) = delete;
+  ResumingReader& operator=(const ResumingReader&) = delete;
 
   // Opens tails from now on, until quiet().
   void begin();
@@ -46,21 +46,21 @@ class Wanderer {
 
  private:
   // A cursor, the streams that it belongs to, and the position that it stands for.
-  struct Journey {
+  struct ResumeState {
     std::vector<std::string> streams;
     std::optional<ShardNumber> shard;
     std::string cursor;
-    ReaderPlaces places;
+    ReaderPositions positions;
   };
 
   void start_client();
   void later();
   void go_on();
   void open();
-  [[nodiscard]] Journey new_journey();
-  void choose_start(Journey& journey, TailOptions& options, Wanted& wanted);
+  [[nodiscard]] ResumeState new_resume_state();
+  void choose_start(ResumeState& resume_state, TailOptions& options, Wanted& wanted);
   void choose_filter(TailOptions& options, Wanted& wanted);
-  void on_news(SimTail& tail);
+  void on_update(SimTail& tail);
   void take(SimTail& tail, const ::lignum::Tail::Item& item);
   void on_error(SimTail& tail, const Error& error);
   void on_end(SimTail& tail);
@@ -79,9 +79,9 @@ class Wanderer {
   bool reads_all_ = false;
 
   // Empty: the next tail begins a new journey.
-  std::optional<Journey> journey_;
+  std::optional<ResumeState> resume_state_;
   // Of the open tail; null if there is none.
-  std::unique_ptr<TailWitness> witness_;
+  std::unique_ptr<TailOrderChecker> order_checker_;
   std::uint64_t tails_ = 0;
   TailStart::Kind start_ = TailStart::Kind::kEarliest;
   std::uint64_t last_count_ = 0;

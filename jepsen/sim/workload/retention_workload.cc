@@ -34,19 +34,20 @@ constexpr Moment kExpiryMax = 20 * net::kSecond;
 
 }  // namespace
 
-DatedStream::DatedStream(World& world, Moment kept, std::function<SimClient&()> client)
+RetentionWorkload::RetentionWorkload(World& world, Moment retention,
+                                     std::function<SimClient&()> client)
     : world_(world),
-      kept_(kept),
+      retention_(retention),
       client_(std::move(client)),
       random_(world.stream("dated stream")),
       shards_(static_cast<std::uint32_t>(2 + random_.below(2))) {}
 
-void DatedStream::begin() {
+void RetentionWorkload::begin() {
   running_ = true;
   later();
 }
 
-void DatedStream::later() {
+void RetentionWorkload::later() {
   const Moment pause = draw_between(random_, 20 * net::kMillisecond, 300 * net::kMillisecond);
   world_.queue.after(pause, [this] {
     if (!running_ && !settle_by_) return;
@@ -56,7 +57,7 @@ void DatedStream::later() {
     } else if (!id_) {
       create();
     } else if (random_.chance(1, 3)) {
-      look(shard);
+      query_offsets(shard);
     } else if (random_.chance(1, 20)) {
       ask_for_far_future(shard);
     } else {
@@ -66,12 +67,12 @@ void DatedStream::later() {
   });
 }
 
-void DatedStream::create() {
+void RetentionWorkload::create() {
   net::Call call;
   wire::CreateStreamRequest& request = *call.request.mutable_create_stream();
   request.set_name(std::string(kName));
   request.set_shards(shards_);
-  request.set_retention_ms(kept_ / net::kMillisecond);
+  request.set_retention_ms(retention_ / net::kMillisecond);
   call.deadline = world_.now() + kDeadline;
   call.done = [this](const net::CallResult& result) {
     if (result.error || !result.response.has_create_stream()) return;
@@ -80,7 +81,7 @@ void DatedStream::create() {
   client_().call(std::move(call));
 }
 
-void DatedStream::append() {
+void RetentionWorkload::append() {
   Record record;
   record.value = to_bytes("dated");
   record.key = to_bytes(fmt::format("k{}", sequence_++));
@@ -91,12 +92,12 @@ void DatedStream::append() {
   static_cast<void>(taken);
 }
 
-void DatedStream::on_acked(const AppendAck& ack, Moment invoked) {
+void RetentionWorkload::on_acked(const AppendAck& ack, Moment invoked) {
   appended_[ack.shard].emplace(ack.offset, invoked);
   if (settle_by_) awaited_[ack.shard] = std::max(awaited_[ack.shard], ack.offset.next());
 }
 
-void DatedStream::look(ShardNumber shard) {
+void RetentionWorkload::query_offsets(ShardNumber shard) {
   if (!id_) return;
   net::Call call;
   call.request.mutable_offsets()->set_stream(id_->value());
@@ -110,22 +111,22 @@ void DatedStream::look(ShardNumber shard) {
   client_().call(std::move(call));
 }
 
-void DatedStream::on_start(ShardNumber shard, Offset start) {
+void RetentionWorkload::on_start(ShardNumber shard, Offset start) {
   auto& appended = appended_[shard];
   while (!appended.empty() && appended.begin()->first < start) {
     const auto& [offset, invoked] = *appended.begin();
     const Moment age = world_.now() - invoked;
-    if (age < kept_ - kSlack) {
+    if (age < retention_ - kSlack) {
       world_.violate(
           Verdict::kSafety,
           fmt::format("retention has deleted a record after {} ms, which was to be kept for {}",
-                      age / net::kMillisecond, kept_ / net::kMillisecond));
+                      age / net::kMillisecond, retention_ / net::kMillisecond));
     }
     appended.erase(appended.begin());
   }
 }
 
-void DatedStream::ask_for_far_future(ShardNumber shard) {
+void RetentionWorkload::ask_for_far_future(ShardNumber shard) {
   const auto& appended = appended_[shard];
   if (!id_ || appended.empty()) return;
   const std::int64_t target = SimClock::kEpochUs + world_.now() + kFarFuture;
@@ -146,9 +147,9 @@ void DatedStream::ask_for_far_future(ShardNumber shard) {
   client_().call(std::move(call));
 }
 
-void DatedStream::settle() {
+void RetentionWorkload::settle() {
   if (!id_) return;
-  settle_by_ = world_.now() + kTailMax + kept_ + kExpiryMax;
+  settle_by_ = world_.now() + kTailMax + retention_ + kExpiryMax;
   open_tail();
   for (std::uint32_t i = 0; i < 4 * shards_; ++i) append();
   world_.queue.after(kTailMax, [this] {
@@ -162,16 +163,16 @@ void DatedStream::settle() {
   later();
 }
 
-void DatedStream::open_tail() {
+void RetentionWorkload::open_tail() {
   TailOptions options;
   options.streams = {std::string(kName)};
   options.start.kind = TailStart::Kind::kEarliest;
   options.follow = true;
   options.skip_gaps = true;
-  client_().open_tail(options, [this](SimTail& tail) { on_tail_news(tail); });
+  client_().open_tail(options, [this](SimTail& tail) { on_tail_update(tail); });
 }
 
-void DatedStream::on_tail_news(SimTail& tail) {
+void RetentionWorkload::on_tail_update(SimTail& tail) {
   while (true) {
     const auto next = tail.reader.next();
     if (!next) {
@@ -194,7 +195,7 @@ void DatedStream::on_tail_news(SimTail& tail) {
   }
 }
 
-void DatedStream::watch_settling() {
+void RetentionWorkload::watch_settling() {
   const bool gone =
       std::ranges::all_of(appended_, [](const auto& shard) { return shard.second.empty(); });
   const bool tailed = std::ranges::all_of(
@@ -205,7 +206,7 @@ void DatedStream::watch_settling() {
     return world_.violate(Verdict::kLiveness,
                           "retention leaves records that are older than asked for");
   }
-  for (std::uint32_t shard = 0; shard < shards_; ++shard) look(ShardNumber(shard));
+  for (std::uint32_t shard = 0; shard < shards_; ++shard) query_offsets(ShardNumber(shard));
 }
 
 }  // namespace lignum::jepsen

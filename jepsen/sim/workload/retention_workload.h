@@ -22,10 +22,10 @@ namespace lignum::jepsen {
 // - retention never deletes a record too early, and in the end deletes all;
 // - a tail over all shards makes progress, whatever the stamps of the records are;
 // - no reader can make a group use a time for its stamps that no clock has shown.
-class DatedStream {
+class RetentionWorkload {
  public:
   // The world must outlive this object. `client` is called again for every step.
-  DatedStream(World& world, Moment kept, std::function<SimClient&()> client);
+  RetentionWorkload(World& world, Moment retention, std::function<SimClient&()> client);
 
   // Runs steps until quiet().
   void begin();
@@ -41,15 +41,15 @@ class DatedStream {
   void append();
   void on_acked(const AppendAck& ack, Moment invoked);
   // Asks for the first and the next offset of a shard.
-  void look(ShardNumber shard);
+  void query_offsets(ShardNumber shard);
   void on_start(ShardNumber shard, Offset start);
   void ask_for_far_future(ShardNumber shard);
   void open_tail();
-  void on_tail_news(SimTail& tail);
+  void on_tail_update(SimTail& tail);
   void watch_settling();
 
   World& world_;
-  const Moment kept_;
+  const Moment retention_;
   const std::function<SimClient&()> client_;
   Random random_;
   std::uint32_t shards_;

@@ -34,7 +34,7 @@ constexpr Moment kDeadline = 5 * net::kSecond;
 // Less than a run waits for what is still open.
 constexpr Moment kSettleMax = 40 * net::kSecond;
 constexpr std::uint32_t kReadBytes = std::uint32_t{1} << 20;
-constexpr std::uint64_t kRemadeBytesMax = 200;
+constexpr std::uint64_t kRecreatedBytesMax = 200;
 constexpr std::size_t kRetainedBytes = 2000;
 // What the log takes for one record in a batch of its own, at most.
 constexpr std::uint64_t kEntryBytesMax = kRetainedBytes + 256;
@@ -66,68 +66,68 @@ std::map<Offset, Value> records_of(const wire::ReadReply& reply, const Payload& 
 
 }  // namespace
 
-OwnStream::OwnStream(World& world, Kind kind, std::function<SimClient&()> client)
+TrimWorkload::TrimWorkload(World& world, Kind kind, std::function<SimClient&()> client)
     : world_(world),
       kind_(kind),
       client_(std::move(client)),
-      random_(world.stream(kind == Kind::kRemade ? "remade stream" : "retained stream")),
-      follows_(world.stream(kind == Kind::kRemade ? "remade tails" : "retained tails")),
+      random_(world.stream(kind == Kind::kRecreated ? "remade stream" : "retained stream")),
+      follows_(world.stream(kind == Kind::kRecreated ? "remade tails" : "retained tails")),
       writer_(kHistoryClientsMax - 2 - static_cast<std::uint32_t>(kind)),
       shards_(static_cast<std::uint32_t>(1 + random_.below(2))) {
   if (kind == Kind::kRetained) limit_ = (10'000 + random_.below(60'000)) * shards_;
 }
 
-void OwnStream::begin() {
+void TrimWorkload::begin() {
   running_ = true;
   later();
 }
 
-void OwnStream::client_lost() {
+void TrimWorkload::client_lost() {
   if (!busy_) return;
   if (std::exchange(removing_, false)) take_another_name();
   ended(step_);
 }
 
-void OwnStream::settle() {
+void TrimWorkload::settle() {
   if (!limit_ || !id_) return;
   settle_by_ = world_.now() + kSettleMax;
   later();
 }
 
-void OwnStream::later() {
+void TrimWorkload::later() {
   const Moment pause = draw_between(random_, 5 * net::kMillisecond, 200 * net::kMillisecond);
   world_.queue.after(pause, [this, before = step_] {
     if ((running_ || settle_by_) && !busy_ && before == step_) step();
   });
 }
 
-void OwnStream::step() {
+void TrimWorkload::step() {
   if (settle_by_) return measure();
   if (!id_) return create();
   if (unread_ > 0) return read(ShardNumber(--unread_));
   const std::uint64_t draw = random_.below(24);
   if (draw < 4) {
     read(ShardNumber(static_cast<std::uint32_t>(random_.below(shards_))));
-  } else if (draw < 6 && kind_ == Kind::kRemade) {
+  } else if (draw < 6 && kind_ == Kind::kRecreated) {
     remove();
   } else {
     append();
   }
 }
 
-std::uint64_t OwnStream::start() {
+std::uint64_t TrimWorkload::start() {
   busy_ = true;
   return ++step_;
 }
 
-bool OwnStream::ended(std::uint64_t step) {
+bool TrimWorkload::ended(std::uint64_t step) {
   if (!busy_ || step != step_) return false;
   busy_ = false;
   later();
   return true;
 }
 
-void OwnStream::call(net::Call call, Use use) {
+void TrimWorkload::call(net::Call call, Use use) {
   call.deadline = world_.now() + kDeadline;
   call.done = [this, step = start(), use = std::move(use)](const net::CallResult& result) {
     if (ended(step)) use(result);
@@ -135,16 +135,16 @@ void OwnStream::call(net::Call call, Use use) {
   client_().call(std::move(call));
 }
 
-std::string OwnStream::name() const {
-  return fmt::format("{}-{}", kind_ == Kind::kRemade ? "remade" : "retained", names_);
+std::string TrimWorkload::name() const {
+  return fmt::format("{}-{}", kind_ == Kind::kRecreated ? "remade" : "retained", names_);
 }
 
-void OwnStream::take_another_name() {
+void TrimWorkload::take_another_name() {
   ++names_;
   id_.reset();
 }
 
-void OwnStream::create() {
+void TrimWorkload::create() {
   net::Call call;
   wire::CreateStreamRequest& request = *call.request.mutable_create_stream();
   request.set_name(name());
@@ -153,7 +153,7 @@ void OwnStream::create() {
   this->call(std::move(call), [this](const net::CallResult& result) { on_created(result); });
 }
 
-void OwnStream::on_created(const net::CallResult& result) {
+void TrimWorkload::on_created(const net::CallResult& result) {
   if (result.error) {
     // An earlier attempt came late, with other settings.
     if (result.error->code() == Errc::kAlreadyExists) take_another_name();
@@ -161,9 +161,9 @@ void OwnStream::on_created(const net::CallResult& result) {
   }
   if (!result.response.has_create_stream()) return;
   const StreamId id(result.response.create_stream().stream().id());
-  world_.tell(TraceKind::kOutcome, 0, 20, id.value(),
-              [&] { return fmt::format("made {} as stream {}", name(), id.value()); });
-  if (deleted_.contains(id)) return breach("a stream that was deleted is there again");
+  world_.trace_event(TraceKind::kOutcome, 0, 20, id.value(),
+                     [&] { return fmt::format("made {} as stream {}", name(), id.value()); });
+  if (deleted_.contains(id)) return violation("a stream that was deleted is there again");
   id_ = id;
   first_ = sequence_;
   acked_.clear();
@@ -171,16 +171,16 @@ void OwnStream::on_created(const net::CallResult& result) {
   if (follows_.chance(1, 2)) follow();
 }
 
-void OwnStream::follow() {
+void TrimWorkload::follow() {
   TailOptions options;
   options.streams = {name()};
   options.start.kind = TailStart::Kind::kEarliest;
   options.follow = true;
   options.skip_gaps = true;
-  client_().open_tail(options, [this](SimTail& tail) { on_tail_news(tail); });
+  client_().open_tail(options, [this](SimTail& tail) { on_tail_update(tail); });
 }
 
-void OwnStream::on_tail_news(SimTail& tail) {
+void TrimWorkload::on_tail_update(SimTail& tail) {
   while (true) {
     const auto next = tail.reader.next();
     if (!next) {
@@ -193,12 +193,12 @@ void OwnStream::on_tail_news(SimTail& tail) {
     if (record == nullptr) continue;
     const Value value = value_of(record->value);
     if (value.client() != writer_ || value.sequence() >= sequence_) {
-      breach("a tail was given what was never appended to this stream");
+      violation("a tail was given what was never appended to this stream");
     }
   }
 }
 
-void OwnStream::remove() {
+void TrimWorkload::remove() {
   if (!id_) return;
   removing_ = true;
   net::Call call;
@@ -209,26 +209,26 @@ void OwnStream::remove() {
              [this, id = *id_](const net::CallResult& result) { on_removed(id, result); });
 }
 
-void OwnStream::on_removed(StreamId id, const net::CallResult& result) {
+void TrimWorkload::on_removed(StreamId id, const net::CallResult& result) {
   removing_ = false;
-  world_.tell(TraceKind::kOutcome, 0, 21, id.value(), [&] {
+  world_.trace_event(TraceKind::kOutcome, 0, 21, id.value(), [&] {
     return fmt::format("delete {}, stream {}: {}", name(), id.value(),
                        result.error ? result.error->describe() : "ok");
   });
   if (result.error || !result.response.has_delete_stream()) return take_another_name();
   if (StreamId(result.response.delete_stream().id()) != id) {
-    return breach("another stream was deleted than the one of that name");
+    return violation("another stream was deleted than the one of that name");
   }
   deleted_.insert(id);
   id_.reset();
   shards_ = static_cast<std::uint32_t>(1 + random_.below(2));
 }
 
-void OwnStream::append() {
+void TrimWorkload::append() {
   const Value value(writer_, sequence_++);
   Record record;
   record.value = record_bytes(
-      value, kind_ == Kind::kRemade ? random_.below(kRemadeBytesMax + 1) : kRetainedBytes);
+      value, kind_ == Kind::kRecreated ? random_.below(kRecreatedBytesMax + 1) : kRetainedBytes);
   record.key = to_bytes(fmt::format("k{}", random_.below(100)));
   const std::uint64_t step = start();
   const auto taken =
@@ -238,19 +238,19 @@ void OwnStream::append() {
   if (!taken) ended(step);
 }
 
-void OwnStream::on_acked(Value value, const AppendAck& ack) {
+void TrimWorkload::on_acked(Value value, const AppendAck& ack) {
   // The producer may not know yet that the stream was made again.
   if (id_ != ack.stream) return;
   if (ack.offset.value() >= sequence_ - first_) {
-    return breach(fmt::format("an append was acknowledged at {}, and there were only {}",
-                              ack.offset.value(), sequence_ - first_));
+    return violation(fmt::format("an append was acknowledged at {}, and there were only {}",
+                                 ack.offset.value(), sequence_ - first_));
   }
   if (!acked_[ack.shard].emplace(ack.offset, value).second) {
-    breach(fmt::format("two appends were acknowledged at {}", ack.offset.value()));
+    violation(fmt::format("two appends were acknowledged at {}", ack.offset.value()));
   }
 }
 
-void OwnStream::read(ShardNumber shard) {
+void TrimWorkload::read(ShardNumber shard) {
   if (!id_) return;
   // Of what is trimmed all the time, mostly what has to be there still.
   const auto& acked = acked_[shard];
@@ -269,49 +269,49 @@ void OwnStream::read(ShardNumber shard) {
              [this, shard, from](const net::CallResult& result) { on_read(shard, from, result); });
 }
 
-void OwnStream::on_read(ShardNumber shard, Offset from, const net::CallResult& result) {
+void TrimWorkload::on_read(ShardNumber shard, Offset from, const net::CallResult& result) {
   if (!result.error) {
     if (!result.response.has_read()) return;
     const wire::ReadReply& reply = result.response.read();
-    judge_bounds(shard, Offset(reply.start_offset()), Offset(reply.watermark()));
-    return judge_records(shard, from, result);
+    verify_bounds(shard, Offset(reply.start_offset()), Offset(reply.watermark()));
+    return verify_records(shard, from, result);
   }
   if (result.error->code() == Errc::kNotFound) {
-    return breach("it is said not to exist, and nobody has deleted it");
+    return violation("it is said not to exist, and nobody has deleted it");
   }
   // It was asked for what had been acknowledged, or for the beginning.
   if (result.error->code() == Errc::kOffsetOutOfRange) {
-    return breach(fmt::format("shard {} ends before {}", shard.value(), from.value()));
+    return violation(fmt::format("shard {} ends before {}", shard.value(), from.value()));
   }
   const wire::Failure& failure = result.response.failure();
   if (result.error->code() == Errc::kTrimmed && failure.has_start_offset() &&
       failure.has_next_offset()) {
-    judge_bounds(shard, Offset(failure.start_offset()), Offset(failure.next_offset()));
+    verify_bounds(shard, Offset(failure.start_offset()), Offset(failure.next_offset()));
   }
 }
 
 // The last batch that was trimmed exceeded the limit together with all that followed it, and with
 // what the other shards held, on whatever node they are.
-void OwnStream::judge_bounds(ShardNumber shard, Offset start, Offset next) {
+void TrimWorkload::verify_bounds(ShardNumber shard, Offset start, Offset next) {
   if (start == Offset()) return;
   std::uint64_t entries = next.value() + 1 - std::min(start, next).value();
   for (const auto& [other, acked] : acked_) {
     if (other != shard && !acked.empty()) entries += acked.rbegin()->first.value() + 2;
   }
   if (limit_ && start <= next && entries * kEntryBytesMax > *limit_) return;
-  breach(fmt::format("shard {} begins at {} and ends at {}: what had to stay is gone",
-                     shard.value(), start.value(), next.value()));
+  violation(fmt::format("shard {} begins at {} and ends at {}: what had to stay is gone",
+                        shard.value(), start.value(), next.value()));
 }
 
-void OwnStream::judge_records(ShardNumber shard, Offset from, const net::CallResult& result) {
+void TrimWorkload::verify_records(ShardNumber shard, Offset from, const net::CallResult& result) {
   const wire::ReadReply& reply = result.response.read();
   const std::map<Offset, Value> records = records_of(reply, result.payload);
   for (const auto& [offset, value] : records) {
     if (value.client() == writer_ && value.sequence() >= first_ && value.sequence() < sequence_) {
       continue;
     }
-    return breach(fmt::format("shard {} holds at {} what was never appended to this stream",
-                              shard.value(), offset.value()));
+    return violation(fmt::format("shard {} holds at {} what was never appended to this stream",
+                                 shard.value(), offset.value()));
   }
   const Offset start = std::max(from, Offset(reply.start_offset()));
   for (const auto& [offset, value] : acked_[shard]) {
@@ -319,12 +319,12 @@ void OwnStream::judge_records(ShardNumber shard, Offset from, const net::CallRes
     if (offset < start || (!ends_before && offset >= Offset(reply.next_offset()))) continue;
     const auto found = records.find(offset);
     if (!ends_before && found != records.end() && found->second == value) continue;
-    return breach(fmt::format("shard {} has lost what was acknowledged at {}", shard.value(),
-                              offset.value()));
+    return violation(fmt::format("shard {} has lost what was acknowledged at {}", shard.value(),
+                                 offset.value()));
   }
 }
 
-void OwnStream::measure() {
+void TrimWorkload::measure() {
   if (!id_) return;
   // Each leader knows its own shards.
   const ShardNumber shard(static_cast<std::uint32_t>(sizes_.size()));
@@ -337,7 +337,7 @@ void OwnStream::measure() {
              [this, shard](const net::CallResult& result) { on_measured(shard, result); });
 }
 
-void OwnStream::on_measured(ShardNumber shard, const net::CallResult& result) {
+void TrimWorkload::on_measured(ShardNumber shard, const net::CallResult& result) {
   if (!settle_by_ || !limit_) return;
   const wire::DescribeStreamReply& reply = result.response.describe_stream();
   const auto status = std::ranges::find(reply.shards(), shard.value(),
@@ -360,11 +360,11 @@ void OwnStream::on_measured(ShardNumber shard, const net::CallResult& result) {
   }
   // Also after replicas and leaders have moved, no more is deleted than has to be.
   if (std::ranges::any_of(sizes, &Size::deleted) && bytes + (2 * kEntryBytesMax) <= *limit_) {
-    breach(fmt::format("retention left {} bytes of {}", bytes, *limit_));
+    violation(fmt::format("retention left {} bytes of {}", bytes, *limit_));
   }
 }
 
-void OwnStream::breach(const std::string& what) {
+void TrimWorkload::violation(const std::string& what) {
   world_.violate(Verdict::kSafety, fmt::format("{}: {}", name(), what));
 }
 

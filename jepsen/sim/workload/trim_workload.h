@@ -25,11 +25,11 @@ namespace lignum::jepsen {
 // steps run one after the other, so a few values are enough to know what it must contain. It is not
 // in the history of the run. A deletion with an unknown outcome may take effect at any later time,
 // so the next stream then gets another name.
-class OwnStream {
+class TrimWorkload {
  public:
-  enum class Kind : std::uint8_t { kRemade, kRetained };
+  enum class Kind : std::uint8_t { kRecreated, kRetained };
   // The world must outlive this object. `client` is called again for every step.
-  OwnStream(World& world, Kind kind, std::function<SimClient&()> client);
+  TrimWorkload(World& world, Kind kind, std::function<SimClient&()> client);
 
   // Runs steps until quiet().
   void begin();
@@ -61,16 +61,16 @@ class OwnStream {
   void on_removed(StreamId id, const net::CallResult& result);
   // Follows the stream until it is deleted or the client is killed.
   void follow();
-  void on_tail_news(SimTail& tail);
+  void on_tail_update(SimTail& tail);
   void append();
   void on_acked(Value value, const AppendAck& ack);
   void read(ShardNumber shard);
   void on_read(ShardNumber shard, Offset from, const net::CallResult& result);
   void measure();
   void on_measured(ShardNumber shard, const net::CallResult& result);
-  void judge_bounds(ShardNumber shard, Offset start, Offset next);
-  void judge_records(ShardNumber shard, Offset from, const net::CallResult& result);
-  void breach(const std::string& what);
+  void verify_bounds(ShardNumber shard, Offset start, Offset next);
+  void verify_records(ShardNumber shard, Offset from, const net::CallResult& result);
+  void violation(const std::string& what);
 
   World& world_;
   const Kind kind_;

@@ -42,10 +42,11 @@ std::vector<std::string> Workload::endpoints() const {
 void Workload::begin() {
   CHECK(users_.empty() && plan_.users > 0);
   for (std::uint32_t number = 0; number < plan_.users; ++number) {
-    users_.push_back(std::make_unique<User>(*this, nodes_ + number, number));
+    users_.push_back(std::make_unique<ClientWorkload>(*this, nodes_ + number, number));
   }
-  for (std::uint32_t number = 0; number < plan_.wanderers; ++number) {
-    wanderers_.push_back(std::make_unique<Wanderer>(*this, nodes_ + plan_.users + number));
+  for (std::uint32_t number = 0; number < plan_.resuming_readers; ++number) {
+    resuming_readers_.push_back(
+        std::make_unique<ResumingReader>(*this, nodes_ + plan_.users + number));
   }
   create(0);
 }
@@ -54,8 +55,8 @@ void Workload::create(std::size_t stream) {
   if (stream == plan_.streams) {
     running_ = true;
     for (const auto& user : users_) user->begin();
-    for (const auto& wanderer : wanderers_) wanderer->begin();
-    begin_own_streams();
+    for (const auto& resuming_reader : resuming_readers_) resuming_reader->begin();
+    begin_trim_workloads();
     return;
   }
   const std::string name = fmt::format("stream-{}", stream);
@@ -76,29 +77,29 @@ void Workload::create(std::size_t stream) {
   users_.front()->client().call(std::move(call));
 }
 
-void Workload::begin_own_streams() {
-  const auto add = [this](OwnStream::Kind kind) {
-    own_streams_.push_back(std::make_unique<OwnStream>(
+void Workload::begin_trim_workloads() {
+  const auto add = [this](TrimWorkload::Kind kind) {
+    trim_workloads_.push_back(std::make_unique<TrimWorkload>(
         world_, kind, [this]() -> SimClient& { return users_.front()->client(); }));
-    own_streams_.back()->begin();
+    trim_workloads_.back()->begin();
   };
-  const bool remakes = world_.stream("remakes").chance(1, 4);
+  const bool recreates = world_.stream("remakes").chance(1, 4);
   const bool retains = world_.stream("retains").chance(1, 4);
-  if (plan_.remakes.value_or(remakes)) add(OwnStream::Kind::kRemade);
-  if (plan_.retains.value_or(retains)) add(OwnStream::Kind::kRetained);
-  if (plan_.dated == 0) return;
-  dated_ = std::make_unique<DatedStream>(
-      world_, plan_.dated, [this]() -> SimClient& { return users_.front()->client(); });
-  dated_->begin();
+  if (plan_.recreates.value_or(recreates)) add(TrimWorkload::Kind::kRecreated);
+  if (plan_.retains.value_or(retains)) add(TrimWorkload::Kind::kRetained);
+  if (plan_.retention_time == 0) return;
+  retention_workload_ = std::make_unique<RetentionWorkload>(
+      world_, plan_.retention_time, [this]() -> SimClient& { return users_.front()->client(); });
+  retention_workload_->begin();
 }
 
 void Workload::client_lost() {
-  for (const auto& stream : own_streams_) stream->client_lost();
+  for (const auto& stream : trim_workloads_) stream->client_lost();
 }
 
 std::set<StreamId> Workload::deleted_streams() const {
   std::set<StreamId> deleted;
-  for (const auto& stream : own_streams_) {
+  for (const auto& stream : trim_workloads_) {
     deleted.insert(stream->deleted().begin(), stream->deleted().end());
   }
   return deleted;
@@ -106,9 +107,9 @@ std::set<StreamId> Workload::deleted_streams() const {
 
 void Workload::quiet() {
   for (const auto& user : users_) user->quiet();
-  for (const auto& wanderer : wanderers_) wanderer->quiet();
-  for (const auto& stream : own_streams_) stream->quiet();
-  if (dated_) dated_->quiet();
+  for (const auto& resuming_reader : resuming_readers_) resuming_reader->quiet();
+  for (const auto& stream : trim_workloads_) stream->quiet();
+  if (retention_workload_) retention_workload_->quiet();
 }
 
 void Workload::probe(std::function<void()> done) {
@@ -124,21 +125,22 @@ void Workload::probe(std::function<void()> done) {
 }
 
 void Workload::settle() {
-  for (const auto& stream : own_streams_) stream->settle();
-  if (dated_) dated_->settle();
-  for (const auto& wanderer : wanderers_) wanderer->settle();
+  for (const auto& stream : trim_workloads_) stream->settle();
+  if (retention_workload_) retention_workload_->settle();
+  for (const auto& resuming_reader : resuming_readers_) resuming_reader->settle();
 }
 
 bool Workload::idle() const {
   return std::ranges::all_of(users_, [](const auto& user) { return user->idle(); }) &&
-         std::ranges::all_of(own_streams_, [](const auto& stream) { return stream->idle(); }) &&
-         (!dated_ || dated_->idle()) &&
-         std::ranges::all_of(wanderers_, [](const auto& wanderer) { return wanderer->idle(); });
+         std::ranges::all_of(trim_workloads_, [](const auto& stream) { return stream->idle(); }) &&
+         (!retention_workload_ || retention_workload_->idle()) &&
+         std::ranges::all_of(resuming_readers_,
+                             [](const auto& resuming_reader) { return resuming_reader->idle(); });
 }
 
 void Workload::finish() {
   for (const auto& user : users_) user->finish();
-  for (const auto& wanderer : wanderers_) wanderer->finish();
+  for (const auto& resuming_reader : resuming_readers_) resuming_reader->finish();
 }
 
 void Workload::kill_client(std::uint32_t user) {

@@ -36,8 +36,8 @@ struct WorkloadPlan {
   std::uint32_t streams = 1;
   std::uint32_t shards = 2;
   // Pause between two operations of a user.
-  Moment pause_least = 2 * net::kMillisecond;
-  Moment pause_most = 60 * net::kMillisecond;
+  Moment pause_min = 2 * net::kMillisecond;
+  Moment pause_max = 60 * net::kMillisecond;
   // Limit for the open appends of a user.
   std::uint32_t in_flight_max = 16;
   std::uint32_t burst_max = 4;
@@ -50,13 +50,13 @@ struct WorkloadPlan {
   net::ProducerSettings producer;
   // Whether there is a stream that is deleted and created again, and one with a limited size
   // (trim_workload.h). Empty: in one of four seeds each.
-  std::optional<bool> remakes{};
+  std::optional<bool> recreates{};
   std::optional<bool> retains{};
   // Retention time of the stream in retention_workload.h; 0: no such stream. Only if the clocks of
   // the run count true time.
-  Moment dated = 0;
+  Moment retention_time = 0;
   // Number of readers that change their tails (resuming_reader.h).
-  std::uint32_t wanderers = 0;
+  std::uint32_t resuming_readers = 0;
 };
 
 struct WorkloadCounts {
@@ -80,8 +80,8 @@ struct WorkloadStream {
   std::uint32_t shards = 0;
 };
 
-class User;
-class Wanderer;
+class ClientWorkload;
+class ResumingReader;
 
 // The load of a simulated run: runs several users and records what they saw in one History.
 //
@@ -113,7 +113,7 @@ class Workload {
   void kill_client(std::uint32_t user);
 
   [[nodiscard]] History& history() { return history_; }
-  [[nodiscard]] RecordBook& book() { return book_; }
+  [[nodiscard]] RecordRegistry& registry() { return registry_; }
   [[nodiscard]] const WorkloadCounts& counts() const { return counts_; }
   [[nodiscard]] const std::vector<WorkloadStream>& streams() const { return streams_; }
   [[nodiscard]] std::uint32_t users() const { return plan_.users; }
@@ -121,15 +121,15 @@ class Workload {
   [[nodiscard]] std::set<StreamId> deleted_streams() const;
 
  private:
-  friend class User;
-  friend class TailWitness;
-  friend class Wanderer;
-  friend class Backups;
+  friend class ClientWorkload;
+  friend class TailOrderChecker;
+  friend class ResumingReader;
+  friend class BackupWorkload;
 
   // Lets every reader read to the end of the log once more.
   void settle();
   void create(std::size_t stream);
-  void begin_own_streams();
+  void begin_trim_workloads();
   // The client of the first user was killed. The separate streams use it, too.
   void client_lost();
   [[nodiscard]] std::uint32_t new_client() { return next_client_++; }
@@ -143,13 +143,13 @@ class Workload {
   const WorkloadPlan plan_;
   History history_;
   WorkloadCounts counts_;
-  RecordBook book_;
+  RecordRegistry registry_;
   std::vector<WorkloadStream> streams_;
   // Must outlive the clients, which call them back.
-  std::vector<std::unique_ptr<OwnStream>> own_streams_;
-  std::unique_ptr<DatedStream> dated_;
-  std::vector<std::unique_ptr<User>> users_;
-  std::vector<std::unique_ptr<Wanderer>> wanderers_;
+  std::vector<std::unique_ptr<TrimWorkload>> trim_workloads_;
+  std::unique_ptr<RetentionWorkload> retention_workload_;
+  std::vector<std::unique_ptr<ClientWorkload>> users_;
+  std::vector<std::unique_ptr<ResumingReader>> resuming_readers_;
   std::uint32_t next_client_ = 1;
   std::uint32_t next_tail_ = kHistoryClientsMax / 2;
   bool running_ = false;

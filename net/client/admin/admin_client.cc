@@ -56,9 +56,9 @@ struct SizeRequest {
     bulk.mutable_offsets()->set_with_bytes(true);
     for (const auto& [stream, shard] : shards) {
       bulk.set_group(shard->group.value());
-      wire::BulkShard& asked = *bulk.add_shards();
-      asked.set_stream(stream->id.value());
-      asked.set_shard(shard->number.value());
+      wire::BulkShard& requested = *bulk.add_shards();
+      requested.set_stream(stream->id.value());
+      requested.set_shard(shard->number.value());
     }
     return request;
   }
@@ -70,7 +70,7 @@ struct SizeRequest {
     std::vector<StreamDescription*> declined;
     if (reply.error || std::cmp_not_equal(results.size(), shards.size())) {
       for (const auto& [stream, shard] : shards) {
-        shard->unavailable = reply.error.value_or(wrong_answer());
+        shard->unavailable = reply.error.value_or(unexpected_reply());
       }
       return declined;
     }
@@ -105,10 +105,10 @@ std::vector<SizeRequest> size_requests(std::span<StreamDescription> streams) {
 
 }  // namespace
 
-Result<wire::StreamInfo> AskingClient::resolve(std::string_view name) {
+Result<wire::StreamInfo> AdminClient::resolve(std::string_view name) {
   wire::Request request;
   request.mutable_resolve()->add_names(std::string(name));
-  TRY_ASSIGN(response, ask(std::move(request), std::nullopt, Retry::kIdempotent));
+  TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kIdempotent));
   const auto& streams = response.resolve().streams();
   const auto found = std::ranges::find(streams, name, &wire::StreamInfo::name);
   if (found == streams.end()) {
@@ -117,8 +117,7 @@ Result<wire::StreamInfo> AskingClient::resolve(std::string_view name) {
   return *found;
 }
 
-Result<StreamDescription> AskingClient::create_stream(std::string_view name,
-                                                      StreamOptions options) {
+Result<StreamDescription> AdminClient::create_stream(std::string_view name, StreamOptions options) {
   // The server checks the whole name. This check gives a better message.
   if (name.starts_with('-')) {
     return fail(Errc::kInvalidArgument,
@@ -142,15 +141,14 @@ Result<StreamDescription> AskingClient::create_stream(std::string_view name,
     entry.set_value(value);
   }
   // Safe to repeat: creating an existing stream with the same settings returns it.
-  TRY_ASSIGN(response, ask(std::move(request), std::nullopt, Retry::kIdempotent));
+  TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kIdempotent));
   if (!response.has_create_stream()) {
-    return std::unexpected(wrong_answer());
+    return std::unexpected(unexpected_reply());
   }
   return description_of(response.create_stream().stream());
 }
 
-Result<StreamDescription> AskingClient::change_stream(std::string_view name,
-                                                      StreamChanges changes) {
+Result<StreamDescription> AdminClient::change_stream(std::string_view name, StreamChanges changes) {
   wire::Request request;
   wire::ChangeStreamRequest& body = *request.mutable_change_stream();
   body.set_name(std::string(name));
@@ -160,18 +158,18 @@ Result<StreamDescription> AskingClient::change_stream(std::string_view name,
   if (changes.retention_bytes) {
     body.set_retention_bytes(*changes.retention_bytes);
   }
-  TRY_ASSIGN(response, ask(std::move(request), std::nullopt, Retry::kIdempotent));
+  TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kIdempotent));
   if (!response.has_change_stream()) {
-    return std::unexpected(wrong_answer());
+    return std::unexpected(unexpected_reply());
   }
   return description_of(response.change_stream().stream());
 }
 
-Result<std::vector<StreamDescription>> AskingClient::list_streams() {
+Result<std::vector<StreamDescription>> AdminClient::list_streams() {
   return list_admitted([](const StreamDescription&) { return Result<void>(); });
 }
 
-Result<std::vector<StreamDescription>> AskingClient::list_admitted(
+Result<std::vector<StreamDescription>> AdminClient::list_admitted(
     const std::function<Result<void>(const StreamDescription&)>& admit) {
   std::vector<StreamDescription> streams;
   std::string after;
@@ -179,9 +177,9 @@ Result<std::vector<StreamDescription>> AskingClient::list_admitted(
   for (bool more = true; more;) {
     wire::Request request;
     request.mutable_list_streams()->set_after(after);
-    TRY_ASSIGN(response, ask(std::move(request), std::nullopt, Retry::kIdempotent));
+    TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kIdempotent));
     if (!response.has_list_streams()) {
-      return std::unexpected(wrong_answer());
+      return std::unexpected(unexpected_reply());
     }
     const wire::ListStreamsReply& page = response.list_streams();
     unconfirmed = unconfirmed || page.unconfirmed();
@@ -194,7 +192,7 @@ Result<std::vector<StreamDescription>> AskingClient::list_admitted(
     for (const wire::StreamInfo& stream : page.streams()) {
       // The names must ascend, or a faulty server could keep this loop running for ever.
       if (stream.name() <= after) {
-        return std::unexpected(wrong_answer());
+        return std::unexpected(unexpected_reply());
       }
       after = stream.name();
       TRY(admit(streams.emplace_back(description_of(stream))));
@@ -205,24 +203,24 @@ Result<std::vector<StreamDescription>> AskingClient::list_admitted(
   return streams;
 }
 
-Result<StreamDescription> AskingClient::describe_stream(std::string_view name) {
+Result<StreamDescription> AdminClient::describe_stream(std::string_view name) {
   wire::Request request;
   request.mutable_describe_stream()->set_name(std::string(name));
-  TRY_ASSIGN(response, ask(request, std::nullopt, Retry::kIdempotent));
+  TRY_ASSIGN(response, send_request(request, std::nullopt, Retry::kIdempotent));
   if (!response.has_describe_stream()) {
-    return std::unexpected(wrong_answer());
+    return std::unexpected(unexpected_reply());
   }
   StreamDescription stream = description_of(response.describe_stream());
   if (reaches_other_nodes()) complete(request, stream);
   return stream;
 }
 
-void AskingClient::measure_streams(std::span<StreamDescription> streams) {
+void AdminClient::measure_streams(std::span<StreamDescription> streams) {
   // All groups are asked at once, so that several without a node cost one time limit together.
   std::vector<SizeRequest> requests = size_requests(streams);
   const Retry retry = reaches_other_nodes() ? Retry::kIdempotent : Retry::kNever;
   for (SizeRequest& request : requests) {
-    request.result = begin_to_ask(request.encode(), std::nullopt, retry, {});
+    request.result = send_request_async(request.encode(), std::nullopt, retry, {});
   }
   std::set<StreamDescription*> declined;
   for (SizeRequest& request : requests) {
@@ -232,12 +230,12 @@ void AskingClient::measure_streams(std::span<StreamDescription> streams) {
   // waited for only once.
   std::map<GroupId, Error> silent;
   for (StreamDescription* const stream : declined) {
-    std::optional<Error> trouble;
+    std::optional<Error> error;
     for (const StreamDescription::Shard& shard : stream->shards) {
       if (shard.unavailable) silent.emplace(shard.group, *shard.unavailable);
-      if (silent.contains(shard.group)) trouble = silent.at(shard.group);
+      if (silent.contains(shard.group)) error = silent.at(shard.group);
     }
-    auto described = trouble ? std::unexpected(*trouble) : describe_stream(stream->name);
+    auto described = error ? std::unexpected(*error) : describe_stream(stream->name);
     if (described) stream->shards = std::move(described->shards);
     for (StreamDescription::Shard& shard : stream->shards) {
       if (described && shard.unavailable) silent.emplace(shard.group, *shard.unavailable);
@@ -246,40 +244,41 @@ void AskingClient::measure_streams(std::span<StreamDescription> streams) {
   }
 }
 
-Result<StreamDescription> AskingClient::describe_sections(std::string_view name) {
+Result<StreamDescription> AdminClient::describe_sections(std::string_view name) {
   std::vector<StreamDescription::Shard> earlier;
   for (std::uint32_t from = 0;;) {
     wire::Request request;
     request.mutable_describe_stream()->set_name(std::string(name));
     request.mutable_describe_stream()->set_sections_from(from);
-    TRY_ASSIGN(response, ask(std::move(request), std::nullopt, Retry::kIdempotent));
-    if (!response.has_describe_stream()) return std::unexpected(wrong_answer());
+    TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kIdempotent));
+    if (!response.has_describe_stream()) return std::unexpected(unexpected_reply());
     StreamDescription page = description_of(response.describe_stream());
     page.shards.insert(page.shards.begin(), earlier.begin(), earlier.end());
     if (!response.describe_stream().more()) return page;
     // The numbers must ascend, or a faulty server could keep this loop running for ever.
     if (page.shards.empty() || page.shards.back().number.value() + 1 <= from) {
-      return std::unexpected(wrong_answer());
+      return std::unexpected(unexpected_reply());
     }
     from = page.shards.back().number.value() + 1;
     earlier = std::move(page.shards);
   }
 }
 
-void AskingClient::complete(const wire::Request& request, StreamDescription& stream) {
+void AdminClient::complete(const wire::Request& request, StreamDescription& stream) {
   // One node of each group describes all its shards. All are asked at once, so that several groups
   // without a node cost one time limit together.
-  std::map<GroupId, std::future<CallResult>> asked;
+  std::map<GroupId, std::future<CallResult>> requested;
   for (const StreamDescription::Shard& shard : stream.shards) {
-    if (is_described(shard) || asked.contains(shard.group)) continue;
+    if (is_described(shard) || requested.contains(shard.group)) continue;
     wire::Request again = request;
     again.mutable_describe_stream()->set_shard(shard.number.value());
-    asked.emplace(shard.group, begin_to_ask(std::move(again),
-                                            ShardKey{.stream = stream.id, .shard = shard.number},
-                                            Retry::kIdempotent, {}));
+    requested.emplace(
+        shard.group,
+        send_request_async(std::move(again), ShardKey{.stream = stream.id, .shard = shard.number},
+                           Retry::kIdempotent, {}));
   }
-  for (auto& [group, answer] : asked) {
-    const CallResult result = answer.get();
+  for (auto& [group, reply] : requested) {
+    const CallResult result = reply.get();
     const StreamDescription there = description_of(result.response.describe_stream());
     for (StreamDescription::Shard& shard : stream.shards) {
       if (shard.group != group) continue;
@@ -294,7 +293,7 @@ void AskingClient::complete(const wire::Request& request, StreamDescription& str
   }
 }
 
-Result<Offset> AskingClient::trim(std::string_view stream, ShardNumber shard, Offset before) {
+Result<Offset> AdminClient::trim(std::string_view stream, ShardNumber shard, Offset before) {
   TRY_ASSIGN(info, resolve(stream));
   wire::Request request;
   wire::TrimRequest& body = *request.mutable_trim();
@@ -302,52 +301,54 @@ Result<Offset> AskingClient::trim(std::string_view stream, ShardNumber shard, Of
   body.set_shard(shard.value());
   body.set_before_offset(before.value());
   // Safe to repeat: the first kept offset never decreases.
-  TRY_ASSIGN(response,
-             ask(std::move(request), ShardKey{.stream = StreamId(info.id()), .shard = shard},
-                 Retry::kIdempotent));
+  TRY_ASSIGN(response, send_request(std::move(request),
+                                    ShardKey{.stream = StreamId(info.id()), .shard = shard},
+                                    Retry::kIdempotent));
   if (!response.has_trim()) {
-    return std::unexpected(wrong_answer());
+    return std::unexpected(unexpected_reply());
   }
   return Offset(response.trim().start_offset());
 }
 
-Result<void> AskingClient::delete_stream(std::string_view name) {
+Result<void> AdminClient::delete_stream(std::string_view name) {
   wire::Request request;
   request.mutable_delete_stream()->set_name(std::string(name));
   // Not safe to repeat: it could delete a new stream with the same name.
-  TRY_ASSIGN(response, ask(std::move(request), std::nullopt, Retry::kUnlessStarted));
+  TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kUnlessStarted));
   if (!response.has_delete_stream()) {
-    return std::unexpected(wrong_answer());
+    return std::unexpected(unexpected_reply());
   }
   return {};
 }
 
-// The part of AskingClient that manages nodes.
+// The part of AdminClient that manages nodes.
 
-Result<wire::Response> AskingClient::ask(wire::Request request, std::optional<ShardKey> shard,
-                                         Retry retry, Payload payload) {
-  CallResult result = begin_to_ask(std::move(request), shard, retry, std::move(payload)).get();
+Result<wire::Response> AdminClient::send_request(wire::Request request,
+                                                 std::optional<ShardKey> shard, Retry retry,
+                                                 Payload payload) {
+  CallResult result =
+      send_request_async(std::move(request), shard, retry, std::move(payload)).get();
   if (result.error) {
     return std::unexpected(*result.error);
   }
   return std::move(result.response);
 }
 
-Result<NodeStat> AskingClient::stat() {
+Result<NodeStat> AdminClient::stat() {
   wire::Request request;
   request.mutable_stat();
-  TRY_ASSIGN(response, ask(std::move(request), std::nullopt, Retry::kIdempotent));
+  TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kIdempotent));
   if (!response.has_stat()) {
-    return std::unexpected(wrong_answer());
+    return std::unexpected(unexpected_reply());
   }
   return stat_of(response.stat());
 }
 
-Result<std::vector<ClusterMember>> AskingClient::members() {
+Result<std::vector<ClusterMember>> AdminClient::members() {
   wire::Request request;
   request.mutable_cluster();
-  TRY_ASSIGN(response, ask(std::move(request), std::nullopt, Retry::kIdempotent));
-  if (!response.has_cluster()) return std::unexpected(wrong_answer());
+  TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kIdempotent));
+  if (!response.has_cluster()) return std::unexpected(unexpected_reply());
   std::vector<ClusterMember> members;
   for (const wire::ClusterNode& node : response.cluster().nodes()) {
     members.push_back({.node = NodeId(node.node()),
@@ -358,28 +359,28 @@ Result<std::vector<ClusterMember>> AskingClient::members() {
   return members;
 }
 
-Result<Epoch> AskingClient::wait_for_change(Epoch known) {
+Result<Epoch> AdminClient::wait_for_change(Epoch known) {
   wire::Request request;
   request.mutable_cluster()->set_above_epoch(known.value());
-  TRY_ASSIGN(response, ask(std::move(request), std::nullopt, Retry::kIdempotent));
-  if (!response.has_cluster()) return std::unexpected(wrong_answer());
+  TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kIdempotent));
+  if (!response.has_cluster()) return std::unexpected(unexpected_reply());
   return Epoch(response.cluster().epoch());
 }
 
-Result<void> AskingClient::remove_node(NodeId node) {
+Result<void> AdminClient::remove_node(NodeId node) {
   wire::Request request;
   request.mutable_remove_node()->set_node(node.value());
-  TRY(ask(std::move(request), std::nullopt, Retry::kUnlessStarted));
+  TRY(send_request(std::move(request), std::nullopt, Retry::kUnlessStarted));
   return {};
 }
 
-Result<std::vector<ReplicaMove>> AskingClient::drain_node(NodeId node, bool dry_run) {
+Result<std::vector<ReplicaMove>> AdminClient::drain_node(NodeId node, bool dry_run) {
   wire::Request request;
   request.mutable_drain_node()->set_node(node.value());
   request.mutable_drain_node()->set_draining(true);
   request.mutable_drain_node()->set_dry_run(dry_run);
-  TRY_ASSIGN(response, ask(std::move(request), std::nullopt, Retry::kIdempotent));
-  if (!response.has_drain_node()) return std::unexpected(wrong_answer());
+  TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kIdempotent));
+  if (!response.has_drain_node()) return std::unexpected(unexpected_reply());
   std::vector<ReplicaMove> moves;
   for (const wire::ReplicaMove& move : response.drain_node().moves()) {
     moves.push_back(
@@ -388,42 +389,42 @@ Result<std::vector<ReplicaMove>> AskingClient::drain_node(NodeId node, bool dry_
   return moves;
 }
 
-Result<void> AskingClient::undrain_node(NodeId node) {
+Result<void> AdminClient::undrain_node(NodeId node) {
   wire::Request request;
   request.mutable_drain_node()->set_node(node.value());
-  TRY(ask(std::move(request), std::nullopt, Retry::kIdempotent));
+  TRY(send_request(std::move(request), std::nullopt, Retry::kIdempotent));
   return {};
 }
 
-Result<std::uint32_t> AskingClient::add_groups(std::uint32_t count) {
+Result<std::uint32_t> AdminClient::add_groups(std::uint32_t count) {
   wire::Request request;
   request.mutable_add_groups()->set_count(count);
   // A repetition would add them twice.
-  TRY_ASSIGN(response, ask(std::move(request), std::nullopt, Retry::kUnlessStarted));
-  if (!response.has_add_groups()) return std::unexpected(wrong_answer());
+  TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kUnlessStarted));
+  if (!response.has_add_groups()) return std::unexpected(unexpected_reply());
   return response.add_groups().groups();
 }
 
-Result<std::string> AskingClient::set_log_level(std::string_view level) {
+Result<std::string> AdminClient::set_log_level(std::string_view level) {
   wire::Request request;
   request.mutable_set_log_level()->set_level(std::string(level));
-  TRY_ASSIGN(response, ask(std::move(request), std::nullopt, Retry::kUnlessStarted));
+  TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kUnlessStarted));
   if (!response.has_set_log_level()) {
-    return std::unexpected(wrong_answer());
+    return std::unexpected(unexpected_reply());
   }
   return response.set_log_level().previous();
 }
 
 namespace {
 
-// The part of AskingClient that manages users.
+// The part of AdminClient that manages users.
 
 wire::User encode_user(const User& user) {
   wire::User out;
   out.set_name(user.name);
   for (const AccessRule& rule : user.rules) {
     wire::Rule& encoded = *out.add_rules();
-    encoded.set_right(rule.right);
+    encoded.set_permission(rule.permission);
     encoded.set_names(rule.names);
   }
   out.set_write_rate(user.write_rate);
@@ -441,7 +442,8 @@ User decode_user(const wire::User& user) {
            .search_cpu = user.search_cpu(),
            .max_shards = user.has_max_shards() ? std::optional(user.max_shards()) : std::nullopt,
            .keys = {}};
-  for (const wire::Rule& rule : user.rules()) out.rules.emplace_back(rule.right(), rule.names());
+  for (const wire::Rule& rule : user.rules())
+    out.rules.emplace_back(rule.permission(), rule.names());
   for (const wire::UserKey& key : user.keys()) {
     out.keys.push_back(
         {.number = key.number(), .created = key.created_us(), .used = key.used_us()});
@@ -455,26 +457,26 @@ NewKey key_of(const wire::UsersReply& reply) {
 
 }  // namespace
 
-Result<wire::UsersReply> AskingClient::change_users(wire::UsersRequest change) {
+Result<wire::UsersReply> AdminClient::change_users(wire::UsersRequest change) {
   wire::Request request;
   *request.mutable_users() = std::move(change);
   // Not safe to repeat: a second attempt would fail, or make a second key.
-  TRY_ASSIGN(response, ask(std::move(request), std::nullopt, Retry::kUnlessStarted));
-  if (!response.has_users()) return std::unexpected(wrong_answer());
+  TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kUnlessStarted));
+  if (!response.has_users()) return std::unexpected(unexpected_reply());
   return std::move(*response.mutable_users());
 }
 
-Result<std::vector<User>> AskingClient::list_users() {
+Result<std::vector<User>> AdminClient::list_users() {
   std::vector<User> users;
   std::string after;
   for (bool more = true; more;) {
     wire::Request request;
     request.mutable_users()->set_after(after);
-    TRY_ASSIGN(response, ask(std::move(request), std::nullopt, Retry::kIdempotent));
-    if (!response.has_users()) return std::unexpected(wrong_answer());
+    TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kIdempotent));
+    if (!response.has_users()) return std::unexpected(unexpected_reply());
     for (const wire::User& user : response.users().users()) {
       // The names must ascend, or a faulty server could keep this loop running for ever.
-      if (user.name() <= after) return std::unexpected(wrong_answer());
+      if (user.name() <= after) return std::unexpected(unexpected_reply());
       after = user.name();
       users.push_back(decode_user(user));
     }
@@ -483,35 +485,35 @@ Result<std::vector<User>> AskingClient::list_users() {
   return users;
 }
 
-Result<NewKey> AskingClient::add_user(const User& user) {
+Result<NewKey> AdminClient::add_user(const User& user) {
   wire::UsersRequest change;
   *change.mutable_add() = encode_user(user);
   TRY_ASSIGN(reply, change_users(std::move(change)));
   return key_of(reply);
 }
 
-Result<void> AskingClient::set_user(const User& user) {
+Result<void> AdminClient::set_user(const User& user) {
   wire::UsersRequest change;
   *change.mutable_set() = encode_user(user);
   TRY(change_users(std::move(change)));
   return {};
 }
 
-Result<void> AskingClient::remove_user(std::string_view name) {
+Result<void> AdminClient::remove_user(std::string_view name) {
   wire::UsersRequest change;
   change.set_remove(std::string(name));
   TRY(change_users(std::move(change)));
   return {};
 }
 
-Result<NewKey> AskingClient::add_key(std::string_view user) {
+Result<NewKey> AdminClient::add_key(std::string_view user) {
   wire::UsersRequest change;
   change.set_add_key(std::string(user));
   TRY_ASSIGN(reply, change_users(std::move(change)));
   return key_of(reply);
 }
 
-Result<void> AskingClient::remove_key(std::string_view user, std::uint32_t number) {
+Result<void> AdminClient::remove_key(std::string_view user, std::uint32_t number) {
   wire::UsersRequest change;
   change.mutable_remove_key()->set_user(std::string(user));
   change.mutable_remove_key()->set_number(number);
@@ -522,11 +524,11 @@ Result<void> AskingClient::remove_key(std::string_view user, std::uint32_t numbe
 namespace {
 
 // All of these requests are safe to repeat.
-Result<wire::ShardsReply> ask_about_shards(AskingClient& client, wire::ShardsRequest wish) {
+Result<wire::ShardsReply> request_shards(AdminClient& client, wire::ShardsRequest spec) {
   wire::Request request;
-  *request.mutable_shards() = std::move(wish);
-  TRY_ASSIGN(response, client.ask(std::move(request), std::nullopt, Retry::kIdempotent));
-  if (!response.has_shards()) return std::unexpected(wrong_answer());
+  *request.mutable_shards() = std::move(spec);
+  TRY_ASSIGN(response, client.send_request(std::move(request), std::nullopt, Retry::kIdempotent));
+  if (!response.has_shards()) return std::unexpected(unexpected_reply());
   return std::move(*response.mutable_shards());
 }
 
@@ -554,10 +556,10 @@ Balance::Move decode_move(const wire::BalanceMove& move) {
 
 }  // namespace
 
-Result<ShardLoads> AskingClient::shard_loads(std::string_view stream) {
-  wire::ShardsRequest wish;
-  wish.mutable_load()->set_stream(std::string(stream));
-  TRY_ASSIGN(reply, ask_about_shards(*this, std::move(wish)));
+Result<ShardLoads> AdminClient::shard_loads(std::string_view stream) {
+  wire::ShardsRequest spec;
+  spec.mutable_load()->set_stream(std::string(stream));
+  TRY_ASSIGN(reply, request_shards(*this, std::move(spec)));
   ShardLoads loads{.shards = {},
                    .more = reply.more(),
                    .missing = {reply.missing().begin(), reply.missing().end()}};
@@ -568,27 +570,27 @@ Result<ShardLoads> AskingClient::shard_loads(std::string_view stream) {
   return loads;
 }
 
-Result<ShardMoved> AskingClient::move_shard(std::string_view stream, ShardNumber shard,
-                                            GroupId group) {
-  wire::ShardsRequest wish;
-  wish.mutable_move()->set_stream(std::string(stream));
-  wish.mutable_move()->set_shard(shard.value());
-  wish.mutable_move()->set_group(group.value());
-  TRY_ASSIGN(reply, ask_about_shards(*this, std::move(wish)));
+Result<ShardMoved> AdminClient::move_shard(std::string_view stream, ShardNumber shard,
+                                           GroupId group) {
+  wire::ShardsRequest spec;
+  spec.mutable_move()->set_stream(std::string(stream));
+  spec.mutable_move()->set_shard(shard.value());
+  spec.mutable_move()->set_group(group.value());
+  TRY_ASSIGN(reply, request_shards(*this, std::move(spec)));
   return ShardMoved{.moved = reply.move().moved(),
                     .withdrawn = reply.move().withdrawn(),
                     .first = Offset(reply.move().first_offset()),
                     .paused = std::chrono::microseconds(reply.move().paused_us())};
 }
 
-Result<Balance> AskingClient::balance(std::optional<bool> on) {
-  wire::ShardsRequest wish;
-  wire::BalanceWish& body = *wish.mutable_balance();
+Result<Balance> AdminClient::balance(std::optional<bool> on) {
+  wire::ShardsRequest spec;
+  wire::BalancerRequest& body = *spec.mutable_balance();
   if (on) body.set_on(*on);
-  TRY_ASSIGN(reply, ask_about_shards(*this, std::move(wish)));
+  TRY_ASSIGN(reply, request_shards(*this, std::move(spec)));
   const wire::BalanceState& state = reply.balance();
   Balance found{.on = state.on(),
-                .remarks = {state.remarks().begin(), state.remarks().end()},
+                .warnings = {state.warnings().begin(), state.warnings().end()},
                 .done = {},
                 .next = {},
                 .acts = state.acts()};
@@ -620,12 +622,12 @@ wire::Request consumers_request(std::string_view name) {
 }
 
 // Returns the stream that keeps the consumer groups; nothing if there has never been one.
-Result<std::optional<wire::StreamInfo>> find_home(AskingClient& client, std::string_view name,
+Result<std::optional<wire::StreamInfo>> find_home(AdminClient& client, std::string_view name,
                                                   const wire::FindConsumers& how) {
   wire::Request request = consumers_request(name);
   *request.mutable_consumers()->mutable_find() = how;
-  TRY_ASSIGN(response, client.ask(std::move(request), std::nullopt, Retry::kIdempotent));
-  if (!response.has_consumers()) return std::unexpected(wrong_answer());
+  TRY_ASSIGN(response, client.send_request(std::move(request), std::nullopt, Retry::kIdempotent));
+  if (!response.has_consumers()) return std::unexpected(unexpected_reply());
   if (response.consumers().home().shards().empty()) return std::nullopt;
   return response.consumers().home();
 }
@@ -665,29 +667,29 @@ ConsumerGroup consumers_of(const wire::ConsumerGroupInfo& info) {
   return group;
 }
 
-std::future<CallResult> ask_for_page(AskingClient& client, std::string_view name, ShardKey shard,
+std::future<CallResult> request_page(AdminClient& client, std::string_view name, ShardKey shard,
                                      const std::string& after) {
   wire::Request request = consumers_request(name);
   wire::ListConsumers& list = *request.mutable_consumers()->mutable_list();
   list.set_shard(shard.shard.value());
   list.set_after(after);
-  return client.begin_to_ask(std::move(request), shard, Retry::kIdempotent, {});
+  return client.send_request_async(std::move(request), shard, Retry::kIdempotent, {});
 }
 
 // Adds the consumer groups of one shard, whose first page was asked for.
-Result<void> add_pages(AskingClient& client, ShardKey shard, std::future<CallResult> first,
+Result<void> add_pages(AdminClient& client, ShardKey shard, std::future<CallResult> first,
                        std::vector<ConsumerGroup>& groups) {
   std::string after;
-  for (CallResult result = first.get();; result = ask_for_page(client, {}, shard, after).get()) {
+  for (CallResult result = first.get();; result = request_page(client, {}, shard, after).get()) {
     if (result.error) return std::unexpected(*result.error);
     wire::ConsumerGroups page;
     const Bytes bytes = result.payload.bytes();
     if (!page.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
-      return std::unexpected(wrong_answer());
+      return std::unexpected(unexpected_reply());
     }
     for (const wire::ConsumerGroupInfo& info : page.groups()) {
       // The names must ascend, or a faulty server could keep this loop running for ever.
-      if (info.name() <= after) return std::unexpected(wrong_answer());
+      if (info.name() <= after) return std::unexpected(unexpected_reply());
       after = info.name();
       groups.push_back(consumers_of(info));
     }
@@ -717,48 +719,48 @@ void set_lag(const CallResult& result, ConsumerGroup::Shard& shard) {
   }
 }
 
-using Troubles = std::map<std::string, std::optional<Error>>;
+using ShardErrors = std::map<std::string, std::optional<Error>>;
 
 // At the first call for a stream the client learns where its shards are.
-std::optional<Error> trouble_of(AskingClient& client, const std::string& stream,
-                                Troubles& troubles) {
-  const auto [known, first] = troubles.try_emplace(stream);
+std::optional<Error> shard_error_of(AdminClient& client, const std::string& stream,
+                                    ShardErrors& shard_errors) {
+  const auto [known, first] = shard_errors.try_emplace(stream);
   if (!first) return known->second;
   if (const auto found = client.resolve(stream); !found) known->second = found.error();
   return known->second;
 }
 
 // Stops asking about a stream after its first failure, because each one takes a whole time limit.
-void add_lags(AskingClient& client, std::vector<ConsumerGroup>& groups) {
-  Troubles trouble;
-  std::vector<std::pair<ConsumerGroup::Shard*, std::future<CallResult>>> asked;
+void add_lags(AdminClient& client, std::vector<ConsumerGroup>& groups) {
+  ShardErrors error;
+  std::vector<std::pair<ConsumerGroup::Shard*, std::future<CallResult>>> requested;
   const auto collect = [&] {
-    for (auto& [shard, answer] : std::exchange(asked, {})) {
-      set_lag(answer.get(), *shard);
-      if (shard->unavailable) trouble[shard->stream] = shard->unavailable;
+    for (auto& [shard, reply] : std::exchange(requested, {})) {
+      set_lag(reply.get(), *shard);
+      if (shard->unavailable) error[shard->stream] = shard->unavailable;
     }
   };
   for (ConsumerGroup& group : groups) {
     for (ConsumerGroup::Shard& shard : group.shards) {
-      shard.unavailable = trouble_of(client, shard.stream, trouble);
+      shard.unavailable = shard_error_of(client, shard.stream, error);
       if (shard.unavailable) continue;
       const ShardKey key{.stream = shard.stream_id, .shard = shard.number};
       wire::Request request = offsets_request(key);
       if (shard.committed) request.mutable_offsets()->set_from_offset(shard.committed->value());
-      asked.emplace_back(&shard,
-                         client.begin_to_ask(std::move(request), key, Retry::kIdempotent, {}));
-      if (asked.size() == kLagsAtOnce) collect();
+      requested.emplace_back(
+          &shard, client.send_request_async(std::move(request), key, Retry::kIdempotent, {}));
+      if (requested.size() == kLagsAtOnce) collect();
     }
   }
   collect();
 }
 
-Result<Offset> offset_for(AskingClient& client, ShardKey shard, const TailStart& to,
+Result<Offset> offset_for(AdminClient& client, ShardKey shard, const TailStart& to,
                           const TailPositions& cursor) {
   using Kind = TailStart::Kind;
   wire::Request request = offsets_request(shard);
   if (to.kind == Kind::kTime) request.mutable_offsets()->set_at_us(to.time);
-  TRY_ASSIGN(response, client.ask(std::move(request), shard, Retry::kIdempotent));
+  TRY_ASSIGN(response, client.send_request(std::move(request), shard, Retry::kIdempotent));
   const wire::OffsetsReply& reply = response.offsets();
   const Offset start(reply.start_offset());
   const Offset next(reply.watermark());
@@ -766,12 +768,12 @@ Result<Offset> offset_for(AskingClient& client, ShardKey shard, const TailStart&
   if (to.kind == Kind::kLatest) return next;
   if (to.kind == Kind::kTime) return reply.has_offset() ? Offset(reply.offset()) : next;
   if (to.kind == Kind::kLast) return Offset(next.value() - std::min(to.count, next - start));
-  const auto place = cursor.find(shard);
-  if (to.kind == Kind::kCursor && place == cursor.end()) {
+  const auto entry = cursor.find(shard);
+  if (to.kind == Kind::kCursor && entry == cursor.end()) {
     return fail(Errc::kInvalidArgument,
                 fmt::format("the cursor has no position in shard {}", shard.shard.value()));
   }
-  const Offset offset = to.kind == Kind::kCursor ? place->second.offset : to.offset;
+  const Offset offset = to.kind == Kind::kCursor ? entry->second.offset : to.offset;
   if (offset >= start && offset <= next) return offset;
   return fail(Errc::kOffsetOutOfRange,
               fmt::format("offset {} is outside shard {}, which begins at {} and ends at {}",
@@ -780,31 +782,31 @@ Result<Offset> offset_for(AskingClient& client, ShardKey shard, const TailStart&
 
 }  // namespace
 
-Result<ConsumerList> AskingClient::list_consumers(std::string_view name) {
+Result<ConsumerList> AdminClient::list_consumers(std::string_view name) {
   TRY_ASSIGN(home, find_home(*this, name, {}));
-  std::vector<std::pair<ShardKey, std::future<CallResult>>> asked;
+  std::vector<std::pair<ShardKey, std::future<CallResult>>> requested;
   for (int number = 0; home && number < home->shards_size(); ++number) {
     const ShardKey shard{.stream = StreamId(home->id()),
                          .shard = ShardNumber(static_cast<std::uint32_t>(number))};
     if (name.empty() || shard == shard_in(*home, name)) {
-      asked.emplace_back(shard, ask_for_page(*this, name, shard, {}));
+      requested.emplace_back(shard, request_page(*this, name, shard, {}));
     }
   }
   ConsumerList list;
   std::vector<std::uint32_t> silent;
-  for (auto& [shard, first] : asked) {
+  for (auto& [shard, first] : requested) {
     const auto added = add_pages(*this, shard, std::move(first), list.groups);
     if (added) continue;
     silent.push_back(shard.shard.value());
     if (!list.missing) list.missing = added.error();
   }
   if (list.missing) {
-    if (silent.size() == asked.size()) return std::unexpected(*list.missing);
+    if (silent.size() == requested.size()) return std::unexpected(*list.missing);
     list.missing =
         Error(list.missing->code(), fmt::format("the list is partial: the consumer groups in {} of "
                                                 "{} shards ({}) of their internal stream are "
                                                 "missing: {}",
-                                                silent.size(), asked.size(),
+                                                silent.size(), requested.size(),
                                                 fmt::join(silent, ", "), list.missing->message()));
   }
   if (!name.empty() && list.groups.empty()) return std::unexpected(no_such_consumers(name));
@@ -813,8 +815,8 @@ Result<ConsumerList> AskingClient::list_consumers(std::string_view name) {
   return list;
 }
 
-Result<std::vector<ConsumerOffset>> AskingClient::seek_consumers(const ConsumerSeek& seek,
-                                                                 const TailStart& to) {
+Result<std::vector<ConsumerOffset>> AdminClient::seek_consumers(const ConsumerSeek& seek,
+                                                                const TailStart& to) {
   TRY_ASSIGN(stream, resolve(seek.stream));
   const auto shards = static_cast<std::uint32_t>(stream.shards_size());
   if (seek.shard && seek.shard->value() >= shards) {
@@ -839,17 +841,18 @@ Result<std::vector<ConsumerOffset>> AskingClient::seek_consumers(const ConsumerS
   wire::FindConsumers create;
   create.set_create(true);
   TRY_ASSIGN(home, find_home(*this, seek.name, create));
-  if (!home) return std::unexpected(wrong_answer());
-  TRY(ask(std::move(request), shard_in(*home, seek.name), Retry::kIdempotent));
+  if (!home) return std::unexpected(unexpected_reply());
+  TRY(send_request(std::move(request), shard_in(*home, seek.name), Retry::kIdempotent));
   return offsets;
 }
 
-Result<void> AskingClient::forget_consumers(std::string_view name) {
+Result<void> AdminClient::forget_consumers(std::string_view name) {
   TRY_ASSIGN(home, find_home(*this, name, {}));
   if (!home) return std::unexpected(no_such_consumers(name));
   wire::Request request = consumers_request(name);
   request.mutable_consumers()->mutable_forget();
-  const auto forgotten = ask(std::move(request), shard_in(*home, name), Retry::kUnlessStarted);
+  const auto forgotten =
+      send_request(std::move(request), shard_in(*home, name), Retry::kUnlessStarted);
   if (forgotten) return {};
   const bool missing = forgotten.error().code() == Errc::kNotFound;
   return std::unexpected(missing ? no_such_consumers(name) : forgotten.error());

@@ -20,7 +20,7 @@ namespace lignum::net {
 
 // The methods of Client that are requests of their own, whoever sends these: streams, nodes and
 // users. They run in the user's threads.
-class AskingClient : public Client {
+class AdminClient : public Client {
  public:
   Result<StreamDescription> create_stream(std::string_view name, StreamOptions options) override;
   Result<std::vector<StreamDescription>> list_streams() override;
@@ -53,12 +53,14 @@ class AskingClient : public Client {
   Result<std::string> set_log_level(std::string_view level) override;
 
   // Sends the request and blocks until its end. For nodes, which ask what applications do not.
-  [[nodiscard]] Result<wire::Response> ask(wire::Request request, std::optional<ShardKey> shard,
-                                           Retry retry, Payload payload = {});
+  [[nodiscard]] Result<wire::Response> send_request(wire::Request request,
+                                                    std::optional<ShardKey> shard, Retry retry,
+                                                    Payload payload = {});
   // ask() without waiting for the result.
-  [[nodiscard]] virtual std::future<CallResult> begin_to_ask(wire::Request request,
-                                                             std::optional<ShardKey> shard,
-                                                             Retry retry, Payload payload) = 0;
+  [[nodiscard]] virtual std::future<CallResult> send_request_async(wire::Request request,
+                                                                   std::optional<ShardKey> shard,
+                                                                   Retry retry,
+                                                                   Payload payload) = 0;
   // Looks up a stream.
   [[nodiscard]] Result<wire::StreamInfo> resolve(std::string_view name);
 

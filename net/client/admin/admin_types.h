@@ -23,15 +23,15 @@ struct NodeGroupStat {
   // The size of the log, and of the entries that are still needed, as if nothing were packed.
   std::uint64_t log_bytes = 0, live_bytes = 0;
   // What the log takes on the disk, and the finders' part of that.
-  std::uint64_t disk_bytes = 0, finder_bytes = 0;
+  std::uint64_t disk_bytes = 0, search_index_bytes = 0;
   std::uint32_t segments = 0, shards = 0;
   // Segments that still have to get a finder, or to be packed.
   std::uint32_t waiting_segments = 0;
   // Node ids of the members that vote, and of those that only receive the log.
   std::vector<NodeId> voters, learners;
-  std::string damage;
+  std::string corruption;
   // Why the group's log cannot grow now. Empty if it can.
-  std::string trouble;
+  std::string error;
 };
 
 // What a node has last seen in the place of its backups.
@@ -44,7 +44,7 @@ struct NodeBackupStat {
   std::chrono::milliseconds age{0};
   // What the newest backup lacks, what went wrong last on this node, and how far the backup is that
   // the node is making. Each may be empty.
-  std::string missing, trouble, progress;
+  std::string missing, error, progress;
 };
 
 // The certificate chain that a node presents to HTTPS and Kafka clients.
@@ -54,7 +54,7 @@ struct NodeCertificateStat {
   // False if it has expired or is not valid yet.
   bool valid = false;
   // What the operator has to do. Empty: nothing.
-  std::string trouble;
+  std::string error;
 };
 
 // A resource that the callers of a node share; see docs/limits.md.
@@ -173,7 +173,7 @@ struct Balance {
   };
   bool on = false;
   // In sentences: what it does or waits for.
-  std::vector<std::string> remarks;
+  std::vector<std::string> warnings;
   // The last moves, the oldest first, and those that it would make at the present load.
   std::vector<Move> done, next;
   // It makes them now: it is on, and waits for nothing.
@@ -185,7 +185,7 @@ struct Balance {
 // that `names` describes: one name, or the beginning of names and "*". The right `admin` allows
 // everything and has no names.
 struct AccessRule {
-  std::string right;
+  std::string permission;
   std::string names;
   friend bool operator==(const AccessRule&, const AccessRule&) = default;
 };

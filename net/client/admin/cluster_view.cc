@@ -56,8 +56,8 @@ bool can_vote(const std::vector<NodeView>& nodes, NodeId id, GroupId group) {
   if (node == nodes.end()) return false;
   const auto& groups = node->stat->groups;
   const auto own = std::ranges::find(groups, group, &NodeGroupStat::group);
-  return own != groups.end() && own->damage.empty() && std::ranges::count(own->voters, id) > 0 &&
-         std::ranges::count(own->learners, id) == 0;
+  return own != groups.end() && own->corruption.empty() &&
+         std::ranges::count(own->voters, id) > 0 && std::ranges::count(own->learners, id) == 0;
 }
 
 // True if the node answers us, but campaigns in a group that has a leader: it does not hear that
@@ -87,7 +87,7 @@ std::vector<GroupView> groups_of(const std::vector<NodeView>& nodes) {
     }
     for (const NodeId voter : report->voters) {
       ++group.voters;
-      if (can_vote(nodes, voter, id) && !is_cut_off(nodes, voter, group)) ++group.answering;
+      if (can_vote(nodes, voter, id) && !is_cut_off(nodes, voter, group)) ++group.responding;
     }
     groups.push_back(group);
   }
@@ -99,7 +99,7 @@ int spare_nodes(const std::vector<GroupView>& groups) {
   for (const GroupView& group : groups) {
     if (group.starting) continue;
     const std::uint32_t majority = group.voters / 2 + 1;
-    spare = std::min(spare, static_cast<int>(group.answering) - static_cast<int>(majority));
+    spare = std::min(spare, static_cast<int>(group.responding) - static_cast<int>(majority));
   }
   return spare == std::numeric_limits<int>::max() ? -1 : spare;
 }
@@ -139,7 +139,7 @@ std::string learner_reason(const NodeView& node, const NodeGroupStat& leader) {
   const auto own = std::ranges::find(node.stat->groups, leader.group, &NodeGroupStat::group);
   if (own == node.stat->groups.end())
     return fmt::format("waiting for node {} to create its replica", id);
-  if (!own->trouble.empty() || !own->damage.empty())
+  if (!own->error.empty() || !own->corruption.empty())
     return fmt::format("waiting for node {}, which cannot store the log", id);
   if (own->applied == Index(0) && own->received == Index(0))
     return fmt::format("waiting for node {}, which has received nothing from the leader yet", id);
@@ -190,7 +190,7 @@ std::string node_reason(const NodeView& node) {
         id);
   }
   for (const NodeGroupStat& group : node.stat->groups) {
-    const std::string& why = group.damage.empty() ? group.trouble : group.damage;
+    const std::string& why = group.corruption.empty() ? group.error : group.corruption;
     if (!why.empty()) return fmt::format("node {}, group {}: {}", id, group.group.value(), why);
   }
   return {};
@@ -218,7 +218,7 @@ std::vector<std::string> wait_reasons(const std::vector<NodeView>& nodes,
   return lines;
 }
 
-std::vector<std::string> wrong_clocks(const std::vector<NodeView>& nodes) {
+std::vector<std::string> clock_skew_warnings(const std::vector<NodeView>& nodes) {
   constexpr std::chrono::seconds kWrong{1};
   std::vector<std::string> lines;
   for (const NodeView& node : nodes) {
@@ -236,7 +236,7 @@ std::vector<std::string> wrong_clocks(const std::vector<NodeView>& nodes) {
   return lines;
 }
 
-std::string open_nodes(const std::vector<NodeView>& nodes) {
+std::string insecure_nodes_warning(const std::vector<NodeView>& nodes) {
   std::vector<std::uint32_t> open;
   std::uint32_t connections = 0;
   for (const NodeView& node : nodes) {
@@ -325,8 +325,8 @@ std::vector<std::string> backup_lines(const std::vector<NodeView>& nodes) {
     }
     if (!backup->missing.empty()) missing = {"backup: INCOMPLETE: " + backup->missing};
     if (!backup->progress.empty()) add(" is making one: " + backup->progress);
-    if (!backup->trouble.empty()) {
-      add(": " + backup->trouble);
+    if (!backup->error.empty()) {
+      add(": " + backup->error);
     } else if (is_overdue(*backup) && !is_overdue(*newest) && newest->exists) {
       add(fmt::format(" does not see it in {}; all nodes need the same place", backup->to));
     }
@@ -338,13 +338,13 @@ std::vector<std::string> backup_lines(const std::vector<NodeView>& nodes) {
 std::uint64_t entries_behind(const NodeView& node, const std::vector<NodeView>& all) {
   if (!node.stat) return 0;
   const auto best = best_reports(all);
-  std::uint64_t behind = 0;
+  std::uint64_t lag = 0;
   for (const NodeGroupStat& group : node.stat->groups) {
     const Index committed = best.at(group.group)->commit;
     const Index here = std::max(group.applied, group.received);
-    if (committed > here) behind += committed - here;
+    if (committed > here) lag += committed - here;
   }
-  return behind;
+  return lag;
 }
 
 std::optional<int> percent_rebuilt(const NodeView& node, const std::vector<NodeView>& all) {
@@ -359,8 +359,8 @@ std::optional<int> percent_rebuilt(const NodeView& node, const std::vector<NodeV
     const NodeGroupStat& whole = *best.at(group.group);
     if (whole.commit > whole.first) entries += whole.commit - whole.first;
   }
-  const std::uint64_t behind = std::min(entries_behind(node, all), entries);
-  return entries == 0 ? 0 : static_cast<int>((entries - behind) * 100 / entries);
+  const std::uint64_t lag = std::min(entries_behind(node, all), entries);
+  return entries == 0 ? 0 : static_cast<int>((entries - lag) * 100 / entries);
 }
 
 std::size_t groups_led(const NodeView& node, const std::vector<GroupView>& groups) {
@@ -371,7 +371,7 @@ std::size_t groups_led(const NodeView& node, const std::vector<GroupView>& group
 namespace {
 
 // A node that answers at all does so at once.
-constexpr std::chrono::milliseconds kAnswerWithin{2'000};
+constexpr std::chrono::milliseconds kReplyTimeout{2'000};
 
 ClientOptions options_for(std::vector<std::string> endpoints, const ClientOptions& access) {
   return {.endpoints = std::move(endpoints),
@@ -379,11 +379,11 @@ ClientOptions options_for(std::vector<std::string> endpoints, const ClientOption
           .token = access.token,
           .insecure = access.insecure,
           .name = access.name,
-          .connect_timeout = kAnswerWithin,
-          .request_timeout = kAnswerWithin};
+          .connect_timeout = kReplyTimeout,
+          .request_timeout = kReplyTimeout};
 }
 
-Result<MemberClient> ask_member(const ClusterMember& member, ClientOptions options) {
+Result<MemberClient> query_member(const ClusterMember& member, ClientOptions options) {
   options.only_endpoints = true;
   TRY_ASSIGN(client, Client::connect(std::move(options)));
   TRY_ASSIGN(stat, client->stat());
@@ -397,14 +397,14 @@ Result<MemberClient> ask_member(const ClusterMember& member, ClientOptions optio
 
 Result<MemberClient> connect_to(const ClusterMember& member, const ClientOptions& access) {
   if (member.address.empty()) return fail(Errc::kUnavailable, "it has not been heard of yet");
-  auto direct = ask_member(member, options_for({member.address}, access));
+  auto direct = query_member(member, options_for({member.address}, access));
   if (direct) return direct;
   ClientOptions relayed = options_for(access.endpoints, access);
   relayed.forward_to = member.address;
   // Where another node has answered, the address may be that of a tunnel to it.
   if (direct.error().code() != Errc::kNotFound) std::erase(relayed.endpoints, member.address);
   if (relayed.endpoints.empty()) return direct;
-  auto forwarded = ask_member(member, std::move(relayed));
+  auto forwarded = query_member(member, std::move(relayed));
   return forwarded ? std::move(forwarded) : std::move(direct);
 }
 
@@ -422,8 +422,8 @@ Result<std::unique_ptr<Client>> connect_to_any(const std::vector<ClusterMember>&
   return Client::connect(std::move(options));
 }
 
-std::vector<NodeView> ask_all(const std::vector<ClusterMember>& members,
-                              const ClientOptions& access) {
+std::vector<NodeView> query_all_nodes(const std::vector<ClusterMember>& members,
+                                      const ClientOptions& access) {
   std::vector<NodeView> nodes;
   for (const ClusterMember& member : members) {
     auto node = connect_to(member, access);
@@ -441,7 +441,7 @@ namespace {
 json::object json_certificate(const NodeCertificateStat& certificate) {
   return {{"remaining_ms", certificate.remaining.count()},
           {"valid", certificate.valid},
-          {"trouble", certificate.trouble}};
+          {"trouble", certificate.error}};
 }
 
 json::object json_backup(const NodeBackupStat& backup) {
@@ -450,7 +450,7 @@ json::object json_backup(const NodeBackupStat& backup) {
           {"exists", backup.exists},
           {"age_ms", backup.age.count()},
           {"missing", backup.missing},
-          {"trouble", backup.trouble},
+          {"trouble", backup.error},
           {"progress", backup.progress}};
 }
 
@@ -494,7 +494,7 @@ json::object json_cluster(const std::vector<NodeView>& nodes,
     if (group.leader) row["leader"] = group.leader->value();
     if (group.starting) row["starting"] = true;
     row["voters"] = group.voters;
-    row["answering"] = group.answering;
+    row["answering"] = group.responding;
     group_rows.push_back(std::move(row));
   }
   json::object out;

@@ -32,12 +32,12 @@ struct GroupView {
   bool starting = false;
   // Voters, and those of them that answer and have the group's log.
   std::uint32_t voters = 0;
-  std::uint32_t answering = 0;
+  std::uint32_t responding = 0;
   // The nodes of its voters and of its learners.
   std::vector<NodeId> voter_nodes{};
   std::vector<NodeId> learner_nodes{};
 
-  [[nodiscard]] bool has_quorum() const { return answering > voters / 2; }
+  [[nodiscard]] bool has_quorum() const { return responding > voters / 2; }
 };
 
 // Each group as its leader describes it; without a leader, as the node with the longest log does.
@@ -67,11 +67,11 @@ struct GroupView {
 
 // Describes each node whose clock is off by a second or more: "the clock of node 2 is 1h ahead of
 // those of the other nodes". Of two nodes nobody knows which one is wrong, so one line is for both.
-[[nodiscard]] std::vector<std::string> wrong_clocks(const std::vector<NodeView>& nodes);
+[[nodiscard]] std::vector<std::string> clock_skew_warnings(const std::vector<NodeView>& nodes);
 
 // Names the nodes that serve everybody, and says how many of their clients have no login. Empty if
 // there is no such node.
-[[nodiscard]] std::string open_nodes(const std::vector<NodeView>& nodes);
+[[nodiscard]] std::string insecure_nodes_warning(const std::vector<NodeView>& nodes);
 
 // Null if the node does not answer, or has no certificate yet.
 [[nodiscard]] const NodeCertificateStat* certificate_of(const NodeView& node);
@@ -114,8 +114,8 @@ struct MemberClient {
     std::chrono::milliseconds request_timeout);
 
 // Asks each node for its state, one after the other.
-[[nodiscard]] std::vector<NodeView> ask_all(const std::vector<ClusterMember>& members,
-                                            const ClientOptions& access);
+[[nodiscard]] std::vector<NodeView> query_all_nodes(const std::vector<ClusterMember>& members,
+                                                    const ClientOptions& access);
 
 // The state of the cluster as a JSON object. docs/cli.md describes the members.
 

@@ -26,7 +26,7 @@ namespace lignum::net {
 
 namespace {
 
-using Part = BackupFolder::Part;
+using Part = BackupRepository::Part;
 
 // How often it begins again because groups were added, streams deleted, or objects disappeared.
 // Each attempt continues the one before, so they get shorter.
@@ -36,20 +36,20 @@ TimeUs end_of(const schema::BundleList& list) {
   return list.bundles().empty() ? 0 : list.bundles().rbegin()->until_us();
 }
 
-class BackupRun {
+class BackupJob {
  public:
-  BackupRun(ClusterReader& cluster, storage::BackupStore& store, const BackupOptions& options,
-            ClusterReader::Cluster facts)
+  BackupJob(ClusterReader& cluster, storage::ObjectStore& store, const BackupOptions& options,
+            ClusterReader::Cluster info)
       : cluster_(cluster),
         store_(store),
         options_(options),
-        facts_(std::move(facts)),
-        folder_(store, cluster_name(facts_.id),
-                {.clusters = {facts_.key}, .encryption = options.keys}) {}
+        info_(std::move(info)),
+        repository_(store, cluster_name(info_.id),
+                    {.clusters = {info_.key}, .encryption = options.keys}) {}
 
   // kNotFound if something that it needs has disappeared meanwhile. In the last attempt a stream
   // that was deleted makes the backup incomplete instead.
-  Result<BackupOutcome> run(int attempt);
+  Result<BackupResult> run(int attempt);
 
  private:
   // What is known of a group before it is copied.
@@ -77,7 +77,7 @@ class BackupRun {
   // Keeps others from deleting the bundles that this backup takes over.
   [[nodiscard]] Result<void> hold_last();
   void count_records();
-  void copy_whole(GroupId group, const Error& why);
+  void copy_in_full(GroupId group, const Error& why);
   // What the last backup has of a group, and unfinished ones since.
   [[nodiscard]] GroupCopy::Last known_of(GroupId group, const Source& source);
   // Returns the date of an object. kNotFound if the store has lost it or has other bytes.
@@ -95,15 +95,15 @@ class BackupRun {
   // Locks the objects that the backup needs for at least as long as its own file will be locked.
   [[nodiscard]] Result<void> lock_objects(TimeUs period);
   // Closes the time of all groups up to the moment, and then copies the catalogue.
-  [[nodiscard]] Result<void> copy_catalogue();
+  [[nodiscard]] Result<void> copy_metadata();
   // Writes the backup's own file.
   [[nodiscard]] Result<void> finish();
 
   ClusterReader& cluster_;
-  storage::BackupStore& store_;
+  storage::ObjectStore& store_;
   const BackupOptions& options_;
-  ClusterReader::Cluster facts_;
-  BackupFolder folder_;
+  ClusterReader::Cluster info_;
+  BackupRepository repository_;
   const BackupSigner sign_ = [this](const std::string& digest) { return cluster_.sign(digest); };
   std::map<GroupId, Source> sources_;
   std::string last_name_;
@@ -120,19 +120,19 @@ class BackupRun {
   // The objects that this backup needs, by name.
   std::map<std::string, schema::ObjectName> needed_;
   TimeUs moment_ = 0;
-  BackupOutcome outcome_;
+  BackupResult outcome_;
   // An error that ends the run: the store failed, or somebody interrupted it.
   std::optional<Error> ended_;
 };
 
-Result<void> BackupRun::find_last() {
-  TRY_ASSIGN(names, folder_.backups());
+Result<void> BackupJob::find_last() {
+  TRY_ASSIGN(names, repository_.backups());
   std::size_t foreign = 0;
   for (const std::string& name : names) {
-    const auto backup = folder_.backup(name);
+    const auto backup = repository_.backup(name);
     if (!backup) {
-      if (!is_damage(backup.error())) return std::unexpected(backup.error());
-      outcome_.remarks.push_back(backup.error().message());
+      if (!is_corruption(backup.error())) return std::unexpected(backup.error());
+      outcome_.warnings.push_back(backup.error().message());
       continue;
     }
     // A forgotten setting must not publish all records.
@@ -144,17 +144,17 @@ Result<void> BackupRun::find_last() {
                               backup->key_id()));
     }
     // Reusing the objects of a forged backup would put a genuine signature on them.
-    if (!folder_.keys().accepts_signer(*backup)) {
+    if (!repository_.keys().accepts_signer(*backup)) {
       ++foreign;
       continue;
     }
     last_order_ = order_of(*backup);
     // After a rotation everything is copied again, so that the old key can be retired.
-    if (backup->key_id() == folder_.keys().writing_id()) adopt(name, *backup);
+    if (backup->key_id() == repository_.keys().writing_id()) adopt(name, *backup);
     break;
   }
   if (foreign > 0) {
-    outcome_.remarks.push_back(
+    outcome_.warnings.push_back(
         fmt::format("ignored {} of the newest backups, which the cluster's current key did not "
                     "sign; unless the "
                     "token was rotated, they are forged",
@@ -164,35 +164,35 @@ Result<void> BackupRun::find_last() {
   return {};
 }
 
-void BackupRun::adopt(const std::string& name, const schema::BackupRecord& last) {
+void BackupJob::adopt(const std::string& name, const schema::BackupRecord& last) {
   last_name_ = name;
   last_locked_until_ = last.locked_until_us();
   for (const schema::GroupBackup& group : last.groups()) {
     if (!group.has_list()) continue;
-    auto state = folder_.state(group);
+    auto state = repository_.state(group);
     if (state) {
       Source& source = sources_[GroupId(group.group())];
       source.last = group;
       source.last_state = *std::move(state);
     } else {
-      copy_whole(GroupId(group.group()), state.error());
+      copy_in_full(GroupId(group.group()), state.error());
     }
   }
 }
 
-Result<void> BackupRun::put_open(const std::string& name, schema::OpenBackup open) {
-  open.set_cluster_key(facts_.key);
-  open.set_key_id(folder_.keys().writing_id());
-  return folder_.put_open(name, open, sign_);
+Result<void> BackupJob::put_open(const std::string& name, schema::OpenBackup open) {
+  open.set_cluster_key(info_.key);
+  open.set_key_id(repository_.keys().writing_id());
+  return repository_.put_open(name, open, sign_);
 }
 
-Result<void> BackupRun::find_unfinished() {
-  TRY_ASSIGN(open, folder_.objects(Part::kOpen));
+Result<void> BackupJob::find_unfinished() {
+  TRY_ASSIGN(open, repository_.objects(Part::kOpen));
   for (const auto& [name, object] : open) {
-    if (object.written + storage::kUnfinishedForUs < outcome_.backup.begun_us())
+    if (object.written + storage::kUnfinishedExpiryUs < outcome_.backup.started_us())
       superseded_.insert(name);
   }
-  for (const GroupId group : facts_.groups) {
+  for (const GroupId group : info_.groups) {
     const std::string ending = fmt::format("-{}", group.value());
     for (const auto& [name, object] : open) {
       if (name.ends_with(ending)) sources_[group].open.push_back(name);
@@ -201,28 +201,28 @@ Result<void> BackupRun::find_unfinished() {
   return {};
 }
 
-void BackupRun::copy_whole(GroupId group, const Error& why) {
-  if (!is_damage(why) && why.code() != Errc::kOtherHistory) ended_ = why;
-  outcome_.remarks.push_back(
+void BackupJob::copy_in_full(GroupId group, const Error& why) {
+  if (!is_corruption(why) && why.code() != Errc::kOtherHistory) ended_ = why;
+  outcome_.warnings.push_back(
       fmt::format("group {} is copied as a whole: {}", group.value(), why.message()));
 }
 
-GroupCopy::Last BackupRun::known_of(GroupId group, const Source& source) {
+GroupCopy::Last BackupJob::known_of(GroupId group, const Source& source) {
   GroupCopy::Last known;
   if (source.last) {
-    if (auto list = folder_.list(*source.last)) {
+    if (auto list = repository_.list(*source.last)) {
       known = {.list = *std::move(list), .state = source.last_state};
       for (const schema::BundleRecord& bundle : known.list.bundles()) {
-        last_bundles_.insert(BackupFolder::name_of(bundle.object()));
+        last_bundles_.insert(BackupRepository::name_of(bundle.object()));
       }
     } else {
-      copy_whole(group, list.error());
+      copy_in_full(group, list.error());
     }
   }
   for (const std::string& name : source.open) {
-    const auto open = folder_.open_backup(name);
+    const auto open = repository_.open_backup(name);
     if (!open || open->lists_size() != 1) continue;
-    if (open->cluster_key() != facts_.key || open->key_id() != folder_.keys().writing_id())
+    if (open->cluster_key() != info_.key || open->key_id() != repository_.keys().writing_id())
       continue;
     // A backup that is still running may have got beyond this one's moment.
     const TimeUs end = end_of(open->lists(0));
@@ -233,37 +233,37 @@ GroupCopy::Last BackupRun::known_of(GroupId group, const Source& source) {
   return known;
 }
 
-Result<TimeUs> BackupRun::confirm(const schema::ObjectName& object) {
-  const std::string name = BackupFolder::name_of(object);
+Result<TimeUs> BackupJob::confirm(const schema::ObjectName& object) {
+  const std::string name = BackupRepository::name_of(object);
   const auto listed = data_.find(name);
   // Some stores list new objects late.
-  TRY_ASSIGN(found, listed != data_.end() ? listed->second : folder_.find(Part::kData, name));
+  TRY_ASSIGN(found, listed != data_.end() ? listed->second : repository_.find(Part::kData, name));
   // A restore could not read it, so it is copied again.
   if (found.archived) return fail(Errc::kNotFound, name + " is in an archive storage class");
   if (found.bytes == object.bytes() && found.written == object.written_us()) return found.written;
   // Something has written to it since: another backup, a copy of the files, or ransomware.
-  const auto read = folder_.get_data(object);
+  const auto read = repository_.get_data(object);
   if (read) return found.written;
-  return fail(is_damage(read.error()) ? Errc::kNotFound : read.error().code(),
+  return fail(is_corruption(read.error()) ? Errc::kNotFound : read.error().code(),
               read.error().message());
 }
 
-void BackupRun::confirm(schema::BundleList& list) {
+void BackupJob::confirm(schema::BundleList& list) {
   for (schema::BundleRecord& bundle : *list.mutable_bundles()) {
     if (!bundle.has_object() || ended_) continue;
     const auto written = confirm(bundle.object());
     if (written) {
       bundle.mutable_object()->set_written_us(*written);
     } else if (written.error().code() == Errc::kNotFound) {
-      lost_.insert(BackupFolder::name_of(bundle.object()));
+      lost_.insert(BackupRepository::name_of(bundle.object()));
     } else {
       ended_ = written.error();
     }
   }
 }
 
-void BackupRun::read_states() {
-  for (const GroupId group : facts_.groups) {
+void BackupJob::read_states() {
+  for (const GroupId group : info_.groups) {
     auto state = cluster_.state(group);
     if (state) {
       sources_[group].now = std::move(state->state);
@@ -273,10 +273,10 @@ void BackupRun::read_states() {
   }
 }
 
-Result<void> BackupRun::read_moment() {
+Result<void> BackupJob::read_moment() {
   std::vector<TimeUs> closed;
   TimeUs slowest_clock = std::numeric_limits<TimeUs>::max();
-  for (const GroupId group : facts_.groups) {
+  for (const GroupId group : info_.groups) {
     Source& source = sources_[group];
     if (!source.now) continue;
     const auto times = cluster_.times(group);
@@ -287,25 +287,25 @@ Result<void> BackupRun::read_moment() {
       source.now = std::unexpected(times.error());
     }
   }
-  if (closed.empty()) return std::unexpected(sources_[facts_.groups.front()].now.error());
+  if (closed.empty()) return std::unexpected(sources_[info_.groups.front()].now.error());
   // The clock counts, too: otherwise all backups of an idle cluster would have the same moment.
   moment_ = std::max(std::ranges::max(closed), slowest_clock);
   return {};
 }
 
-Result<void> BackupRun::choose_moment() {
+Result<void> BackupJob::choose_moment() {
   for (int i = 0; i < kAttempts; ++i) {
     // Before the moment: what consumers have committed must not be newer than the records.
     read_states();
     TRY(read_moment());
-    TRY_ASSIGN(facts, cluster_.cluster());
-    if (facts.groups == facts_.groups) return {};
-    facts_.groups = std::move(facts.groups);
+    TRY_ASSIGN(info, cluster_.cluster());
+    if (info.groups == info_.groups) return {};
+    info_.groups = std::move(info.groups);
   }
   return fail(Errc::kUnavailable, "groups are being added to the cluster; try again");
 }
 
-Result<void> BackupRun::hold_last() {
+Result<void> BackupJob::hold_last() {
   schema::OpenBackup open;
   for (const auto& [group, source] : sources_) {
     if (source.last) *open.add_base() = *source.last;
@@ -314,14 +314,14 @@ Result<void> BackupRun::hold_last() {
   superseded_.insert(backup_time(moment_));
   // expire_backups() deletes a backup before it reads open/. So if the last backup is still there,
   // the file will be seen.
-  if (!last_name_.empty()) TRY(folder_.find(Part::kBackups, last_name_));
-  TRY_ASSIGN(data, folder_.objects(Part::kData));
+  if (!last_name_.empty()) TRY(repository_.find(Part::kBackups, last_name_));
+  TRY_ASSIGN(data, repository_.objects(Part::kData));
   data_ = std::move(data);
   return {};
 }
 
-void BackupRun::count_records() {
-  for (const GroupId group : facts_.groups) {
+void BackupJob::count_records() {
+  for (const GroupId group : info_.groups) {
     const Source& source = sources_[group];
     if (!source.now) continue;
     std::map<ShardKey, std::uint64_t> known;
@@ -335,7 +335,7 @@ void BackupRun::count_records() {
   }
 }
 
-Result<GroupCopy::Copied> BackupRun::copy_records(GroupId group, const Source& source,
+Result<GroupCopy::Copied> BackupJob::copy_records(GroupId group, const Source& source,
                                                   const GroupCopy::Last& known) {
   const auto progress = [this](std::uint64_t records, std::uint64_t bytes) -> Result<void> {
     if (ended_) return std::unexpected(*ended_);
@@ -352,16 +352,16 @@ Result<GroupCopy::Copied> BackupRun::copy_records(GroupId group, const Source& s
     *open.add_lists() = list;
     const std::string name = fmt::format("{}-{}", backup_time(moment_), group.value());
     superseded_.insert(name);
-    auto kept = put_open(name, std::move(open));
-    if (!kept) ended_ = kept.error();
-    return kept;
+    auto stored = put_open(name, std::move(open));
+    if (!stored) ended_ = stored.error();
+    return stored;
   };
   GroupCopy copy({.cluster = cluster_,
-                  .folder = folder_,
+                  .repository = repository_,
                   .group = group,
                   .is_there =
                       [this](const schema::ObjectName& object) {
-                        return !lost_.contains(BackupFolder::name_of(object));
+                        return !lost_.contains(BackupRepository::name_of(object));
                       },
                   .bundle_bytes = options_.bundle_bytes,
                   .progress = progress,
@@ -373,13 +373,13 @@ Result<GroupCopy::Copied> BackupRun::copy_records(GroupId group, const Source& s
   return copied;
 }
 
-schema::GroupBackup BackupRun::last_of(GroupId group, const Source& source, const Error& why) {
+schema::GroupBackup BackupJob::last_of(GroupId group, const Source& source, const Error& why) {
   schema::GroupBackup backup;
-  auto list = source.last ? folder_.list(*source.last) : schema::BundleList();
-  if (!list && !is_damage(list.error())) ended_ = list.error();
+  auto list = source.last ? repository_.list(*source.last) : schema::BundleList();
+  if (!list && !is_corruption(list.error())) ended_ = list.error();
   if (list) confirm(*list);
   const auto is_usable = [this](const schema::BundleRecord& bundle) {
-    return !lost_.contains(BackupFolder::name_of(bundle.object()));
+    return !lost_.contains(BackupRepository::name_of(bundle.object()));
   };
   // A part that the store has lost would keep the other groups from being restored.
   if (source.last && list && std::ranges::all_of(list->bundles(), is_usable)) {
@@ -391,11 +391,11 @@ schema::GroupBackup BackupRun::last_of(GroupId group, const Source& source, cons
   return backup;
 }
 
-void BackupRun::add_totals(const schema::BundleList& list, const schema::GroupState& state) {
+void BackupJob::add_totals(const schema::BundleList& list, const schema::GroupState& state) {
   schema::BackupRecord& backup = outcome_.backup;
   for (const schema::BundleRecord& bundle : list.bundles()) {
     if (!bundle.has_object()) continue;
-    needed_.emplace(BackupFolder::name_of(bundle.object()), bundle.object());
+    needed_.emplace(BackupRepository::name_of(bundle.object()), bundle.object());
     for (const schema::BundleShard& shard : bundle.shards()) {
       backup.set_bytes(backup.bytes() + shard.bytes());
     }
@@ -405,19 +405,19 @@ void BackupRun::add_totals(const schema::BundleList& list, const schema::GroupSt
   }
 }
 
-Result<schema::GroupBackup> BackupRun::copy(GroupId group, Source& source) {
+Result<schema::GroupBackup> BackupJob::copy(GroupId group, Source& source) {
   if (!source.now) return last_of(group, source, source.now.error());
   auto copied = copy_records(group, source, known_of(group, source));
   if (!copied && !ended_ && copied.error().code() == Errc::kOtherHistory) {
-    copy_whole(group, copied.error());
+    copy_in_full(group, copied.error());
     copied = copy_records(group, source, {});
   }
   if (copied && !copied->missing.empty() && !copied->overtaken && !ended_) {
     // Records that were deleted are back if the log was put back to an earlier state.
     auto whole = copy_records(group, source, {});
     if (whole && whole->missing.empty()) {
-      copy_whole(group,
-                 Error(Errc::kOtherHistory, "it has old records that the last backup lacks"));
+      copy_in_full(group,
+                   Error(Errc::kOtherHistory, "it has old records that the last backup lacks"));
       copied = std::move(whole);
     }
   }
@@ -426,20 +426,20 @@ Result<schema::GroupBackup> BackupRun::copy(GroupId group, Source& source) {
   // A backup must not claim to be of a time at which the stream was still there.
   if (copied->overtaken && !is_last_attempt_) return fail(Errc::kNotFound, copied->missing);
   superseded_.insert(source.open.begin(), source.open.end());
-  std::ranges::move(copied->remarks, std::back_inserter(outcome_.remarks));
+  std::ranges::move(copied->warnings, std::back_inserter(outcome_.warnings));
   schema::GroupBackup backup;
   backup.set_group(group.value());
   backup.set_missing(copied->missing);
-  TRY_ASSIGN(list, folder_.put_list(copied->list));
-  TRY_ASSIGN(state, folder_.put_state(copied->state));
+  TRY_ASSIGN(list, repository_.put_list(copied->list));
+  TRY_ASSIGN(state, repository_.put_state(copied->state));
   *backup.mutable_list() = list;
   *backup.mutable_state() = state;
   add_totals(copied->list, copied->state);
   return backup;
 }
 
-Result<void> BackupRun::check_objects() {
-  TRY_ASSIGN(data, folder_.objects(Part::kData));
+Result<void> BackupJob::check_objects() {
+  TRY_ASSIGN(data, repository_.objects(Part::kData));
   data_ = std::move(data);
   for (auto& [name, object] : needed_) {
     TRY_ASSIGN(written, confirm(object));
@@ -448,7 +448,7 @@ Result<void> BackupRun::check_objects() {
   return {};
 }
 
-Result<void> BackupRun::lock_objects(TimeUs period) {
+Result<void> BackupJob::lock_objects(TimeUs period) {
   // The store locks the backup's own file when it is written, after this function.
   constexpr TimeUs kMarginUs = TimeUs{3600} * 1'000'000;
   TRY_ASSIGN(now, store_.now());
@@ -459,11 +459,11 @@ Result<void> BackupRun::lock_objects(TimeUs period) {
   if (last_suffices) until = std::min(until, last_locked_until_);
   for (const auto& [name, object] : needed_) {
     if (last_suffices && last_bundles_.contains(name)) continue;
-    const auto locked = folder_.lock(object, until);
+    const auto locked = repository_.lock(object, until);
     if (locked) continue;
     const Errc code = locked.error().code();
     if (code != Errc::kPermissionDenied && code != Errc::kIo) return locked;
-    outcome_.remarks.push_back(fmt::format(
+    outcome_.warnings.push_back(fmt::format(
         "this backup is not protected by Object Lock, because the locks of its objects cannot be "
         "extended: {}. The key needs s3:GetObjectRetention and s3:PutObjectRetention",
         locked.error().message()));
@@ -473,8 +473,8 @@ Result<void> BackupRun::lock_objects(TimeUs period) {
   return {};
 }
 
-Result<void> BackupRun::copy_catalogue() {
-  for (const GroupId group : facts_.groups) {
+Result<void> BackupJob::copy_metadata() {
+  for (const GroupId group : info_.groups) {
     Source& source = sources_[group];
     if (!source.now) continue;
     const auto closed = cluster_.batches(group, moment_ - 1, moment_);
@@ -482,63 +482,63 @@ Result<void> BackupRun::copy_catalogue() {
   }
   // Now the catalogue knows the streams and producers of all records up to the moment. A later
   // copy would have changes that a restore of this moment must not bring back.
-  TRY_ASSIGN(catalogue, cluster_.state(kMetaGroup));
-  TRY_ASSIGN(state, folder_.put_state(catalogue.state));
+  TRY_ASSIGN(metadata, cluster_.state(kMetaGroup));
+  TRY_ASSIGN(state, repository_.put_state(metadata.state));
   schema::BackupRecord& backup = outcome_.backup;
   backup.set_format(kBackupFormat);
-  backup.set_command_version(catalogue.command_version);
-  backup.set_cluster_id(facts_.id);
-  backup.set_cluster_key(facts_.key);
-  backup.set_key_id(folder_.keys().writing_id());
+  backup.set_command_version(metadata.command_version);
+  backup.set_cluster_id(info_.id);
+  backup.set_cluster_key(info_.key);
+  backup.set_key_id(repository_.keys().writing_id());
   backup.set_moment_us(moment_);
   if (moment_ <= last_order_) backup.set_order_us(last_order_ + 1);
   // Keys of streams begin with 't' (server/state/meta/meta_state.h).
   backup.set_streams(static_cast<std::uint64_t>(std::ranges::count_if(
-      catalogue.state.pairs(),
+      metadata.state.pairs(),
       [](const schema::StatePair& pair) { return pair.key().starts_with('t'); })));
   backup.add_groups()->set_group(kMetaGroup.value());
   *backup.mutable_groups(0)->mutable_state() = state;
   return {};
 }
 
-Result<void> BackupRun::finish() {
-  TRY_ASSIGN(facts, cluster_.cluster());
-  if (facts.id != facts_.id)
-    return fail(Errc::kNotFound, "a restored cluster has replaced this one");
+Result<void> BackupJob::finish() {
+  TRY_ASSIGN(info, cluster_.cluster());
+  if (info.id != info_.id) return fail(Errc::kNotFound, "a restored cluster has replaced this one");
   for (const schema::GroupBackup& group : outcome_.backup.groups()) {
     for (const schema::ObjectName& object : {group.state(), group.list()}) {
-      if (object.bytes() > 0) needed_.emplace(BackupFolder::name_of(object), object);
+      if (object.bytes() > 0) needed_.emplace(BackupRepository::name_of(object), object);
     }
   }
   TRY(check_objects());
   TRY_ASSIGN(policy, store_.policy());
-  std::ranges::move(policy.warnings, std::back_inserter(outcome_.remarks));
+  std::ranges::move(policy.warnings, std::back_inserter(outcome_.warnings));
   if (policy.lock_us) TRY(lock_objects(*policy.lock_us));
-  TRY_ASSIGN(name, folder_.put_backup(outcome_.backup, sign_));
+  TRY_ASSIGN(name, repository_.put_backup(outcome_.backup, sign_));
   outcome_.name = std::move(name);
   // From now on the backup itself protects its objects. One may have gone just before.
   if (auto there = check_objects(); !there) {
-    if (there.error().code() == Errc::kNotFound) TRY(folder_.remove(Part::kBackups, outcome_.name));
+    if (there.error().code() == Errc::kNotFound)
+      TRY(repository_.remove(Part::kBackups, outcome_.name));
     return there;
   }
   for (const std::string& open : superseded_) {
     // A store may forbid deletions. The next backup tries again.
-    if (!folder_.remove(Part::kOpen, open)) break;
+    if (!repository_.remove(Part::kOpen, open)) break;
   }
   return {};
 }
 
-Result<BackupOutcome> BackupRun::run(int attempt) {
+Result<BackupResult> BackupJob::run(int attempt) {
   is_last_attempt_ = attempt == kAttempts;
   TRY_ASSIGN(now, store_.now());
-  outcome_.backup.set_begun_us(now);
+  outcome_.backup.set_started_us(now);
   TRY(find_last());
   TRY(find_unfinished());
   TRY(choose_moment());
-  TRY(copy_catalogue());
+  TRY(copy_metadata());
   TRY(hold_last());
   count_records();
-  for (const GroupId group : facts_.groups) {
+  for (const GroupId group : info_.groups) {
     TRY_ASSIGN(copied, copy(group, sources_[group]));
     if (ended_) return std::unexpected(*ended_);
     *outcome_.backup.add_groups() = std::move(copied);
@@ -549,13 +549,13 @@ Result<BackupOutcome> BackupRun::run(int attempt) {
 
 }  // namespace
 
-bool BackupOutcome::complete() const { return is_complete(backup); }
+bool BackupResult::complete() const { return is_complete(backup); }
 
-Result<BackupOutcome> make_backup(ClusterReader& cluster, storage::BackupStore& store,
-                                  const BackupOptions& options) {
+Result<BackupResult> make_backup(ClusterReader& cluster, storage::ObjectStore& store,
+                                 const BackupOptions& options) {
   for (int attempt = 1;; ++attempt) {
-    TRY_ASSIGN(facts, cluster.cluster());
-    auto outcome = BackupRun(cluster, store, options, std::move(facts)).run(attempt);
+    TRY_ASSIGN(info, cluster.cluster());
+    auto outcome = BackupJob(cluster, store, options, std::move(info)).run(attempt);
     if (outcome || outcome.error().code() != Errc::kNotFound) return outcome;
     if (attempt == kAttempts) {
       return fail(

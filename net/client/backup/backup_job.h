@@ -33,14 +33,14 @@ struct BackupOptions {
   std::vector<BackupKey> keys{};
 };
 
-struct BackupOutcome {
+struct BackupResult {
   // In the folder backups/.
   std::string name;
   schema::BackupRecord backup;
   // What was copied now.
   BackupProgress copied;
   // For the operator.
-  std::vector<std::string> remarks;
+  std::vector<std::string> warnings;
 
   // True if it has all records.
   [[nodiscard]] bool complete() const;
@@ -57,7 +57,7 @@ struct BackupOutcome {
 //
 // Objects are reused only from a backup that has the same signer and the same backup key.
 // kInvalidArgument if the last backup is encrypted and `options` has no key.
-[[nodiscard]] Result<BackupOutcome> make_backup(ClusterReader& cluster, storage::BackupStore& store,
-                                                const BackupOptions& options);
+[[nodiscard]] Result<BackupResult> make_backup(ClusterReader& cluster, storage::ObjectStore& store,
+                                               const BackupOptions& options);
 
 }  // namespace lignum::net

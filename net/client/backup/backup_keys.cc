@@ -45,7 +45,7 @@ std::string hmac_sha256(std::string_view key, std::string_view message) {
 class BlockCipher {
  public:
   enum class Direction : std::uint8_t { kDecrypt = 0, kEncrypt = 1 };
-  enum class Place : std::uint8_t { kInner = 0, kLast = 1 };
+  enum class BlockPosition : std::uint8_t { kInner = 0, kLast = 1 };
 
   BlockCipher(std::string_view key, Direction direction) {
     CHECK(EVP_CipherInit_ex(context_.get(), EVP_aes_256_gcm(), nullptr,
@@ -54,8 +54,8 @@ class BlockCipher {
   }
 
   // Appends the ciphertext and its tag to `out`.
-  void encrypt(Bytes block, Place place, std::vector<std::byte>& out) {
-    transform(block, place, out);
+  void encrypt(Bytes block, BlockPosition position, std::vector<std::byte>& out) {
+    transform(block, position, out);
     CHECK(finish());
     out.resize(out.size() + kGcmTagBytes);
     CHECK(EVP_CIPHER_CTX_ctrl(context_.get(), EVP_CTRL_AEAD_GET_TAG, kGcmTagBytes,
@@ -63,9 +63,9 @@ class BlockCipher {
   }
 
   // Appends the plaintext to `out`. False if the tag is wrong; `out` must then be discarded.
-  [[nodiscard]] bool decrypt(Bytes block, Place place, std::vector<std::byte>& out) {
+  [[nodiscard]] bool decrypt(Bytes block, BlockPosition position, std::vector<std::byte>& out) {
     if (block.size() < kGcmTagBytes) return false;
-    transform(block.first(block.size() - kGcmTagBytes), place, out);
+    transform(block.first(block.size() - kGcmTagBytes), position, out);
     std::array<std::byte, kGcmTagBytes> tag{};
     std::ranges::copy(block.last(kGcmTagBytes), tag.begin());
     CHECK(EVP_CIPHER_CTX_ctrl(context_.get(), EVP_CTRL_AEAD_SET_TAG, kGcmTagBytes, tag.data()) ==
@@ -74,13 +74,13 @@ class BlockCipher {
   }
 
  private:
-  void transform(Bytes in, Place place, std::vector<std::byte>& out) {
+  void transform(Bytes in, BlockPosition position, std::vector<std::byte>& out) {
     // The block's number in little-endian order, three zeros, and the mark of the last block.
     std::array<unsigned char, 12> nonce{};
     for (std::size_t i = 0; i < sizeof(number_); ++i) {
       nonce.at(i) = static_cast<unsigned char>(number_ >> (8 * i));
     }
-    nonce.back() = static_cast<unsigned char>(place);
+    nonce.back() = static_cast<unsigned char>(position);
     ++number_;
     CHECK(EVP_CipherInit_ex(context_.get(), nullptr, nullptr, nullptr, nonce.data(), -1) == 1);
     if (in.empty()) return;
@@ -135,29 +135,30 @@ std::vector<std::byte> BackupKey::encrypt(Bytes plaintext) const {
   std::ranges::copy(std::as_bytes(std::span(mac)), object.begin());
   BlockCipher cipher(hmac_sha256(cipher_key_, mac), BlockCipher::Direction::kEncrypt);
   for (; plaintext.size() > kBlockBytes; plaintext = plaintext.subspan(kBlockBytes)) {
-    cipher.encrypt(plaintext.first(kBlockBytes), BlockCipher::Place::kInner, object);
+    cipher.encrypt(plaintext.first(kBlockBytes), BlockCipher::BlockPosition::kInner, object);
   }
-  cipher.encrypt(plaintext, BlockCipher::Place::kLast, object);
+  cipher.encrypt(plaintext, BlockCipher::BlockPosition::kLast, object);
   return object;
 }
 
 Result<std::vector<std::byte>> BackupKey::decrypt(Bytes object) const {
   constexpr std::size_t kStoredBlockBytes = kBlockBytes + kGcmTagBytes;
-  const auto damaged = [this] {
+  const auto corrupt = [this] {
     return fail(Errc::kCorrupt, fmt::format("it cannot be decrypted with backup key {}", id_));
   };
-  if (object.size() < kHmacBytes) return damaged();
+  if (object.size() < kHmacBytes) return corrupt();
   BlockCipher cipher(hmac_sha256(cipher_key_, object.first(kHmacBytes)),
                      BlockCipher::Direction::kDecrypt);
   Bytes blocks = object.subspan(kHmacBytes);
   std::vector<std::byte> plaintext;
   plaintext.reserve(blocks.size());
   for (; blocks.size() > kStoredBlockBytes; blocks = blocks.subspan(kStoredBlockBytes)) {
-    if (!cipher.decrypt(blocks.first(kStoredBlockBytes), BlockCipher::Place::kInner, plaintext)) {
-      return damaged();
+    if (!cipher.decrypt(blocks.first(kStoredBlockBytes), BlockCipher::BlockPosition::kInner,
+                        plaintext)) {
+      return corrupt();
     }
   }
-  if (!cipher.decrypt(blocks, BlockCipher::Place::kLast, plaintext)) return damaged();
+  if (!cipher.decrypt(blocks, BlockCipher::BlockPosition::kLast, plaintext)) return corrupt();
   return plaintext;
 }
 
@@ -193,7 +194,7 @@ Result<void> BackupKeys::check(const schema::BackupRecord& backup) const {
                             fmt::join(clusters, " or ")));
   }
   if (!backup.key_id().empty()) {
-    // BackupFolder has checked its HMAC if the key is here.
+    // BackupRepository has checked its HMAC if the key is here.
     TRY(find(backup.key_id()));
   } else if (clusters.empty() && !encryption.empty()) {
     return fail(Errc::kUnauthenticated,

@@ -69,8 +69,8 @@ struct BackupKeys {
   // missing; the message begins with "it is encrypted".
   [[nodiscard]] Result<const BackupKey*> find(std::string_view id) const;
 
-  // Checks a backup that a BackupFolder with these keys has returned. kUnauthenticated if none of
-  // `clusters` signed it; or, if there are only backup keys, if it is not encrypted. Errors of
+  // Checks a backup that a BackupRepository with these keys has returned. kUnauthenticated if none
+  // of `clusters` signed it; or, if there are only backup keys, if it is not encrypted. Errors of
   // find(). Messages begin with "it is".
   [[nodiscard]] Result<void> check(const schema::BackupRecord& backup) const;
 };

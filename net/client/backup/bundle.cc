@@ -28,40 +28,40 @@ namespace {
 constexpr std::uint32_t kMagic = 0x424E474C;  // "LGNB"
 constexpr std::uint32_t kVersion = 1;
 constexpr std::size_t kHeaderBytes = 12;
-constexpr std::size_t kPieceHeaderBytes = 12;
+constexpr std::size_t kChunkHeaderBytes = 12;
 constexpr std::size_t kEndBytes = 8;
 // Limit for the length of a piece or the index, so that a damaged length does not take all memory.
-constexpr std::size_t kPieceBytesMax = std::size_t{256} << 20;
+constexpr std::size_t kChunkBytesMax = std::size_t{256} << 20;
 
 std::unexpected<Error> broken(std::string_view what) {
   return fail(Errc::kCorrupt, fmt::format("a bundle is damaged: {}", what));
 }
 
-struct Piece {
+struct Chunk {
   std::vector<std::byte> bytes;
   std::size_t end = 0;
 };
 
-Result<Piece> read_piece(Bytes bundle, std::size_t at) {
-  if (bundle.size() - at < kPieceHeaderBytes) return broken("it ends within a piece");
+Result<Chunk> read_chunk(Bytes bundle, std::size_t at) {
+  if (bundle.size() - at < kChunkHeaderBytes) return broken("it ends within a piece");
   const auto length = load_le<std::uint32_t>(bundle, at);
   const auto stored = load_le<std::uint32_t>(bundle, at + 4);
   const auto crc = load_le<std::uint32_t>(bundle, at + 8);
-  at += kPieceHeaderBytes;
-  if (stored > bundle.size() - at || stored > length || length > kPieceBytesMax) {
+  at += kChunkHeaderBytes;
+  if (stored > bundle.size() - at || stored > length || length > kChunkBytesMax) {
     return broken("a length is wrong");
   }
   const Bytes bytes = bundle.subspan(at, stored);
   if (crc32c(bytes) != crc) return broken("a piece fails its checksum");
-  Piece piece{.bytes = {}, .end = at + stored};
+  Chunk chunk{.bytes = {}, .end = at + stored};
   if (stored == length) {
-    piece.bytes.assign(bytes.begin(), bytes.end());
-    return piece;
+    chunk.bytes.assign(bytes.begin(), bytes.end());
+    return chunk;
   }
   TRY_ASSIGN(decompressed, decompress(Codec::kZstd, bytes, length));
   if (decompressed.size() != length) return broken("a piece has another length than it says");
-  piece.bytes = std::move(decompressed);
-  return piece;
+  chunk.bytes = std::move(decompressed);
+  return chunk;
 }
 
 // Adds the headers of one shard's batches.
@@ -109,7 +109,7 @@ Result<std::vector<Entry>> read_index(Bytes bytes) {
 
 }  // namespace
 
-void note_batch(BundleShards& shards, const EntryHeader& batch) {
+void record_batch_range(BundleShards& shards, const EntryHeader& batch) {
   const auto [at, is_new] = shards.try_emplace(batch.shard);
   schema::BundleShard& shard = at->second;
   if (is_new) {
@@ -136,7 +136,7 @@ Result<void> BundleWriter::add(const Entry& batch) {
   CHECK(header.kind == EntryKind::kBatch);
   CHECK(header.append_time > last_append_);
   last_append_ = header.append_time;
-  note_batch(shards_, header);
+  record_batch_range(shards_, header);
   Column& column = columns_[header.shard];
   schema::BundleBatches& batches = column.batches;
   batches.add_offset_steps(header.base_offset.value() - column.end.value());
@@ -150,19 +150,19 @@ Result<void> BundleWriter::add(const Entry& batch) {
   column.end = header.base_offset + header.record_count;
   column.last_append = header.append_time;
   const Bytes payload = batch.payload.bytes();
-  piece_.insert(piece_.end(), payload.begin(), payload.end());
+  chunk_.insert(chunk_.end(), payload.begin(), payload.end());
   bytes_ += payload.size();
-  if (piece_.size() < kPieceBytes) return {};
-  TRY(put_piece(piece_));
-  piece_.clear();
+  if (chunk_.size() < kBundleChunkBytes) return {};
+  TRY(put_chunk(chunk_));
+  chunk_.clear();
   return {};
 }
 
-Result<void> BundleWriter::put_piece(Bytes bytes) {
-  TRY_ASSIGN(compressed, compress_quickly(bytes));
+Result<void> BundleWriter::put_chunk(Bytes bytes) {
+  TRY_ASSIGN(compressed, compress_fast(bytes));
   const Bytes stored = compressed.size() < bytes.size() ? Bytes(compressed) : bytes;
   const std::size_t at = out_.size();
-  out_.resize(at + kPieceHeaderBytes);
+  out_.resize(at + kChunkHeaderBytes);
   store_le<std::uint32_t>(out_, at, static_cast<std::uint32_t>(bytes.size()));
   store_le<std::uint32_t>(out_, at + 4, static_cast<std::uint32_t>(stored.size()));
   store_le<std::uint32_t>(out_, at + 8, crc32c(stored));
@@ -171,7 +171,7 @@ Result<void> BundleWriter::put_piece(Bytes bytes) {
 }
 
 Result<std::vector<std::byte>> BundleWriter::finish() {
-  if (!piece_.empty()) TRY(put_piece(piece_));
+  if (!chunk_.empty()) TRY(put_chunk(chunk_));
   schema::BundleIndex index;
   for (auto& [key, column] : columns_) {
     column.batches.set_stream(key.stream.value());
@@ -180,7 +180,7 @@ Result<std::vector<std::byte>> BundleWriter::finish() {
   }
   const std::size_t index_at = out_.size();
   const std::string bytes = index.SerializeAsString();
-  TRY(put_piece(std::as_bytes(std::span(bytes))));
+  TRY(put_chunk(std::as_bytes(std::span(bytes))));
   out_.resize(out_.size() + kEndBytes);
   store_le<std::uint64_t>(out_, out_.size() - kEndBytes, index_at);
   return std::move(out_);
@@ -197,33 +197,33 @@ Result<std::vector<Entry>> read_bundle(GroupId group, Bytes bundle) {
   const Bytes body = bundle.first(bundle.size() - kEndBytes);
   const auto index_at = load_le<std::uint64_t>(bundle, body.size());
   if (index_at < kHeaderBytes || index_at > body.size()) return broken("it has no index");
-  TRY_ASSIGN(index, read_piece(body, index_at));
+  TRY_ASSIGN(index, read_chunk(body, index_at));
   if (index.end != body.size()) return broken("something follows the index");
   TRY_ASSIGN(entries, read_index(index.bytes));
   std::size_t at = kHeaderBytes;
-  Payload piece;
+  Payload chunk;
   std::size_t used = 0;
   TimeUs last_append = 0;
   for (Entry& entry : entries) {
     EntryHeader& header = entry.header;
-    if (used == piece.size()) {
+    if (used == chunk.size()) {
       if (at >= index_at) return broken("batches are missing");
-      TRY_ASSIGN(next, read_piece(body.first(index_at), at));
+      TRY_ASSIGN(next, read_chunk(body.first(index_at), at));
       at = next.end;
-      piece = Payload(std::move(next.bytes));
+      chunk = Payload(std::move(next.bytes));
       used = 0;
     }
-    if (header.payload_bytes > piece.size() - used || header.append_time <= last_append) {
+    if (header.payload_bytes > chunk.size() - used || header.append_time <= last_append) {
       return broken("its index does not match its batches");
     }
     last_append = header.append_time;
-    entry.payload = piece.slice(used, header.payload_bytes);
+    entry.payload = chunk.slice(used, header.payload_bytes);
     used += header.payload_bytes;
     if (crc32c(entry.payload.bytes()) != header.payload_crc) {
       return broken("a batch fails its checksum");
     }
   }
-  if (used != piece.size() || at != index_at) return broken("it has more than its index says");
+  if (used != chunk.size() || at != index_at) return broken("it has more than its index says");
   return entries;
 }
 

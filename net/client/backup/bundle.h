@@ -5,9 +5,9 @@
 //     "LGNB" | version u32 | group u32 | piece | piece | ... | index | position of the index u64
 //     piece    length u32 | stored length u32 | CRC-32C of the stored bytes u32 | stored bytes
 //
-// A piece has whole batches, back to back, about kPieceBytes of them. The index is a BundleIndex
-// (net/proto/backup.proto) in the form of a piece. Stored bytes are compressed with zstd, unless
-// both lengths are equal. All numbers are little-endian. Pure functions.
+// A piece has whole batches, back to back, about kBundleChunkBytes of them. The index is a
+// BundleIndex (net/proto/backup.proto) in the form of a piece. Stored bytes are compressed with
+// zstd, unless both lengths are equal. All numbers are little-endian. Pure functions.
 
 #include <cstddef>
 #include <cstdint>
@@ -22,14 +22,14 @@
 
 namespace lignum::net {
 
-inline constexpr std::size_t kPieceBytes = std::size_t{1} << 20;
+inline constexpr std::size_t kBundleChunkBytes = std::size_t{1} << 20;
 // A bundle ends when its batches have so many bytes.
 inline constexpr std::size_t kBundleBytes = std::size_t{16} << 20;
 
 // What a bundle has of each shard, as the list of the group says it.
 using BundleShards = std::map<ShardKey, schema::BundleShard>;
 // Adds a batch, which must follow those added before.
-void note_batch(BundleShards& shards, const EntryHeader& batch);
+void record_batch_range(BundleShards& shards, const EntryHeader& batch);
 
 // Writes one bundle. Keeps its compressed pieces in memory.
 class BundleWriter {
@@ -52,10 +52,10 @@ class BundleWriter {
     Offset end;
     TimeUs last_append = 0;
   };
-  [[nodiscard]] Result<void> put_piece(Bytes bytes);
+  [[nodiscard]] Result<void> put_chunk(Bytes bytes);
 
   std::vector<std::byte> out_;
-  std::vector<std::byte> piece_;
+  std::vector<std::byte> chunk_;
   std::map<ShardKey, Column> columns_;
   BundleShards shards_;
   std::size_t bytes_ = 0;

@@ -29,7 +29,7 @@ constexpr int kStateAttempts = 20;
 // The first pair of group 0: a ClusterRecord (server/state/meta/meta_state.h).
 constexpr std::string_view kClusterKey = "c";
 
-std::unexpected<Error> wrong_reply() {
+std::unexpected<Error> unexpected_backup_reply() {
   return fail(Errc::kProtocol, "a node sent an invalid reply to a backup");
 }
 
@@ -66,13 +66,13 @@ Result<ClusterReader::Cluster> ClusterReader::cluster() {
 }
 
 Result<ClusterReader::Page> ClusterReader::read_group(wire::Request request) {
-  CallResult result = ask_(std::move(request));
+  CallResult result = send_request_(std::move(request));
   if (result.error && result.error->code() == Errc::kUnsupported) {
     return fail(Errc::kUnsupported,
                 "a node is too old for backups: upgrade all nodes ('logctl cluster status')");
   }
   if (result.error) return std::unexpected(*std::move(result.error));
-  if (!result.response.has_read_group()) return wrong_reply();
+  if (!result.response.has_read_group()) return unexpected_backup_reply();
   return Page{.reply = std::move(*result.response.mutable_read_group()),
               .payload = std::move(result.payload)};
 }
@@ -109,7 +109,7 @@ Result<ClusterReader::StatePage> ClusterReader::read_state_page(GroupId group,
   StatePage state{.reply = std::move(page.reply), .part = {}};
   const Bytes bytes = page.payload.bytes();
   if (!state.part.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
-    return wrong_reply();
+    return unexpected_backup_reply();
   }
   return state;
 }
@@ -125,7 +125,7 @@ Result<bool> ClusterReader::read_state(GroupId group, State& out) {
     more = reply.more();
     // The keys must ascend, or a faulty node could keep this loop running for ever.
     if (more && (page.part.pairs().empty() || page.part.pairs().rbegin()->key() <= after)) {
-      return wrong_reply();
+      return unexpected_backup_reply();
     }
     if (more) after = page.part.pairs().rbegin()->key();
     out.command_version = std::max(out.command_version, reply.command_version());
@@ -138,9 +138,9 @@ Result<bool> ClusterReader::read_state(GroupId group, State& out) {
 Result<ClusterReader::Batches> ClusterReader::batches(GroupId group, TimeUs after, TimeUs until) {
   wire::Request request;
   request.mutable_read_group()->set_group(group.value());
-  wire::BatchesWish& wish = *request.mutable_read_group()->mutable_batches();
-  wish.set_after_us(after);
-  wish.set_until_us(until);
+  wire::GroupBatchRange& spec = *request.mutable_read_group()->mutable_batches();
+  spec.set_after_us(after);
+  spec.set_until_us(until);
   TRY_ASSIGN(page, read_group(std::move(request)));
   Batches found{.batches = {}, .next_after = page.reply.next_after_us()};
   std::size_t used = 0;
@@ -148,7 +148,7 @@ Result<ClusterReader::Batches> ClusterReader::batches(GroupId group, TimeUs afte
   for (const wire::GroupBatch& batch : page.reply.batches()) {
     const bool valid = batch.append_time_us() > last && batch.append_time_us() <= until &&
                        batch.bytes() <= page.payload.size() - used && batch.record_count() > 0;
-    if (!valid) return wrong_reply();
+    if (!valid) return unexpected_backup_reply();
     last = batch.append_time_us();
     Payload payload = page.payload.slice(used, batch.bytes());
     used += batch.bytes();
@@ -159,7 +159,7 @@ Result<ClusterReader::Batches> ClusterReader::batches(GroupId group, TimeUs afte
     found.batches.push_back(entry_of(batch, std::move(payload)));
   }
   if (found.next_after <= after || found.next_after < last || found.next_after > until) {
-    return wrong_reply();
+    return unexpected_backup_reply();
   }
   return found;
 }

@@ -19,8 +19,8 @@ class ClusterReader {
  public:
   // Sends a request to the leader of its group and returns the result; tries again after transient
   // failures. Simulations run their events until the reply is there.
-  using Ask = std::function<CallResult(wire::Request)>;
-  explicit ClusterReader(Ask ask) : ask_(std::move(ask)) {}
+  using SendRequest = std::function<CallResult(wire::Request)>;
+  explicit ClusterReader(SendRequest send_request) : send_request_(std::move(send_request)) {}
 
   struct Cluster {
     std::string id;               // 16 bytes
@@ -68,7 +68,7 @@ class ClusterReader {
   // Adds the pages of a state. False if they do not fit together.
   [[nodiscard]] Result<bool> read_state(GroupId group, State& out);
 
-  const Ask ask_;
+  const SendRequest send_request_;
 };
 
 }  // namespace lignum::net

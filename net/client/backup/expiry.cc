@@ -24,22 +24,22 @@ constexpr TimeUs kStoreSkewUs = TimeUs{60} * 1'000'000;
 
 class Expiry {
  public:
-  Expiry(BackupFolder& folder, std::string newest, TimeUs now)
-      : folder_(folder), newest_(std::move(newest)), now_(now) {}
+  Expiry(BackupRepository& repository, std::string newest, TimeUs now)
+      : repository_(repository), newest_(std::move(newest)), now_(now) {}
 
   Result<Expired> run(TimeUs keep) {
     TRY(remove_backups_before(now_ - keep));
-    TRY_ASSIGN(data, folder_.objects(Part::kData));
+    TRY_ASSIGN(data, repository_.objects(Part::kData));
     for (const auto& [name, object] : data) {
-      if (!is_young(object)) unneeded_.insert(name);
+      if (!is_recent(object)) unneeded_.insert(name);
     }
     // In this order: a backup that finishes writes its own file, and then removes those in open/.
-    TRY(keep_what_open_needs());
-    const auto known = keep_what_backups_need();
+    TRY(retain_for_open_backups());
+    const auto known = retain_for_backups();
     if (known) {
       TRY(remove_objects());
-    } else if (is_damage(known.error())) {
-      expired_.trouble =
+    } else if (is_corruption(known.error())) {
+      expired_.error =
           "no data is deleted until an unreadable backup has expired: " + known.error().message();
     } else {
       return std::unexpected(known.error());
@@ -48,28 +48,28 @@ class Expiry {
   }
 
  private:
-  using Part = BackupFolder::Part;
+  using Part = BackupRepository::Part;
 
-  [[nodiscard]] bool is_young(const storage::StoredObject& object) const {
-    return object.written + storage::kUnfinishedForUs > now_;
+  [[nodiscard]] bool is_recent(const storage::StoredObject& object) const {
+    return object.written + storage::kUnfinishedExpiryUs > now_;
   }
 
   // False if the store refuses, as Object Lock does.
   Result<bool> remove(Part part, const std::string& name) {
-    const auto removed = folder_.remove(part, name);
+    const auto removed = repository_.remove(part, name);
     if (removed) return true;
     if (removed.error().code() != Errc::kPermissionDenied) return std::unexpected(removed.error());
-    expired_.trouble = removed.error().message();
+    expired_.error = removed.error().message();
     return false;
   }
 
   Result<void> remove_backups_before(TimeUs limit) {
-    TRY_ASSIGN(backups, folder_.objects(Part::kBackups));
+    TRY_ASSIGN(backups, repository_.objects(Part::kBackups));
     for (const auto& [name, object] : backups) {
       if (name == newest_) continue;
-      const auto backup = folder_.backup(name);
-      if (!backup && !is_damage(backup.error())) return std::unexpected(backup.error());
-      if ((backup ? begun_at(*backup) : object.written) >= limit) continue;
+      const auto backup = repository_.backup(name);
+      if (!backup && !is_corruption(backup.error())) return std::unexpected(backup.error());
+      if ((backup ? backup_start_time(*backup) : object.written) >= limit) continue;
       TRY_ASSIGN(removed, remove(Part::kBackups, name));
       if (removed) ++expired_.backups;
     }
@@ -78,43 +78,44 @@ class Expiry {
 
   void keep(const schema::BundleList& list) {
     for (const schema::BundleRecord& bundle : list.bundles()) {
-      unneeded_.erase(BackupFolder::name_of(bundle.object()));
+      unneeded_.erase(BackupRepository::name_of(bundle.object()));
     }
   }
 
   Result<void> keep(const schema::GroupBackup& group) {
-    unneeded_.erase(BackupFolder::name_of(group.state()));
-    unneeded_.erase(BackupFolder::name_of(group.list()));
+    unneeded_.erase(BackupRepository::name_of(group.state()));
+    unneeded_.erase(BackupRepository::name_of(group.list()));
     if (!group.has_list() || unneeded_.empty()) return {};
     if (lists_read_.contains(group.list().sha256())) return {};
-    TRY_ASSIGN(list, folder_.list(group));
+    TRY_ASSIGN(list, repository_.list(group));
     keep(list);
     lists_read_.insert(group.list().sha256());
     return {};
   }
 
   // Damage does not count here: a backup copies again what it cannot take over.
-  Result<void> keep_what_open_needs() {
-    TRY_ASSIGN(files, folder_.objects(Part::kOpen));
+  Result<void> retain_for_open_backups() {
+    TRY_ASSIGN(files, repository_.objects(Part::kOpen));
     for (const auto& [name, object] : files) {
-      if (!is_young(object)) continue;
-      const auto open = folder_.open_backup(name);
-      if (!open && !is_damage(open.error())) return std::unexpected(open.error());
+      if (!is_recent(object)) continue;
+      const auto open = repository_.open_backup(name);
+      if (!open && !is_corruption(open.error())) return std::unexpected(open.error());
       if (!open) continue;
       for (const schema::BundleList& list : open->lists()) keep(list);
       for (const schema::GroupBackup& group : open->base()) {
-        if (auto kept = keep(group); !kept && !is_damage(kept.error())) return kept;
+        if (auto retained = keep(group); !retained && !is_corruption(retained.error()))
+          return retained;
       }
     }
     return {};
   }
 
-  Result<void> keep_what_backups_need() {
-    TRY_ASSIGN(names, folder_.backups());
+  Result<void> retain_for_backups() {
+    TRY_ASSIGN(names, repository_.backups());
     // The store may not list it yet.
     names.insert(names.begin(), newest_);
     for (const std::string& name : names) {
-      const auto backup = folder_.backup(name);
+      const auto backup = repository_.backup(name);
       // Somebody else has deleted it meanwhile.
       if (!backup && backup.error().code() == Errc::kNotFound && name != newest_) continue;
       TRY(backup);
@@ -126,9 +127,9 @@ class Expiry {
   Result<void> remove_objects() {
     for (const std::string& name : unneeded_) {
       // This process may have been paused, and a backup may have written the object again.
-      const auto object = folder_.find(Part::kData, name);
-      if (!object && !is_damage(object.error())) return std::unexpected(object.error());
-      if (!object || is_young(*object)) continue;
+      const auto object = repository_.find(Part::kData, name);
+      if (!object && !is_corruption(object.error())) return std::unexpected(object.error());
+      if (!object || is_recent(*object)) continue;
       TRY_ASSIGN(removed, remove(Part::kData, name));
       if (!removed) continue;
       ++expired_.objects;
@@ -137,7 +138,7 @@ class Expiry {
     return {};
   }
 
-  BackupFolder& folder_;
+  BackupRepository& repository_;
   const std::string newest_;
   const TimeUs now_;
   std::set<std::string> unneeded_;
@@ -149,45 +150,47 @@ class Expiry {
 }  // namespace
 
 TimeUs BackupAges::due(TimeUs now, TimeUs every) const {
-  const auto after = [now](TimeUs begun, TimeUs pause) {
-    return begun > now + kStoreSkewUs ? now : begun + pause;
+  const auto after = [now](TimeUs started, TimeUs pause) {
+    return started > now + kStoreSkewUs ? now : started + pause;
   };
   return std::max(complete ? after(*complete, every) : now,
                   newest ? after(*newest, std::min(every, kRepeatIncompleteUs)) : now);
 }
 
-Result<BackupAges> read_ages(BackupFolder& folder) {
-  TRY_ASSIGN(names, folder.backups());
+Result<BackupAges> read_ages(BackupRepository& repository) {
+  TRY_ASSIGN(names, repository.backups());
   BackupAges ages;
   for (const std::string& name : names) {
-    const auto backup = folder.backup(name);
-    if (!backup && !is_damage(backup.error())) return std::unexpected(backup.error());
-    if (backup && !folder.keys().accepts_signer(*backup)) continue;
+    const auto backup = repository.backup(name);
+    if (!backup && !is_corruption(backup.error())) return std::unexpected(backup.error());
+    if (backup && !repository.keys().accepts_signer(*backup)) continue;
     if (name == names.front())
       ages.missing = backup ? missing_in(*backup) : backup.error().message();
     if (!backup) continue;
-    if (!ages.newest) ages.newest = begun_at(*backup);
+    if (!ages.newest) ages.newest = backup_start_time(*backup);
     if (!is_complete(*backup)) continue;
-    ages.complete = begun_at(*backup);
+    ages.complete = backup_start_time(*backup);
     break;
   }
   return ages;
 }
 
-Result<Expired> expire_backups(BackupFolder& folder, const std::string& newest, TimeUs keep) {
-  TRY_ASSIGN(backup, folder.backup(newest));
+Result<Expired> expire_backups(BackupRepository& repository, const std::string& newest,
+                               TimeUs keep) {
+  TRY_ASSIGN(backup, repository.backup(newest));
   if (!is_complete(backup)) return Expired();
-  return Expiry(folder, newest, begun_at(backup)).run(keep);
+  return Expiry(repository, newest, backup_start_time(backup)).run(keep);
 }
 
 Result<Expired> remove_backups(
-    BackupFolder& folder, const std::function<Result<void>(const Expired&, double)>& progress) {
-  using Part = BackupFolder::Part;
+    BackupRepository& repository,
+    const std::function<Result<void>(const Expired&, double)>& progress) {
+  using Part = BackupRepository::Part;
   Expired removed;
   for (const Part part : {Part::kBackups, Part::kOpen, Part::kData}) {
-    TRY_ASSIGN(objects, folder.objects(part));
+    TRY_ASSIGN(objects, repository.objects(part));
     for (const auto& [name, object] : objects) {
-      TRY(folder.remove(part, name));
+      TRY(repository.remove(part, name));
       if (part == Part::kBackups) ++removed.backups;
       if (part != Part::kData) continue;
       ++removed.objects;

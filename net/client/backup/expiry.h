@@ -29,28 +29,29 @@ struct BackupAges {
 };
 // Ignores backups whose signer the folder's keys do not accept: a forged one must not postpone the
 // next backup.
-[[nodiscard]] Result<BackupAges> read_ages(BackupFolder& folder);
+[[nodiscard]] Result<BackupAges> read_ages(BackupRepository& repository);
 
 struct Expired {
   std::uint64_t backups = 0;
   std::uint64_t objects = 0;
   std::uint64_t bytes = 0;
   // Why something stays that was to be deleted. Empty: nothing does.
-  std::string trouble;
+  std::string error;
 };
 
 // Called after the complete backup `newest` was made. Deletes the backups that began more than
 // `keep` before it. Then deletes the objects that no backup names, finished or not, if they are
-// older than kUnfinishedForUs.
+// older than kUnfinishedExpiryUs.
 //
 // Deletes no object unless it has read all backups that stay. What the store refuses to delete is
 // tried again at the next call. May run beside backups.
-[[nodiscard]] Result<Expired> expire_backups(BackupFolder& folder, const std::string& newest,
-                                             TimeUs keep);
+[[nodiscard]] Result<Expired> expire_backups(BackupRepository& repository,
+                                             const std::string& newest, TimeUs keep);
 
 // Deletes all backups of a cluster; after an interruption the remaining ones are still complete.
 // `progress` is called after each object with the part that is done; an error ends the work.
 [[nodiscard]] Result<Expired> remove_backups(
-    BackupFolder& folder, const std::function<Result<void>(const Expired&, double part)>& progress);
+    BackupRepository& repository,
+    const std::function<Result<void>(const Expired&, double part)>& progress);
 
 }  // namespace lignum::net

@@ -32,7 +32,8 @@ Hash128 chain_of(const schema::ShardEnd& shard) {
 
 }  // namespace
 
-ShardWalk::ShardWalk(const schema::GroupState& last, const schema::GroupState& now) {
+ShardChainTracker::ShardChainTracker(const schema::GroupState& last,
+                                     const schema::GroupState& now) {
   for (const schema::ShardEnd& shard : now.shards()) steps_[key_of(shard)].stated = shard;
   for (const schema::ShardEnd& shard : last.shards()) {
     const auto found = steps_.find(key_of(shard));
@@ -49,14 +50,14 @@ ShardWalk::ShardWalk(const schema::GroupState& last, const schema::GroupState& n
   for (auto& [key, step] : steps_) meet(key, step);
 }
 
-void ShardWalk::meet(ShardKey key, Step& step) {
+void ShardChainTracker::meet(ShardKey key, Step& step) {
   if (step.next.value() != step.stated.next()) return;
   const Hash128 stated = chain_of(step.stated);
   if (step.chain && *step.chain != stated && !differs_) differs_ = key;
   step.chain = stated;
 }
 
-void ShardWalk::add(const Entry& batch) {
+void ShardChainTracker::add(const Entry& batch) {
   const EntryHeader& header = batch.header;
   Step& step = steps_[header.shard];
   if (step.next != header.base_offset) {
@@ -75,12 +76,12 @@ void ShardWalk::add(const Entry& batch) {
   }
   step.next = header.base_offset + header.record_count;
   step.last_append = header.append_time;
-  step.stated.set_event_lead_us(
-      std::max(step.stated.event_lead_us(), event_lead(header.event_time_max, header.append_time)));
+  step.stated.set_event_lead_us(std::max(
+      step.stated.event_lead_us(), event_time_lead(header.event_time_max, header.append_time)));
   meet(header.shard, step);
 }
 
-std::map<ShardKey, schema::ShardEnd> ShardWalk::ends() const {
+std::map<ShardKey, schema::ShardEnd> ShardChainTracker::ends() const {
   std::map<ShardKey, schema::ShardEnd> ends;
   for (const auto& [key, step] : steps_) {
     schema::ShardEnd end = step.stated;
@@ -104,8 +105,8 @@ namespace {
 // So many small bundles in a row are joined. Each backup adds one.
 constexpr std::size_t kSmallBundlesMax = 8;
 // An interrupted backup copies at most so many bundles again, or this part of all of them.
-constexpr std::size_t kKeptAfterBundles = 16;
-constexpr std::size_t kKeptAfterPart = 16;
+constexpr std::size_t kSaveAfterBundles = 16;
+constexpr std::size_t kSaveAfterFraction = 16;
 
 std::uint64_t bytes_of(const schema::BundleRecord& bundle) {
   std::uint64_t bytes = 0;
@@ -126,17 +127,17 @@ Result<void> other_records(ShardKey shard) {
 }
 
 // Moves the start of a shard beyond the records that are missing, and names them.
-std::string cut_to_what_is_covered(const ListCover& covered, schema::ShardEnd& shard) {
+std::string truncate_to_coverage(const ListCoverage& covered, schema::ShardEnd& shard) {
   const auto found = covered.find(key_of(shard));
-  const bool ends_right = found != covered.end() && found->second.end.value() == shard.next();
+  const bool has_expected_end = found != covered.end() && found->second.end.value() == shard.next();
   const std::uint64_t start = shard.start();
-  shard.set_start(ends_right ? found->second.first.value() : shard.next());
+  shard.set_start(has_expected_end ? found->second.first.value() : shard.next());
   return fmt::format("offsets {} to {} of shard {}/{} are lost", start, shard.start() - 1,
                      shard.stream(), shard.shard());
 }
 
-ListCover cover_of(const std::vector<schema::BundleRecord>& bundles) {
-  ListCover covered;
+ListCoverage coverage_of(const std::vector<schema::BundleRecord>& bundles) {
+  ListCoverage covered;
   for (const schema::BundleRecord& bundle : bundles) cover(covered, bundle);
   return covered;
 }
@@ -164,9 +165,9 @@ std::vector<bool> GroupCopy::choose(const schema::BundleList& last) const {
   for (const schema::BundleRecord& bundle : last.bundles()) {
     const std::uint64_t live = live_bytes(bundle);
     const std::uint64_t all = bytes_of(bundle);
-    chosen.push_back(live > 0 && (live < all / 2 || !parts_.is_there(bundle.object())));
+    chosen.push_back(live > 0 && (live < all / 2 || !deps_.is_there(bundle.object())));
     if (live == 0) continue;
-    if (all < parts_.bundle_bytes / 2) {
+    if (all < deps_.bundle_bytes / 2) {
       small.push_back(chosen.size() - 1);
     } else {
       join();
@@ -190,7 +191,7 @@ Result<schema::BundleRecord> GroupCopy::put(BundleWriter writer, TimeUs after, T
   schema::BundleRecord bundle = empty_bundle(after, until);
   if (writer.empty()) return bundle;
   TRY_ASSIGN(bytes, writer.finish());
-  const auto object = parts_.folder.put_data(bytes);
+  const auto object = deps_.repository.put_data(bytes);
   store_failed_ = !object;
   TRY(object);
   *bundle.mutable_object() = *object;
@@ -200,10 +201,10 @@ Result<schema::BundleRecord> GroupCopy::put(BundleWriter writer, TimeUs after, T
 
 Result<GroupCopy::Bundles> GroupCopy::copy_range(TimeUs after, TimeUs until) {
   Bundles bundles;
-  BundleWriter writer(parts_.group);
-  TimeUs begun = after;
+  BundleWriter writer(deps_.group);
+  TimeUs started = after;
   while (after < until) {
-    TRY_ASSIGN(page, parts_.cluster.batches(parts_.group, after, until));
+    TRY_ASSIGN(page, deps_.cluster.batches(deps_.group, after, until));
     std::uint64_t records = 0;
     std::uint64_t bytes = 0;
     for (const Entry& batch : page.batches) {
@@ -211,18 +212,18 @@ Result<GroupCopy::Bundles> GroupCopy::copy_range(TimeUs after, TimeUs until) {
       bytes += batch.header.payload_bytes;
       if (batch.header.append_time > known_until_) walk_.add(batch);
       TRY(writer.add(batch));
-      if (writer.bytes() < parts_.bundle_bytes) continue;
+      if (writer.bytes() < deps_.bundle_bytes) continue;
       const TimeUs end = batch.header.append_time;
-      TRY_ASSIGN(bundle, put(std::exchange(writer, BundleWriter(parts_.group)), begun, end));
-      begun = end;
+      TRY_ASSIGN(bundle, put(std::exchange(writer, BundleWriter(deps_.group)), started, end));
+      started = end;
       bundles.push_back(std::move(bundle));
       TRY(keep(bundles));
     }
-    TRY(parts_.progress(records, bytes));
+    TRY(deps_.progress(records, bytes));
     after = page.next_after;
   }
-  if (begun == until) return bundles;
-  TRY_ASSIGN(bundle, put(std::move(writer), begun, until));
+  if (started == until) return bundles;
+  TRY_ASSIGN(bundle, put(std::move(writer), started, until));
   bundles.push_back(std::move(bundle));
   return bundles;
 }
@@ -230,16 +231,16 @@ Result<GroupCopy::Bundles> GroupCopy::copy_range(TimeUs after, TimeUs until) {
 Result<void> GroupCopy::keep(const Bundles& bundles) {
   // Less often while the list grows, because it is written as a whole.
   const auto known = static_cast<std::size_t>(list_.bundles_size()) + bundles.size();
-  if (++bundles_since_kept_ < kKeptAfterBundles + known / kKeptAfterPart) return {};
-  bundles_since_kept_ = 0;
+  if (++bundles_since_saved_ < kSaveAfterBundles + known / kSaveAfterFraction) return {};
+  bundles_since_saved_ = 0;
   schema::BundleList so_far = list_;
   for (const schema::BundleRecord& each : bundles) *so_far.add_bundles() = each;
-  return parts_.keep(so_far);
+  return deps_.keep(so_far);
 }
 
 bool GroupCopy::has_all(const Bundles& bundles, const Bundles& old) const {
-  const ListCover here = cover_of(bundles);
-  return std::ranges::all_of(cover_of(old), [&](const ListCover::value_type& each) {
+  const ListCoverage here = coverage_of(bundles);
+  return std::ranges::all_of(coverage_of(old), [&](const ListCoverage::value_type& each) {
     const auto& [key, wanted] = each;
     const auto start = starts_.find(key);
     if (start == starts_.end() || start->second >= wanted.end) return true;
@@ -263,15 +264,15 @@ Result<GroupCopy::Bundles> GroupCopy::copy_again(const Bundles& old) {
     }
     return bundles;
   }
-  if (!parts_.is_there(old.front().object())) return bundles;
-  remarks_.push_back(
+  if (!deps_.is_there(old.front().object())) return bundles;
+  warnings_.push_back(
       fmt::format("group {} has lost records that the last backup has: they stay in the backup",
-                  parts_.group.value()));
+                  deps_.group.value()));
   return old;
 }
 
 Result<void> GroupCopy::read_starts() {
-  TRY_ASSIGN(now, parts_.cluster.state(parts_.group));
+  TRY_ASSIGN(now, deps_.cluster.state(deps_.group));
   starts_.clear();
   for (const schema::ShardEnd& shard : now.state.shards()) {
     starts_.emplace(key_of(shard), Offset(shard.start()));
@@ -284,8 +285,8 @@ Result<GroupCopy::Copied> GroupCopy::copy(const Last& last, const schema::GroupS
   for (const schema::ShardEnd& shard : now.shards()) {
     starts_.emplace(key_of(shard), Offset(shard.start()));
   }
-  walk_ = ShardWalk(last.state, now);
-  list_.set_group(parts_.group.value());
+  walk_ = ShardChainTracker(last.state, now);
+  list_.set_group(deps_.group.value());
   const int count = last.list.bundles_size();
   if (count > 0) known_until_ = last.list.bundles(count - 1).until_us();
   if (known_until_ > moment) {
@@ -312,11 +313,11 @@ Result<GroupCopy::Copied> GroupCopy::copy(const Last& last, const schema::GroupS
     for (const schema::BundleRecord& each : bundles) append(each);
   }
   TRY(check_history());
-  if (bundles_since_kept_ > 0) TRY(parts_.keep(list_));
+  if (bundles_since_saved_ > 0) TRY(deps_.keep(list_));
   Copied copied{
-      .list = std::move(list_), .state = now, .missing = {}, .overtaken = false, .remarks = {}};
+      .list = std::move(list_), .state = now, .missing = {}, .overtaken = false, .warnings = {}};
   TRY(settle(copied));
-  copied.remarks = std::move(remarks_);
+  copied.warnings = std::move(warnings_);
   return copied;
 }
 
@@ -333,7 +334,7 @@ Result<void> GroupCopy::check_newest_batch(const schema::BundleList& last) {
   }
   const TimeUs time = newest.last_append_us();
   if (time == 0) return {};
-  TRY_ASSIGN(page, parts_.cluster.batches(parts_.group, time - 1, time));
+  TRY_ASSIGN(page, deps_.cluster.batches(deps_.group, time - 1, time));
   for (const Entry& batch : page.batches) {
     const Offset end = batch.header.base_offset + batch.header.record_count;
     if (batch.header.shard == key_of(newest) && end.value() == newest.end()) return {};
@@ -349,7 +350,7 @@ Result<void> GroupCopy::check_newest_batch(const schema::BundleList& last) {
 Result<void> GroupCopy::check_history() const {
   std::optional<ShardKey> differs = walk_.differs();
   // The walk has not seen what was taken over from an unfinished backup.
-  ListCover covered;
+  ListCoverage covered;
   for (const schema::BundleRecord& bundle : list_.bundles()) cover(covered, bundle);
   for (const auto& [key, end] : walk_.ends()) {
     const auto found = covered.find(key);
@@ -360,7 +361,7 @@ Result<void> GroupCopy::check_history() const {
 }
 
 Result<void> GroupCopy::settle(Copied& copied) {
-  ListCover covered;
+  ListCoverage covered;
   for (const schema::BundleRecord& bundle : copied.list.bundles()) cover(covered, bundle);
   std::map<ShardKey, schema::ShardEnd> ends = walk_.ends();
   const auto is_whole = [&](const auto& each) {
@@ -389,7 +390,7 @@ Result<void> GroupCopy::settle(Copied& copied) {
     auto& [key, end] = each;
     if (!is_whole(each)) {
       if (!copied.missing.empty()) copied.missing += "; ";
-      copied.missing += cut_to_what_is_covered(covered, end);
+      copied.missing += truncate_to_coverage(covered, end);
     }
     *copied.state.add_shards() = end;
   }

@@ -28,10 +28,10 @@ namespace lignum::net {
 // The chain of the last backup, continued over the copied batches, must meet the chain that the
 // group states: then the store has the same records as the group. If records between the two were
 // deleted, the chain begins with the one that the group states.
-class ShardWalk {
+class ShardChainTracker {
  public:
   // `last` is the state in the last backup, or an empty one. `now` was read from the group.
-  ShardWalk(const schema::GroupState& last, const schema::GroupState& now);
+  ShardChainTracker(const schema::GroupState& last, const schema::GroupState& now);
 
   // Adds a batch that was appended after the last backup. By append time.
   void add(const Entry& batch);
@@ -62,9 +62,9 @@ class ShardWalk {
 // of many small ones. Used once.
 class GroupCopy {
  public:
-  struct Parts {
+  struct Deps {
     ClusterReader& cluster;
-    BackupFolder& folder;
+    BackupRepository& repository;
     GroupId group;
     // False if the store has lost a bundle of the last backup.
     std::function<bool(const schema::ObjectName&)> is_there;
@@ -75,7 +75,7 @@ class GroupCopy {
     // Called now and then with the list so far, and at the end if much was copied.
     std::function<Result<void>(const schema::BundleList&)> keep;
   };
-  explicit GroupCopy(const Parts& parts) : parts_(parts) {}
+  explicit GroupCopy(const Deps& deps) : deps_(deps) {}
 
   // What is known of the group in the last backup. Empty if there was none.
   struct Last {
@@ -91,7 +91,7 @@ class GroupCopy {
     // A stream was deleted before its records were copied. `missing` says so.
     bool overtaken = false;
     // For the operator.
-    std::vector<std::string> remarks;
+    std::vector<std::string> warnings;
   };
   // Copies everything up to `moment`. `now` was read from the group before that. kOtherHistory if
   // the group has other records than the last backup: copy it without `last`.
@@ -122,15 +122,15 @@ class GroupCopy {
   // Compares the list with the ends of the shards.
   [[nodiscard]] Result<void> settle(Copied& copied);
 
-  const Parts parts_;
+  const Deps deps_;
   // First offsets of the shards that exist.
   std::map<ShardKey, Offset> starts_;
-  ShardWalk walk_{schema::GroupState(), schema::GroupState()};
+  ShardChainTracker walk_{schema::GroupState(), schema::GroupState()};
   // Batches after this are new to the store.
   TimeUs known_until_ = 0;
   schema::BundleList list_;
-  std::vector<std::string> remarks_;
-  std::size_t bundles_since_kept_ = 0;
+  std::vector<std::string> warnings_;
+  std::size_t bundles_since_saved_ = 0;
   bool store_failed_ = false;
 };
 

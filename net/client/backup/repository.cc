@@ -70,17 +70,17 @@ Result<Message> decode(Bytes bytes, std::string_view name) {
   return fail(Errc::kCorrupt, fmt::format("{} cannot be decoded", name));
 }
 
-std::string digest_for_seal(std::string_view place, std::string_view message) {
-  const std::string text = fmt::format("{}\n{}", place, message);
+std::string digest_for_seal(std::string_view location, std::string_view message) {
+  const std::string text = fmt::format("{}\n{}", location, message);
   return hash_of(std::as_bytes(std::span(text)));
 }
 
 // Returns the bytes of a BackupRecord or an OpenBackup, followed by its seal.
 template <class Message>
-Result<std::string> encode_sealed(const Message& message, std::string_view place,
+Result<std::string> encode_sealed(const Message& message, std::string_view location,
                                   const BackupKeys& keys, const BackupSigner& sign) {
   const std::string bytes = message.SerializeAsString();
-  const std::string digest = digest_for_seal(place, bytes);
+  const std::string digest = digest_for_seal(location, bytes);
   TRY_ASSIGN(signature, sign(digest));
   if (!BackupSignature{
           .public_key = message.cluster_key(), .digest = digest, .signature = signature}
@@ -97,7 +97,7 @@ Result<std::string> encode_sealed(const Message& message, std::string_view place
 
 // Decodes the result of encode_sealed(). The HMAC is checked only if `keys` has its key.
 template <class Message>
-Result<Message> decode_sealed(Bytes file, std::string_view path, std::string_view place,
+Result<Message> decode_sealed(Bytes file, std::string_view path, std::string_view location,
                               const BackupKeys& keys) {
   const auto altered = [path](std::string_view why) {
     return fail(Errc::kCorrupt, fmt::format("{} is damaged or forged: {}", path, why));
@@ -108,7 +108,7 @@ Result<Message> decode_sealed(Bytes file, std::string_view path, std::string_vie
   }
   const std::size_t size = text.size() - kSealBytes;
   TRY_ASSIGN(message, decode<Message>(file.first(size), path));
-  const std::string digest = digest_for_seal(place, text.substr(0, size));
+  const std::string digest = digest_for_seal(location, text.substr(0, size));
   const BackupSignature signature{
       .public_key = message.cluster_key(),
       .digest = digest,
@@ -132,7 +132,7 @@ Error named(const Error& error, std::string_view name) {
 
 // Reads an object and applies `check` to it. If the object was deleted, overwritten or made
 // unreadable, a noncurrent version that passes the check takes its place.
-Result<std::vector<std::byte>> get_checked(storage::BackupStore& store, const std::string& name,
+Result<std::vector<std::byte>> get_checked(storage::ObjectStore& store, const std::string& name,
                                            const std::function<Result<void>(Bytes)>& check) {
   auto bytes = store.get(name);
   const Result<void> checked = bytes ? check(*bytes) : std::unexpected(bytes.error());
@@ -149,10 +149,10 @@ Result<std::vector<std::byte>> get_checked(storage::BackupStore& store, const st
 bool are_same(const schema::BundleRecord& record, const BundleShards& shards) {
   return std::ranges::equal(
       record.shards(), shards,
-      [](const schema::BundleShard& said, const BundleShards::value_type& found) {
+      [](const schema::BundleShard& stated, const BundleShards::value_type& found) {
         const schema::BundleShard& shard = found.second;
-        return key_of(said) == found.first && said.first() == shard.first() &&
-               said.end() == shard.end() && said.bytes() == shard.bytes();
+        return key_of(stated) == found.first && stated.first() == shard.first() &&
+               stated.end() == shard.end() && stated.bytes() == shard.bytes();
       });
 }
 
@@ -200,29 +200,29 @@ TimeUs order_of(const schema::BackupRecord& backup) {
   return std::max(backup.moment_us(), backup.order_us());
 }
 
-TimeUs begun_at(const schema::BackupRecord& backup) {
-  return backup.begun_us() != 0 ? backup.begun_us() : backup.moment_us();
+TimeUs backup_start_time(const schema::BackupRecord& backup) {
+  return backup.started_us() != 0 ? backup.started_us() : backup.moment_us();
 }
 
-bool is_damage(const Error& error) {
+bool is_corruption(const Error& error) {
   return error.code() == Errc::kCorrupt || error.code() == Errc::kNotFound ||
          error.code() == Errc::kUnsupported;
 }
 
-Result<std::vector<std::string>> BackupFolder::clusters(storage::BackupStore& store) {
-  TRY_ASSIGN(names, store.folders());
+Result<std::vector<std::string>> BackupRepository::clusters(storage::ObjectStore& store) {
+  TRY_ASSIGN(names, store.directories());
   std::erase_if(names, [](const std::string& name) {
     return name.size() != kClusterDigits || !are_digits(name);
   });
   return names;
 }
 
-std::string BackupFolder::path_of(Part part) const {
+std::string BackupRepository::path_of(Part part) const {
   constexpr std::array<std::string_view, 3> kNames = {"data", "backups", "open"};
   return fmt::format("{}/{}", cluster_, kNames.at(static_cast<std::size_t>(part)));
 }
 
-Result<storage::StoredObjects> BackupFolder::objects(Part part) {
+Result<storage::StoredObjects> BackupRepository::objects(Part part) {
   TRY_ASSIGN(found, store_.list(path_of(part)));
   // What somebody else has put there is neither read nor deleted.
   std::erase_if(found, [part](const storage::StoredObjects::value_type& each) {
@@ -233,19 +233,19 @@ Result<storage::StoredObjects> BackupFolder::objects(Part part) {
   return found;
 }
 
-Result<storage::StoredObject> BackupFolder::find(Part part, const std::string& name) {
+Result<storage::StoredObject> BackupRepository::find(Part part, const std::string& name) {
   return store_.find(path_of(part) + "/" + name);
 }
 
-Result<void> BackupFolder::remove(Part part, const std::string& name) {
+Result<void> BackupRepository::remove(Part part, const std::string& name) {
   return store_.remove(path_of(part) + "/" + name);
 }
 
-Result<void> BackupFolder::lock(const schema::ObjectName& object, TimeUs until) {
+Result<void> BackupRepository::lock(const schema::ObjectName& object, TimeUs until) {
   return store_.lock(path_of(object), until);
 }
 
-Result<std::vector<std::string>> BackupFolder::backups() {
+Result<std::vector<std::string>> BackupRepository::backups() {
   TRY_ASSIGN(found, objects(Part::kBackups));
   std::vector<std::string> names;
   for (const auto& [name, object] : found) names.push_back(name);
@@ -253,7 +253,7 @@ Result<std::vector<std::string>> BackupFolder::backups() {
   return names;
 }
 
-Result<schema::BackupRecord> BackupFolder::backup(const std::string& name) {
+Result<schema::BackupRecord> BackupRepository::backup(const std::string& name) {
   const std::string path = path_of(Part::kBackups) + "/" + name;
   std::string hash;
   TRY_ASSIGN(bytes, get_checked(store_, path, [&](Bytes found) -> Result<void> {
@@ -275,8 +275,8 @@ Result<schema::BackupRecord> BackupFolder::backup(const std::string& name) {
   return backup;
 }
 
-Result<std::string> BackupFolder::put_backup(const schema::BackupRecord& backup,
-                                             const BackupSigner& sign) {
+Result<std::string> BackupRepository::put_backup(const schema::BackupRecord& backup,
+                                                 const BackupSigner& sign) {
   TRY_ASSIGN(sealed, encode_sealed(backup, path_of(Part::kBackups), keys_, sign));
   const Bytes bytes = std::as_bytes(std::span(sealed));
   std::string name = fmt::format("{}-{}", backup_time(order_of(backup)), to_digits(hash_of(bytes)));
@@ -284,15 +284,15 @@ Result<std::string> BackupFolder::put_backup(const schema::BackupRecord& backup,
   return name;
 }
 
-std::string BackupFolder::name_of(const schema::ObjectName& object) {
+std::string BackupRepository::name_of(const schema::ObjectName& object) {
   return to_digits(object.sha256());
 }
 
-std::string BackupFolder::path_of(const schema::ObjectName& object) const {
+std::string BackupRepository::path_of(const schema::ObjectName& object) const {
   return path_of(Part::kData) + "/" + name_of(object);
 }
 
-Result<schema::ObjectName> BackupFolder::put_data(Bytes bytes) {
+Result<schema::ObjectName> BackupRepository::put_data(Bytes bytes) {
   schema::ObjectName object;
   std::vector<std::byte> encrypted;
   if (!keys_.encryption.empty()) {
@@ -308,7 +308,7 @@ Result<schema::ObjectName> BackupFolder::put_data(Bytes bytes) {
   return object;
 }
 
-Result<std::vector<std::byte>> BackupFolder::get_data(const schema::ObjectName& object) {
+Result<std::vector<std::byte>> BackupRepository::get_data(const schema::ObjectName& object) {
   const std::string name = path_of(object);
   auto stored = get_checked(store_, name, [&](Bytes bytes) -> Result<void> {
     if (bytes.size() == object.bytes() && hash_of(bytes) == object.sha256()) return {};
@@ -324,15 +324,15 @@ Result<std::vector<std::byte>> BackupFolder::get_data(const schema::ObjectName& 
   return plaintext;
 }
 
-Result<schema::ObjectName> BackupFolder::put_state(const schema::GroupState& state) {
+Result<schema::ObjectName> BackupRepository::put_state(const schema::GroupState& state) {
   return put_data(encode(state));
 }
 
-Result<schema::ObjectName> BackupFolder::put_list(const schema::BundleList& list) {
+Result<schema::ObjectName> BackupRepository::put_list(const schema::BundleList& list) {
   return put_data(encode(list));
 }
 
-Result<schema::GroupState> BackupFolder::state(const schema::GroupBackup& group) {
+Result<schema::GroupState> BackupRepository::state(const schema::GroupBackup& group) {
   TRY_ASSIGN(bytes, get_data(group.state()));
   const std::string name = path_of(group.state());
   TRY_ASSIGN(state, decode<schema::GroupState>(bytes, name));
@@ -340,7 +340,7 @@ Result<schema::GroupState> BackupFolder::state(const schema::GroupBackup& group)
   return fail(Errc::kCorrupt, fmt::format("{} is of another group", name));
 }
 
-Result<schema::BundleList> BackupFolder::list(const schema::GroupBackup& group) {
+Result<schema::BundleList> BackupRepository::list(const schema::GroupBackup& group) {
   TRY_ASSIGN(bytes, get_data(group.list()));
   const std::string name = path_of(group.list());
   TRY_ASSIGN(list, decode<schema::BundleList>(bytes, name));
@@ -357,7 +357,8 @@ Result<schema::BundleList> BackupFolder::list(const schema::GroupBackup& group) 
   return list;
 }
 
-Result<std::vector<Entry>> BackupFolder::bundle(GroupId group, const schema::BundleRecord& record) {
+Result<std::vector<Entry>> BackupRepository::bundle(GroupId group,
+                                                    const schema::BundleRecord& record) {
   const std::string name = path_of(record.object());
   TRY_ASSIGN(bytes, get_data(record.object()));
   auto batches = read_bundle(group, bytes);
@@ -367,7 +368,7 @@ Result<std::vector<Entry>> BackupFolder::bundle(GroupId group, const schema::Bun
     if (batch.payload.size() < kBatchHeaderBytes) {
       return fail(Errc::kCorrupt, fmt::format("{} has something that is no batch", name));
     }
-    note_batch(shards, batch.header);
+    record_batch_range(shards, batch.header);
   }
   const bool in_time =
       batches->empty() || (batches->front().header.append_time > record.after_us() &&
@@ -376,14 +377,14 @@ Result<std::vector<Entry>> BackupFolder::bundle(GroupId group, const schema::Bun
   return fail(Errc::kCorrupt, fmt::format("{} has other records than its list says", name));
 }
 
-Result<schema::OpenBackup> BackupFolder::open_backup(const std::string& name) {
+Result<schema::OpenBackup> BackupRepository::open_backup(const std::string& name) {
   const std::string path = path_of(Part::kOpen) + "/" + name;
   TRY_ASSIGN(bytes, store_.get(path));
   return decode_sealed<schema::OpenBackup>(bytes, path, path, keys_);
 }
 
-Result<void> BackupFolder::put_open(const std::string& name, const schema::OpenBackup& open,
-                                    const BackupSigner& sign) {
+Result<void> BackupRepository::put_open(const std::string& name, const schema::OpenBackup& open,
+                                        const BackupSigner& sign) {
   const std::string path = path_of(Part::kOpen) + "/" + name;
   TRY_ASSIGN(sealed, encode_sealed(open, path, keys_, sign));
   return store_.put(path, std::as_bytes(std::span(sealed)));
@@ -397,7 +398,7 @@ ShardKey key_of(const schema::ShardEnd& shard) {
   return {.stream = StreamId(shard.stream()), .shard = ShardNumber(shard.shard())};
 }
 
-void cover(ListCover& covered, const schema::BundleRecord& bundle) {
+void cover(ListCoverage& covered, const schema::BundleRecord& bundle) {
   for (const schema::BundleShard& shard : bundle.shards()) {
     const auto [at, is_new] = covered.try_emplace(key_of(shard));
     if (shard.first() < at->second.end.value()) at->second.doubled = true;
@@ -406,8 +407,8 @@ void cover(ListCover& covered, const schema::BundleRecord& bundle) {
   }
 }
 
-Result<void> check_cover(const schema::BundleList& list, const schema::GroupState& state) {
-  ListCover covered;
+Result<void> check_coverage(const schema::BundleList& list, const schema::GroupState& state) {
+  ListCoverage covered;
   for (const schema::BundleRecord& bundle : list.bundles()) cover(covered, bundle);
   for (const schema::ShardEnd& shard : state.shards()) {
     const auto found = covered.find(key_of(shard));

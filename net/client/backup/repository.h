@@ -51,12 +51,12 @@ inline constexpr std::uint32_t kBackupFormat = 1;
 // The time in its name.
 [[nodiscard]] TimeUs order_of(const schema::BackupRecord& backup);
 // When a backup began, by the clock of the store.
-[[nodiscard]] TimeUs begun_at(const schema::BackupRecord& backup);
+[[nodiscard]] TimeUs backup_start_time(const schema::BackupRecord& backup);
 
-// True if an error of BackupFolder is about the object: it is damaged, missing, archived, from a
-// newer version, or its key is missing. After other errors nothing is known of the object, because
-// the store has failed.
-[[nodiscard]] bool is_damage(const Error& error);
+// True if an error of BackupRepository is about the object: it is damaged, missing, archived, from
+// a newer version, or its key is missing. After other errors nothing is known of the object,
+// because the store has failed.
+[[nodiscard]] bool is_corruption(const Error& error);
 
 // Returns the cluster's signature of a digest, as ClusterReader::sign() does.
 using BackupSigner = std::function<Result<std::string>(const std::string& digest)>;
@@ -67,14 +67,14 @@ using BackupSigner = std::function<Result<std::string>(const std::string& digest
 //
 // A seal is checked against the keys that its own message names, which a forger can choose. Callers
 // that rely on the content must also compare those with trusted keys: see BackupKeys::check().
-class BackupFolder {
+class BackupRepository {
  public:
   // `cluster` is the folder's name. `store` must outlive this object.
-  BackupFolder(storage::BackupStore& store, std::string cluster, BackupKeys keys = {})
+  BackupRepository(storage::ObjectStore& store, std::string cluster, BackupKeys keys = {})
       : store_(store), cluster_(std::move(cluster)), keys_(std::move(keys)) {}
 
   // The names of the folders of clusters in a store.
-  [[nodiscard]] static Result<std::vector<std::string>> clusters(storage::BackupStore& store);
+  [[nodiscard]] static Result<std::vector<std::string>> clusters(storage::ObjectStore& store);
   [[nodiscard]] const std::string& cluster() const { return cluster_; }
   [[nodiscard]] const BackupKeys& keys() const { return keys_; }
 
@@ -85,7 +85,7 @@ class BackupFolder {
   [[nodiscard]] Result<std::string> put_backup(const schema::BackupRecord& backup,
                                                const BackupSigner& sign);
 
-  // As in BackupStore, for one of the three folders.
+  // As in ObjectStore, for one of the three folders.
   enum class Part : std::uint8_t { kData, kBackups, kOpen };
   [[nodiscard]] Result<storage::StoredObjects> objects(Part part);
   [[nodiscard]] Result<storage::StoredObject> find(Part part, const std::string& name);
@@ -94,7 +94,7 @@ class BackupFolder {
   // The name of an object within Part::kData.
   [[nodiscard]] static std::string name_of(const schema::ObjectName& object);
   [[nodiscard]] Result<std::vector<std::byte>> get_data(const schema::ObjectName& object);
-  // As BackupStore::lock().
+  // As ObjectStore::lock().
   [[nodiscard]] Result<void> lock(const schema::ObjectName& object, TimeUs until);
   [[nodiscard]] Result<schema::ObjectName> put_data(Bytes bytes);
   [[nodiscard]] Result<schema::ObjectName> put_state(const schema::GroupState& state);
@@ -116,27 +116,27 @@ class BackupFolder {
   [[nodiscard]] std::string path_of(Part part) const;
   [[nodiscard]] std::string path_of(const schema::ObjectName& object) const;
 
-  storage::BackupStore& store_;
+  storage::ObjectStore& store_;
   const std::string cluster_;
   const BackupKeys keys_;
 };
 
 // The records [first, end) that a list has of a shard without a gap.
-struct ShardCover {
+struct ShardCoverage {
   Offset first;
   Offset end;
   // Some offset is in two bundles: they are of different histories of the shard.
   bool doubled = false;
 };
-using ListCover = std::map<ShardKey, ShardCover>;
+using ListCoverage = std::map<ShardKey, ShardCoverage>;
 // Adds a bundle that follows those added before.
-void cover(ListCover& covered, const schema::BundleRecord& bundle);
+void cover(ListCoverage& covered, const schema::BundleRecord& bundle);
 [[nodiscard]] ShardKey key_of(const schema::BundleShard& shard);
 [[nodiscard]] ShardKey key_of(const schema::ShardEnd& shard);
 
 // Checks that a list has all records that the state of the group promises: [start, next) of each
 // shard, and none twice. The error names the first shard that is wrong.
-[[nodiscard]] Result<void> check_cover(const schema::BundleList& list,
-                                       const schema::GroupState& state);
+[[nodiscard]] Result<void> check_coverage(const schema::BundleList& list,
+                                          const schema::GroupState& state);
 
 }  // namespace lignum::net

@@ -29,7 +29,7 @@ void ProgressMeter::update(std::uint64_t bytes, double part) {
   shown_ = now;
   const double seconds = std::chrono::duration<double>(now - start_).count();
   std::string text =
-      fmt::format("{} {}, {}/s", verb_, human_bytes(bytes),
+      fmt::format("{} {}, {}/s", action_, human_bytes(bytes),
                   human_bytes(static_cast<std::uint64_t>(static_cast<double>(bytes) / seconds)));
   if (part > 0) {
     part = std::min(part, 1.0);
@@ -39,19 +39,20 @@ void ProgressMeter::update(std::uint64_t bytes, double part) {
   show_(text);
 }
 
-Result<BackupOutcome> make_live_backup(const LiveBackup& backup, storage::BackupStore& store) {
+Result<BackupResult> run_live_backup(const BackupRunOptions& backup, storage::ObjectStore& store) {
   using namespace std::chrono;
   // A group without a leader has one again after seconds.
-  constexpr milliseconds kPatience{30'000};
-  constexpr milliseconds kLookEvery{100};
+  constexpr milliseconds kWaitLimit{30'000};
+  constexpr milliseconds kPollEvery{100};
   ClientOptions options = backup.cluster;
-  options.request_timeout = std::max(options.request_timeout, kPatience);
-  ClientShell client(std::move(options));
+  options.request_timeout = std::max(options.request_timeout, kWaitLimit);
+  AsioClient client(std::move(options));
   TRY(client.start());
   ClusterReader cluster([&](wire::Request request) {
-    auto reply = client.begin_to_ask(std::move(request), std::nullopt, Retry::kIdempotent, {});
+    auto reply =
+        client.send_request_async(std::move(request), std::nullopt, Retry::kIdempotent, {});
     while (!backup.stop) {
-      if (reply.wait_for(kLookEvery) == std::future_status::ready) return reply.get();
+      if (reply.wait_for(kPollEvery) == std::future_status::ready) return reply.get();
     }
     return CallResult{
         .error = Error(Errc::kCancelled, "interrupted"), .response = {}, .payload = {}};
@@ -64,7 +65,7 @@ Result<BackupOutcome> make_live_backup(const LiveBackup& backup, storage::Backup
     paid = copied.bytes_done;
     if (backup.rate > 0) last += microseconds(bytes * 1'000'000 / backup.rate);
     last = std::max(last, steady_clock::now() - seconds(1));
-    pause_unless(backup.stop, duration_cast<microseconds>(last - steady_clock::now()));
+    sleep_unless_stopped(backup.stop, duration_cast<microseconds>(last - steady_clock::now()));
     backup.meter.update(copied.bytes_done,
                         static_cast<double>(copied.records_done) /
                             static_cast<double>(std::max<std::uint64_t>(copied.records, 1)));

@@ -31,22 +31,22 @@ class ProgressMeter {
   static constexpr std::chrono::milliseconds kInFile{60'000};
 
   // `show` gets a line at most once in `every`, the first one after that time.
-  ProgressMeter(std::string verb, std::chrono::milliseconds every,
+  ProgressMeter(std::string action, std::chrono::milliseconds every,
                 std::function<void(const std::string&)> show)
-      : verb_(std::move(verb)), every_(every), show_(std::move(show)) {}
+      : action_(std::move(action)), every_(every), show_(std::move(show)) {}
 
   // `part` of the whole is done, from 0 to 1; 0 if nobody knows.
   void update(std::uint64_t bytes, double part);
 
  private:
-  const std::string verb_;
+  const std::string action_;
   const std::chrono::milliseconds every_;
   const std::function<void(const std::string&)> show_;
   const std::chrono::steady_clock::time_point start_ = std::chrono::steady_clock::now();
   std::chrono::steady_clock::time_point shown_ = start_;
 };
 
-struct LiveBackup {
+struct BackupRunOptions {
   ClientOptions cluster;
   // Bytes of records that are read in a second. 0: no limit.
   std::uint64_t rate = kBackupRate;
@@ -58,8 +58,8 @@ struct LiveBackup {
 };
 
 // Connects to the cluster, and calls make_backup(). Blocks.
-[[nodiscard]] Result<BackupOutcome> make_live_backup(const LiveBackup& backup,
-                                                     storage::BackupStore& store);
+[[nodiscard]] Result<BackupResult> run_live_backup(const BackupRunOptions& backup,
+                                                   storage::ObjectStore& store);
 
 // "deleted 2 old backups, and 1.5 GiB that no backup needs". Empty if nothing was deleted.
 [[nodiscard]] std::string describe(const Expired& expired);

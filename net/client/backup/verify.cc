@@ -25,65 +25,68 @@ namespace {
 
 class Checker {
  public:
-  Checker(storage::BackupStore& store,
-          const std::function<Result<void>(const BackupCheck&)>& progress, const BackupKeys& keys)
+  Checker(storage::ObjectStore& store,
+          const std::function<Result<void>(const BackupVerification&)>& progress,
+          const BackupKeys& keys)
       : store_(store), progress_(progress), keys_(keys) {}
 
-  Result<BackupCheck> run() {
-    TRY_ASSIGN(clusters, BackupFolder::clusters(store_));
+  Result<BackupVerification> run() {
+    TRY_ASSIGN(clusters, BackupRepository::clusters(store_));
     for (const std::string& cluster : clusters) {
-      TRY_ASSIGN(data, BackupFolder(store_, cluster).objects(BackupFolder::Part::kData));
+      TRY_ASSIGN(data, BackupRepository(store_, cluster).objects(BackupRepository::Part::kData));
       for (const auto& [name, object] : data) found_.bytes_stored += object.bytes;
     }
     for (const std::string& cluster : clusters) {
-      BackupFolder folder(store_, cluster, keys_);
+      BackupRepository repository(store_, cluster, keys_);
       bundles_.clear();
-      TRY_ASSIGN(names, folder.backups());
-      for (const std::string& name : names) TRY(judge(folder, name));
+      TRY_ASSIGN(names, repository.backups());
+      for (const std::string& name : names) TRY(verifier(repository, name));
     }
     return std::move(found_);
   }
 
  private:
-  Result<void> judge(BackupFolder& folder, const std::string& name) {
-    const std::string which =
-        fmt::format("backup {} of cluster {}", name.substr(0, name.find('-')), folder.cluster());
-    const auto backup = folder.backup(name);
+  Result<void> verifier(BackupRepository& repository, const std::string& name) {
+    const std::string which = fmt::format("backup {} of cluster {}", name.substr(0, name.find('-')),
+                                          repository.cluster());
+    const auto backup = repository.backup(name);
     if (const auto accepted = backup ? keys_.check(*backup) : Result<void>(); !accepted) {
       ++found_.backups;
       found_.unverified.push_back(fmt::format("{}: {}", which, accepted.error().message()));
       return {};
     }
-    Result<void> checked = backup ? check_backup(folder, *backup) : std::unexpected(backup.error());
-    if (!checked && !is_damage(checked.error())) return checked;
+    Result<void> checked =
+        backup ? check_backup(repository, *backup) : std::unexpected(backup.error());
+    if (!checked && !is_corruption(checked.error())) return checked;
     if (!checked) {
       // It may have expired meanwhile.
-      const auto there = folder.find(BackupFolder::Part::kBackups, name);
+      const auto there = repository.find(BackupRepository::Part::kBackups, name);
       if (!there && there.error().code() == Errc::kNotFound) return {};
     }
     ++found_.backups;
     if (!checked) {
-      found_.damage.push_back(fmt::format("{}: {}", which, checked.error().message()));
+      found_.corruption.push_back(fmt::format("{}: {}", which, checked.error().message()));
     } else if (!is_complete(*backup)) {
       found_.incomplete.push_back(fmt::format("{}: {}", which, missing_in(*backup)));
     }
     return {};
   }
 
-  Result<void> check_backup(BackupFolder& folder, const schema::BackupRecord& backup) {
+  Result<void> check_backup(BackupRepository& repository, const schema::BackupRecord& backup) {
     TRY(check_record(backup));
     for (const schema::GroupBackup& group : backup.groups()) {
       // Nothing of it could be copied, and the backup says so.
       if (!group.has_state()) continue;
-      TRY_ASSIGN(state, folder.state(group));
+      TRY_ASSIGN(state, repository.state(group));
       TRY(count(group.state().bytes()));
       if (GroupId(group.group()) == kMetaGroup) continue;
-      TRY_ASSIGN(list, folder.list(group));
+      TRY_ASSIGN(list, repository.list(group));
       TRY(count(group.list().bytes()));
-      TRY(check_cover(list, state));
+      TRY(check_coverage(list, state));
       ShardChains chains;
       for (const schema::BundleRecord& bundle : list.bundles()) {
-        if (bundle.has_object()) TRY(check_bundle(folder, GroupId(group.group()), bundle, chains));
+        if (bundle.has_object())
+          TRY(check_bundle(repository, GroupId(group.group()), bundle, chains));
       }
       TRY(chains.check(state));
     }
@@ -91,14 +94,14 @@ class Checker {
   }
 
   // Backups share most of their bundles, so each is read once.
-  Result<void> check_bundle(BackupFolder& folder, GroupId group, const schema::BundleRecord& bundle,
-                            ShardChains& chains) {
+  Result<void> check_bundle(BackupRepository& repository, GroupId group,
+                            const schema::BundleRecord& bundle, ShardChains& chains) {
     const ShardChains::Links before = chains.before(bundle);
     schema::BundleRecord undated = bundle;
     undated.mutable_object()->clear_written_us();
     const auto [at, is_new] = bundles_.try_emplace({undated.SerializeAsString(), before});
     if (is_new) {
-      const auto batches = folder.bundle(group, bundle);
+      const auto batches = repository.bundle(group, bundle);
       if (batches) {
         at->second = ShardChains::after(before, *batches);
       } else {
@@ -117,10 +120,10 @@ class Checker {
     return progress_(found_);
   }
 
-  storage::BackupStore& store_;
-  const std::function<Result<void>(const BackupCheck&)>& progress_;
+  storage::ObjectStore& store_;
+  const std::function<Result<void>(const BackupVerification&)>& progress_;
   const BackupKeys& keys_;
-  BackupCheck found_;
+  BackupVerification found_;
   // The chains after each bundle, by its record in the list and the chains before it.
   std::map<std::pair<std::string, ShardChains::Links>, Result<ShardChains::Links>> bundles_;
 };
@@ -145,7 +148,7 @@ Result<void> check_record(const schema::BackupRecord& backup) {
 
 Result<void> PresenceCheck::check(const schema::BackupRecord& backup) {
   if (!listed_) {
-    TRY_ASSIGN(data, folder_.objects(BackupFolder::Part::kData));
+    TRY_ASSIGN(data, repository_.objects(BackupRepository::Part::kData));
     data_ = std::move(data);
     listed_ = true;
   }
@@ -155,20 +158,20 @@ Result<void> PresenceCheck::check(const schema::BackupRecord& backup) {
 
 Result<void> PresenceCheck::check_group(const schema::GroupBackup& group) {
   if (group.has_state()) TRY(check_object(group.state()));
-  if (!group.has_list() || sound_lists_.contains(group.list().sha256())) return {};
-  TRY_ASSIGN(list, folder_.list(group));
+  if (!group.has_list() || intact_lists_.contains(group.list().sha256())) return {};
+  TRY_ASSIGN(list, repository_.list(group));
   for (const schema::BundleRecord& bundle : list.bundles()) {
     if (bundle.has_object()) TRY(check_object(bundle.object()));
   }
-  sound_lists_.insert(group.list().sha256());
+  intact_lists_.insert(group.list().sha256());
   return {};
 }
 
 Result<void> PresenceCheck::check_object(const schema::ObjectName& object) {
-  storage::StoredObject& listed = data_[BackupFolder::name_of(object)];
+  storage::StoredObject& listed = data_[BackupRepository::name_of(object)];
   if (listed.written != 0 && listed.bytes == object.bytes() && !listed.archived) return {};
   // It may be listed late, or have been retrieved from the archive. If not, the error says why.
-  TRY(folder_.get_data(object));
+  TRY(repository_.get_data(object));
   listed = {.bytes = object.bytes(), .written = 1};
   return {};
 }
@@ -219,9 +222,10 @@ Result<void> ShardChains::check(const schema::GroupState& state) const {
   return {};
 }
 
-Result<BackupCheck> check_backups(storage::BackupStore& store,
-                                  const std::function<Result<void>(const BackupCheck&)>& progress,
-                                  const BackupKeys& keys) {
+Result<BackupVerification> verify_backups(
+    storage::ObjectStore& store,
+    const std::function<Result<void>(const BackupVerification&)>& progress,
+    const BackupKeys& keys) {
   return Checker(store, progress, keys).run();
 }
 

@@ -53,23 +53,23 @@ class ShardChains {
 class PresenceCheck {
  public:
   // `folder` must outlive this object.
-  explicit PresenceCheck(BackupFolder& folder) : folder_(folder) {}
+  explicit PresenceCheck(BackupRepository& repository) : repository_(repository) {}
 
-  // Fails as BackupFolder does, for the first object that a restore could not read.
+  // Fails as BackupRepository does, for the first object that a restore could not read.
   [[nodiscard]] Result<void> check(const schema::BackupRecord& backup);
 
  private:
   [[nodiscard]] Result<void> check_group(const schema::GroupBackup& group);
   [[nodiscard]] Result<void> check_object(const schema::ObjectName& object);
 
-  BackupFolder& folder_;
+  BackupRepository& repository_;
   bool listed_ = false;
   storage::StoredObjects data_;
   // The hashes of the lists whose bundles are all there.
-  std::set<std::string> sound_lists_;
+  std::set<std::string> intact_lists_;
 };
 
-struct BackupCheck {
+struct BackupVerification {
   std::uint64_t backups = 0;
   // Objects that were read, and their bytes.
   std::uint64_t objects = 0;
@@ -77,7 +77,7 @@ struct BackupCheck {
   // Bytes of all objects in the store; about so many are read.
   std::uint64_t bytes_stored = 0;
   // One sentence for each problem: which backup cannot be restored, and why.
-  std::vector<std::string> damage;
+  std::vector<std::string> corruption;
   // The same for sound backups that lack records.
   std::vector<std::string> incomplete;
   // The same for backups that were not read, because BackupKeys::check() refuses them.
@@ -87,8 +87,9 @@ struct BackupCheck {
 // Reads every object of every backup in a store, and checks that each backup can be restored:
 // hashes, lengths, the batches in the bundles, and that no record is missing. Needs no cluster.
 // Fails if the store does. `progress` is called after each object; an error ends the check.
-[[nodiscard]] Result<BackupCheck> check_backups(
-    storage::BackupStore& store, const std::function<Result<void>(const BackupCheck&)>& progress,
+[[nodiscard]] Result<BackupVerification> verify_backups(
+    storage::ObjectStore& store,
+    const std::function<Result<void>(const BackupVerification&)>& progress,
     const BackupKeys& keys = {});
 
 }  // namespace lignum::net

@@ -78,9 +78,9 @@ Result<std::optional<Item>> ItemReader::cut() {
       if (strict_) {
         return fail(Errc::kTooLarge, fmt::format("it is longer than {} bytes", bytes_max_));
       }
-      Item piece = take(utf8_boundary(buffer.substr(position_), bytes_max_));
-      piece.continues = true;
-      return piece;
+      Item chunk = take(utf8_boundary(buffer.substr(position_), bytes_max_));
+      chunk.continues = true;
+      return chunk;
     }
     // A run of NUL bytes may begin in the last bytes.
     searched_ = std::max(position_, end - std::min(end, kNulRun.size() - 1));

@@ -35,7 +35,7 @@ struct Item {
   // The next item continues this one, which is too long for the reader's buffer.
   bool continues = false;
   // Set if a container runtime had written the text into its log file.
-  std::optional<storage::ContainerMark> container = std::nullopt;
+  std::optional<storage::ContainerPrefix> container = std::nullopt;
   LineAge age = {};
 };
 
@@ -61,7 +61,7 @@ class ItemReader {
   // Limit of a strict reader, except for kRecords: a record may be six times as long as JSON.
   static constexpr std::size_t kStrictItemBytesMax = std::size_t{1} << 20;
 
-  struct LeftOut {
+  struct SkippedInput {
     std::uint64_t nul_bytes = 0;
     // Number of the item with the first of them.
     std::size_t first_item = 0;
@@ -78,7 +78,7 @@ class ItemReader {
   [[nodiscard]] bool buffered() const {
     return buffer_.find(delimiter_, position_) != std::string::npos;
   }
-  [[nodiscard]] const LeftOut& left_out() const { return left_out_; }
+  [[nodiscard]] const SkippedInput& left_out() const { return left_out_; }
 
  private:
   [[nodiscard]] Result<std::optional<Item>> cut();
@@ -105,7 +105,7 @@ class ItemReader {
   std::size_t number_ = 0;
   bool ended_ = false;
   bool in_nul_run_ = false;
-  LeftOut left_out_;
+  SkippedInput left_out_;
 };
 
 }  // namespace lignum::ingest

@@ -30,8 +30,8 @@ namespace {
 constexpr std::size_t kFrameBytes = 64;
 constexpr std::size_t kFieldFrameBytes = 10;
 // Fields that mark a part.
-constexpr std::size_t kMarks = 4;
-constexpr std::size_t kMarkBytes = 256;
+constexpr std::size_t kPartFieldCount = 4;
+constexpr std::size_t kPartFieldBytes = 256;
 // A part holds at least this much of the value; otherwise the record is stored as text.
 constexpr std::size_t kValueBytesMin = kRecordBytesMax / 4;
 
@@ -49,35 +49,36 @@ bool fits(const Record& record) {
 
 }  // namespace
 
-Result<void> RecordParts::check(const Record& record) {
+Result<void> RecordSplitter::check(const Record& record) {
   // The level takes one more.
-  constexpr std::size_t kFieldsMax = kRecordHeadersMax - kMarks - 1;
+  constexpr std::size_t kFieldsMax = kRecordHeadersMax - kPartFieldCount - 1;
   if (record.fields.size() > kFieldsMax) {
     return fail(Errc::kInvalidArgument,
                 fmt::format("{} fields are more than {}", record.fields.size(), kFieldsMax));
   }
-  if (!fits(record) && bytes_beside_value(record) + kMarkBytes + kValueBytesMin > kRecordBytesMax) {
+  if (!fits(record) &&
+      bytes_beside_value(record) + kPartFieldBytes + kValueBytesMin > kRecordBytesMax) {
     return fail(Errc::kTooLarge,
                 fmt::format("{} bytes of key and fields are too many", bytes_beside_value(record)));
   }
   return {};
 }
 
-std::vector<Record> RecordParts::cut(Record record, Options options) {
+std::vector<Record> RecordSplitter::cut(Record record, Options options) {
   std::vector<Record> parts;
   if (parts_ == 0 && !options.continues && fits(record)) {
     parts.push_back(std::move(record));
     return parts;
   }
   if (parts_ == 0) ++records_;
-  const std::size_t beside = bytes_beside_value(record) + kMarkBytes;
+  const std::size_t beside = bytes_beside_value(record) + kPartFieldBytes;
   CHECK(beside < kRecordBytesMax);
-  const std::size_t room = kRecordBytesMax - beside;
+  const std::size_t space = kRecordBytesMax - beside;
   const std::vector<std::byte> value = std::exchange(record.value, {});
   std::span<const std::byte> left = value;
   do {
     const std::string_view text(reinterpret_cast<const char*>(left.data()), left.size());
-    const std::size_t bytes = utf8_boundary(text, room);
+    const std::size_t bytes = utf8_boundary(text, space);
     const bool last = bytes == left.size() && !options.continues;
     Record part = record;
     part.value.assign(left.begin(), left.begin() + static_cast<std::ptrdiff_t>(bytes));
@@ -92,43 +93,43 @@ std::vector<Record> RecordParts::cut(Record record, Options options) {
   return parts;
 }
 
-RecordIntake::RecordIntake(const InputOptions& options, std::string name)
+RecordBuilder::RecordBuilder(const InputOptions& options, std::string name)
     : options_(options), text_options_(options), parts_(std::move(name)) {
   if (options.format == InputFormat::kJson) text_options_.format = InputFormat::kLines;
 }
 
-void RecordIntake::add_container(const storage::ContainerMark& mark, Record& record) const {
+void RecordBuilder::add_container(const storage::ContainerPrefix& prefix, Record& record) const {
   constexpr TimeUs kUsPerMs = 1000;
   // The text often has the time of another zone.
-  if (!options_.time_field || !record.time) record.time = mark.time / kUsPerMs;
+  if (!options_.time_field || !record.time) record.time = prefix.time / kUsPerMs;
   const auto add = [&](std::string_view name, std::string_view value) {
     if (std::ranges::find(options_.fields, name, &Field::name) != options_.fields.end()) return;
     record.fields.push_back({.name = std::string(name), .value = std::string(value)});
   };
-  add("stream", mark.from_stderr ? "stderr" : "stdout");
-  if (!mark.attributes.empty()) add("attrs", mark.attributes);
+  add("stream", prefix.from_stderr ? "stderr" : "stdout");
+  if (!prefix.attributes.empty()) add("attrs", prefix.attributes);
 }
 
-Result<ParsedRecord> RecordIntake::parse(const Item& item) const {
+Result<ParsedRecord> RecordBuilder::parse(const Item& item) const {
   const bool is_text = item.container && !item.text.starts_with('{');
   TRY_ASSIGN(parsed, parse_record(item.text, is_text ? text_options_ : options_));
   if (item.container) add_container(*item.container, parsed.record);
   return parsed;
 }
 
-Result<ParsedRecord> RecordIntake::parse_fitting(const Item& item) const {
+Result<ParsedRecord> RecordBuilder::parse_fitting(const Item& item) const {
   const bool plain = options_.format != InputFormat::kJson && !options_.syslog;
-  if (!plain && (item.continues || in_pieces_)) {
+  if (!plain && (item.continues || in_fragments_)) {
     return fail(Errc::kTooLarge,
                 fmt::format("it is longer than {} bytes", ItemReader::kItemBytesMax));
   }
   TRY_ASSIGN(parsed, parse(item));
-  TRY(RecordParts::check(parsed.record));
+  TRY(RecordSplitter::check(parsed.record));
   return parsed;
 }
 
-void RecordIntake::complete(Record& record, const LineAge& age) {
-  if (in_pieces_) {
+void RecordBuilder::complete(Record& record, const LineAge& age) {
+  if (in_fragments_) {
     record.level = level_;
     record.time = time_;
   }
@@ -140,7 +141,7 @@ void RecordIntake::complete(Record& record, const LineAge& age) {
   time_ = record.time;
 }
 
-Result<RecordIntake::Taken> RecordIntake::take(const Item& item) {
+Result<RecordBuilder::Taken> RecordBuilder::take(const Item& item) {
   Taken taken;
   Record record;
   if (is_strict(options_)) {
@@ -151,18 +152,18 @@ Result<RecordIntake::Taken> RecordIntake::take(const Item& item) {
   }
   if (auto parsed = parse_fitting(item)) {
     record = std::move(parsed->record);
-    taken.oddity = std::move(parsed->oddity);
+    taken.warning = std::move(parsed->warning);
     taken.unscaled = std::move(parsed->unscaled);
   } else {
     record = unparsed_record(item.text, options_, parsed.error());
     if (item.container) add_container(*item.container, record);
     taken.unparsed = std::move(parsed.error());
   }
-  taken.other_text = !options_.raw && !is_utf8(item.text);
+  taken.invalid_utf8 = !options_.raw && !is_utf8(item.text);
   complete(record, item.age);
   taken.records = parts_.cut(std::move(record), {.continues = item.continues});
-  taken.cut = taken.records.size() > 1 || item.continues || in_pieces_;
-  in_pieces_ = item.continues;
+  taken.cut = taken.records.size() > 1 || item.continues || in_fragments_;
+  in_fragments_ = item.continues;
   return taken;
 }
 

@@ -25,10 +25,10 @@ namespace lignum::ingest {
 // (the same in all parts of one record), partial_ordinal (from 1) and partial_last (true or false).
 //
 // A value may arrive in pieces: each call of cut() then continues the same record.
-class RecordParts {
+class RecordSplitter {
  public:
   // `name` begins every id. It must differ between writers.
-  explicit RecordParts(std::string name) : name_(std::move(name)) {}
+  explicit RecordSplitter(std::string name) : name_(std::move(name)) {}
 
   // kTooLarge: the key and the fields leave no room for the value. kInvalidArgument: too many
   // fields.
@@ -49,21 +49,21 @@ class RecordParts {
 };
 
 // One thread uses it, for the items of one writer in their order. It does no input or output.
-class RecordIntake {
+class RecordBuilder {
  public:
-  // `options` outlive it. `name`: see RecordParts.
-  RecordIntake(const InputOptions& options, std::string name);
+  // `options` outlive it. `name`: see RecordSplitter.
+  RecordBuilder(const InputOptions& options, std::string name);
 
   struct Taken {
     std::vector<Record> records;
     // They are parts of one record.
     bool cut = false;
     // The item is not UTF-8, although it is not meant to be raw.
-    bool other_text = false;
+    bool invalid_utf8 = false;
     // Why the item was not parsed.
     std::optional<Error> unparsed;
     // An unknown level or time, which is now a field.
-    std::optional<Error> oddity;
+    std::optional<Error> warning;
     // The same for a level that is a number of an unknown scale.
     std::optional<Error> unscaled;
   };
@@ -76,16 +76,16 @@ class RecordIntake {
   [[nodiscard]] Result<ParsedRecord> parse(const Item& item) const;
   // Fails also if the record cannot be cut into parts that the log accepts.
   [[nodiscard]] Result<ParsedRecord> parse_fitting(const Item& item) const;
-  void add_container(const storage::ContainerMark& mark, Record& record) const;
+  void add_container(const storage::ContainerPrefix& prefix, Record& record) const;
   // Gives a record that continues another one, or a line without a time, what it lacks.
   void complete(Record& record, const LineAge& age);
 
   const InputOptions& options_;
   // For lines of a container that are not JSON, although others are.
   InputOptions text_options_;
-  RecordParts parts_;
+  RecordSplitter parts_;
   // The previous item was a piece that the next one continues.
-  bool in_pieces_ = false;
+  bool in_fragments_ = false;
   // Of the record before.
   std::optional<Level> level_;
   std::optional<TimeMs> time_;

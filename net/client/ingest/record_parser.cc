@@ -36,7 +36,7 @@ TimeUs wall_time() {
   return std::chrono::duration_cast<std::chrono::microseconds>(time).count();
 }
 
-storage::RoleOptions role_options(const InputOptions& options) {
+storage::FieldMappingOptions mapping_options(const InputOptions& options) {
   return {.message = options.message_field,
           .level = options.level_field,
           .time = options.time_field,
@@ -49,18 +49,18 @@ TimeMs whole_milliseconds(TimeUs time) {
   return std::chrono::floor<std::chrono::milliseconds>(std::chrono::microseconds(time)).count();
 }
 
-Error explain(const storage::Doubt& doubt) {
+Error explain(const storage::MappingWarning& mapping_warning) {
   constexpr std::size_t kShown = 64;
-  const std::string_view written = std::string_view(doubt.written).substr(0, kShown);
+  const std::string_view written = std::string_view(mapping_warning.written).substr(0, kShown);
   std::string text;
-  switch (doubt.kind) {
-    case storage::Doubt::Kind::kLevel:
+  switch (mapping_warning.kind) {
+    case storage::MappingWarning::Kind::kLevel:
       text = fmt::format("{} is not the name of a level", written);
       break;
-    case storage::Doubt::Kind::kTime:
+    case storage::MappingWarning::Kind::kTime:
       text = fmt::format("{} is not a time", written);
       break;
-    case storage::Doubt::Kind::kScale:
+    case storage::MappingWarning::Kind::kScale:
       text = fmt::format("{} is another level to each logger; name yours with --levels {}", written,
                          storage::kScaleNames);
       break;
@@ -75,18 +75,19 @@ Result<ParsedRecord> parse_json(std::string_view item, const InputOptions& optio
     const auto key = std::ranges::find(members, *options.key_field, &storage::JsonMember::name);
     if (key != members.end()) record.key = to_bytes(key->text());
   }
-  storage::OutsideRecord read = storage::read_members(members, role_options(options));
-  if (read.doubt && options.strict) return std::unexpected(explain(*read.doubt));
+  storage::JsonRecord read = storage::read_members(members, mapping_options(options));
+  if (read.mapping_warning && options.strict)
+    return std::unexpected(explain(*read.mapping_warning));
   record.value = to_bytes(read.message ? std::string_view(*read.message) : item);
   if (read.level) record.level = read.level;
   if (read.time) record.time = whole_milliseconds(*read.time);
-  for (storage::OutsideField& field : read.fields) {
+  for (storage::JsonRecordField& field : read.fields) {
     record.fields.push_back({.name = std::move(field.name), .value = std::move(field.value)});
   }
-  ParsedRecord parsed{.record = std::move(record), .oddity = std::nullopt};
-  if (read.doubt) {
-    const bool unscaled = read.doubt->kind == storage::Doubt::Kind::kScale;
-    (unscaled ? parsed.unscaled : parsed.oddity) = explain(*read.doubt);
+  ParsedRecord parsed{.record = std::move(record), .warning = std::nullopt};
+  if (read.mapping_warning) {
+    const bool unscaled = read.mapping_warning->kind == storage::MappingWarning::Kind::kScale;
+    (unscaled ? parsed.unscaled : parsed.warning) = explain(*read.mapping_warning);
   }
   return parsed;
 }
@@ -107,11 +108,11 @@ Result<std::string_view> strip_priority(std::string_view item, Record& record) {
   return fail(Errc::kInvalidArgument, "no syslog priority <0>..<191> at its start");
 }
 
-void take_facts(std::string_view line, const InputOptions& options, Record& record) {
+void apply_line_info(std::string_view line, const InputOptions& options, Record& record) {
   if (options.raw) return;
-  const storage::LineFacts facts = storage::read_line(line, role_options(options));
-  if (facts.level) record.level = facts.level;
-  if (facts.time) record.time = whole_milliseconds(*facts.time);
+  const storage::LineInfo info = storage::read_line(line, mapping_options(options));
+  if (info.level) record.level = info.level;
+  if (info.time) record.time = whole_milliseconds(*info.time);
 }
 
 // Key, level and fields that every record gets.
@@ -135,20 +136,20 @@ Result<ParsedRecord> parse_record(std::string_view item, const InputOptions& opt
       TRY_ASSIGN(shard, shard_of_json_record(object));
       record.shard = shard;
     }
-    return ParsedRecord{.record = std::move(record), .oddity = std::nullopt};
+    return ParsedRecord{.record = std::move(record), .warning = std::nullopt};
   }
-  take_facts(item, options, record);
+  apply_line_info(item, options, record);
   if (options.syslog) {
     TRY_ASSIGN(text, strip_priority(item, record));
     item = text;
   }
   record.value = to_bytes(item);
-  return ParsedRecord{.record = std::move(record), .oddity = std::nullopt};
+  return ParsedRecord{.record = std::move(record), .warning = std::nullopt};
 }
 
 Record unparsed_record(std::string_view item, const InputOptions& options, const Error& why) {
   Record record = common_record(options);
-  take_facts(item, options, record);
+  apply_line_info(item, options, record);
   record.value = to_bytes(item);
   record.fields.push_back({.name = std::string(kParseErrorField), .value = why.message()});
   return record;

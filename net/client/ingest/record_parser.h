@@ -50,7 +50,7 @@ struct InputOptions {
 struct ParsedRecord {
   Record record;
   // An unknown level or time; the record has it as a field.
-  std::optional<Error> oddity;
+  std::optional<Error> warning;
   // The same for a level that is a number of an unknown scale.
   std::optional<Error> unscaled = std::nullopt;
 };

@@ -65,7 +65,7 @@ std::string free_name(std::string_view name) {
   return std::string(name) + (taken ? "_" : "");
 }
 
-void print_short(const UnpackedRecord& record, std::string& out) {
+void print_short(const DecodedLogRecord& record, std::string& out) {
   add_time(record.time, LogFormat::kShort, out);
   fmt::format_to(std::back_inserter(out), " {:<5} ", level_name(record.level));
   for (const char character : record.text) {
@@ -78,7 +78,7 @@ void print_short(const UnpackedRecord& record, std::string& out) {
   for (const FieldView& field : record.fields) add_logfmt_pair(field.name, field.value, out);
 }
 
-void print_logfmt(const UnpackedRecord& record, std::string& out) {
+void print_logfmt(const DecodedLogRecord& record, std::string& out) {
   out += "time=";
   add_time(record.time, LogFormat::kLogfmt, out);
   add_logfmt_pair("level", level_name(record.level), out);
@@ -88,7 +88,7 @@ void print_logfmt(const UnpackedRecord& record, std::string& out) {
 }
 
 // A name that occurs more than once has a list: many parsers refuse or forget repeated names.
-void add_member(const UnpackedRecord& record, std::size_t index, std::string& out) {
+void add_member(const DecodedLogRecord& record, std::size_t index, std::string& out) {
   const std::string_view name = record.fields[index].name;
   const auto same = [&](const FieldView& field) { return field.name == name; };
   const auto own = record.fields.begin() + static_cast<std::ptrdiff_t>(index);
@@ -110,7 +110,7 @@ void add_member(const UnpackedRecord& record, std::size_t index, std::string& ou
   if (repeated) out += ']';
 }
 
-void print_json(const UnpackedRecord& record, std::string& out) {
+void print_json(const DecodedLogRecord& record, std::string& out) {
   out += R"({"time":")";
   add_time(record.time, LogFormat::kJson, out);
   fmt::format_to(std::back_inserter(out), R"(","level":"{}","msg":)", level_name(record.level));
@@ -163,7 +163,7 @@ void add_logfmt_pair(std::string_view name, std::string_view value, std::string&
   }
 }
 
-void print(const UnpackedRecord& record, LogFormat format, std::string& out) {
+void print(const DecodedLogRecord& record, LogFormat format, std::string& out) {
   switch (format) {
     case LogFormat::kShort:
       print_short(record, out);

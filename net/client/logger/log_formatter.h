@@ -10,7 +10,7 @@ namespace lignum::net {
 
 // Appends the record as a line, or as several if a message has several and the format is kShort.
 // Control characters are shown as \u001b.
-void print(const UnpackedRecord& record, LogFormat format, std::string& out);
+void print(const DecodedLogRecord& record, LogFormat format, std::string& out);
 
 // Appends a JSON string. Bytes that are not UTF-8 become U+FFFD.
 void add_quoted(std::string_view text, std::string& out);

@@ -33,33 +33,35 @@ constexpr std::chrono::milliseconds kGather{1};
 
 }  // namespace
 
-std::size_t LogQueue::bytes_of(std::string_view packed) { return packed.size() + kRecordOverhead; }
+std::size_t LogQueue::bytes_of(std::string_view encoded) {
+  return encoded.size() + kRecordOverhead;
+}
 
-bool LogQueue::has_room(std::size_t bytes) const {
+bool LogQueue::has_space(std::size_t bytes) const {
   // A record that is larger than the whole buffer is taken alone.
   return counts_.unreported == 0 && (bytes_ == 0 || bytes_ + bytes <= bytes_max_);
 }
 
-bool LogQueue::wait_for_room(std::size_t bytes, std::chrono::milliseconds patience) {
-  const auto until = Clock::now() + patience;
-  while (!has_room(bytes)) {
+bool LogQueue::wait_for_space(std::size_t bytes, std::chrono::milliseconds timeout) {
+  const auto until = Clock::now() + timeout;
+  while (!has_space(bytes)) {
     urgent_ = true;
     work_.notify_one();
-    if (!progress_.wait_until(mutex_, until)) return has_room(bytes);
+    if (!progress_.wait_until(mutex_, until)) return has_space(bytes);
   }
   return true;
 }
 
-void LogQueue::add(std::string_view packed) {
-  const std::size_t size = sizeof(Size) + packed.size();
+void LogQueue::add(std::string_view encoded) {
+  const std::size_t size = sizeof(Size) + encoded.size();
   if (chunks_.empty() || chunks_.back().capacity() - chunks_.back().size() < size) {
     chunks_.emplace_back().reserve(std::max(kChunkBytes, size));
   }
   std::array<char, sizeof(Size)> head;
-  const auto bytes = static_cast<Size>(packed.size());
+  const auto bytes = static_cast<Size>(encoded.size());
   std::memcpy(head.data(), &bytes, sizeof(Size));
-  chunks_.back().append(head.data(), head.size()).append(packed);
-  bytes_ += bytes_of(packed);
+  chunks_.back().append(head.data(), head.size()).append(encoded);
+  bytes_ += bytes_of(encoded);
   ++counts_.pushed;
 }
 
@@ -69,27 +71,27 @@ void LogQueue::add_notice() {
   const std::string text =
       fmt::format("{} {} dropped", count, count == 1 ? "record was" : "records were");
   const std::array fields = {LogField{.name = "dropped", .value = count}};
-  PackBuffer packed;
-  pack({.time = std::chrono::duration_cast<std::chrono::milliseconds>(now).count(),
-        .level = Level::kWarn,
-        .text = text,
-        .bound = {},
-        .fields = fields},
-       packed);
-  add({packed.data(), packed.size()});
+  RecordBuffer encoded;
+  encode_log_record({.time = std::chrono::duration_cast<std::chrono::milliseconds>(now).count(),
+                     .level = Level::kWarn,
+                     .text = text,
+                     .bound = {},
+                     .fields = fields},
+                    encoded);
+  add({encoded.data(), encoded.size()});
 }
 
-void LogQueue::push(std::string_view packed, std::chrono::milliseconds patience) {
+void LogQueue::push(std::string_view encoded, std::chrono::milliseconds timeout) {
   bool wake = false;
   {
     const MutexLock lock(mutex_);
-    const std::size_t bytes = bytes_of(packed);
-    if (!has_room(bytes) && (patience.count() <= 0 || !wait_for_room(bytes, patience))) {
+    const std::size_t bytes = bytes_of(encoded);
+    if (!has_space(bytes) && (timeout.count() <= 0 || !wait_for_space(bytes, timeout))) {
       ++counts_.unreported;
       ++counts_.dropped;
       return;
     }
-    add(packed);
+    add(encoded);
     wake = std::exchange(idle_, false);
   }
   if (wake) work_.notify_one();
@@ -111,8 +113,8 @@ LogQueue::Counts LogQueue::counts() {
   return counts_;
 }
 
-bool LogQueue::wait(std::chrono::milliseconds patience) {
-  const auto until = Clock::now() + patience;
+bool LogQueue::wait(std::chrono::milliseconds timeout) {
+  const auto until = Clock::now() + timeout;
   const MutexLock lock(mutex_);
   while (!closed_ && !urgent_ && work_.wait_until(mutex_, gather_until_)) {
   }
@@ -138,15 +140,15 @@ std::vector<std::string> LogQueue::take() {
   return std::exchange(chunks_, {});
 }
 
-std::string_view LogQueue::next_packed(std::string_view& chunk) {
+std::string_view LogQueue::next_encoded(std::string_view& chunk) {
   if (chunk.empty()) return {};
   Size size = 0;
   CHECK(chunk.size() >= sizeof(Size));
   std::memcpy(&size, chunk.data(), sizeof(Size));
-  const std::string_view packed = chunk.substr(sizeof(Size), size);
-  CHECK(packed.size() == size);
+  const std::string_view encoded = chunk.substr(sizeof(Size), size);
+  CHECK(encoded.size() == size);
   chunk.remove_prefix(sizeof(Size) + size);
-  return packed;
+  return encoded;
 }
 
 void LogQueue::settle(const Settled& settled) {

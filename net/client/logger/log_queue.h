@@ -29,7 +29,7 @@ class LogQueue {
   // ---- Called by the program's threads.
 
   // Copies the record. Blocks for at most `patience`, and only if there is no room.
-  void push(std::string_view packed, std::chrono::milliseconds patience) EXCLUDES(mutex_);
+  void push(std::string_view encoded, std::chrono::milliseconds timeout) EXCLUDES(mutex_);
   // Blocks until everything pushed before is settled. False if that is not so at `until`.
   bool flush(Clock::time_point until) EXCLUDES(mutex_);
 
@@ -45,15 +45,15 @@ class LogQueue {
   // ---- Called by the output's threads.
 
   // Blocks until there are records (true), for at most `patience`, or until close().
-  bool wait(std::chrono::milliseconds patience) EXCLUDES(mutex_);
+  bool wait(std::chrono::milliseconds timeout) EXCLUDES(mutex_);
   // Blocks for `duration` or until close().
   void pause(std::chrono::milliseconds duration) EXCLUDES(mutex_);
-  // Returns the records as chunks for next_packed().
+  // Returns the records as chunks for next_encoded().
   [[nodiscard]] std::vector<std::string> take() EXCLUDES(mutex_);
   // Removes the first record from the rest of a chunk, and returns it. Empty at the end.
-  [[nodiscard]] static std::string_view next_packed(std::string_view& chunk);
+  [[nodiscard]] static std::string_view next_encoded(std::string_view& chunk);
   // The bytes that count for a record.
-  [[nodiscard]] static std::size_t bytes_of(std::string_view packed);
+  [[nodiscard]] static std::size_t bytes_of(std::string_view encoded);
 
   struct Settled {
     std::uint64_t records = 0;
@@ -68,10 +68,10 @@ class LogQueue {
   [[nodiscard]] bool closed() EXCLUDES(mutex_);
 
  private:
-  [[nodiscard]] bool has_room(std::size_t bytes) const REQUIRES(mutex_);
-  [[nodiscard]] bool wait_for_room(std::size_t bytes, std::chrono::milliseconds patience)
+  [[nodiscard]] bool has_space(std::size_t bytes) const REQUIRES(mutex_);
+  [[nodiscard]] bool wait_for_space(std::size_t bytes, std::chrono::milliseconds timeout)
       REQUIRES(mutex_);
-  void add(std::string_view packed) REQUIRES(mutex_);
+  void add(std::string_view encoded) REQUIRES(mutex_);
   void add_notice() REQUIRES(mutex_);
 
   const std::size_t bytes_max_;

@@ -36,7 +36,7 @@ using std::chrono::milliseconds;
 // Beyond buffer_bytes_max, so that the client takes whatever the queue has taken.
 constexpr std::size_t kSpareBytes = std::size_t{4} << 20;
 // The record waits for as long as the program lives.
-constexpr std::chrono::hours kForEver{24 * 365 * 100};
+constexpr std::chrono::hours kUnlimitedWait{24 * 365 * 100};
 // How long a request for the stream may hold up the end of the program.
 constexpr milliseconds kRequestTimeout{1000};
 
@@ -44,7 +44,7 @@ TimeMs in_milliseconds(std::chrono::system_clock::time_point time) {
   return std::chrono::duration_cast<milliseconds>(time.time_since_epoch()).count();
 }
 
-void tell_on_stderr(const std::string& sentence) {
+void report_on_stderr(const std::string& sentence) {
   static_cast<void>(net::write_some(STDERR_FILENO, "lignum: " + sentence + "\n", milliseconds(0)));
 }
 
@@ -54,7 +54,7 @@ Result<std::unique_ptr<Client>> make_client(const LoggerOptions& options) {
   client.login = options.login;
   client.name = "lignum::Logger";
   client.connect_later = true;
-  client.append_deadline = kForEver;
+  client.append_deadline = kUnlimitedWait;
   client.request_timeout = kRequestTimeout;
   client.wait_while_halted = true;
   client.buffer_bytes_max = options.buffer_bytes_max + kSpareBytes;
@@ -62,7 +62,7 @@ Result<std::unique_ptr<Client>> make_client(const LoggerOptions& options) {
 }
 
 // "cart.cc:42".
-std::string place_of(const std::source_location& source) {
+std::string location_of(const std::source_location& source) {
   const std::string_view path = source.file_name();
   return std::string(path.substr(path.rfind('/') + 1)) + ":" + std::to_string(source.line());
 }
@@ -73,13 +73,13 @@ std::string place_of(const std::source_location& source) {
 class Logger::Core {
  public:
   explicit Core(LoggerOptions options) : level(options.level), options_(std::move(options)) {
-    if (!options_.on_trouble) options_.on_trouble = tell_on_stderr;
+    if (!options_.on_error) options_.on_error = report_on_stderr;
     if (!options_.stream.empty()) open_stream();
     if (options_.to_stderr || options_.stream.empty()) {
       stderr_.emplace(
-          net::StderrOutput::Options{.fd = STDERR_FILENO,
-                                     .format = options_.to_stderr.value_or(LogFormat::kShort),
-                                     .buffer_bytes_max = options_.buffer_bytes_max});
+          net::StderrSink::Options{.fd = STDERR_FILENO,
+                                   .format = options_.to_stderr.value_or(LogFormat::kShort),
+                                   .buffer_bytes_max = options_.buffer_bytes_max});
       queues_.push_back(&stderr_->queue());
     }
   }
@@ -87,19 +87,19 @@ class Logger::Core {
   Core(const Core&) = delete;
   Core& operator=(const Core&) = delete;
 
-  void write(const net::LogParts& parts) {
-    net::PackBuffer packed;
-    net::pack(parts, packed);
-    const bool last = parts.level >= Level::kFatal;
+  void write(const net::LogRecordView& record) {
+    net::RecordBuffer encoded;
+    net::encode_log_record(record, encoded);
+    const bool last = record.level >= Level::kFatal;
     for (net::LogQueue* queue : queues_) {
-      queue->push({packed.data(), packed.size()},
-                  last ? options_.flush_timeout : options_.wait_for_room);
+      queue->push({encoded.data(), encoded.size()},
+                  last ? options_.flush_timeout : options_.wait_for_space);
     }
     if (last) static_cast<void>(flush(options_.flush_timeout));
   }
 
-  bool flush(milliseconds patience) {
-    const auto until = net::LogQueue::Clock::now() + patience;
+  bool flush(milliseconds timeout) {
+    const auto until = net::LogQueue::Clock::now() + timeout;
     bool whole = true;
     for (net::LogQueue* queue : queues_) whole = queue->flush(until) && whole;
     return whole;
@@ -121,22 +121,22 @@ class Logger::Core {
   void open_stream() {
     auto client = make_client(options_);
     if (!client) {
-      options_.on_trouble("nothing is logged to stream '" + options_.stream +
-                          "': " + client.error().message());
+      options_.on_error("nothing is logged to stream '" + options_.stream +
+                        "': " + client.error().message());
       return;
     }
     stream_.emplace(std::move(*client),
-                    net::StreamOutput::Options{.stream = options_.stream,
-                                               .new_stream = options_.new_stream,
-                                               .buffer_bytes_max = options_.buffer_bytes_max,
-                                               .tell = options_.on_trouble});
+                    net::StreamSink::Options{.stream = options_.stream,
+                                             .new_stream = options_.new_stream,
+                                             .buffer_bytes_max = options_.buffer_bytes_max,
+                                             .report = options_.on_error});
     queues_.push_back(&stream_->queue());
   }
 
   LoggerOptions options_;
   const pid_t process_ = ::getpid();
-  std::optional<net::StreamOutput> stream_;
-  std::optional<net::StderrOutput> stderr_;
+  std::optional<net::StreamSink> stream_;
+  std::optional<net::StderrSink> stderr_;
   std::vector<net::LogQueue*> queues_;
 };
 
@@ -162,20 +162,20 @@ Logger::Logger(LoggerOptions options)
 
 void Logger::add(Level level, std::string_view text, LogFields fields, const Source& source) const {
   const TimeMs now = in_milliseconds(std::chrono::system_clock::now());
-  net::LogParts parts{.time = now,
-                      .level = level,
-                      .text = text,
-                      .bound = bound_ ? LogFields(bound_->fields).all() : LogFields().all(),
-                      .fields = fields.all()};
+  net::LogRecordView record{.time = now,
+                            .level = level,
+                            .text = text,
+                            .bound = bound_ ? LogFields(bound_->fields).all() : LogFields().all(),
+                            .fields = fields.all()};
   if (!core_->options().source) {
-    core_->write(parts);
+    core_->write(record);
     return;
   }
-  const std::string place = place_of(source);
+  const std::string location = location_of(source);
   std::vector<LogField> more(fields.all().begin(), fields.all().end());
-  more.push_back({.name = "source", .value = place});
-  parts.fields = more;
-  core_->write(parts);
+  more.push_back({.name = "source", .value = location});
+  record.fields = more;
+  core_->write(record);
 }
 
 void Logger::write(const LogMessage& message) const {
@@ -199,7 +199,7 @@ Logger Logger::with(LogFields fields) const {
 
 bool Logger::flush() const { return flush(core_->options().flush_timeout); }
 
-bool Logger::flush(milliseconds patience) const { return core_->flush(patience); }
+bool Logger::flush(milliseconds timeout) const { return core_->flush(timeout); }
 
 std::uint64_t Logger::dropped() const { return core_->dropped(); }
 

@@ -56,12 +56,12 @@ struct LoggerOptions {
   // Limit for the bytes of records in memory: one for the stream, one for stderr.
   std::size_t buffer_bytes_max = std::size_t{16} << 20;
   // How long a call may wait for room in a full buffer before it drops the record.
-  std::chrono::milliseconds wait_for_room{0};
+  std::chrono::milliseconds wait_for_space{0};
   // Time limit of flush(), of fatal() and of the destructor.
   std::chrono::milliseconds flush_timeout{3000};
   // Called on a thread of the logger with one sentence if records cannot be stored, when they can
   // be again, and if some are lost at the end. Must not block. Default: a line on stderr.
-  std::function<void(const std::string&)> on_trouble;
+  std::function<void(const std::string&)> on_error;
 };
 
 // A record for Logger::write.
@@ -127,7 +127,7 @@ class Logger {
   // Blocks until all records logged before are on the disks of a majority and printed, or counted
   // as dropped. False if that takes longer than `patience` (default: flush_timeout).
   bool flush() const;
-  bool flush(std::chrono::milliseconds patience) const;
+  bool flush(std::chrono::milliseconds timeout) const;
 
   // Records that did not get into the stream, or onto stderr, so far.
   [[nodiscard]] std::uint64_t dropped() const;

@@ -35,7 +35,7 @@ constexpr std::size_t kFieldsMax = kRecordHeadersMax - 2;
 constexpr std::string_view kCutField = "cut_bytes";
 
 // Where to write the next `bytes` bytes.
-char* extend(PackBuffer& out, std::size_t bytes) {
+char* extend(RecordBuffer& out, std::size_t bytes) {
   const std::size_t size = out.size();
   out.resize(size + bytes);
   return out.data() + size;
@@ -57,19 +57,19 @@ char* put_text(std::string_view text, char* at) {
 }
 
 template <class T>
-T take(std::string_view& packed) {
-  CHECK(packed.size() >= sizeof(T));
+T take(std::string_view& encoded) {
+  CHECK(encoded.size() >= sizeof(T));
   T value;
-  std::memcpy(&value, packed.data(), sizeof(T));
-  packed.remove_prefix(sizeof(T));
+  std::memcpy(&value, encoded.data(), sizeof(T));
+  encoded.remove_prefix(sizeof(T));
   return value;
 }
 
-std::string_view take_text(std::string_view& packed) {
-  const auto size = take<std::uint32_t>(packed);
-  CHECK(packed.size() >= size);
-  const std::string_view text = packed.substr(0, size);
-  packed.remove_prefix(size);
+std::string_view take_text(std::string_view& encoded) {
+  const auto size = take<std::uint32_t>(encoded);
+  CHECK(encoded.size() >= size);
+  const std::string_view text = encoded.substr(0, size);
+  encoded.remove_prefix(size);
   return text;
 }
 
@@ -84,9 +84,9 @@ std::string_view cut_text(std::string_view text, std::size_t bytes_max) {
   return text.substr(0, bytes_max);
 }
 
-class Packer {
+class LogRecordEncoder {
  public:
-  explicit Packer(PackBuffer& out) : out_(out) {}
+  explicit LogRecordEncoder(RecordBuffer& out) : out_(out) {}
 
   void field(const LogField& field) {
     const std::string_view name = field.name == kLevelHeader ? "level_" : field.name;
@@ -94,11 +94,11 @@ class Packer {
   }
 
   void message(std::string_view text) {
-    const std::string_view kept = cut_text(text, kTextBytesMax - bytes_);
-    cut_ += text.size() - kept.size();
+    const std::string_view retained = cut_text(text, kTextBytesMax - bytes_);
+    cut_ += text.size() - retained.size();
     if (cut_ > 0) put_field(Part::kBare, kCutField, number(cut_));
-    char* const at = extend(out_, sizeof(Part) + text_bytes(kept));
-    put_text(kept, put(Part::kMessage, at));
+    char* const at = extend(out_, sizeof(Part) + text_bytes(retained));
+    put_text(retained, put(Part::kMessage, at));
   }
 
  private:
@@ -123,16 +123,16 @@ class Packer {
   }
 
   void limited(Part part, std::string_view name, std::string_view value) {
-    const std::size_t room = kFieldBytesMax - bytes_;
-    if (fields_ == kFieldsMax || name.size() >= room) {
+    const std::size_t space = kFieldBytesMax - bytes_;
+    if (fields_ == kFieldsMax || name.size() >= space) {
       cut_ += name.size() + value.size();
       return;
     }
-    const std::string_view kept = cut_text(value, room - name.size());
-    cut_ += value.size() - kept.size();
-    bytes_ += name.size() + kept.size();
+    const std::string_view retained = cut_text(value, space - name.size());
+    cut_ += value.size() - retained.size();
+    bytes_ += name.size() + retained.size();
     ++fields_;
-    put_field(part, name, kept);
+    put_field(part, name, retained);
   }
 
   void put_field(Part part, std::string_view name, std::string_view value) {
@@ -140,7 +140,7 @@ class Packer {
     put_text(value, put_text(name, put(part, at)));
   }
 
-  PackBuffer& out_;
+  RecordBuffer& out_;
   // The longest double has 24 characters.
   std::array<char, 32> digits_{};
   std::size_t bytes_ = 0;
@@ -150,25 +150,25 @@ class Packer {
 
 }  // namespace
 
-void pack(const LogParts& parts, PackBuffer& out) {
-  put(parts.level, put(parts.time, extend(out, sizeof(TimeMs) + sizeof(Level))));
-  Packer packer(out);
-  for (const LogField& field : parts.bound) packer.field(field);
-  for (const LogField& field : parts.fields) packer.field(field);
-  packer.message(parts.text);
+void encode_log_record(const LogRecordView& record, RecordBuffer& out) {
+  put(record.level, put(record.time, extend(out, sizeof(TimeMs) + sizeof(Level))));
+  LogRecordEncoder encoder(out);
+  for (const LogField& field : record.bound) encoder.field(field);
+  for (const LogField& field : record.fields) encoder.field(field);
+  encoder.message(record.text);
 }
 
-void unpack(std::string_view packed, UnpackedRecord& out) {
-  out.time = take<TimeMs>(packed);
-  out.level = take<Level>(packed);
+void decode_log_record(std::string_view encoded, DecodedLogRecord& out) {
+  out.time = take<TimeMs>(encoded);
+  out.level = take<Level>(encoded);
   out.fields.clear();
   out.bare.clear();
-  for (auto part = take<Part>(packed); part != Part::kMessage; part = take<Part>(packed)) {
-    const std::string_view name = take_text(packed);
-    out.fields.push_back({.name = name, .value = take_text(packed)});
+  for (auto part = take<Part>(encoded); part != Part::kMessage; part = take<Part>(encoded)) {
+    const std::string_view name = take_text(encoded);
+    out.fields.push_back({.name = name, .value = take_text(encoded)});
     out.bare.push_back(part == Part::kBare);
   }
-  out.text = take_text(packed);
+  out.text = take_text(encoded);
 }
 
 }  // namespace lignum::net

@@ -17,7 +17,7 @@
 namespace lignum::net {
 
 // The parts of a record. All views are borrowed.
-struct LogParts {
+struct LogRecordView {
   TimeMs time = 0;
   Level level = Level::kInfo;
   std::string_view text;
@@ -27,14 +27,14 @@ struct LogParts {
 };
 
 // On the stack of the caller: most records allocate nothing.
-using PackBuffer = fmt::basic_memory_buffer<char, 1000>;
+using RecordBuffer = fmt::basic_memory_buffer<char, 1000>;
 
 // Appends the record to `out`. A stream takes every packed record: a field "level" is named
 // "level_", and what is beyond the limits of a record is cut off and counted in the field
 // "cut_bytes".
-void pack(const LogParts& parts, PackBuffer& out);
+void encode_log_record(const LogRecordView& record, RecordBuffer& out);
 
-struct UnpackedRecord {
+struct DecodedLogRecord {
   TimeMs time = 0;
   Level level = Level::kInfo;
   std::string_view text;
@@ -44,6 +44,6 @@ struct UnpackedRecord {
 };
 
 // Replaces `out` by views into `packed`.
-void unpack(std::string_view packed, UnpackedRecord& out);
+void decode_log_record(std::string_view encoded, DecodedLogRecord& out);
 
 }  // namespace lignum::net

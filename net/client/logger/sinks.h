@@ -25,14 +25,14 @@ namespace lignum::net {
 
 // Writes to a descriptor in pieces that a pipe takes whole, and gives up if nobody reads it for
 // `patience`. Returns what is left. A descriptor that is closed or broken takes everything.
-std::string_view write_some(int fd, std::string_view text, std::chrono::milliseconds patience);
+std::string_view write_some(int fd, std::string_view text, std::chrono::milliseconds timeout);
 
 // Prints a logger's records. If nobody reads them (a stopped terminal, a log collector that hangs),
 // they wait in the queue.
 //
 // Owned by the logger. Has one thread. The destructor drops what is not printed; flush the queue
 // first.
-class StderrOutput {
+class StderrSink {
  public:
   struct Options {
     // Borrowed.
@@ -40,10 +40,10 @@ class StderrOutput {
     LogFormat format = LogFormat::kShort;
     std::size_t buffer_bytes_max = 0;
   };
-  explicit StderrOutput(const Options& options);
-  ~StderrOutput();
-  StderrOutput(const StderrOutput&) = delete;
-  StderrOutput& operator=(const StderrOutput&) = delete;
+  explicit StderrSink(const Options& options);
+  ~StderrSink();
+  StderrSink(const StderrSink&) = delete;
+  StderrSink& operator=(const StderrSink&) = delete;
 
   [[nodiscard]] LogQueue& queue() { return queue_; }
 
@@ -64,7 +64,7 @@ class StderrOutput {
 //
 // Owned by the logger. Has one thread, besides the client's. The destructor drops what is not
 // stored; flush the queue first.
-class StreamOutput final : private AppendListener {
+class StreamSink final : private AppendListener {
  public:
   struct Options {
     std::string stream;
@@ -72,13 +72,13 @@ class StreamOutput final : private AppendListener {
     std::size_t buffer_bytes_max = 0;
     // Called with one sentence when an outage has lasted a while, at its end, and if records are
     // lost at the end of the logger.
-    std::function<void(const std::string&)> tell;
+    std::function<void(const std::string&)> report;
   };
   // `client` must have a long append_deadline, and at least buffer_bytes_max of buffer.
-  StreamOutput(std::unique_ptr<Client> client, Options options);
-  ~StreamOutput() override;
-  StreamOutput(const StreamOutput&) = delete;
-  StreamOutput& operator=(const StreamOutput&) = delete;
+  StreamSink(std::unique_ptr<Client> client, Options options);
+  ~StreamSink() override;
+  StreamSink(const StreamSink&) = delete;
+  StreamSink& operator=(const StreamSink&) = delete;
 
   [[nodiscard]] LogQueue& queue() { return queue_; }
 
@@ -89,9 +89,9 @@ class StreamOutput final : private AppendListener {
   // Finds or creates the stream. Blocks for at most the client's request_timeout.
   [[nodiscard]] bool open_stream();
   void append_all();
-  void append(std::string_view packed);
-  void look();
-  [[nodiscard]] std::optional<Error> trouble();
+  void append(std::string_view encoded);
+  void check_progress();
+  [[nodiscard]] std::optional<Error> error();
   void on_appended(std::span<const std::uint64_t> tags, const Result<AppendAck>& first) override;
 
   const Options options_;
@@ -100,10 +100,10 @@ class StreamOutput final : private AppendListener {
 
   // Used by the thread only.
   bool open_ = false;
-  UnpackedRecord record_;
+  DecodedLogRecord record_;
   std::uint64_t settled_ = 0;
   Clock::time_point quiet_since_ = Clock::now();
-  bool told_ = false;
+  bool outage_reported_ = false;
 
   Mutex mutex_;
   // Why the last records failed, or the stream could not be opened.

@@ -33,7 +33,7 @@ namespace lignum::net {
 
 namespace {
 
-std::vector<Record> stamped(std::vector<Record> records, TimeMs wall) {
+std::vector<Record> with_time(std::vector<Record> records, TimeMs wall) {
   for (Record& record : records) record.time = record.time.value_or(wall);
   return records;
 }
@@ -112,7 +112,7 @@ bool Producer::direct(const Stream& stream) const {
   return !stream.shards.empty() && first_id_ && stream.staged.empty();
 }
 
-Result<void> Producer::check_room(std::size_t bytes) const {
+Result<void> Producer::check_capacity(std::size_t bytes) const {
   if (bytes > options_.buffer_bytes_max) {
     return fail(Errc::kTooLarge, std::to_string(bytes) +
                                      " bytes are more than the append buffer's " +
@@ -135,7 +135,7 @@ Result<void> Producer::append(std::string_view stream, const BorrowedRecord& rec
     return fail(Errc::kInvalidArgument, "a field must not be named 'level': set the level instead");
   }
   const std::size_t bytes = bytes_of(record);
-  TRY(check_room(bytes));
+  TRY(check_capacity(bytes));
   Stream* const found = stream_of(stream);
   if (found == nullptr) {
     return std::unexpected(too_many_streams());
@@ -195,7 +195,7 @@ Result<void> Producer::stage(Stream& stream, const BorrowedRecord& record, Appen
   if (stream.staged.empty()) {
     staging_.push_back(&stream);
   }
-  stream.staged.push_back({.records = {keep(record, now.wall)},
+  stream.staged.push_back({.records = {to_owned_record(record, now.wall)},
                            .condition = std::nullopt,
                            .waiter = std::move(waiter),
                            .bytes = bytes,
@@ -268,7 +268,7 @@ void Producer::expire_staged(Moment now) {
         std::ranges::find_if(staged, [&](const Staged& record) { return record.deadline > now; });
     for (auto record = staged.begin(); record != late; ++record) {
       fail_now(std::move(record->waiter), record->bytes,
-               deadline_error("the deadline passed before it could be sent", setup_trouble_));
+               deadline_error("the deadline passed before it could be sent", setup_error_));
     }
     staged.erase(staged.begin(), late);
     if (staged.empty()) {
@@ -297,8 +297,8 @@ Result<void> Producer::append_expecting(std::string_view stream, ShardNumber sha
   }
   std::size_t bytes = 0;
   for (const Record& record : records) bytes += bytes_of(borrow(record, fields_of(record)));
-  TRY(check_room(bytes));
-  staged.push_back({.records = stamped(records, now.wall),
+  TRY(check_capacity(bytes));
+  staged.push_back({.records = with_time(records, now.wall),
                     .condition = condition,
                     .waiter = std::move(waiter),
                     .bytes = bytes,
@@ -325,7 +325,7 @@ Result<void> Producer::add_expecting(const Stream& stream, const Condition& cond
     headers.at(i) = headers_;
     inputs.back().headers = headers.at(i);
   }
-  TRY(check_room(bytes));
+  TRY(check_capacity(bytes));
   ProducerShard& target = *stream.shards.at(condition.shard.value());
   TRY(target.append_alone(inputs, condition.expected, std::move(waiter), bytes, now.moment));
   buffered_bytes_ += bytes;
@@ -460,7 +460,7 @@ void Producer::turn(Moment now) {
       unstage(*stream, {.moment = now, .wall = 0});
     }
   }
-  if (staging_.empty()) setup_trouble_.reset();
+  if (staging_.empty()) setup_error_.reset();
   next_wakeup_ = kMomentMax;
   for (const Stream* stream : staging_) {
     next_wakeup_ = std::min(next_wakeup_, stream->staged.front().deadline);
@@ -483,11 +483,11 @@ Producer::Output Producer::take_output() {
           .outcomes = std::exchange(output_.outcomes, {})};
 }
 
-std::optional<Error> Producer::trouble() const {
+std::optional<Error> Producer::error() const {
   for (const ProducerShard* shard : active_) {
-    if (auto trouble = shard->trouble()) return trouble;
+    if (auto error = shard->error()) return error;
   }
-  return staging_.empty() ? std::nullopt : setup_trouble_;
+  return staging_.empty() ? std::nullopt : setup_error_;
 }
 
 void Producer::stop() {

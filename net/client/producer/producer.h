@@ -27,7 +27,7 @@ namespace lignum::net {
 // that shard's open batch in the caller's thread, and runs one session for each shard
 // (ProducerShard).
 //
-// Owned by ClientShell, which calls it from any thread under one lock. It does no input or output.
+// Owned by AsioClient, which calls it from any thread under one lock. It does no input or output.
 // It never runs callbacks: the owner takes the outcomes and reports them without the lock.
 // Options::buffer_bytes_max limits the records without an outcome.
 //
@@ -89,7 +89,7 @@ class Producer {
   void on_identity_failed(Moment now);
   // A request for a stream or a producer id failed and is repeated. Records that expire while they
   // wait for it report this error as the cause.
-  void on_setup_retry(const Error& error) { setup_trouble_ = error; }
+  void on_setup_retry(const Error& error) { setup_error_ = error; }
   void on_reply(ShardKey shard, std::uint64_t attempt, const CallResult& result, Moment now);
 
   void turn(Moment now);
@@ -102,7 +102,7 @@ class Producer {
   void stop();
 
   // The error of the last attempt of a batch without an outcome.
-  [[nodiscard]] std::optional<Error> trouble() const;
+  [[nodiscard]] std::optional<Error> error() const;
   [[nodiscard]] std::size_t buffered_bytes() const { return buffered_bytes_; }
   [[nodiscard]] bool idle() const { return buffered_bytes_ == 0; }
 
@@ -143,7 +143,7 @@ class Producer {
   // Removes an unknown stream if no record waits for it.
   void forget_unused(const Stream& stream);
   void want_stream(Stream& stream);
-  [[nodiscard]] Result<void> check_room(std::size_t bytes) const;
+  [[nodiscard]] Result<void> check_capacity(std::size_t bytes) const;
   [[nodiscard]] bool direct(const Stream& stream) const;
   [[nodiscard]] Result<void> add(Stream& stream, const BorrowedRecord& record, AppendWaiter waiter,
                                  std::size_t bytes, Now now);
@@ -169,7 +169,7 @@ class Producer {
   void settle();
 
   Options options_;
-  SpareBuilders spares_;
+  BatchBuilderPool spares_;
   std::uint64_t seed_;
   std::unordered_map<std::string, std::unique_ptr<Stream>, NameHash, std::equal_to<>> streams_;
   // The stream of the last append. Most appends go to the same stream as the one before.
@@ -184,7 +184,7 @@ class Producer {
   std::uint64_t next_generation_ = 1;
   bool identity_requested_ = false;
   // From on_setup_retry(), until no record waits for such a request.
-  std::optional<Error> setup_trouble_;
+  std::optional<Error> setup_error_;
   std::optional<Moment> identity_retry_at_;
   Backoff identity_backoff_;
   std::size_t buffered_bytes_ = 0;

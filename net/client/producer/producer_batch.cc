@@ -37,12 +37,12 @@ std::int32_t sequence_after(std::int32_t sequence, std::uint32_t count) {
   return static_cast<std::int32_t>((static_cast<std::uint64_t>(sequence) + count) & 0x7FFFFFFFU);
 }
 
-Payload restamp(const Payload& batch, const ProducerStamp& stamp) {
+Payload with_producer_info(const Payload& batch, const ProducerInfo& producer_info) {
   CHECK(batch.size() >= kBatchHeaderBytes);
   std::vector<std::byte> bytes(batch.bytes().begin(), batch.bytes().end());
-  store_be<std::int64_t>(bytes, kProducerIdAt, stamp.id.value());
-  store_be<std::int16_t>(bytes, kProducerEpochAt, stamp.epoch);
-  store_be<std::int32_t>(bytes, kBaseSequenceAt, stamp.base_sequence);
+  store_be<std::int64_t>(bytes, kProducerIdAt, producer_info.id.value());
+  store_be<std::int16_t>(bytes, kProducerEpochAt, producer_info.epoch);
+  store_be<std::int32_t>(bytes, kBaseSequenceAt, producer_info.base_sequence);
   store_be<std::uint32_t>(bytes, kCrcAt, crc32c(std::span(bytes).subspan(kChecksummedFrom)));
   return Payload(std::move(bytes));
 }
@@ -74,23 +74,23 @@ BorrowedRecord borrow(const Record& record, const std::vector<FieldView>& fields
           .shard = record.shard};
 }
 
-Record keep(const BorrowedRecord& record, TimeMs wall) {
-  Record kept{.time = record.time.value_or(wall),
-              .key = std::nullopt,
-              .value = {record.value.begin(), record.value.end()},
-              .level = record.level,
-              .fields = {},
-              .null_value = record.null_value,
-              .shard = record.shard};
+Record to_owned_record(const BorrowedRecord& record, TimeMs wall) {
+  Record owned{.time = record.time.value_or(wall),
+               .key = std::nullopt,
+               .value = {record.value.begin(), record.value.end()},
+               .level = record.level,
+               .fields = {},
+               .null_value = record.null_value,
+               .shard = record.shard};
   if (record.key) {
-    kept.key.emplace(record.key->begin(), record.key->end());
+    owned.key.emplace(record.key->begin(), record.key->end());
   }
   for (const FieldView& field : record.fields) {
-    kept.fields.push_back({.name = std::string(field.name),
-                           .value = std::string(field.value),
-                           .null_value = field.null_value});
+    owned.fields.push_back({.name = std::string(field.name),
+                            .value = std::string(field.value),
+                            .null_value = field.null_value});
   }
-  return kept;
+  return owned;
 }
 
 void AppendWaiters::add(AppendWaiter waiter) {
@@ -128,14 +128,14 @@ void AppendWaiters::deliver_some(const Result<AppendAck>& first, std::size_t beg
   }
 }
 
-BatchBuilder SpareBuilders::take() {
+BatchBuilder BatchBuilderPool::take() {
   if (spares_.empty()) return BatchBuilder(limits_);
   BatchBuilder builder = std::move(spares_.back());
   spares_.pop_back();
   return builder;
 }
 
-void SpareBuilders::give_back(BatchBuilder builder) {
+void BatchBuilderPool::release_builder(BatchBuilder builder) {
   if (spares_.size() == kSparesMax) return;
   builder.clear();
   spares_.push_back(std::move(builder));

@@ -23,14 +23,14 @@ namespace lignum::net {
 
 // Returns a copy of the batch with another stamp and a new CRC; the records are unchanged. `batch`
 // must come from BatchBuilder.
-[[nodiscard]] Payload restamp(const Payload& batch, const ProducerStamp& stamp);
+[[nodiscard]] Payload with_producer_info(const Payload& batch, const ProducerInfo& producer_info);
 
 // Conversion of a Record to the views that an append takes. The result of borrow() points into
 // `record` and `fields`, which must come from fields_of().
 [[nodiscard]] std::vector<FieldView> fields_of(const Record& record);
 [[nodiscard]] BorrowedRecord borrow(const Record& record, const std::vector<FieldView>& fields);
 // Returns a copy that owns all its data. `wall` replaces a missing time.
-[[nodiscard]] Record keep(const BorrowedRecord& record, TimeMs wall);
+[[nodiscard]] Record to_owned_record(const BorrowedRecord& record, TimeMs wall);
 
 // The receiver of one record's outcome: either a callback, or a listener with a tag.
 struct AppendWaiter {
@@ -72,11 +72,11 @@ struct AppendOutcome {
 
 // Unused batch builders, which keep their memory, so that a busy producer need not allocate. Part
 // of a Producer.
-class SpareBuilders {
+class BatchBuilderPool {
  public:
-  explicit SpareBuilders(const BatchLimits& limits) : limits_(limits) {}
+  explicit BatchBuilderPool(const BatchLimits& limits) : limits_(limits) {}
   [[nodiscard]] BatchBuilder take();
-  void give_back(BatchBuilder builder);
+  void release_builder(BatchBuilder builder);
 
  private:
   static constexpr std::size_t kSparesMax = 8;
@@ -105,14 +105,14 @@ struct ProducerBatch {
   std::uint32_t record_count = 0;
   std::int32_t base_sequence = 0;
   // Number of later batches that were acknowledged before this one.
-  std::size_t acknowledged_behind = 0;
+  std::size_t acknowledged_after = 0;
   // The attempt that is in flight.
   std::optional<std::uint64_t> attempt;
   // An attempt ended without a reply, so the batch may be in the log now or later.
   bool unresolved = false;
   // Attempts for which no connection was accepted (is_refusal()).
   std::size_t refused = 0;
-  std::optional<Error> trouble;
+  std::optional<Error> error;
 
   [[nodiscard]] bool maybe_admitted() const { return unresolved || attempt.has_value(); }
 };

@@ -30,7 +30,7 @@ namespace {
 constexpr Moment kAttemptTimeoutMin = 10 * kMillisecond;
 // All records of a batch have the deadline of the first one. This limits how much time the others
 // lose to 1/30 of theirs, unless linger is longer.
-constexpr Moment kDeadlineParts = 30;
+constexpr Moment kDeadlineDivisor = 30;
 // How often a batch is sent although no connection is accepted. The shard may have moved, and a
 // stranger may have the old address of its leader.
 constexpr std::size_t kRefusedMax = 3;
@@ -87,13 +87,13 @@ Verdict verdict_of(const Error& error) {
 // that the deadline cuts off would turn the certain kNoSpace into an unknown outcome or a timeout.
 bool is_too_late(const ProducerBatch& batch, const ProducerSettings& settings, Moment now) {
   const Moment needed = std::min(kSecond, settings.append_deadline / 2);
-  return batch.trouble && batch.trouble->code() == Errc::kNoSpace && batch.deadline - now < needed;
+  return batch.error && batch.error->code() == Errc::kNoSpace && batch.deadline - now < needed;
 }
 
 }  // namespace
 
 ProducerBatch& ProducerShard::open_batch(Moment now) {
-  const Moment spread = std::max(settings_.linger, settings_.append_deadline / kDeadlineParts);
+  const Moment spread = std::max(settings_.linger, settings_.append_deadline / kDeadlineDivisor);
   if (!queue_.empty() && now - queue_.back().created >= spread) flush();
   if (queue_.empty() || !queue_.back().open) {
     ProducerBatch& batch = queue_.emplace_back(spares_.take());
@@ -150,10 +150,10 @@ void ProducerShard::flush() {
   }
 }
 
-bool ProducerShard::may_leave(const ProducerBatch& batch, Moment now) const {
+bool ProducerShard::may_send(const ProducerBatch& batch, Moment now) const {
   // Also count the later batches that were acknowledged before the oldest one. The server remembers
   // only five batches, and must still know the oldest when it is repeated.
-  if (!sent_.empty() && sent_.size() + sent_.front().acknowledged_behind >= kUnacknowledgedMax) {
+  if (!sent_.empty() && sent_.size() + sent_.front().acknowledged_after >= kUnacknowledgedMax) {
     return false;
   }
   if (!sent_.empty() && buggify(Buggify::kNetOneInFlight)) {
@@ -175,7 +175,7 @@ bool ProducerShard::ready() const {
   }
   // A lingering batch needs one turn, which sets its timer.
   const ProducerBatch& front = queue_.front();
-  return may_leave(front, front.created) ||
+  return may_send(front, front.created) ||
          (settings_.linger > 0 && front.open && front.waiters.size() == 1);
 }
 
@@ -188,7 +188,7 @@ Moment ProducerShard::next_wakeup() const {
     const ProducerBatch& front = queue_.front();
     at = std::min(at, front.deadline);
     const Moment leaves = front.created + settings_.linger;
-    if (session_ == Session::kOpen && !resume_at_ && may_leave(front, leaves)) {
+    if (session_ == Session::kOpen && !resume_at_ && may_send(front, leaves)) {
       at = std::min(at, leaves);
     }
   }
@@ -198,9 +198,9 @@ Moment ProducerShard::next_wakeup() const {
   return at;
 }
 
-std::optional<Error> ProducerShard::trouble() const {
-  if (!sent_.empty()) return sent_.front().trouble;
-  return queue_.empty() ? std::nullopt : queue_.front().trouble;
+std::optional<Error> ProducerShard::error() const {
+  if (!sent_.empty()) return sent_.front().error;
+  return queue_.empty() ? std::nullopt : queue_.front().error;
 }
 
 bool ProducerShard::attempt_open() const {
@@ -232,8 +232,7 @@ void ProducerShard::adopt(const std::optional<ProducerIdentity>& identity) {
 void ProducerShard::lose_session() {
   if (session_ != Session::kOpen) return;
   const bool last_epoch = identity_.epoch == std::numeric_limits<std::int16_t>::max();
-  session_ = last_epoch ? Session::kForgotten
-                                                                     : Session::kLost;
+  session_ = last_epoch ? Session::kForgotten : Session::kLost;
 }
 
 void ProducerShard::turn(const std::optional<ProducerIdentity>& identity, Moment now,
@@ -254,29 +253,29 @@ void ProducerShard::turn(const std::optional<ProducerIdentity>& identity, Moment
     resend(now, output);
   }
   adopt(identity);
-  while (session_ == Session::kOpen && !queue_.empty() && may_leave(queue_.front(), now)) {
-    stamp_and_send(identity_, now, output);
+  while (session_ == Session::kOpen && !queue_.empty() && may_send(queue_.front(), now)) {
+    sequence_and_send(identity_, now, output);
   }
 }
 
-void ProducerShard::stamp_and_send(const ProducerIdentity& identity, Moment now,
-                                   ProducerOutput& output) {
+void ProducerShard::sequence_and_send(const ProducerIdentity& identity, Moment now,
+                                      ProducerOutput& output) {
   ProducerBatch batch = std::move(queue_.front());
   queue_.pop_front();
   batch.open = false;
-  const ProducerStamp stamp{
+  const ProducerInfo producer_info{
       .id = identity.id, .epoch = identity.epoch, .base_sequence = next_sequence_};
   if (batch.bytes.empty()) {
     batch.record_count = batch.builder.record_count();
-    auto built = batch.builder.build(stamp, settings_.codec);
+    auto built = batch.builder.build(producer_info, settings_.codec);
     if (!built) {
       end(std::move(batch), std::unexpected(built.error()), output);
       return;
     }
     batch.bytes = Payload(std::move(*built));
-    spares_.give_back(std::move(batch.builder));
+    spares_.release_builder(std::move(batch.builder));
   } else {
-    batch.bytes = restamp(batch.bytes, stamp);
+    batch.bytes = with_producer_info(batch.bytes, producer_info);
   }
   batch.base_sequence = next_sequence_;
   next_sequence_ = sequence_after(next_sequence_, batch.record_count);
@@ -286,13 +285,13 @@ void ProducerShard::stamp_and_send(const ProducerIdentity& identity, Moment now,
 
 void ProducerShard::send(ProducerBatch& batch, Moment now, ProducerOutput& output) {
   batch.attempt = output.next_attempt++;
-  const Moment patience =
+  const Moment timeout =
       buggify(Buggify::kNetShortAttempt) ? kAttemptTimeoutMin : settings_.attempt_timeout;
   output.sends.push_back({.attempt = *batch.attempt,
                           .shard = key_,
                           .expected = batch.expected,
                           .batch = batch.bytes,
-                          .deadline = std::min(batch.deadline, now + patience)});
+                          .deadline = std::min(batch.deadline, now + timeout)});
 }
 
 void ProducerShard::resend(Moment now, ProducerOutput& output) {
@@ -304,15 +303,15 @@ void ProducerShard::resend(Moment now, ProducerOutput& output) {
 void ProducerShard::expire(Moment now, ProducerOutput& output) {
   // Batches that were never sent have waited for the oldest one.
   const bool any_expires = !queue_.empty() && queue_.front().deadline <= now;
-  const std::optional<Error> blocked_by = any_expires ? trouble() : std::nullopt;
+  const std::optional<Error> blocked_by = any_expires ? error() : std::nullopt;
   // Deadlines ascend in both queues, and every batch in sent_ is older than those in queue_.
   while (!sent_.empty() && sent_.front().deadline <= now) {
-    end_sent(0, deadline_error("not acknowledged before the deadline", sent_.front().trouble),
+    end_sent(0, deadline_error("not acknowledged before the deadline", sent_.front().error),
              output);
   }
   while (!queue_.empty() && queue_.front().deadline <= now) {
     Error error = deadline_error("the deadline passed before it could be sent",
-                                 queue_.front().trouble ? queue_.front().trouble : blocked_by);
+                                 queue_.front().error ? queue_.front().error : blocked_by);
     end(std::move(queue_.front()), std::unexpected(std::move(error)), output);
     queue_.pop_front();
   }
@@ -330,13 +329,13 @@ bool ProducerShard::on_reply(std::uint64_t attempt, const CallResult& result, Mo
   if (!result.error) {
     if (!result.response.has_append()) {
       found->unresolved = true;
-      found->trouble = Error(Errc::kProtocol, "the answer to an append is none");
+      found->error = Error(Errc::kProtocol, "the answer to an append is none");
       recover(now);
       return false;
     }
     backoff_.reset();
     std::for_each(sent_.begin(), found,
-                  [](ProducerBatch& earlier) { ++earlier.acknowledged_behind; });
+                  [](ProducerBatch& earlier) { ++earlier.acknowledged_after; });
     ProducerBatch batch = std::move(*found);
     sent_.erase(found);
     const wire::AppendReply& reply = result.response.append();
@@ -348,7 +347,7 @@ bool ProducerShard::on_reply(std::uint64_t attempt, const CallResult& result, Mo
         output);
     return false;
   }
-  found->trouble = result.error;
+  found->error = result.error;
   if (!result.response.has_failure()) {
     found->unresolved = found->unresolved || result.maybe_processed;
     // An older node, which does not support what is asked, may be upgraded meanwhile.
@@ -361,7 +360,7 @@ bool ProducerShard::on_reply(std::uint64_t attempt, const CallResult& result, Mo
     return false;
   }
   on_refusal(position, *result.error, now, output);
-  if (resume_at_) resume_at_ = std::max(*resume_at_, now + wanted_pause(result.response));
+  if (resume_at_) resume_at_ = std::max(*resume_at_, now + retry_after_of(result.response));
   return result.error->code() == Errc::kNotFound;
 }
 
@@ -389,7 +388,7 @@ void ProducerShard::on_refusal(std::size_t position, const Error& error, Moment 
         if (batch.unresolved || settings_.stop_at_lost_session) {
           end_sent(position, error, output);
         } else {
-          unstamp_from(position, batch.base_sequence);
+          requeue_from(position, batch.base_sequence);
         }
       }
       recover(now);
@@ -420,10 +419,10 @@ void ProducerShard::end_sent(std::size_t position, const Error& error, ProducerO
   }
   const std::int32_t sequence = batch.base_sequence;
   end(std::move(batch), std::unexpected(error), output);
-  unstamp_from(position, sequence);
+  requeue_from(position, sequence);
 }
 
-void ProducerShard::unstamp_from(std::size_t position, std::int32_t next_sequence) {
+void ProducerShard::requeue_from(std::size_t position, std::int32_t next_sequence) {
   bool numbers_are_free = true;
   while (sent_.size() > position) {
     ProducerBatch batch = std::move(sent_.back());
@@ -431,7 +430,7 @@ void ProducerShard::unstamp_from(std::size_t position, std::int32_t next_sequenc
     numbers_are_free = numbers_are_free && !batch.maybe_admitted();
     batch.attempt.reset();
     batch.unresolved = false;
-    batch.acknowledged_behind = 0;
+    batch.acknowledged_after = 0;
     queue_.push_front(std::move(batch));
   }
   if (numbers_are_free && session_ == Session::kOpen) {

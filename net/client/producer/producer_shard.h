@@ -95,7 +95,7 @@ class ProducerShard {
   static constexpr std::size_t kEagerMax = 2;
 
   // `settings` and `spares` must outlive the object.
-  ProducerShard(const ProducerSettings& settings, SpareBuilders& spares, ShardKey key,
+  ProducerShard(const ProducerSettings& settings, BatchBuilderPool& spares, ShardKey key,
                 std::uint64_t seed)
       : settings_(settings), spares_(spares), key_(key), backoff_(settings.backoff, seed) {}
 
@@ -133,7 +133,7 @@ class ProducerShard {
   // When turn() must be called next without an event; kMomentMax: never.
   [[nodiscard]] Moment next_wakeup() const;
   // The error of the last attempt of the oldest batch, if one failed.
-  [[nodiscard]] std::optional<Error> trouble() const;
+  [[nodiscard]] std::optional<Error> error() const;
   [[nodiscard]] ShardKey key() const { return key_; }
 
   // Used by the owner: true if this shard is in its list of active shards.
@@ -148,9 +148,9 @@ class ProducerShard {
   };
 
   ProducerBatch& open_batch(Moment now);
-  [[nodiscard]] bool may_leave(const ProducerBatch& batch, Moment now) const;
+  [[nodiscard]] bool may_send(const ProducerBatch& batch, Moment now) const;
   // Ends the batch if it cannot be built.
-  void stamp_and_send(const ProducerIdentity& identity, Moment now, ProducerOutput& output);
+  void sequence_and_send(const ProducerIdentity& identity, Moment now, ProducerOutput& output);
   void send(ProducerBatch& batch, Moment now, ProducerOutput& output);
   void expire(Moment now, ProducerOutput& output);
   // Ends all batches in queue_ with `error`.
@@ -169,11 +169,11 @@ class ProducerShard {
   // Returns the batches from `position` on to the queue, because they were not admitted and will
   // not be under their current numbers. Their numbers are reused only if none of them has an
   // attempt in flight.
-  void unstamp_from(std::size_t position, std::int32_t next_sequence);
+  void requeue_from(std::size_t position, std::int32_t next_sequence);
   static void end(ProducerBatch batch, Result<AppendAck> outcome, ProducerOutput& output);
 
   const ProducerSettings& settings_;
-  SpareBuilders& spares_;
+  BatchBuilderPool& spares_;
   const ShardKey key_;
   Backoff backoff_;
   Session session_ = Session::kNone;

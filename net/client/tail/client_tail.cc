@@ -42,13 +42,13 @@ ClientTail::~ClientTail() {
     const MutexLock lock(state_->mutex);
     state_->abandoned = true;
   }
-  ask_turn_();
+  request_turn_();
 }
 
-void ClientTail::nudge() {
-  if (state_->core.wants_turn() && !state_->turn_asked) {
-    state_->turn_asked = true;
-    ask_turn_();
+void ClientTail::wake_if_needed() {
+  if (state_->core.wants_turn() && !state_->turn_requested) {
+    state_->turn_requested = true;
+    request_turn_();
   }
 }
 
@@ -57,8 +57,8 @@ Result<void> ClientTail::wait_until_settled(const std::function<Result<void>()>&
   while (true) {
     if (check) TRY(check());
     const MutexLock lock(state_->mutex);
-    state_->core.scan(ClientShell::moment_now());
-    nudge();
+    state_->core.scan(AsioClient::moment_now());
+    wake_if_needed();
     if (const std::optional<Error> error = state_->core.error()) return std::unexpected(*error);
     if (state_->core.settled()) return {};
     state_->changed.wait_until(state_->mutex, std::chrono::steady_clock::now() + kCheckEvery);
@@ -74,7 +74,7 @@ Result<Tail::Item> ClientTail::next(std::chrono::milliseconds wait) {
       return Item(End{});
     }
     auto next = state_->core.next();
-    nudge();
+    wake_if_needed();
     if (!next) {
       return std::unexpected(next.error());
     }

@@ -14,7 +14,7 @@
 namespace lignum::net {
 
 // The core of a tail, with the lock for its two threads. The reader's thread calls next(); the
-// client's thread delivers replies and runs the core. Shared by the user's Tail and ClientShell,
+// client's thread delivers replies and runs the core. Shared by the user's Tail and AsioClient,
 // and either may be destroyed first.
 struct TailState {
   explicit TailState(TailReader::Options options);
@@ -23,9 +23,9 @@ struct TailState {
   ConditionVariable changed;
   TailReader core GUARDED_BY(mutex);
   // A turn was requested and has not started, so the client's thread need not be woken again.
-  bool turn_asked GUARDED_BY(mutex) = false;
+  bool turn_requested GUARDED_BY(mutex) = false;
   bool stopped GUARDED_BY(mutex) = false;
-  // The user has destroyed the Tail, so ClientShell must remove it.
+  // The user has destroyed the Tail, so AsioClient must remove it.
   bool abandoned GUARDED_BY(mutex) = false;
 };
 
@@ -33,10 +33,10 @@ struct TailState {
 // uses a socket.
 class ClientTail final : public Tail {
  public:
-  // `ask_turn` wakes the client's thread. It may be called after ClientShell is destroyed and then
-  // does nothing.
-  ClientTail(std::shared_ptr<TailState> state, std::function<void()> ask_turn)
-      : state_(std::move(state)), ask_turn_(std::move(ask_turn)) {}
+  // `request_turn` wakes the client's thread. It may be called after AsioClient is destroyed and
+  // then does nothing.
+  ClientTail(std::shared_ptr<TailState> state, std::function<void()> request_turn)
+      : state_(std::move(state)), request_turn_(std::move(request_turn)) {}
   ~ClientTail() override;
   ClientTail(const ClientTail&) = delete;
   ClientTail& operator=(const ClientTail&) = delete;
@@ -52,10 +52,10 @@ class ClientTail final : public Tail {
 
  private:
   // Wakes the client's thread if the core needs to run.
-  void nudge() REQUIRES(state_->mutex);
+  void wake_if_needed() REQUIRES(state_->mutex);
 
   const std::shared_ptr<TailState> state_;
-  const std::function<void()> ask_turn_;
+  const std::function<void()> request_turn_;
 };
 
 }  // namespace lignum::net

@@ -60,11 +60,11 @@ std::string shortened(std::string text) {
   return text.substr(0, end) + "...";
 }
 
-constexpr std::array<std::string_view, 7> kFigures = {"sum", "avg", "min", "p50",
-                                                      "p90", "p99", "max"};
+constexpr std::array<std::string_view, 7> kStatistics = {"sum", "avg", "min", "p50",
+                                                         "p90", "p99", "max"};
 
-// In the order of kFigures. There has to be a number.
-std::array<double, kFigures.size()> figures_of(const Numbers& numbers) {
+// In the order of kStatistics. There has to be a number.
+std::array<double, kStatistics.size()> statistics_of(const Numbers& numbers) {
   return {numbers.sum,
           numbers.sum / static_cast<double>(numbers.count),
           numbers.least,
@@ -75,24 +75,25 @@ std::array<double, kFigures.size()> figures_of(const Numbers& numbers) {
 }
 
 // For people: all digits before the point, and at least three.
-std::string figure_text(double figure) {
+std::string statistic_text(double statistic) {
   constexpr double kExactMax = 1e15;
-  const double size = std::abs(figure);
-  if (size < 100 || !(size < kExactMax)) return fmt::format("{:.3g}", figure);
-  return (figure < 0 ? "-" : "") + grouped(static_cast<std::uint64_t>(std::llround(size)));
+  const double size = std::abs(statistic);
+  if (size < 100 || !(size < kExactMax)) return fmt::format("{:.3g}", statistic);
+  return (statistic < 0 ? "-" : "") + grouped(static_cast<std::uint64_t>(std::llround(size)));
 }
 
 // For programs. The last digits of a sum or an average depend on the order of its numbers, and are
 // left out.
-std::string figure_json(std::string_view name, double figure) {
+std::string statistic_json(std::string_view name, double statistic) {
   constexpr double kTwelveDigits = 1e11;
-  if (!std::isfinite(figure)) return "null";
-  const double size = std::abs(figure);
+  if (!std::isfinite(statistic)) return "null";
+  const double size = std::abs(statistic);
   const bool is_sum = name == "sum" || name == "avg";
-  if (size < kWholeMax && (figure == std::floor(figure) || (is_sum && size >= kTwelveDigits))) {
-    return fmt::format("{:.0f}", figure);
+  if (size < kWholeMax &&
+      (statistic == std::floor(statistic) || (is_sum && size >= kTwelveDigits))) {
+    return fmt::format("{:.0f}", statistic);
   }
-  return is_sum ? fmt::format("{:.12g}", figure) : fmt::format("{}", figure);
+  return is_sum ? fmt::format("{:.12g}", statistic) : fmt::format("{}", statistic);
 }
 
 // True if digits before the decimal point may have been lost, in a number or in a partial sum.
@@ -107,9 +108,10 @@ bool is_rounded(const Numbers& numbers) {
 std::string numbers_json(const Numbers& numbers) {
   std::string text = fmt::format(R"(,"numbers":{})", numbers.count);
   if (numbers.count == 0) return text;
-  const auto figures = figures_of(numbers);
-  for (std::size_t i = 0; i < kFigures.size(); ++i) {
-    text += fmt::format(R"(,"{}":{})", kFigures.at(i), figure_json(kFigures.at(i), figures.at(i)));
+  const auto statistics = statistics_of(numbers);
+  for (std::size_t i = 0; i < kStatistics.size(); ++i) {
+    text += fmt::format(R"(,"{}":{})", kStatistics.at(i),
+                        statistic_json(kStatistics.at(i), statistics.at(i)));
   }
   return is_rounded(numbers) ? text + R"(,"rounded":true)" : text;
 }
@@ -150,13 +152,13 @@ std::string value_for_json(const std::string& value) {
   return is_utf8(value) ? value : visible(value);
 }
 
-Result<CountBy> RecordTally::parse_by(std::string_view text) {
+Result<CountBy> CountTable::parse_by(std::string_view text) {
   const auto refuse = [text](std::string_view how) {
     return fail(Errc::kInvalidArgument, fmt::format("'{}': {}", text, how));
   };
   CountBy by;
-  for (const auto piece : std::views::split(text, ',')) {
-    std::string_view key(piece.begin(), piece.end());
+  for (const auto part : std::views::split(text, ',')) {
+    std::string_view key(part.begin(), part.end());
     key.remove_prefix(std::min(key.size(), key.find_first_not_of(' ')));
     key = key.substr(0, key.find_last_not_of(' ') + 1);
     const auto interval = parse_duration(key);
@@ -178,7 +180,7 @@ Result<CountBy> RecordTally::parse_by(std::string_view text) {
   return by;
 }
 
-RecordTally::RecordTally(CountBy by, TimeZone zone, std::size_t bytes_max)
+CountTable::CountTable(CountBy by, TimeZone zone, std::size_t bytes_max)
     : by_(std::move(by)),
       buckets_(by_.interval, std::move(zone)),
       request_(by_),
@@ -186,8 +188,8 @@ RecordTally::RecordTally(CountBy by, TimeZone zone, std::size_t bytes_max)
   request_.interval = buckets_.resolution();
 }
 
-void RecordTally::Series::add(const Place& place, std::uint64_t more, const Numbers* numbers) {
-  const auto [found, is_new] = cells.try_emplace(place);
+void CountTable::Series::add(const CellKey& key, std::uint64_t more, const Numbers* numbers) {
+  const auto [found, is_new] = cells.try_emplace(key);
   if (is_new) bytes += kMapNodeBytes + sizeof *found;
   Cell& cell = found->second;
   cell.records += more;
@@ -198,15 +200,15 @@ void RecordTally::Series::add(const Place& place, std::uint64_t more, const Numb
   bytes += (cell.numbers.rounded.size() - before) * (kMapNodeBytes + 2 * sizeof(double));
 }
 
-Result<void> RecordTally::add(const Counts& counts) {
+Result<void> CountTable::add(const Counts& counts) {
   for (const auto& [group, records] : counts.records) {
     const auto found = counts.numbers.find(group);
     const Numbers* const numbers = found == counts.numbers.end() ? nullptr : &found->second;
     total_ += records;
     if (numbers != nullptr) with_numbers_ += numbers->count;
-    const Place place(start_of(group.time), group.level);
+    const CellKey key(start_of(group.time), group.level);
     if (!group.value && !group.second_value) {
-      without_.add(place, records, numbers);
+      without_.add(key, records, numbers);
       continue;
     }
     has_field_ = has_field_ || group.value.has_value();
@@ -219,7 +221,7 @@ Result<void> RecordTally::add(const Counts& counts) {
       series.bytes = kMapNodeBytes + sizeof *value + group.value.value_or("").size() +
                      group.second_value.value_or("").size();
     }
-    series.add(place, records, numbers);
+    series.add(key, records, numbers);
     value_bytes_ += series.bytes - before;
     if (value_bytes_ > bytes_max_) evict();
   }
@@ -233,15 +235,15 @@ Result<void> RecordTally::add(const Counts& counts) {
                           exact_size(2 * bytes_max_)));
 }
 
-void RecordTally::move_to_others(SeriesMap::iterator value) {
-  for (const auto& [place, cell] : value->second.cells) {
-    others_.add(place, cell.records, &cell.numbers);
+void CountTable::move_to_others(SeriesMap::iterator value) {
+  for (const auto& [key, cell] : value->second.cells) {
+    others_.add(key, cell.records, &cell.numbers);
   }
   value_bytes_ -= value->second.bytes;
   values_.erase(value);
 }
 
-void RecordTally::evict() {
+void CountTable::evict() {
   const auto upper_bound = [](SeriesMap::iterator value) {
     return value->second.records + value->second.error_max;
   };
@@ -256,7 +258,7 @@ void RecordTally::evict() {
   }
 }
 
-void RecordTally::keep_most_frequent(std::size_t count) {
+void CountTable::keep_most_frequent(std::size_t count) {
   std::vector<SeriesMap::iterator> all;
   all.reserve(values_.size());
   for (auto value = values_.begin(); value != values_.end(); ++value) all.push_back(value);
@@ -267,14 +269,14 @@ void RecordTally::keep_most_frequent(std::size_t count) {
   for (std::size_t i = count; i < all.size(); ++i) move_to_others(all[i]);
 }
 
-std::optional<std::string> RecordTally::missing_field() const {
+std::optional<std::string> CountTable::missing_field() const {
   if (total_ == 0) return std::nullopt;
   if (!by_.field.empty() && !has_field_) return by_.field;
   if (!by_.second_field.empty() && !has_second_field_) return by_.second_field;
   return std::nullopt;
 }
 
-std::size_t RecordTally::output_bytes() const {
+std::size_t CountTable::output_bytes() const {
   // Vectors and strings need twice their size while they grow.
   constexpr std::size_t kRowBytes = 2 * (sizeof(Row) + 100);
   const std::size_t names = escaped_size(by_.field) + escaped_size(by_.second_field);
@@ -290,13 +292,13 @@ std::size_t RecordTally::output_bytes() const {
   return bytes;
 }
 
-std::vector<RecordTally::Row> RecordTally::rows() const {
+std::vector<CountTable::Row> CountTable::rows() const {
   std::vector<Row> rows;
   const auto add_rows = [&](const Values& values, const Series& series) {
     const bool others = &series == &others_;
-    for (const auto& [place, cell] : series.cells) {
-      rows.push_back({.group = {.time = place.first,
-                                .level = place.second,
+    for (const auto& [key, cell] : series.cells) {
+      rows.push_back({.group = {.time = key.first,
+                                .level = key.second,
                                 .value = values.first,
                                 .second_value = values.second},
                       .others = others,
@@ -317,7 +319,7 @@ std::vector<RecordTally::Row> RecordTally::rows() const {
   return rows;
 }
 
-std::vector<RecordTally::Row> RecordTally::printed_rows() const {
+std::vector<CountTable::Row> CountTable::printed_rows() const {
   std::vector<Row> all = rows();
   const std::size_t keys = key_names().size();
   if (keys == 0) all.resize(1);
@@ -337,7 +339,7 @@ std::vector<RecordTally::Row> RecordTally::printed_rows() const {
   return filled;
 }
 
-std::vector<std::string> RecordTally::key_names() const {
+std::vector<std::string> CountTable::key_names() const {
   std::vector<std::string> names;
   if (by_.interval > 0) names.emplace_back("_time");
   if (by_.level) names.emplace_back("level");
@@ -346,8 +348,8 @@ std::vector<std::string> RecordTally::key_names() const {
   return names;
 }
 
-std::vector<std::optional<std::string>> RecordTally::keys_of(const Row& row,
-                                                             std::optional<Zone> zone) const {
+std::vector<std::optional<std::string>> CountTable::keys_of(const Row& row,
+                                                            std::optional<Zone> zone) const {
   const RecordGroup& group = row.group;
   std::vector<std::optional<std::string>> keys;
   if (by_.interval > 0) keys.emplace_back(time_text(group.time, by_.interval, zone));
@@ -372,7 +374,7 @@ std::string year_text(TimeUs time, Zone zone) {
 }
 
 // The lines below a table that say what is not exact.
-std::string caveats(const std::vector<RecordTally::Row>& rows, std::uint64_t error_max) {
+std::string caveats(const std::vector<CountTable::Row>& rows, std::uint64_t error_max) {
   std::string text;
   if (error_max > 0) {
     text += fmt::format(
@@ -380,7 +382,7 @@ std::string caveats(const std::vector<RecordTally::Row>& rows, std::uint64_t err
         "counted in (others)\n",
         grouped(error_max));
   }
-  if (std::ranges::any_of(rows, is_rounded, &RecordTally::Row::numbers)) {
+  if (std::ranges::any_of(rows, is_rounded, &CountTable::Row::numbers)) {
     text += "approximate: numbers and sums with more than 15 digits are rounded\n";
   }
   return text;
@@ -388,17 +390,17 @@ std::string caveats(const std::vector<RecordTally::Row>& rows, std::uint64_t err
 
 }  // namespace
 
-std::string RecordTally::chart(Zone zone) const {
+std::string CountTable::chart(Zone zone) const {
   const std::vector<std::string> names = key_names();
-  const bool has_figures = !by_.of.empty();
-  if (names.empty() && !has_figures) return fmt::format("{}\n", total_);
+  const bool has_statistics = !by_.of.empty();
+  if (names.empty() && !has_statistics) return fmt::format("{}\n", total_);
   std::vector<std::vector<std::string>> lines;
-  if (names.size() > 1 || has_figures) {
+  if (names.size() > 1 || has_statistics) {
     std::vector<std::string>& header = lines.emplace_back();
     for (const std::string& name : names) header.push_back(shortened(visible(name)));
     if (by_.interval > 0) header.front() = "time";
     header.emplace_back("records");
-    if (has_figures) header.insert(header.end(), kFigures.begin(), kFigures.end());
+    if (has_statistics) header.insert(header.end(), kStatistics.begin(), kStatistics.end());
   }
   const std::vector<Row> all = printed_rows();
   std::uint64_t most = 1;
@@ -412,17 +414,17 @@ std::string RecordTally::chart(Zone zone) const {
     cells.resize(names.size(), "(others)");
     cells.push_back(grouped(row.records));
     if (row.numbers.count > 0) {
-      std::ranges::transform(figures_of(row.numbers), std::back_inserter(cells), figure_text);
-    } else if (!has_figures && row.records > 0) {
+      std::ranges::transform(statistics_of(row.numbers), std::back_inserter(cells), statistic_text);
+    } else if (!has_statistics && row.records > 0) {
       // A single record among millions is still seen.
       cells.emplace_back(std::max<std::uint64_t>(1, row.records * kBarMax / most), '#');
     }
   }
-  return aligned(lines, names.size(), 1 + (has_figures ? kFigures.size() : 0)) +
+  return aligned(lines, names.size(), 1 + (has_statistics ? kStatistics.size() : 0)) +
          caveats(all, error_max_);
 }
 
-std::string RecordTally::json() const {
+std::string CountTable::json() const {
   const std::vector<std::string> names = key_names();
   std::string text;
   for (const Row& row : printed_rows()) {

@@ -29,7 +29,7 @@ namespace lignum {
 // keeps each value's own error, as in lossy counting (Manku and Motwani, VLDB 2002).
 //
 // Used by one thread.
-class RecordTally {
+class CountTable {
  public:
   static constexpr std::size_t kBytesMax = std::size_t{64} << 20;
   // Rows of time without records are shown, unless there would be more rows than this.
@@ -41,7 +41,7 @@ class RecordTally {
 
   // If nothing is set in `by`, only the total is counted. Intervals follow the clock of `zone`;
   // `by.origin` is 0.
-  RecordTally(CountBy by, TimeZone zone, std::size_t bytes_max = kBytesMax);
+  CountTable(CountBy by, TimeZone zone, std::size_t bytes_max = kBytesMax);
 
   // What to ask of the nodes. Its interval may be shorter than that of `by`.
   [[nodiscard]] const CountBy& request() const { return request_; }
@@ -90,10 +90,10 @@ class RecordTally {
     std::uint64_t records = 0;
     Numbers numbers = {};
   };
-  using Place = std::pair<TimeUs, std::optional<Level>>;
+  using CellKey = std::pair<TimeUs, std::optional<Level>>;
   // The rows of one value, by interval and level.
   struct Series {
-    std::map<Place, Cell> cells = {};
+    std::map<CellKey, Cell> cells = {};
     std::uint64_t records = 0;
     // error_max_ when the value was inserted.
     std::uint64_t error_max = 0;
@@ -101,7 +101,7 @@ class RecordTally {
     std::size_t bytes = 0;
 
     // `numbers` may be null.
-    void add(const Place& place, std::uint64_t more, const Numbers* numbers);
+    void add(const CellKey& key, std::uint64_t more, const Numbers* numbers);
   };
   using SeriesMap = std::map<Values, Series>;
 

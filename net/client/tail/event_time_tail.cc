@@ -50,8 +50,8 @@ TimeMs first_time_where(TimeMs low, TimeMs high, const std::function<bool(TimeMs
 }
 
 bool excludes_times(const query::Query& wanted, TimeMs earliest, TimeMs latest) {
-  const query::BatchFacts any{.earliest = earliest, .latest = latest, .levels = ~0U};
-  return wanted.share_of(any) == query::Share::kNone;
+  const query::BatchTraits any{.earliest = earliest, .latest = latest, .levels = ~0U};
+  return wanted.match_extent_of(any) == query::MatchExtent::kNone;
 }
 
 }  // namespace
@@ -240,7 +240,7 @@ Result<Tail::Item> EventTimeTail::next(std::chrono::milliseconds wait) {
   const auto deadline = std::chrono::steady_clock::now() + wait;
   while (!stopped_ && remaining_ > 0) {
     if (!source_ && !entries_.empty()) {
-      const OwnedRecord& record = shown_.emplace(std::move(entries_.back().record));
+      const OwnedRecord& record = returned_.emplace(std::move(entries_.back().record));
       entries_.pop_back();
       --remaining_;
       return record.view(fields_);

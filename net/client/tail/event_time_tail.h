@@ -111,7 +111,7 @@ class EventTimeTail final : public Tail {
   std::size_t bytes_ = 0;
   net::MemoryCharge charge_{*order_.memory};
   std::set<std::tuple<StreamId, ShardNumber, Offset>> gaps_;
-  std::optional<OwnedRecord> shown_;
+  std::optional<OwnedRecord> returned_;
   std::vector<FieldView> fields_;
   bool stopped_ = false;
 };

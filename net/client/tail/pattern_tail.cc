@@ -21,26 +21,26 @@ namespace lignum {
 
 namespace {
 
-constexpr std::chrono::seconds kLookForStreamsEvery{1};
+constexpr std::chrono::seconds kPollStreamsEvery{1};
 
 }  // namespace
 
 PatternTail::PatternTail(Client& client, std::vector<std::string> names, TailOptions options,
-                         Tell tell)
+                         ReportCallback report)
     : client_(client),
       names_(std::move(names)),
       options_(std::move(options)),
-      tell_(std::move(tell)) {}
+      report_(std::move(report)) {}
 
 Result<std::unique_ptr<PatternTail>> PatternTail::open(Client& client,
                                                        std::vector<std::string> names,
-                                                       TailOptions options, Tell tell) {
+                                                       TailOptions options, ReportCallback report) {
   std::unique_ptr<PatternTail> tail(
-      new PatternTail(client, std::move(names), std::move(options), std::move(tell)));
-  TRY_ASSIGN(streams, chosen_streams(client, tail->names_));
+      new PatternTail(client, std::move(names), std::move(options), std::move(report)));
+  TRY_ASSIGN(streams, selected_streams(client, tail->names_));
   tail->streams_ = std::move(streams);
   if (tail->streams_.empty()) {
-    tail->tell_("-- no stream matches yet; waiting for one --");
+    tail->report_("-- no stream matches yet; waiting for one --");
   } else {
     TRY(tail->open_tail());
   }
@@ -56,30 +56,31 @@ Result<void> PatternTail::open_tail() {
   return {};
 }
 
-void PatternTail::tell_changes(const ChosenStreams& now) const {
+void PatternTail::report_changes(const SelectedStreams& now) const {
   for (const auto& [name, id] : streams_) {
     const auto still = now.find(name);
-    if (still == now.end() || still->second != id) tell_(fmt::format("-- {} was deleted --", name));
+    if (still == now.end() || still->second != id)
+      report_(fmt::format("-- {} was deleted --", name));
   }
   for (const auto& [name, id] : now) {
     const auto before = streams_.find(name);
     if (before == streams_.end() || before->second != id) {
-      tell_(fmt::format("-- {} was created --", name));
+      report_(fmt::format("-- {} was created --", name));
     }
   }
 }
 
-Result<bool> PatternTail::look_for_changes() {
-  looked_at_ = std::chrono::steady_clock::now();
+Result<bool> PatternTail::poll_for_changes() {
+  polled_at_ = std::chrono::steady_clock::now();
   // Errors of the connection are the tail's to report.
   const auto epoch = client_.wait_for_change(Epoch(0));
   if (!epoch || epoch_ == *epoch) return false;
-  auto now = chosen_streams(client_, names_);
+  auto now = selected_streams(client_, names_);
   if (!now && now.error().code() == Errc::kNotFound) return std::unexpected(now.error());
   if (!now) return false;
   epoch_ = *epoch;
   if (*now == streams_) return false;
-  tell_changes(*now);
+  report_changes(*now);
   streams_ = std::move(*now);
   std::string short_form = short_cursor();
   time_cursor_ = net::is_time_cursor(short_form) ? std::move(short_form) : std::string();
@@ -90,8 +91,8 @@ Result<bool> PatternTail::look_for_changes() {
 
 Result<Tail::Item> PatternTail::next(std::chrono::milliseconds wait) {
   if (stopped_) return End{};
-  if (std::chrono::steady_clock::now() - looked_at_ >= kLookForStreamsEvery) {
-    TRY(look_for_changes());
+  if (std::chrono::steady_clock::now() - polled_at_ >= kPollStreamsEvery) {
+    TRY(poll_for_changes());
   }
   if (!tail_) {
     if (!streams_.empty()) {
@@ -101,14 +102,14 @@ Result<Tail::Item> PatternTail::next(std::chrono::milliseconds wait) {
         return std::unexpected(opened.error());
       }
     }
-    pause_for(wait);
+    interruptible_sleep(wait);
     return Idle{};
   }
   auto item = tail_->next(wait);
   if (item || item.error().code() != Errc::kNotFound) return item;
   // A stream was deleted.
   epoch_.reset();
-  TRY_ASSIGN(changed, look_for_changes());
+  TRY_ASSIGN(changed, poll_for_changes());
   if (changed) return Idle{};
   return item;
 }

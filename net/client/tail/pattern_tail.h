@@ -25,13 +25,14 @@ namespace lignum {
 class PatternTail final : public Tail {
  public:
   // Receives a line for each stream that joins or leaves.
-  using Tell = std::function<void(std::string_view line)>;
+  using ReportCallback = std::function<void(std::string_view line)>;
 
   // `names`: names and patterns. `options.streams` is ignored. The
   // client outlives it.
   [[nodiscard]] static Result<std::unique_ptr<PatternTail>> open(Client& client,
                                                                  std::vector<std::string> names,
-                                                                 TailOptions options, Tell tell);
+                                                                 TailOptions options,
+                                                                 ReportCallback report);
 
   // kNotFound if a stream that was named itself, not by a pattern, is deleted.
   Result<Item> next(std::chrono::milliseconds wait) override;
@@ -40,22 +41,23 @@ class PatternTail final : public Tail {
   void stop() override;
 
  private:
-  PatternTail(Client& client, std::vector<std::string> names, TailOptions options, Tell tell);
+  PatternTail(Client& client, std::vector<std::string> names, TailOptions options,
+              ReportCallback report);
 
   // Returns true if the streams have changed. The tail is then closed, and options_ continue it.
-  [[nodiscard]] Result<bool> look_for_changes();
-  void tell_changes(const ChosenStreams& now) const;
+  [[nodiscard]] Result<bool> poll_for_changes();
+  void report_changes(const SelectedStreams& now) const;
   [[nodiscard]] Result<void> open_tail();
 
   Client& client_;
   const std::vector<std::string> names_;
   // Its start is the place where the next tail begins.
   TailOptions options_;
-  const Tell tell_;
-  ChosenStreams streams_;
+  const ReportCallback report_;
+  SelectedStreams streams_;
   // Of the streams as they were listed last.
   std::optional<Epoch> epoch_;
-  std::chrono::steady_clock::time_point looked_at_;
+  std::chrono::steady_clock::time_point polled_at_;
   // The short cursor when the tail was last closed, if that was a time cursor.
   std::string time_cursor_;
   // Null while no stream is chosen.

@@ -122,9 +122,9 @@ bool ReverseTail::is_at_start() const {
 Result<Tail::Item> ReverseTail::next(std::chrono::milliseconds wait) {
   while (!stopped_) {
     if (!window_ && !records_.empty()) {
-      shown_.emplace(std::move(records_.back()));
+      returned_.emplace(std::move(records_.back()));
       records_.pop_back();
-      return shown_->view(fields_);
+      return returned_->view(fields_);
     }
     if (!window_ && is_at_start() && (must_probe_ || probe_)) {
       TRY_ASSIGN(item, extend_range(wait));

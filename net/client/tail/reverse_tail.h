@@ -84,7 +84,7 @@ class ReverseTail final : public Tail {
   std::size_t bytes_ = 0;
   const std::size_t bytes_max_;
   net::MemoryCharge charge_;
-  std::optional<OwnedRecord> shown_;
+  std::optional<OwnedRecord> returned_;
   std::vector<FieldView> fields_;
   // The ends of the reported gaps. A gap has no time, so several windows may meet it.
   std::set<std::tuple<StreamId, ShardNumber, Offset>> gaps_;

@@ -32,7 +32,7 @@ namespace {
 using Names = std::set<std::string, std::less<>>;
 
 constexpr std::uint64_t kSampleMax = 1'000;
-constexpr std::chrono::seconds kPatience{2};
+constexpr std::chrono::seconds kWaitLimit{2};
 constexpr std::size_t kNamesShownMax = 20;
 // Limits for the field names that a sample keeps as suggestions.
 constexpr std::size_t kNamesMax = 1'000;
@@ -40,7 +40,7 @@ constexpr std::size_t kNameBytesMax = 256;
 
 // Names the most similar field, or else all of them. Empty if there are none.
 std::string other_fields_text(std::string_view name, const Names& others) {
-  const auto nearest = nearest_word(name, {others.begin(), others.end()});
+  const auto nearest = closest_match(name, {others.begin(), others.end()});
   if (nearest) return fmt::format("; did you mean '{}'?", visible(*nearest));
   if (others.empty()) return {};
   std::vector<std::string> shown;
@@ -107,8 +107,8 @@ struct Sample {
 };
 
 std::optional<std::string> longer_value(const FieldView& field,
-                                        const std::vector<query::AskedField>& wanted) {
-  const auto found = std::ranges::find_if(wanted, [&](const query::AskedField& one) {
+                                        const std::vector<query::QueriedField>& wanted) {
+  const auto found = std::ranges::find_if(wanted, [&](const query::QueriedField& one) {
     return one.equality && !one.excluded && one.name == field.name &&
            field.value.starts_with(one.value + ".");
   });
@@ -118,15 +118,16 @@ std::optional<std::string> longer_value(const FieldView& field,
 }
 
 // Removes the fields that a record has from `asked`.
-Sample sample(Client& client, const TailOptions& where, std::vector<query::AskedField>& asked) {
+Sample sample(Client& client, const TailOptions& where,
+              std::vector<query::QueriedField>& requested) {
   Sample found;
-  const std::vector<query::AskedField> wanted = asked;
+  const std::vector<query::QueriedField> wanted = requested;
   const auto tail = client.tail({.streams = where.streams,
                                  .shard = where.shard,
                                  .start = {.kind = TailStart::Kind::kLast, .count = kSampleMax},
                                  .filter = where.filter,
                                  .skip_gaps = true});
-  const auto deadline = std::chrono::steady_clock::now() + kPatience;
+  const auto deadline = std::chrono::steady_clock::now() + kWaitLimit;
   while (tail && std::chrono::steady_clock::now() < deadline) {
     const auto item = (*tail)->next(std::chrono::milliseconds(100));
     if (!item) break;
@@ -142,7 +143,7 @@ Sample sample(Client& client, const TailOptions& where, std::vector<query::Asked
       if (found.names.size() < kNamesMax) found.names.emplace(name.substr(0, kNameBytesMax));
       if (!found.longer) found.longer = longer_value({.name = name, .value = value}, wanted);
     });
-    std::erase_if(asked, [&](const query::AskedField& field) {
+    std::erase_if(requested, [&](const query::QueriedField& field) {
       return query::value_of(field.name, *record).has_value();
     });
   }
@@ -153,7 +154,7 @@ Sample sample(Client& client, const TailOptions& where, std::vector<query::Asked
 
 std::string count_by_hint(Client& client, const TailOptions& where, std::string_view name,
                           Names others) {
-  std::vector<query::AskedField> none;
+  std::vector<query::QueriedField> none;
   others.merge(sample(client, where, none).names);
   if (others.contains(name)) {
     return fmt::format("none of the counted records has the field '{}'", visible(name));
@@ -162,24 +163,24 @@ std::string count_by_hint(Client& client, const TailOptions& where, std::string_
 }
 
 std::optional<std::string> search_hint(Client& client, const TailOptions& where,
-                                       std::vector<query::AskedField> asked) {
-  if (asked.empty()) return std::nullopt;
-  const auto several = std::ranges::find_if(asked, [](const query::AskedField& field) {
+                                       std::vector<query::QueriedField> requested) {
+  if (requested.empty()) return std::nullopt;
+  const auto several = std::ranges::find_if(requested, [](const query::QueriedField& field) {
     return !field.excluded && field.value.contains(',');
   });
   std::optional<std::string> hint;
-  if (several != asked.end()) {
+  if (several != requested.end()) {
     const std::size_t comma = several->value.find(',');
     hint = fmt::format("several values are written {0}={1} {0}={2}", visible(several->name),
                        visible(several->value.substr(0, comma)),
                        visible(several->value.substr(comma + 1)));
   }
-  const Sample found = sample(client, where, asked);
-  if (found.records == 0 || asked.empty()) return hint ? hint : found.longer;
-  if (asked.front().name == "_time") {
+  const Sample found = sample(client, where, requested);
+  if (found.records == 0 || requested.empty()) return hint ? hint : found.longer;
+  if (requested.front().name == "_time") {
     return "the time of a record is not in its text; it is chosen beside the query";
   }
-  const std::string& name = asked.front().name;
+  const std::string& name = requested.front().name;
   const std::string subject =
       found.is_all
           ? "no record"

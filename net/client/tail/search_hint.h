@@ -25,6 +25,6 @@ namespace lignum {
 // Looks at the newest records of `where`, of which only the streams and the shard count. Blocks
 // until they are read, for two seconds at most.
 [[nodiscard]] std::optional<std::string> search_hint(Client& client, const TailOptions& where,
-                                                     std::vector<query::AskedField> asked);
+                                                     std::vector<query::QueriedField> requested);
 
 }  // namespace lignum

@@ -59,9 +59,9 @@ bool are_all_patterns(const std::vector<std::string>& names) {
   return std::ranges::all_of(names, is_pattern);
 }
 
-Result<ChosenStreams> chosen_streams(Client& client, const std::vector<std::string>& names) {
+Result<SelectedStreams> selected_streams(Client& client, const std::vector<std::string>& names) {
   TRY_ASSIGN(known, client.list_streams());
-  ChosenStreams chosen;
+  SelectedStreams chosen;
   for (const std::string& name : names) {
     const bool pattern = is_pattern(name);
     bool found = false;
@@ -80,7 +80,7 @@ Result<ChosenStreams> chosen_streams(Client& client, const std::vector<std::stri
   return chosen;
 }
 
-Result<void> choose_streams(Client& client, const std::vector<std::string>& names,
+Result<void> select_streams(Client& client, const std::vector<std::string>& names,
                             TailOptions& options) {
   if (names.size() == 1 && names.front().contains('/')) {
     TRY_ASSIGN(name, parse_shard_name(names.front()));
@@ -94,7 +94,7 @@ Result<void> choose_streams(Client& client, const std::vector<std::string>& name
       streams.insert(name);
       continue;
     }
-    TRY_ASSIGN(chosen, chosen_streams(client, {name}));
+    TRY_ASSIGN(chosen, selected_streams(client, {name}));
     if (chosen.empty()) {
       return fail(Errc::kNotFound, fmt::format("no stream matches '{}'", name));
     }
@@ -116,16 +116,17 @@ Result<TimeUs> first_creation(Client& client, const std::vector<std::string>& st
   return oldest.value_or(0);
 }
 
-TailStart start_after(const std::string& cursor, const ChosenStreams& streams) {
+TailStart start_after(const std::string& cursor, const SelectedStreams& streams) {
   if (cursor.empty()) return {.kind = TailStart::Kind::kEarliest};
-  auto places = net::parse_cursor(cursor);
+  auto positions = net::parse_cursor(cursor);
   // The tail continues after a time cursor itself, and says what is wrong with another one.
-  if (!places) return {.kind = TailStart::Kind::kCursor, .cursor = cursor};
+  if (!positions) return {.kind = TailStart::Kind::kCursor, .cursor = cursor};
   std::set<StreamId> ids;
   for (const auto& [name, id] : streams) ids.insert(id);
-  std::erase_if(*places, [&](const auto& place) { return !ids.contains(place.first.stream); });
-  if (places->empty()) return {.kind = TailStart::Kind::kEarliest};
-  return {.kind = TailStart::Kind::kCursor, .cursor = net::format_cursor(*places)};
+  std::erase_if(*positions,
+                [&](const auto& position) { return !ids.contains(position.first.stream); });
+  if (positions->empty()) return {.kind = TailStart::Kind::kEarliest};
+  return {.kind = TailStart::Kind::kCursor, .cursor = net::format_cursor(*positions)};
 }
 
 namespace {

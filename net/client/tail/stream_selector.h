@@ -33,15 +33,15 @@ struct ShardName {
 
 // Sets the streams of `options`, each once, or one shard for the single name STREAM/SHARD.
 // kNotFound if a pattern matches no stream.
-[[nodiscard]] Result<void> choose_streams(Client& client, const std::vector<std::string>& names,
+[[nodiscard]] Result<void> select_streams(Client& client, const std::vector<std::string>& names,
                                           TailOptions& options);
 
-using ChosenStreams = std::map<std::string, StreamId>;
+using SelectedStreams = std::map<std::string, StreamId>;
 
 // Returns the existing streams that the names and patterns choose, maybe none. kNotFound if a name
 // that is no pattern does not exist.
-[[nodiscard]] Result<ChosenStreams> chosen_streams(Client& client,
-                                                   const std::vector<std::string>& names);
+[[nodiscard]] Result<SelectedStreams> selected_streams(Client& client,
+                                                       const std::vector<std::string>& names);
 
 // Returns when the oldest of these streams was created; 0 if none of them exists.
 [[nodiscard]] Result<TimeUs> first_creation(Client& client,
@@ -49,7 +49,7 @@ using ChosenStreams = std::map<std::string, StreamId>;
 
 // Returns the start of a tail of `streams` that continues after `cursor`, which may be empty. Other
 // streams in the cursor are left out. Streams that it does not name are read from their beginning.
-[[nodiscard]] TailStart start_after(const std::string& cursor, const ChosenStreams& streams);
+[[nodiscard]] TailStart start_after(const std::string& cursor, const SelectedStreams& streams);
 
 // Parts of a query: records whose own time is at or after, or before, this time.
 [[nodiscard]] std::string since_text(TimeUs time);

@@ -26,9 +26,9 @@ constexpr std::string_view kTimeVersion = "t1:";
 // The piece up to `end`, removed from `text` together with it.
 std::string_view cut(std::string_view& text, char end) {
   const std::size_t at = text.find(end);
-  const std::string_view piece = text.substr(0, at);
+  const std::string_view part = text.substr(0, at);
   text.remove_prefix(at == std::string_view::npos ? text.size() : at + 1);
-  return piece;
+  return part;
 }
 
 template <class Number>
@@ -42,13 +42,12 @@ std::optional<Number> number(std::string_view text) {
 }
 
 // `piece` lies in `text`.
-std::unexpected<Error> malformed(std::string_view text, std::string_view piece,
+std::unexpected<Error> malformed(std::string_view text, std::string_view part,
                                  std::string_view wanted) {
   constexpr std::size_t kShownMax = 64;
-  return fail(Errc::kInvalidArgument, "the cursor is damaged at byte " +
-                                          std::to_string(piece.data() - text.data()) + ": '" +
-                                          std::string(piece.substr(0, kShownMax)) + "' is not " +
-                                          std::string(wanted));
+  return fail(Errc::kInvalidArgument,
+              "the cursor is damaged at byte " + std::to_string(part.data() - text.data()) + ": '" +
+                  std::string(part.substr(0, kShownMax)) + "' is not " + std::string(wanted));
 }
 
 // "v2:" and so on.
@@ -62,15 +61,15 @@ bool names_a_version(std::string_view text) {
 std::string format_cursor(const TailPositions& positions) {
   std::string text(kVersion);
   std::optional<StreamId> stream;
-  for (const auto& [key, place] : positions) {
+  for (const auto& [key, position] : positions) {
     if (stream != key.stream) {
       text += (stream ? ";" : "") + std::to_string(key.stream.value()) + ":";
       stream = key.stream;
     } else {
       text += ",";
     }
-    text += std::to_string(key.shard.value()) + "=" + std::to_string(place.offset.value());
-    if (place.after) text += "@" + std::to_string(*place.after);
+    text += std::to_string(key.shard.value()) + "=" + std::to_string(position.offset.value());
+    if (position.after) text += "@" + std::to_string(*position.after);
   }
   return text;
 }
@@ -102,19 +101,19 @@ Result<TailPositions> parse_cursor(const std::string_view text) {
       return malformed(text, whole, "STREAM-ID:SHARD=OFFSET");
     }
     while (!stream_text.empty()) {
-      std::string_view rest_of_place = cut(stream_text, ',');
-      const std::string_view piece = rest_of_place;
-      const auto shard = number<std::uint32_t>(cut(rest_of_place, '='));
-      const bool timed = rest_of_place.contains('@');
-      const auto offset = number<std::uint64_t>(cut(rest_of_place, '@'));
-      const auto after = number<TimeUs>(rest_of_place);
+      std::string_view rest_of_position = cut(stream_text, ',');
+      const std::string_view part = rest_of_position;
+      const auto shard = number<std::uint32_t>(cut(rest_of_position, '='));
+      const bool timed = rest_of_position.contains('@');
+      const auto offset = number<std::uint64_t>(cut(rest_of_position, '@'));
+      const auto after = number<TimeUs>(rest_of_position);
       if (!shard || !offset || timed != after.has_value()) {
-        return malformed(text, piece, "SHARD=OFFSET or SHARD=OFFSET@TIME");
+        return malformed(text, part, "SHARD=OFFSET or SHARD=OFFSET@TIME");
       }
       const ShardKey key{.stream = StreamId(*stream), .shard = ShardNumber(*shard)};
       if (positions.size() >= kPositionsMax ||
-          !positions.emplace(key, TailPlace{.offset = Offset(*offset), .after = after}).second) {
-        return malformed(text, piece,
+          !positions.emplace(key, TailPosition{.offset = Offset(*offset), .after = after}).second) {
+        return malformed(text, part,
                          "a shard that comes once, among at most " + std::to_string(kPositionsMax));
       }
     }
@@ -148,12 +147,12 @@ Result<TimeCursor> parse_time_cursor(const std::string_view text) {
   if (!time) return malformed(text, first, "a time in microseconds");
   TimeCursor cursor{.time = *time};
   while (!times.empty()) {
-    const std::string_view piece = cut(times, ',');
-    std::string_view value = piece;
+    const std::string_view part = cut(times, ',');
+    std::string_view value = part;
     const auto group = number<std::uint32_t>(cut(value, '='));
     const auto of_group = time_in(value);
     if (!group || !of_group || !cursor.groups.emplace(GroupId(*group), *of_group).second) {
-      return malformed(text, piece, "GROUP=TIME with a group that comes once");
+      return malformed(text, part, "GROUP=TIME with a group that comes once");
     }
   }
   if (!text.contains('/')) return cursor;

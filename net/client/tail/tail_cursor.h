@@ -11,16 +11,16 @@
 namespace lignum::net {
 
 // A position in a shard.
-struct TailPlace {
+struct TailPosition {
   Offset offset;
   // Append time of the record before it, if known. It shows whether the log was replaced by an
   // older copy since.
   std::optional<TimeUs> after = std::nullopt;
-  friend bool operator==(const TailPlace&, const TailPlace&) = default;
+  friend bool operator==(const TailPosition&, const TailPosition&) = default;
 };
 
 // The position of a tail: for each shard the next record to return.
-using TailPositions = std::map<ShardKey, TailPlace>;
+using TailPositions = std::map<ShardKey, TailPosition>;
 
 // Prints "v2:<stream id>:<shard>=<offset>@<append time>,<shard>=<offset>;<stream id>:...": one line
 // without spaces, with streams and shards in ascending order. "@<append time>" is missing if the

@@ -147,7 +147,7 @@ void TailGroups::turn(Moment now, std::vector<TailRequest>& requests) {
   }
 }
 
-void TailGroups::ask_close(TimeUs target, Moment now, std::vector<TailRequest>& requests) {
+void TailGroups::request_close(TimeUs target, Moment now, std::vector<TailRequest>& requests) {
   for (auto& [id, group] : groups_) {
     if (group.quiet.empty() || group.since >= target || !is_due(group.close, now)) continue;
     requests.push_back(watch(group, group.close, now));
@@ -209,9 +209,9 @@ TailRequest TailGroups::watch(Group& group, Channel& channel, Moment now) {
 
 TailGroups::Outcome TailGroups::on_reply(std::uint64_t token, const CallResult& result, Moment now,
                                          std::vector<TailRequest>& requests) {
-  const auto asked = in_flight_.extract(token);
-  if (asked.empty()) return {};
-  Group& group = groups_.at(asked.mapped());
+  const auto requested = in_flight_.extract(token);
+  if (requested.empty()) return {};
+  Group& group = groups_.at(requested.mapped());
   if (!result.error) {
     group.stalled.reset();
     group.failures = 0;
@@ -230,9 +230,9 @@ TailGroups::Outcome TailGroups::pause(Group& group, Channel& channel, const Call
     channel.not_before = now + TailShard::kSkewPause;
     return {};
   }
-  channel.not_before = now + std::max(group.backoff.next(), wanted_pause(result.response));
+  channel.not_before = now + std::max(group.backoff.next(), retry_after_of(result.response));
   // A user above its rate is told when to retry; the shards are still there.
-  const bool throttled = wanted_pause(result.response) > 0;
+  const bool throttled = retry_after_of(result.response) > 0;
   return {.resolve = !throttled && ++group.failures >= kFailuresBeforeResolve};
 }
 

@@ -67,7 +67,7 @@ class TailGroups {
   // Sends the fetches and polls that are due.
   void turn(Moment now, std::vector<TailRequest>& requests);
   // Asks the groups with quiet shards to close the time up to `target`. Call after turn().
-  void ask_close(TimeUs target, Moment now, std::vector<TailRequest>& requests);
+  void request_close(TimeUs target, Moment now, std::vector<TailRequest>& requests);
   [[nodiscard]] Outcome on_reply(std::uint64_t token, const CallResult& result, Moment now,
                                  std::vector<TailRequest>& requests);
   [[nodiscard]] Moment next_wakeup() const { return wakeup_; }

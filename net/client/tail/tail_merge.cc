@@ -118,7 +118,8 @@ constexpr std::uint64_t kRecordsMax = std::uint64_t{1} << 60U;
 
 }  // namespace
 
-LastSearch::LastSearch(std::uint64_t count, std::vector<TailBounds> ends, TimeUs newest)
+LastRecordsSearch::LastRecordsSearch(std::uint64_t count, std::vector<TailBounds> ends,
+                                     TimeUs newest)
     : count_(count), ends_(std::move(ends)), newest_(newest), span_(kFirstSpan), target_(count) {
   for (const TailBounds& end : ends_) {
     if (end.last_append && end.start < end.watermark) last_appends_.push_back(*end.last_append);
@@ -126,12 +127,12 @@ LastSearch::LastSearch(std::uint64_t count, std::vector<TailBounds> ends, TimeUs
   std::ranges::sort(last_appends_, std::greater());
 }
 
-bool LastSearch::may_be_in_window(std::size_t shard) const {
+bool LastRecordsSearch::may_be_in_window(std::size_t shard) const {
   const TailBounds& end = ends_.at(shard);
   return end.start < end.watermark && (!end.last_append || *end.last_append >= window_start());
 }
 
-TimeUs LastSearch::grown_span() const {
+TimeUs LastRecordsSearch::grown_span() const {
   const TimeUs grown = std::min(kSpanMax, too_short_ * kGrowth);
   if (target_ == 0 || target_ > last_appends_.size()) return grown;
   // This window has the last records of target_ shards. A longer one would ask more shards in vain.
@@ -139,7 +140,7 @@ TimeUs LastSearch::grown_span() const {
   return enough > too_short_ ? std::min(grown, enough) : grown;
 }
 
-LastSearch::Window LastSearch::window(std::span<const TailBounds> at) const {
+LastRecordsSearch::Window LastRecordsSearch::window(std::span<const TailBounds> at) const {
   Window found{.span = span_, .starts = {}, .records = 0, .everything = true};
   for (std::size_t i = 0; i < ends_.size(); ++i) {
     const Offset end = ends_.at(i).watermark;
@@ -152,7 +153,7 @@ LastSearch::Window LastSearch::window(std::span<const TailBounds> at) const {
   return found;
 }
 
-LastSearch::Verdict LastSearch::on_window(std::span<const TailBounds> at) {
+LastRecordsSearch::Verdict LastRecordsSearch::on_window(std::span<const TailBounds> at) {
   Window found = window(at);
   if (found.records >= target_ || found.everything) {
     enough_ = std::move(found);
@@ -162,27 +163,27 @@ LastSearch::Verdict LastSearch::on_window(std::span<const TailBounds> at) {
   return next_window();
 }
 
-LastSearch::Verdict LastSearch::next_window() {
+LastRecordsSearch::Verdict LastRecordsSearch::next_window() {
   if (!enough_) {
     span_ = grown_span();
-    return Verdict::kAskAgain;
+    return Verdict::kRequestAgain;
   }
-  const TimeUs doubt = enough_->span - too_short_;
-  if (enough_->records <= target_ * kExcess + kAFew || doubt <= kFinest) {
+  const TimeUs uncertainty = enough_->span - too_short_;
+  if (enough_->records <= target_ * kExcess + kAFew || uncertainty <= kFinest) {
     ring_.clear();
     unreadable_.clear();
     return Verdict::kScan;
   }
-  span_ = too_short_ + doubt / 2;
-  return Verdict::kAskAgain;
+  span_ = too_short_ + uncertainty / 2;
+  return Verdict::kRequestAgain;
 }
 
-Offset LastSearch::scan_start(std::size_t shard) const {
+Offset LastRecordsSearch::scan_start(std::size_t shard) const {
   CHECK(enough_.has_value());
   return enough_->starts.at(shard);
 }
 
-void LastSearch::on_record(std::size_t shard, Offset offset, TimeUs append_time) {
+void LastRecordsSearch::on_record(std::size_t shard, Offset offset, TimeUs append_time) {
   if (count_ == 0) {
     return;
   }
@@ -191,16 +192,16 @@ void LastSearch::on_record(std::size_t shard, Offset offset, TimeUs append_time)
   }
   ring_.push_back({.shard = shard, .offset = offset, .append_time = append_time});
   if (ring_.size() < count_) return;
-  const Place& oldest = ring_.front();
+  const RecordPosition& oldest = ring_.front();
   unreadable_.erase(unreadable_.lower_bound({oldest.shard, Offset(0)}),
                     unreadable_.lower_bound({oldest.shard, oldest.offset}));
 }
 
-std::optional<TimeUs> LastSearch::first_time() const {
+std::optional<TimeUs> LastRecordsSearch::first_time() const {
   return ring_.empty() ? std::nullopt : std::optional(ring_.front().append_time);
 }
 
-std::optional<std::vector<Offset>> LastSearch::on_scanned() {
+std::optional<std::vector<Offset>> LastRecordsSearch::on_scanned() {
   CHECK(enough_.has_value());
   if (ring_.size() < count_ && !enough_->everything) {
     target_ = std::min(enough_->records, kRecordsMax / kExcess) * kExcess;
@@ -214,8 +215,8 @@ std::optional<std::vector<Offset>> LastSearch::on_scanned() {
   for (const TailBounds& end : ends_) {
     starts.push_back(end.watermark);
   }
-  for (const Place& place : ring_) {
-    starts.at(place.shard) = std::min(starts.at(place.shard), place.offset);
+  for (const RecordPosition& position : ring_) {
+    starts.at(position.shard) = std::min(starts.at(position.shard), position.offset);
   }
   for (const auto& [shard, from] : unreadable_) starts.at(shard) = std::min(starts.at(shard), from);
   return starts;

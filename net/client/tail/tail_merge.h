@@ -101,7 +101,7 @@ struct TailBounds {
   // Append time of the record at `at`, if it is known.
   std::optional<TimeUs> at_time = std::nullopt;
   // The most that an event time has been ahead of its append time.
-  TimeUs event_lead = 0;
+  TimeUs event_time_lead = 0;
 };
 
 // Finds the last N records of several shards in their merged order. It searches back in windows of
@@ -115,19 +115,19 @@ struct TailBounds {
 // filter, the next window has four times as many. Memory: one position for each requested record.
 //
 // Part of TailReader, which sends the requests and passes on the replies.
-class LastSearch {
+class LastRecordsSearch {
  public:
   // `ends`: the watermarks at the start; later records are ignored. `newest`: no record has a later
   // append time.
-  LastSearch(std::uint64_t count, std::vector<TailBounds> ends, TimeUs newest);
+  LastRecordsSearch(std::uint64_t count, std::vector<TailBounds> ends, TimeUs newest);
 
   // Start of the window. The owner requests the offset at this time from every shard.
   [[nodiscard]] TimeUs window_start() const { return newest_ - span_; }
   // False if the shard certainly has no record in the window, so that it need not be asked.
   [[nodiscard]] bool may_be_in_window(std::size_t shard) const;
-  enum class Verdict : std::uint8_t { kAskAgain, kScan };
-  // Receives the offsets at window_start(). kAskAgain: too few or far too many records, request the
-  // next window. kScan: read the records and count them.
+  enum class Verdict : std::uint8_t { kRequestAgain, kScan };
+  // Receives the offsets at window_start(). kRequestAgain: too few or far too many records, request
+  // the next window. kScan: read the records and count them.
   [[nodiscard]] Verdict on_window(std::span<const TailBounds> at);
   // The range to scan, after kScan.
   [[nodiscard]] Offset scan_start(std::size_t shard) const;
@@ -135,7 +135,7 @@ class LastSearch {
 
   [[nodiscard]] const std::vector<TailBounds>& ends() const { return ends_; }
   // The memory of the positions that it keeps.
-  [[nodiscard]] std::size_t memory_bytes() const { return ring_.size() * sizeof(Place); }
+  [[nodiscard]] std::size_t memory_bytes() const { return ring_.size() * sizeof(RecordPosition); }
 
   // Receives a record that passes the filter, in the merged order.
   void on_record(std::size_t shard, Offset offset, TimeUs append_time);
@@ -150,7 +150,7 @@ class LastSearch {
   [[nodiscard]] std::optional<std::vector<Offset>> on_scanned();
 
  private:
-  struct Place {
+  struct RecordPosition {
     std::size_t shard;
     Offset offset;
     TimeUs append_time;
@@ -182,7 +182,7 @@ class LastSearch {
   // The longest window that had too few records, and the shortest one that had enough.
   TimeUs too_short_ = 0;
   std::optional<Window> enough_;
-  std::deque<Place> ring_;
+  std::deque<RecordPosition> ring_;
   std::set<std::pair<std::size_t, Offset>> unreadable_;
 };
 

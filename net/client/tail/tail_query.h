@@ -14,7 +14,7 @@ namespace lignum {
 // level_mask, filter and query in `options`.
 inline void apply_query(const query::Query& wanted, TailOptions& options) {
   options.level_mask = wanted.levels();
-  if (wanted.asks_only_levels()) return;
+  if (wanted.filters_only_levels()) return;
   options.query = wanted.text();
   options.filter = [wanted](const ReadRecord& record) { return wanted.matches(record); };
 }

@@ -58,7 +58,7 @@ Result<void> TailReader::report_memory() {
   }
   auto allowed = options_.tail.on_memory(
       shards * kShardBytes + 2 * std::min(shards, options_.narrow_shards_max) * read_bytes +
-      merge_.buffered_bytes() + shown_bytes_ + (last_ ? last_->memory_bytes() : 0));
+      merge_.buffered_bytes() + returned_bytes_ + (last_ ? last_->memory_bytes() : 0));
   if (allowed) return {};
   fail(allowed.error());
   // The reader may be blocked for a long time before it sees the error.
@@ -149,7 +149,7 @@ void TailReader::follow_up(Moment now) {
   }
   close_target_.reset();
   if (phase_ == Phase::kReading && options_.tail.follow && !current_) {
-    ask_for_closing(now);
+    request_closed_time(now);
   }
   if (groups_) {
     next_wakeup_ = groups_->next_wakeup();
@@ -165,10 +165,10 @@ void TailReader::follow_up(Moment now) {
       next_wakeup_ = std::min(next_wakeup_, *resolve_at_);
     }
   }
-  watch_silence(now);
+  check_idle_timeout(now);
 }
 
-void TailReader::watch_silence(Moment now) {
+void TailReader::check_idle_timeout(Moment now) {
   const bool endless = phase_ == Phase::kReading && options_.tail.follow;
   const bool waits = !endless && !current_ && merge_.counted() == nullptr &&
                      next_step().kind == MergeStep::Kind::kBlocked;
@@ -188,13 +188,13 @@ void TailReader::watch_silence(Moment now) {
   std::string why = "nothing arrived of " + awaited->stream() + "/" +
                     std::to_string(awaited->key().shard.value()) + " for " +
                     std::to_string(options_.request_timeout / kMillisecond) + " ms";
-  if (const std::optional<Error> trouble = awaited->stalled() ? awaited->stalled() : stalled()) {
-    why += "; the last attempt ended with " + trouble->describe();
+  if (const std::optional<Error> error = awaited->stalled() ? awaited->stalled() : stalled()) {
+    why += "; the last attempt ended with " + error->describe();
   }
   fail(Error(Errc::kTimeout, std::move(why)));
 }
 
-void TailReader::ask_for_closing(Moment now) {
+void TailReader::request_closed_time(Moment now) {
   const MergeStep step = next_step();
   if (step.kind != MergeStep::Kind::kBlocked) {
     return;
@@ -204,9 +204,9 @@ void TailReader::ask_for_closing(Moment now) {
   const auto target =
       step.target || !settings_.until ? step.target : std::optional(*settings_.until - 1);
   if (!target) return;
-  if (groups_) return groups_->ask_close(*target, now, requests_);
+  if (groups_) return groups_->request_close(*target, now, requests_);
   for (TailShard& shard : shards_) {
-    if (shard.head() == nullptr) shard.ask_close(*target, now, requests_);
+    if (shard.head() == nullptr) shard.request_close(*target, now, requests_);
   }
 }
 
@@ -221,7 +221,7 @@ Result<std::optional<Tail::Item>> TailReader::next() {
     if (TailShard* const counted = merge_.counted()) {
       wants_turn_ = true;
       // The reader may copy them.
-      shown_bytes_ = 2 * counted->queued_bytes();
+      returned_bytes_ = 2 * counted->queued_bytes();
       Tail::Item counts(counted->take_counts());
       refresh(*counted);
       return counts;
@@ -254,10 +254,10 @@ std::optional<Tail::Item> TailReader::take_record(Current& current) {
     return std::nullopt;
   }
   if (*record != nullptr) {
-    return Tail::Item(show(current, **record));
+    return Tail::Item(to_read_record(current, **record));
   }
   current_.reset();
-  shown_bytes_ = 0;
+  returned_bytes_ = 0;
   wants_turn_ = true;
   return std::nullopt;
 }
@@ -271,13 +271,14 @@ std::optional<Tail::Item> TailReader::take_gap(TailShard& shard) {
     wants_turn_ = true;
     return Tail::Item(*gap);
   }
-  const std::string place = gap->stream + "/" + std::to_string(gap->shard.value());
+  const std::string tail_position = gap->stream + "/" + std::to_string(gap->shard.value());
   if (gap->reason == Errc::kTrimmed) {
-    fail(Error(Errc::kTrimmed, place + ": offsets " + std::to_string(gap->from.value()) + " to " +
-                                   std::to_string(gap->to.value() - 1) + " are gone (trimmed)"));
+    fail(Error(Errc::kTrimmed, tail_position + ": offsets " + std::to_string(gap->from.value()) +
+                                   " to " + std::to_string(gap->to.value() - 1) +
+                                   " are gone (trimmed)"));
   } else {
-    fail(Error(gap->reason, place + " at offset " + std::to_string(gap->from.value()) + ": " +
-                                shard.gap_error().message() + "; offset " +
+    fail(Error(gap->reason, tail_position + " at offset " + std::to_string(gap->from.value()) +
+                                ": " + shard.gap_error().message() + "; offset " +
                                 std::to_string(gap->to.value()) + " and what follows is served"));
   }
   return std::nullopt;
@@ -306,7 +307,7 @@ Result<void> TailReader::open(TailShard& shard) {
     return {};
   }
   const bool compressed = reader->header().codec() != Codec::kNone;
-  shown_bytes_ = batch.bytes.size() + (compressed ? 2 * reader->remaining().size() : 0);
+  returned_bytes_ = batch.bytes.size() + (compressed ? 2 * reader->remaining().size() : 0);
   current_.emplace(
       Current{.shard = &shard, .batch = std::move(batch), .reader = std::move(*reader)});
   return report_memory();
@@ -316,7 +317,7 @@ Result<BatchReader> TailReader::open_reader(const TailShard& shard) {
   // A copy, because report_memory() may drop the batches.
   const TailShard::Batch batch = *shard.head();
   auto reader = BatchReader::open(batch.bytes.bytes(), {}, [this](std::size_t bytes) {
-    shown_bytes_ = bytes;
+    returned_bytes_ = bytes;
     return report_memory();
   });
   if (!reader) {
@@ -344,14 +345,14 @@ Result<const RecordView*> TailReader::next_record(Current& current) {
       continue;  // the batch began before the place asked for
     }
     shard.advance(record->offset.next(), current.batch.append_time);
-    const bool right_level = settings_.level_mask == kAllLevels ||
-                             (level_bit(record->level()) & settings_.level_mask) != 0;
+    const bool level_matches = settings_.level_mask == kAllLevels ||
+                               (level_bit(record->level()) & settings_.level_mask) != 0;
     const auto& filter = options_.tail.filter;
-    if (right_level && (!filter || filter(show(current, *record)))) return record;
+    if (level_matches && (!filter || filter(to_read_record(current, *record)))) return record;
   }
 }
 
-ReadRecord TailReader::show(const Current& current, const RecordView& record) {
+ReadRecord TailReader::to_read_record(const Current& current, const RecordView& record) {
   list_fields(record, fields_);
   const TailShard& shard = *current.shard;
   return {.stream = shard.stream(),
@@ -368,9 +369,9 @@ ReadRecord TailReader::show(const Current& current, const RecordView& record) {
           .null_value = !record.value};
 }
 
-TailPlace TailReader::resume_place(const TailShard& shard) const {
+TailPosition TailReader::resume_position(const TailShard& shard) const {
   const bool taken = current_ && current_->shard == &shard;
-  return taken ? shard.place() : shard.resume_from();
+  return taken ? shard.tail_position() : shard.resume_from();
 }
 
 std::string TailReader::cursor() const {
@@ -379,7 +380,7 @@ std::string TailReader::cursor() const {
   }
   TailPositions positions;
   for (const TailShard& shard : shards_) {
-    positions.emplace_hint(positions.end(), shard.key(), resume_place(shard));
+    positions.emplace_hint(positions.end(), shard.key(), resume_position(shard));
   }
   return format_cursor(positions);
 }
@@ -401,7 +402,7 @@ std::string TailReader::short_cursor() const {
   std::erase_if(cursor.groups, [&](const auto& group) { return group.second == cursor.time; });
   for (const auto& [index, time] : ahead_) {
     const TailShard& shard = shards_[index];
-    if (time > frontier) cursor.positions.emplace(shard.key(), resume_place(shard));
+    if (time > frontier) cursor.positions.emplace(shard.key(), resume_position(shard));
   }
   return format_time_cursor(cursor);
 }

@@ -137,8 +137,8 @@ class TailReader {
   // The append time of the first record that the tail wants of a shard, if it starts by time.
   [[nodiscard]] std::optional<TimeUs> start_time(const TailShard& shard) const;
   // Sends one request for the shards: a bulk request, or else an ordinary one for a single shard.
-  enum class Asking : std::uint8_t { kBulk, kSingle };
-  void ask_offsets(std::vector<std::uint32_t> shards, Asking asking, Moment now);
+  enum class RequestMode : std::uint8_t { kBulk, kSingle };
+  void request_offsets(std::vector<std::uint32_t> shards, RequestMode request_mode, Moment now);
   // True if the shard's leader must confirm that the end is current.
   [[nodiscard]] bool confirms_end(std::size_t shard) const;
   void on_offsets(std::uint64_t token, const CallResult& result, Moment now);
@@ -149,13 +149,13 @@ class TailReader {
   void on_all_located(Moment now);
   void follow_up(Moment now);
   // If the merge waits for a shard without batches: requests the closed time of that shard.
-  void ask_for_closing(Moment now);
+  void request_closed_time(Moment now);
   // Fails the tail if it must reach an end and nothing has arrived for too long.
-  void watch_silence(Moment now);
-  [[nodiscard]] Result<TailPlace> start_of(std::size_t shard) const;
+  void check_idle_timeout(Moment now);
+  [[nodiscard]] Result<TailPosition> start_of(std::size_t shard) const;
   // kNotFound if the cursor names a shard that this tail does not read.
   [[nodiscard]] Result<void> check_cursor();
-  void begin_reading(const std::vector<TailPlace>& starts, const std::vector<TailBounds>& ends);
+  void begin_reading(const std::vector<TailPosition>& starts, const std::vector<TailBounds>& ends);
   // Indexes and schedules the shards, which have begun.
   void begin_merge(Phase phase);
   void prepare_time_cursors(const std::vector<TailBounds>& ends);
@@ -163,7 +163,7 @@ class TailReader {
   void refresh(TailShard& shard);
   [[nodiscard]] MergeStep next_step() const;
   // Where a cursor continues in the shard.
-  [[nodiscard]] TailPlace resume_place(const TailShard& shard) const;
+  [[nodiscard]] TailPosition resume_position(const TailShard& shard) const;
   // For kLast: searches the next window.
   void search_last(Moment now);
   [[nodiscard]] Result<void> count_batch(TailShard& shard);
@@ -178,7 +178,7 @@ class TailReader {
   [[nodiscard]] std::optional<Tail::Item> take_gap(TailShard& shard);
   // Returns the next matching record of the batch; null at its end.
   [[nodiscard]] Result<const RecordView*> next_record(Current& current);
-  [[nodiscard]] ReadRecord show(const Current& current, const RecordView& record);
+  [[nodiscard]] ReadRecord to_read_record(const Current& current, const RecordView& record);
 
   Options options_;
   // Set if the tail starts by event time. The start in options_ is then an append time before it.
@@ -190,7 +190,7 @@ class TailReader {
   std::map<std::string, wire::StreamInfo, std::less<>> resolved_;
   std::size_t resolved_shards_ = 0;
   std::size_t names_done_ = 0;
-  std::size_t names_asked_ = 0;
+  std::size_t names_requested_ = 0;
   std::optional<Moment> resolve_at_;
   Backoff backoff_;
   TailShards shards_;
@@ -202,7 +202,7 @@ class TailReader {
   // The offsets requests in flight, by token.
   struct Locating {
     std::vector<std::uint32_t> shards;
-    Asking asking = Asking::kSingle;
+    RequestMode request_mode = RequestMode::kSingle;
   };
   std::map<std::uint64_t, Locating> locating_;
   std::uint32_t next_token_ = 0;
@@ -227,11 +227,11 @@ class TailReader {
   TimeUs time_cursor_from_ = std::numeric_limits<TimeUs>::min();
   // The shards that may have returned records beyond the frontier of the merge: index and time.
   std::map<std::uint32_t, TimeUs> ahead_;
-  std::optional<LastSearch> last_;
+  std::optional<LastRecordsSearch> last_;
   std::optional<Current> current_;
   std::vector<FieldView> fields_;
   // The memory of the batch or the counts that next() has returned last.
-  std::size_t shown_bytes_ = 0;
+  std::size_t returned_bytes_ = 0;
   // Since when the merge waits for a shard from which nothing arrives.
   std::optional<Moment> silent_since_;
   // Records wait until this time is closed.

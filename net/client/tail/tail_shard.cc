@@ -29,8 +29,8 @@ namespace {
 // A shard that moves is no trouble, unless it takes more attempts than this.
 constexpr int kQuietRedirectsMax = 6;
 // An empty answer that came sooner than this did not wait, though asked to.
-constexpr Moment kHastyAnswer = 50 * kMillisecond;
-constexpr Moment kHastyPause = 10 * kMillisecond;
+constexpr Moment kEarlyReply = 50 * kMillisecond;
+constexpr Moment kEarlyReplyPause = 10 * kMillisecond;
 
 // The memory of the nodes of the maps, without the text of the values.
 std::size_t node_bytes_of(const Counts& counts) {
@@ -53,7 +53,7 @@ TailShard::TailShard(const Settings& settings, ShardKey key, std::string stream,
       next_token_(static_cast<std::uint64_t>(token_base) << 32U),
       backoff_(settings.backoff, seed) {}
 
-void TailShard::begin(const TailPlace& from, const std::optional<TailPlace>& end) {
+void TailShard::begin(const TailPosition& from, const std::optional<TailPosition>& end) {
   position_ = from;
   fetch_ = from.offset;
   fetch_after_ = from.after;
@@ -108,21 +108,21 @@ TailRequest TailShard::read(Moment now, std::uint32_t wait_ms) {
 void TailShard::describe_read(wire::ReadRequest& request) const {
   if (settings_.level_mask != 0xFFFFFFFFU) request.set_level_mask(settings_.level_mask);
   if (!settings_.query.empty()) request.set_query(settings_.query);
-  if (settings_.count) ask_to_count(*settings_.count, request);
+  if (settings_.count) set_count_options(*settings_.count, request);
 }
 
-void TailShard::ask_to_count(const CountBy& by, wire::ReadRequest& request) const {
+void TailShard::set_count_options(const CountBy& by, wire::ReadRequest& request) const {
   const bool more = !by.second_field.empty() || !by.of.empty() || by.origin != 0;
-  wire::CountWish& wish = more ? *request.mutable_count_more() : *request.mutable_count();
-  wish.set_second_field(by.second_field);
-  wish.set_of(by.of);
-  wish.set_origin_us(by.origin);
-  wish.set_interval_us(by.interval);
-  wish.set_level(by.level);
-  wish.set_field(by.field);
-  if (end_) wish.set_below_offset(end_->value());
-  if (settings_.since) wish.set_since_us(*settings_.since);
-  if (settings_.until) wish.set_until_us(*settings_.until);
+  wire::CountSpec& spec = more ? *request.mutable_count_more() : *request.mutable_count();
+  spec.set_second_field(by.second_field);
+  spec.set_of(by.of);
+  spec.set_origin_us(by.origin);
+  spec.set_interval_us(by.interval);
+  spec.set_level(by.level);
+  spec.set_field(by.field);
+  if (end_) spec.set_below_offset(end_->value());
+  if (settings_.since) spec.set_since_us(*settings_.since);
+  if (settings_.until) spec.set_until_us(*settings_.until);
 }
 
 bool TailShard::wants_read() const {
@@ -151,7 +151,7 @@ bool TailShard::end_bulk_read(std::optional<std::uint64_t> token) {
 
 TailShard::Effect TailShard::on_bulk_result(const wire::BulkResult& result, const Payload& payload,
                                             TimeUs closed, Moment now) {
-  clear_trouble();
+  clear_stall();
   const Offset from = fetch_;
   if (result.has_read() && take_reply(result.read(), payload) == Effect::kFailed) {
     return Effect::kFailed;
@@ -162,7 +162,7 @@ TailShard::Effect TailShard::on_bulk_result(const wire::BulkResult& result, cons
     knows_next_time_ = true;
   }
   // The node lags behind the end, or behind a watch.
-  if (fetch_ == from && !result.postponed()) poll_at_ = now + kHastyPause;
+  if (fetch_ == from && !result.postponed()) poll_at_ = now + kEarlyReplyPause;
   return Effect::kNone;
 }
 
@@ -186,7 +186,7 @@ void TailShard::turn(Moment now, std::vector<TailRequest>& requests) {
   poll_ = Read{.token = requests.back().token, .from = fetch_, .sent = now};
 }
 
-void TailShard::ask_close(TimeUs target, Moment now, std::vector<TailRequest>& requests) {
+void TailShard::request_close(TimeUs target, Moment now, std::vector<TailRequest>& requests) {
   if (finished_ || gap_ || close_ || bound_ >= target) {
     return;
   }
@@ -205,12 +205,12 @@ TailShard::Effect TailShard::on_reply(std::uint64_t token, const CallResult& res
     const Read read = *poll_;
     poll_.reset();
     if (result.error) {
-      return on_trouble(*result.error, result.response, now, poll_at_);
+      return on_error(*result.error, result.response, now, poll_at_);
     }
     const Effect effect = on_read(read, result);
     // Also where nothing waits: a node that lags behind the end has nothing yet.
-    if (fetch_ == read.from && now - read.sent < kHastyAnswer) {
-      poll_at_ = now + kHastyPause;
+    if (fetch_ == read.from && now - read.sent < kEarlyReply) {
+      poll_at_ = now + kEarlyReplyPause;
     }
     return effect;
   }
@@ -218,30 +218,30 @@ TailShard::Effect TailShard::on_reply(std::uint64_t token, const CallResult& res
     const Read read = *close_;
     close_.reset();
     if (result.error) {
-      return on_trouble(*result.error, result.response, now, close_at_);
+      return on_error(*result.error, result.response, now, close_at_);
     }
     const Effect effect = on_read(read, result);
-    if (fetch_ == read.from && now - read.sent < kHastyAnswer) {
-      close_at_ = now + kHastyPause;
+    if (fetch_ == read.from && now - read.sent < kEarlyReply) {
+      close_at_ = now + kEarlyReplyPause;
     }
     return effect;
   }
   return Effect::kNone;
 }
 
-TailShard::Effect TailShard::on_trouble(const Error& error, const wire::Response& response,
-                                        Moment now, std::optional<Moment>& retry) {
+TailShard::Effect TailShard::on_error(const Error& error, const wire::Response& response,
+                                      Moment now, std::optional<Moment>& retry) {
   // What a read meets behind the end was not asked for.
   if (finished_) {
     return Effect::kNone;
   }
   if (error.code() == Errc::kTrimmed && response.failure().has_start_offset()) {
-    meet_gap(Offset(response.failure().start_offset()), error);
+    on_gap(Offset(response.failure().start_offset()), error);
     return Effect::kNone;
   }
   const bool unreadable = error.code() == Errc::kCorrupt || error.code() == Errc::kIo;
   if (unreadable && response.failure().has_readable_offset()) {
-    meet_gap(Offset(response.failure().readable_offset()), error);
+    on_gap(Offset(response.failure().readable_offset()), error);
     return Effect::kNone;
   }
   if (error.code() == Errc::kSkew) {
@@ -253,44 +253,44 @@ TailShard::Effect TailShard::on_trouble(const Error& error, const wire::Response
     const bool moves = static_cast<Errc>(response.failure().code()) == Errc::kNotFound &&
                        response.failure().has_group();
     if (!moves || ++redirects_ > kQuietRedirectsMax) stalled_ = error;
-    retry = now + std::max(backoff_.next(), wanted_pause(response));
+    retry = now + std::max(backoff_.next(), retry_after_of(response));
     return error.code() == Errc::kNotFound ? Effect::kStreamMayBeGone : Effect::kNone;
   }
-  error_ = Error(error.code(), place_text() + ": " + error.message());
+  error_ = Error(error.code(), position_text() + ": " + error.message());
   return Effect::kFailed;
 }
 
-void TailShard::meet_gap(Offset to, const Error& error) {
+void TailShard::on_gap(Offset to, const Error& error) {
   if (to <= fetch_ || gap_) {
     return;
   }
   gap_ = Gap{.stream = stream_,
-               .stream_id = key_.stream,
-               .shard = key_.shard,
-               .from = fetch_,
-               .to = to,
-               .reason = error.code()};
-    gap_error_ = error;
+             .stream_id = key_.stream,
+             .shard = key_.shard,
+             .from = fetch_,
+             .to = to,
+             .reason = error.code()};
+  gap_error_ = error;
   fetch_ = to;
   fetch_after_.reset();
   entry_ = to;
   knows_next_time_ = false;
 }
 
-void TailShard::clear_trouble() {
+void TailShard::clear_stall() {
   stalled_.reset();
   redirects_ = 0;
   backoff_.reset();
 }
 
 TailShard::Effect TailShard::on_read(const Read& read, const CallResult& result) {
-  clear_trouble();
+  clear_stall();
   // The other read was faster: what this one brings is known already.
   if (read.from != fetch_ || finished_ || gap_) {
     return Effect::kNone;
   }
   if (!result.response.has_read()) {
-    error_ = Error(Errc::kProtocol, place_text() + ": the answer to a read is none");
+    error_ = Error(Errc::kProtocol, position_text() + ": the answer to a read is none");
     return Effect::kFailed;
   }
   return take_reply(result.response.read(), result.payload);
@@ -305,7 +305,7 @@ TailShard::Effect TailShard::take_reply(const wire::ReadReply& reply, const Payl
   }
   const Offset next(reply.next_offset());
   if (next < fetch_ || (next > fetch_ && !skips_allowed())) {
-    error_ = Error(Errc::kProtocol, place_text() + ": the node goes on at offset " +
+    error_ = Error(Errc::kProtocol, position_text() + ": the node goes on at offset " +
                                         std::to_string(next.value()) + " instead");
     return Effect::kFailed;
   }
@@ -327,15 +327,16 @@ Result<void> TailShard::take_batches(const wire::ReadReply& reply, const Payload
     const Offset next = base + info.record_count();
     if (info.bytes() > payload.size() - at || info.record_count() == 0 || next <= fetch_ ||
         (base < fetch_ && fetch_ != entry_) || next > Offset(reply.next_offset())) {
-      return fail(Errc::kProtocol, place_text() + ": the node's list of batches makes no sense");
+      return fail(Errc::kProtocol, position_text() + ": the node's list of batches makes no sense");
     }
     if (base > fetch_ && !skips_allowed()) {
-      return fail(Errc::kProtocol, place_text() + ": the node left out the records up to offset " +
+      return fail(Errc::kProtocol, position_text() +
+                                       ": the node left out the records up to offset " +
                                        std::to_string(base.value()));
     }
     if (info.append_time_us() <= bound_) {
       return fail(Errc::kProtocol,
-                  place_text() + ": a batch is stamped before time that was closed");
+                  position_text() + ": a batch is stamped before time that was closed");
     }
     bound_ = info.append_time_us();
     fetch_ = next;
@@ -349,7 +350,7 @@ Result<void> TailShard::take_batches(const wire::ReadReply& reply, const Payload
   }
   if (reply.counts_bytes() == 0) return {};
   if (reply.counts_bytes() > payload.size() - at) {
-    return fail(Errc::kProtocol, place_text() + ": the node's counts are cut off");
+    return fail(Errc::kProtocol, position_text() + ": the node's counts are cut off");
   }
   TRY_ASSIGN(counts, counts_of(payload.bytes().subspan(at, reply.counts_bytes())));
   counts_bytes_ = reply.counts_bytes() + node_bytes_of(counts);
@@ -403,15 +404,15 @@ void TailShard::finish() {
   close_.reset();
 }
 
-TailPlace TailShard::resume_from() const {
+TailPosition TailShard::resume_from() const {
   const bool past_end = end_ && *end_ < fetch_;
-  const TailPlace fetched = past_end ? TailPlace{.offset = *end_, .after = end_after_}
-                                     : TailPlace{.offset = fetch_, .after = fetch_after_};
+  const TailPosition fetched = past_end ? TailPosition{.offset = *end_, .after = end_after_}
+                                        : TailPosition{.offset = fetch_, .after = fetch_after_};
   const bool waiting = !queue_.empty() || gap_;
   return waiting || fetched.offset < position_.offset ? position_ : fetched;
 }
 
-std::string TailShard::place_text() const {
+std::string TailShard::position_text() const {
   return stream_ + "/" + std::to_string(key_.shard.value()) + " at offset " +
          std::to_string(fetch_.value());
 }

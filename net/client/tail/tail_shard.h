@@ -87,12 +87,12 @@ class TailShard {
 
   // Reads from `from` up to `end`, exclusive; without `end` for ever. Drops everything that was
   // fetched before, and ignores replies to earlier requests.
-  void begin(const TailPlace& from, const std::optional<TailPlace>& end);
+  void begin(const TailPosition& from, const std::optional<TailPosition>& end);
 
   // Sends the poll if it is due and there is memory for its reply.
   void turn(Moment now, std::vector<TailRequest>& requests);
   // Asks the group to close the time up to `target`, because the merge waits for this shard.
-  void ask_close(TimeUs target, Moment now, std::vector<TailRequest>& requests);
+  void request_close(TimeUs target, Moment now, std::vector<TailRequest>& requests);
   [[nodiscard]] Effect on_reply(std::uint64_t token, const CallResult& result, Moment now);
   [[nodiscard]] Moment next_wakeup() const { return wakeup_; }
 
@@ -162,10 +162,10 @@ class TailShard {
   [[nodiscard]] Offset fetched() const { return fetch_; }
   // The first offset that has not been returned yet.
   [[nodiscard]] Offset position() const { return position_.offset; }
-  [[nodiscard]] const TailPlace& place() const { return position_; }
+  [[nodiscard]] const TailPosition& tail_position() const { return position_; }
   // The position for a cursor. Skipped batches count as returned. Not valid while the records of a
   // batch of this shard are being returned.
-  [[nodiscard]] TailPlace resume_from() const;
+  [[nodiscard]] TailPosition resume_from() const;
   [[nodiscard]] std::optional<Offset> end() const { return end_; }
 
   [[nodiscard]] ShardKey key() const { return key_; }
@@ -190,19 +190,19 @@ class TailShard {
   [[nodiscard]] std::uint32_t read_bytes() const;
   [[nodiscard]] Effect on_read(const Read& read, const CallResult& result);
   [[nodiscard]] Effect take_reply(const wire::ReadReply& reply, const Payload& payload);
-  void clear_trouble();
-  [[nodiscard]] Effect on_trouble(const Error& error, const wire::Response& response, Moment now,
-                                  std::optional<Moment>& retry);
+  void clear_stall();
+  [[nodiscard]] Effect on_error(const Error& error, const wire::Response& response, Moment now,
+                                std::optional<Moment>& retry);
   // Handles a node's reply that it cannot return the records before `to`.
-  void meet_gap(Offset to, const Error& error);
+  void on_gap(Offset to, const Error& error);
   [[nodiscard]] Result<void> take_batches(const wire::ReadReply& reply, const Payload& payload);
   void check_end();
-  void ask_to_count(const CountBy& by, wire::ReadRequest& request) const;
+  void set_count_options(const CountBy& by, wire::ReadRequest& request) const;
   // True if the reply may omit batches, which is right only with a filter or if they are counted.
   [[nodiscard]] bool skips_allowed() const {
     return settings_.level_mask != 0xFFFFFFFFU || !settings_.query.empty() || settings_.count;
   }
-  [[nodiscard]] std::string place_text() const;
+  [[nodiscard]] std::string position_text() const;
 
   const Settings& settings_;
   const ShardKey key_;
@@ -211,7 +211,7 @@ class TailShard {
   GroupId group_;
   std::uint64_t next_token_;
   Backoff backoff_;
-  TailPlace position_;
+  TailPosition position_;
   Offset fetch_;
   // Append time of the record before fetch_.
   std::optional<TimeUs> fetch_after_;

@@ -112,7 +112,7 @@ void TailReader::send_names(Moment now) {
     }
     body.add_names(name);
   }
-  names_asked_ = static_cast<std::size_t>(body.names_size());
+  names_requested_ = static_cast<std::size_t>(body.names_size());
   requests_.push_back(std::move(request));
 }
 
@@ -134,7 +134,7 @@ void TailReader::on_resolve(const CallResult& result, Moment now) {
     return;
   }
   const wire::ResolveReply& reply = result.response.resolve();
-  if (reply.names_left() >= names_asked_) {
+  if (reply.names_left() >= names_requested_) {
     fail(Error(Errc::kProtocol, "the answer to a resolve looked up no name"));
     return;
   }
@@ -143,7 +143,7 @@ void TailReader::on_resolve(const CallResult& result, Moment now) {
     resolved_shards_ += static_cast<std::size_t>(stream.shards_size());
   }
   if (!report_memory()) return;
-  names_done_ += names_asked_ - reply.names_left();
+  names_done_ += names_requested_ - reply.names_left();
   if (names_done_ < options_.tail.streams.size()) {
     send_names(now);
     return;
@@ -285,17 +285,17 @@ void TailReader::locate(Moment now) {
     }
     if (last_ && !last_->may_be_in_window(index)) continue;
     if (!groups_) {
-      ask_offsets({index}, Asking::kSingle, now);
+      request_offsets({index}, RequestMode::kSingle, now);
       continue;
     }
     std::vector<std::uint32_t>& together = by_group[{shard.group(), start_time(shard)}];
     together.push_back(index);
     if (together.size() == kBulkShardsMax) {
-      ask_offsets(std::exchange(together, {}), Asking::kBulk, now);
+      request_offsets(std::exchange(together, {}), RequestMode::kBulk, now);
     }
   }
   for (auto& [group, together] : by_group) {
-    if (!together.empty()) ask_offsets(std::move(together), Asking::kBulk, now);
+    if (!together.empty()) request_offsets(std::move(together), RequestMode::kBulk, now);
   }
   if (locating_.empty()) on_all_located(now);
 }
@@ -306,7 +306,8 @@ bool TailReader::confirms_end(std::size_t shard) const {
   return ends_confirmed_ && !halted_.contains(shard);
 }
 
-void TailReader::ask_offsets(std::vector<std::uint32_t> shards, Asking asking, Moment now) {
+void TailReader::request_offsets(std::vector<std::uint32_t> shards, RequestMode request_mode,
+                                 Moment now) {
   const TailShard& first = shards_[shards.front()];
   next_token_ = (next_token_ + 1) % kResolveToken;
   TailRequest request{.token = next_token_,
@@ -317,7 +318,7 @@ void TailReader::ask_offsets(std::vector<std::uint32_t> shards, Asking asking, M
   wire::OffsetsRequest body;
   if (const auto at = last_ ? last_->window_start() : start_time(first)) body.set_at_us(*at);
   body.set_linearizable(confirms_end(first.index()));
-  if (asking == Asking::kSingle) {
+  if (request_mode == RequestMode::kSingle) {
     request.shard = first.key();
     body.set_stream(first.key().stream.value());
     body.set_shard(first.key().shard.value());
@@ -332,18 +333,19 @@ void TailReader::ask_offsets(std::vector<std::uint32_t> shards, Asking asking, M
       shard.set_shard(shards_[index].key().shard.value());
     }
   }
-  locating_.emplace(request.token, Locating{.shards = std::move(shards), .asking = asking});
+  locating_.emplace(request.token,
+                    Locating{.shards = std::move(shards), .request_mode = request_mode});
   requests_.push_back(std::move(request));
 }
 
 void TailReader::on_offsets(std::uint64_t token, const CallResult& result, Moment now) {
-  auto asked = locating_.extract(token);
-  if (asked.empty()) return;
-  auto& [shards, asking] = asked.mapped();
+  auto requested = locating_.extract(token);
+  if (requested.empty()) return;
+  auto& [shards, request_mode] = requested.mapped();
   if (result.error && result.error->code() == Errc::kHalted && confirms_end(shards.front())) {
     // What can still be read there is served.
     halted_.insert(shards.begin(), shards.end());
-    return ask_offsets(std::move(shards), asking, now);
+    return request_offsets(std::move(shards), request_mode, now);
   }
   if (result.error && result.error->code() == Errc::kNotFound && options_.tail.skip_deleted) {
     missing_.emplace(shards.front(), *result.error);
@@ -352,13 +354,14 @@ void TailReader::on_offsets(std::uint64_t token, const CallResult& result, Momen
     return;
   }
   const auto& results = result.response.bulk().results();
-  const bool complete = asking == Asking::kSingle ? result.response.has_offsets()
-                                                  : std::cmp_equal(results.size(), shards.size());
+  const bool complete = request_mode == RequestMode::kSingle
+                            ? result.response.has_offsets()
+                            : std::cmp_equal(results.size(), shards.size());
   if (result.error || !complete) {
     fail(result.error.value_or(Error(Errc::kProtocol, "the answer to an offsets request is none")));
     return;
   }
-  if (asking == Asking::kSingle) take_offsets(shards.front(), result.response.offsets());
+  if (request_mode == RequestMode::kSingle) take_offsets(shards.front(), result.response.offsets());
   auto index = shards.begin();
   for (const wire::BulkResult& each : results) {
     if (each.has_offsets()) {
@@ -366,7 +369,7 @@ void TailReader::on_offsets(std::uint64_t token, const CallResult& result, Momen
     } else {
       // Another group has it, or had its older records; that group may confirm its end.
       halted_.erase(*index);
-      ask_offsets({*index}, Asking::kSingle, now);
+      request_offsets({*index}, RequestMode::kSingle, now);
     }
     ++index;
   }
@@ -379,7 +382,7 @@ void TailReader::take_offsets(std::size_t shard, const wire::OffsetsReply& reply
             .watermark = Offset(reply.watermark()),
             .at = Offset(reply.has_offset() ? reply.offset() : reply.watermark()),
             .closed = reply.closed_time_us(),
-            .event_lead = reply.event_lead_us()};
+            .event_time_lead = reply.event_lead_us()};
   if (reply.has_watermark_after_us()) bounds.last_append = reply.watermark_after_us();
   if (reply.has_offset_time_us()) bounds.at_time = reply.offset_time_us();
 }
@@ -394,7 +397,7 @@ bool TailReader::allow_event_lead(TimeUs lead) {
 
 void TailReader::on_all_located(Moment now) {
   TimeUs lead = 0;
-  for (const TailBounds& bounds : bounds_) lead = std::max(lead, bounds.event_lead);
+  for (const TailBounds& bounds : bounds_) lead = std::max(lead, bounds.event_time_lead);
   if (allow_event_lead(lead)) return locate(now);
   if (options_.tail.start.kind == TailStart::Kind::kLast) {
     search_last(now);
@@ -407,7 +410,7 @@ void TailReader::on_all_located(Moment now) {
       return;
     }
   }
-  std::vector<TailPlace> starts;
+  std::vector<TailPosition> starts;
   for (std::size_t i = 0; i < shards_.size(); ++i) {
     const auto start = start_of(i);
     const bool above = !start && (start.error().code() == Errc::kOffsetOutOfRange ||
@@ -444,18 +447,18 @@ Result<void> TailReader::check_cursor() {
   return {};
 }
 
-Result<TailPlace> TailReader::start_of(std::size_t shard) const {
+Result<TailPosition> TailReader::start_of(std::size_t shard) const {
   const TailBounds& bounds = bounds_.at(shard);
-  if (deleted_.contains(shard)) return TailPlace{.offset = bounds.watermark};
+  if (deleted_.contains(shard)) return TailPosition{.offset = bounds.watermark};
   const TailStart& start = options_.tail.start;
   switch (start.kind) {
     case TailStart::Kind::kEarliest:
-      return TailPlace{.offset = bounds.start};
+      return TailPosition{.offset = bounds.start};
     case TailStart::Kind::kLatest:
     case TailStart::Kind::kLast:
-      return TailPlace{.offset = bounds.watermark};
+      return TailPosition{.offset = bounds.watermark};
     case TailStart::Kind::kTime:
-      return TailPlace{.offset = bounds.at};
+      return TailPosition{.offset = bounds.at};
     case TailStart::Kind::kOffset:
     case TailStart::Kind::kCursor:
       break;
@@ -464,20 +467,20 @@ Result<TailPlace> TailReader::start_of(std::size_t shard) const {
     // If the record before is deleted, it may have been appended after the cursor. Reading from
     // offset 0 then reports all deleted records as a gap.
     const bool may_lack = bounds.at == bounds.start && bounds.last_append >= since;
-    return TailPlace{.offset = may_lack ? Offset(0) : bounds.at};
+    return TailPosition{.offset = may_lack ? Offset(0) : bounds.at};
   }
-  TailPlace wanted{.offset = start.offset};
+  TailPosition wanted{.offset = start.offset};
   if (start.kind == TailStart::Kind::kCursor) {
     CHECK(cursor_.has_value());
     const auto found = cursor_->find(shards_[shard].key());
-    wanted = found == cursor_->end() ? TailPlace{.offset = bounds.start} : found->second;
+    wanted = found == cursor_->end() ? TailPosition{.offset = bounds.start} : found->second;
   }
-  const auto place = [&] {
+  const auto tail_position = [&] {
     return "offset " + std::to_string(wanted.offset.value()) + " of " + shards_[shard].stream() +
            "/" + std::to_string(shards_[shard].key().shard.value());
   };
   if (wanted.offset > bounds.watermark && !wanted.after) {
-    return lignum::fail(Errc::kOffsetOutOfRange, place() + " lies above its end, " +
+    return lignum::fail(Errc::kOffsetOutOfRange, tail_position() + " lies above its end, " +
                                                      std::to_string(bounds.watermark.value()));
   }
   // Where nothing is left to read no node compares.
@@ -485,19 +488,19 @@ Result<TailPlace> TailReader::start_of(std::size_t shard) const {
                          wanted.after != bounds.last_append;
   if (wanted.offset > bounds.watermark || other_end) {
     return lignum::fail(Errc::kOtherHistory,
-                        place() +
+                        tail_position() +
                             ": the log is another one than the cursor's, it was put back to an "
                             "earlier state since");
   }
   return wanted;
 }
 
-void TailReader::begin_reading(const std::vector<TailPlace>& starts,
+void TailReader::begin_reading(const std::vector<TailPosition>& starts,
                                const std::vector<TailBounds>& ends) {
   // In a wide tail the watches wait, not the reads.
   settings_.follow = options_.tail.follow && !groups_;
   for (std::size_t i = 0; i < shards_.size(); ++i) {
-    const TailPlace end{.offset = ends.at(i).watermark, .after = ends.at(i).last_append};
+    const TailPosition end{.offset = ends.at(i).watermark, .after = ends.at(i).last_append};
     const bool at_end = starts.at(i).offset == end.offset && !starts.at(i).after;
     shards_[i].begin(at_end ? end : starts.at(i),
                      options_.tail.follow ? std::nullopt : std::optional(end));
@@ -554,14 +557,14 @@ void TailReader::prepare_time_cursors(const std::vector<TailBounds>& ends) {
     if (tail.follow) range.most = kNever - 1;
   }
   if (!cursor_) return;
-  for (const auto& [key, place] : *cursor_) {
+  for (const auto& [key, tail_position] : *cursor_) {
     const TailShard* const shard = shards_.find(key);
     if (shard == nullptr) continue;
     if (time_cursor_) {
       const TimeUs later = cursor_times_.at(shard->index()) + 1;
-      ahead_.emplace(shard->index(), std::max(later, place.after.value_or(later)));
-    } else if (place.after) {
-      time_cursor_from_ = std::max(time_cursor_from_, *place.after);
+      ahead_.emplace(shard->index(), std::max(later, tail_position.after.value_or(later)));
+    } else if (tail_position.after) {
+      time_cursor_from_ = std::max(time_cursor_from_, *tail_position.after);
     }
   }
 }
@@ -577,12 +580,12 @@ void TailReader::search_last(Moment now) {
     locate(now);
     return;
   }
-  if (last_->on_window(bounds_) == LastSearch::Verdict::kAskAgain) {
+  if (last_->on_window(bounds_) == LastRecordsSearch::Verdict::kRequestAgain) {
     locate(now);
     return;
   }
   for (std::size_t i = 0; i < shards_.size(); ++i) {
-    shards_[i].begin({.offset = last_->scan_start(i)}, TailPlace{.offset = last_->end(i)});
+    shards_[i].begin({.offset = last_->scan_start(i)}, TailPosition{.offset = last_->end(i)});
   }
   begin_merge(Phase::kScanning);
 }
@@ -614,7 +617,7 @@ void TailReader::scan(Moment now) {
   wants_turn_ = true;
   if (const auto found = last_->on_scanned()) {
     // Where the scan ended at `until`, the cursor must not lie behind it.
-    std::vector<TailPlace> starts;
+    std::vector<TailPosition> starts;
     starts.reserve(shards_.size());
     for (std::size_t i = 0; i < shards_.size(); ++i) {
       starts.push_back({.offset = std::min(found->at(i), shards_[i].resume_from().offset)});

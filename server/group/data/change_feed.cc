@@ -16,7 +16,7 @@
 namespace lignum::server {
 
 TimeUs ChangeFeed::position() {
-  retain_until_ = ports_.now().monotonic_us + kRetainUs;
+  retain_until_ = env_.now().monotonic_us + kRetainUs;
   if (journal_.empty()) journal_.push_back({.append_time = replica_.closed_time()});
   return journal_.back().append_time;
 }
@@ -38,7 +38,7 @@ WatchOutcome ChangeFeed::changes(const WatchRequest& request) {
 
 void ChangeFeed::watch(WatchRequest request, Reply<WatchOutcome> reply) {
   WatchOutcome outcome = changes(request);
-  const Now now = ports_.now();
+  const Now now = env_.now();
   const bool closed = request.close && outcome.closed_time >= *request.close;
   if (outcome.reset || !outcome.changed.empty() || closed || stopping_ ||
       request.deadline_monotonic_us <= now.monotonic_us) {
@@ -59,7 +59,7 @@ void ChangeFeed::watch(WatchRequest request, Reply<WatchOutcome> reply) {
     parked_.push_back({.request = std::move(request), .reply = std::move(reply)});
     replica_.wake_by(earliest_deadline_);
   }
-  if (close) reader_.want_mark(*close);
+  if (close) reader_.request_closed_time(*close);
 }
 
 void ChangeFeed::on_applied(TimeUs append_time, std::optional<ShardKey> changed) {
@@ -77,7 +77,7 @@ void ChangeFeed::on_restored() {
 
 void ChangeFeed::schedule_wake() {
   if (parked_.empty() || std::exchange(wake_posted_, true)) return;
-  ports_.post([this, alive = lifetime_.flag()] {
+  env_.post([this, alive = lifetime_.flag()] {
     if (!*alive) return;
     wake_posted_ = false;
     wake();

@@ -53,8 +53,8 @@ class ChangeFeed {
   static constexpr std::int64_t kRetainUs = 60'000'000;
 
   // All three must outlive the feed.
-  ChangeFeed(Replica& replica, Ports& ports, ShardReader& reader)
-      : replica_(replica), ports_(ports), reader_(reader) {}
+  ChangeFeed(Replica& replica, Env& env, ShardReader& reader)
+      : replica_(replica), env_(env), reader_(reader) {}
 
   // Returns the closed time, and starts the journal so that a watch can continue from there.
   TimeUs position();
@@ -89,7 +89,7 @@ class ChangeFeed {
   void wake();
 
   Replica& replica_;
-  Ports& ports_;
+  Env& env_;
   ShardReader& reader_;
   // Consecutive entries up to the last applied one. Empty while the feed is not used.
   std::deque<Change> journal_;

@@ -46,8 +46,8 @@ namespace lignum::server {
 
 namespace {
 
-Refusal not_applied(Fate fate) {
-  if (fate == Fate::kLost) {
+Refusal not_applied(ProposalOutcome outcome) {
+  if (outcome == ProposalOutcome::kLost) {
     return {.error = Error(Errc::kNotLeader, "the entry was replaced and never happened")};
   }
   return {.error = Error(Errc::kUnknownOutcome,
@@ -64,8 +64,8 @@ AdmissionRequest admission_request(const AppendRequest& request) {
           .record_count = request.summary.record_count,
           .producer = request.summary.producer,
           .expected_offset = request.expected_offset,
-          .comeback = request.comeback,
-          .kept_from = request.kept_from};
+          .eviction_recovery = request.eviction_recovery,
+          .retained_from = request.retained_from};
 }
 
 AppendOutcome duplicate_of(const ProducedBatch& original, std::optional<Offset> start) {
@@ -78,54 +78,54 @@ AppendOutcome duplicate_of(const ProducedBatch& original, std::optional<Offset> 
 
 }  // namespace
 
-DataGroup::DataGroup(ReplicaParts parts, const AppliedMark& applied,
-                     std::unique_ptr<ShardState> state, Ports& ports, StreamSizes& sizes,
+DataGroup::DataGroup(ReplicaDeps deps, const AppliedPosition& applied,
+                     std::unique_ptr<ShardState> state, Env& env, StreamSizes& sizes,
                      Router& router, DataGroupHooks hooks)
-    : Group(std::move(parts), applied, std::move(state), ports, hooks.damaged),
+    : Group(std::move(deps), applied, std::move(state), env, hooks.on_corruption),
       sizes_(sizes),
       router_(router),
       hooks_(std::move(hooks)),
       state_(static_cast<ShardState*>(&machine())),
       admission_(*state_),
-      reader_(replica_, ports,
+      reader_(replica_, env,
               [this](ShardKey key) -> std::optional<ShardBounds> {
                 const Shard* shard = state_->find(key);
                 if (shard == nullptr) return std::nullopt;
                 return bounds_of(*shard);
               }),
       mover_({.replica = replica_,
-              .ports = ports,
+              .env = env,
               .state = *state_,
               .admission = admission_,
               .router = router,
               .propose = std::bind_front(&DataGroup::propose_command, this),
-              .when_current = hooks_.catalogue.when_current,
+              .when_current = hooks_.metadata.when_current,
               .reconcile = hooks_.leads}),
-      load_(ports.now().monotonic_us),
-      retention_news_(replica_.group(), ports, hooks_.name_of),
-      retainer_(
+      load_(env.now().monotonic_us),
+      retention_log_(replica_.group(), env, hooks_.name_of),
+      retention_manager_(
           replica_, *state_, sizes,
           [this](Payload command) {
-            return propose_command(std::move(command), EntryUse::kGivesSpaceBack).has_value();
+            return propose_command(std::move(command), EntryUse::kFreesSpace).has_value();
           },
-          [this](ShardKey key) { return mover_.is_oldest(key); }, retention_news_),
+          [this](ShardKey key) { return mover_.is_oldest(key); }, retention_log_),
       coordinator_(
-          replica_, ports, *state_,
+          replica_, env, *state_,
           {.propose = [this](Payload command,
                              EntryUse use) { return propose_command(std::move(command), use); },
            .is_deleted = hooks_.is_deleted,
-           .stamped_before =
+           .appended_before =
                [this](std::int64_t age_ms) {
-                 return retainer_.ages().appended_before(age_ms, ports_.now());
+                 return retention_manager_.ages().appended_before(age_ms, env_.now());
                }},
           hooks_.consumer_limits),
-      idle_work_(replica_, ports),
-      members_(replica_, hooks_.catalogue),
-      spread_(replica_, [wanted = hooks_.catalogue.wanted] { return wanted().voters; }) {}
+      idle_work_(replica_, env),
+      members_(replica_, hooks_.metadata),
+      leader_balancer_(replica_, [wanted = hooks_.metadata.wanted] { return wanted().voters; }) {}
 
 void DataGroup::start(Task settled) {
   Group::start(std::move(settled));
-  replica_.wake_by(ports_.now().monotonic_us + Retainer::kTickUs);
+  replica_.wake_by(env_.now().monotonic_us + RetentionManager::kTickUs);
 }
 
 void DataGroup::stop(Task done) {
@@ -134,18 +134,18 @@ void DataGroup::stop(Task done) {
   changes_.stop();
   coordinator_.end();
   idle_work_.stop();
-  retention_news_.tell();
+  retention_log_.flush();
   Group::stop(std::move(done));
 }
 
 void DataGroup::on_admitting() {
   forget_below_starts();
-  retainer_.on_admitting(ports_.now());
+  retention_manager_.on_admitting(env_.now());
   admission_.begin();
   coordinator_.begin();
   settle();
   hooks_.leads();
-  if (has_queued()) replica_.wake_by(ports_.now().monotonic_us);
+  if (has_queued()) replica_.wake_by(env_.now().monotonic_us);
 }
 
 void DataGroup::on_leadership_lost() {
@@ -167,14 +167,14 @@ void DataGroup::append(AppendRequest request, Reply<AppendOutcome> reply) {
     return replica_.wake_by(due);
   }
   // A delayed append that is due may be an earlier one of the same producer.
-  if (!delayed_.empty()) release_delayed(ports_.now().monotonic_us);
+  if (!delayed_.empty()) release_delayed(env_.now().monotonic_us);
   enqueue({.request = std::move(request), .reply = std::move(reply)});
   if (!is_first) return;
   if (buggify(Buggify::kServerAppendQueued)) {
-    return replica_.wake_by(ports_.now().monotonic_us + kRoomPollUs);
+    return replica_.wake_by(env_.now().monotonic_us + kSpacePollUs);
   }
   drain_queue();
-  if (has_queued()) replica_.wake_by(ports_.now().monotonic_us + kSweepUs);
+  if (has_queued()) replica_.wake_by(env_.now().monotonic_us + kSweepUs);
 }
 
 void DataGroup::enqueue(Queued append) {
@@ -248,16 +248,16 @@ bool DataGroup::serve_first() {
                                   "the group was recovered, and takes appends once group "
                                   "0 has answered for 10 s; retry")});
   }
-  const storage::Room room = replica_.room(request.batch.size());
-  disk_full_ = room == storage::Room::kNoSpace;
-  if (room == storage::Room::kPreparing) {
+  const storage::SpaceStatus space = replica_.space(request.batch.size());
+  disk_full_ = space == storage::SpaceStatus::kNoSpace;
+  if (space == storage::SpaceStatus::kPreparing) {
     if (const auto stall = replica_.checkpoint_stall()) return reject({.error = *stall});
-    replica_.wake_by(ports_.now().monotonic_us + kRoomPollUs);
+    replica_.wake_by(env_.now().monotonic_us + kSpacePollUs);
     return false;
   }
-  if (room != storage::Room::kReady) return reject({.error = replica_.room_error()});
+  if (space != storage::SpaceStatus::kReady) return reject({.error = replica_.space_error()});
   // The next entry that is applied ends both waits.
-  if (!replica_.core().has_room(request.batch.size() + kCommandReserveBytes) ||
+  if (!replica_.core().has_capacity(request.batch.size() + kCommandReserveBytes) ||
       !replica_.can_wait() || buggify(Buggify::kServerWaitersFull)) {
     return false;
   }
@@ -318,7 +318,7 @@ void DataGroup::refuse_queue(const Refusal& refusal) {
 std::optional<Offset> DataGroup::known_start(const AdmissionRequest& request) const {
   const Shard* const shard = state_->find(request.shard);
   const bool known =
-      shard != nullptr && (shard->start > shard->first || request.kept_from >= shard->first);
+      shard != nullptr && (shard->start > shard->first || request.retained_from >= shard->first);
   return known ? std::optional(shard->start) : std::nullopt;
 }
 
@@ -356,8 +356,9 @@ void DataGroup::propose_batch(AppendRequest request, Reply<AppendOutcome> reply,
   const auto waits = replica_.wait_for(
       *id, request.deadline_monotonic_us,
       [this, wanted = admission_request(request), base,
-       reply = std::move(reply)](Fate fate) mutable {
-        if (fate != Fate::kApplied) return reply(std::unexpected(not_applied(fate)));
+       reply = std::move(reply)](ProposalOutcome outcome) mutable {
+        if (outcome != ProposalOutcome::kApplied)
+          return reply(std::unexpected(not_applied(outcome)));
         const Shard* state = state_->find(wanted.shard);
         reply(AppendOutcome{.base_offset = base,
                             .append_time = replica_.closed_time(),
@@ -369,26 +370,29 @@ void DataGroup::propose_batch(AppendRequest request, Reply<AppendOutcome> reply,
 
 void DataGroup::await_original(LogId original, const AppendRequest& request,
                                Reply<AppendOutcome> reply) {
-  const auto waits = replica_.wait_for(
-      original, request.deadline_monotonic_us,
-      [this, wanted = admission_request(request), reply = std::move(reply)](Fate fate) mutable {
-        if (fate != Fate::kApplied) return reply(std::unexpected(not_applied(fate)));
-        // Over what is applied alone, and whoever leads now.
-        Admission judge(*state_);
-        judge.begin();
-        const AdmissionVerdict verdict = judge.decide(wanted);
-        if (const auto* applied = std::get_if<DuplicateApplied>(&verdict)) {
-          return reply(duplicate_of(applied->original, known_start(wanted)));
-        }
-        // Five later batches of the same producer were applied meanwhile, or the shard went.
-        reply(std::unexpected(not_applied(Fate::kUnknown)));
-      });
+  const auto waits =
+      replica_.wait_for(original, request.deadline_monotonic_us,
+                        [this, wanted = admission_request(request),
+                         reply = std::move(reply)](ProposalOutcome outcome) mutable {
+                          if (outcome != ProposalOutcome::kApplied)
+                            return reply(std::unexpected(not_applied(outcome)));
+                          // Over what is applied alone, and whoever leads now.
+                          Admission checker(*state_);
+                          checker.begin();
+                          const AdmissionVerdict verdict = checker.decide(wanted);
+                          if (const auto* applied = std::get_if<DuplicateApplied>(&verdict)) {
+                            return reply(duplicate_of(applied->original, known_start(wanted)));
+                          }
+                          // Five later batches of the same producer were applied meanwhile, or the
+                          // shard went.
+                          reply(std::unexpected(not_applied(ProposalOutcome::kUnknown)));
+                        });
   CHECK(waits.has_value());
 }
 
 void DataGroup::refuse_when_applied(const Refused& refused, const AppendRequest& request,
                                     Reply<AppendOutcome> reply) {
-  const auto answer = [this, shard = request.shard, error = refused.error] {
+  const auto make_reply = [this, shard = request.shard, error = refused.error] {
     Refusal refusal{.error = error};
     if (const Shard* state = state_->find(shard)) {
       refusal.bounds = bounds_of(*state);
@@ -396,14 +400,14 @@ void DataGroup::refuse_when_applied(const Refused& refused, const AppendRequest&
     return refusal;
   };
   const std::int64_t deadline = request.deadline_monotonic_us;
-  if (!refused.rests_on || refused.rests_on->index <= replica_.applied().index) {
-    return refuse_when_confirmed<AppendOutcome>(deadline, answer, std::move(reply));
+  if (!refused.depends_on || refused.depends_on->index <= replica_.applied().index) {
+    return refuse_when_confirmed<AppendOutcome>(deadline, make_reply, std::move(reply));
   }
   const auto waits = replica_.wait_for(
-      *refused.rests_on, deadline,
-      [this, answer, deadline, reply = std::move(reply)](Fate fate) mutable {
-        if (fate == Fate::kApplied) {
-          return refuse_when_confirmed<AppendOutcome>(deadline, answer, std::move(reply));
+      *refused.depends_on, deadline,
+      [this, make_reply, deadline, reply = std::move(reply)](ProposalOutcome outcome) mutable {
+        if (outcome == ProposalOutcome::kApplied) {
+          return refuse_when_confirmed<AppendOutcome>(deadline, make_reply, std::move(reply));
         }
         // This batch was never admitted, whatever became of those before it.
         reply(refuse(Errc::kUnavailable, "what the answer rests on was not committed; retry"));
@@ -413,13 +417,13 @@ void DataGroup::refuse_when_applied(const Refused& refused, const AppendRequest&
 
 template <class T>
 void DataGroup::refuse_when_confirmed(std::int64_t deadline_monotonic_us,
-                                      std::function<Refusal()> answer, Reply<T> reply) {
+                                      std::function<Refusal()> make_reply, Reply<T> reply) {
   // Alone, nobody else can have led.
-  if (replica_.leads_alone()) return reply(std::unexpected(answer()));
-  replica_.confirm_read(deadline_monotonic_us, [this, answer = std::move(answer),
+  if (replica_.leads_alone()) return reply(std::unexpected(make_reply()));
+  replica_.confirm_read(deadline_monotonic_us, [this, make_reply = std::move(make_reply),
                                                 reply = std::move(reply)](
                                                    const Result<void>& confirmed) mutable {
-    if (confirmed) return reply(std::unexpected(answer()));
+    if (confirmed) return reply(std::unexpected(make_reply()));
     // It was never admitted, and may be tried elsewhere.
     reply(std::unexpected(Refusal{.error = confirmed.error(), .leader = replica_.other_leader()}));
   });
@@ -461,16 +465,16 @@ OffsetsOutcome DataGroup::offsets_now(const Shard& shard, const OffsetsRequest& 
 }
 
 void DataGroup::offsets(const OffsetsRequest& request, Reply<OffsetsOutcome> reply) {
-  const auto answer = [this, request](Reply<OffsetsOutcome> back) {
+  const auto make_reply = [this, request](Reply<OffsetsOutcome> back) {
     const Shard* shard = state_->find(request.shard);
     if (shard == nullptr) return back(refuse(not_open(request.shard)));
     back(offsets_now(*shard, request));
   };
-  if (!request.linearizable || replica_.leads_alone()) return answer(std::move(reply));
+  if (!request.linearizable || replica_.leads_alone()) return make_reply(std::move(reply));
   replica_.confirm_read(
       request.confirm_by_monotonic_us,
-      [this, answer, reply = std::move(reply)](const Result<void>& confirmed) mutable {
-        if (confirmed) return answer(std::move(reply));
+      [this, make_reply, reply = std::move(reply)](const Result<void>& confirmed) mutable {
+        if (confirmed) return make_reply(std::move(reply));
         reply(std::unexpected(
             Refusal{.error = confirmed.error(), .leader = replica_.other_leader()}));
       });
@@ -514,44 +518,46 @@ void DataGroup::trim(ShardKey key, Offset before, std::int64_t deadline_monotoni
                 .bounds = bounds_of(*shard)}));
   }
   if (before <= shard->start) return reply(TrimOutcome{.start = shard->start});
-  const auto id = propose_command(encode_trim_shard(key, before), EntryUse::kGivesSpaceBack);
+  const auto id = propose_command(encode_trim_shard(key, before), EntryUse::kFreesSpace);
   if (!id) return reply(refuse(id.error()));
-  const auto waits = replica_.wait_for(*id, deadline_monotonic_us,
-                                       [before, reply = std::move(reply)](Fate fate) mutable {
-                                         if (fate != Fate::kApplied)
-                                           return reply(std::unexpected(not_applied(fate)));
-                                         reply(TrimOutcome{.start = before});
-                                       });
+  const auto waits =
+      replica_.wait_for(*id, deadline_monotonic_us,
+                        [before, reply = std::move(reply)](ProposalOutcome outcome) mutable {
+                          if (outcome != ProposalOutcome::kApplied)
+                            return reply(std::unexpected(not_applied(outcome)));
+                          reply(TrimOutcome{.start = before});
+                        });
   CHECK(waits.has_value());
 }
 
-Result<LogId> DataGroup::propose_command(Payload command, EntryUse use, TimeUs stamp_least) {
+Result<LogId> DataGroup::propose_command(Payload command, EntryUse use, TimeUs min_append_time) {
   if (!replica_.admitting()) return std::unexpected(replica_.refusal());
   TRY(hooks_.understood(version_of_shard_command(command.bytes())));
   if (!replica_.can_wait()) return fail(Errc::kOverloaded, "too many requests wait; retry");
-  switch (replica_.room(command.size(), use)) {
-    case storage::Room::kReady:
+  switch (replica_.space(command.size(), use)) {
+    case storage::SpaceStatus::kReady:
       break;
-    case storage::Room::kPreparing:
+    case storage::SpaceStatus::kPreparing:
       if (const auto stall = replica_.checkpoint_stall()) return std::unexpected(*stall);
       return fail(Errc::kOverloaded, "a segment is being prepared; retry");
-    case storage::Room::kNoSpace:
-    case storage::Room::kFailed:
-      return std::unexpected(replica_.room_error());
+    case storage::SpaceStatus::kNoSpace:
+    case storage::SpaceStatus::kFailed:
+      return std::unexpected(replica_.space_error());
   }
-  return propose_entry(std::move(command), stamp_least);
+  return propose_entry(std::move(command), min_append_time);
 }
 
-void DataGroup::answer_after(const Result<std::optional<LogId>>& last,
-                             std::int64_t deadline_monotonic_us, Reply<Done> reply) {
+void DataGroup::reply_after(const Result<std::optional<LogId>>& last,
+                            std::int64_t deadline_monotonic_us, Reply<Done> reply) {
   if (!last) return reply(refuse(last.error()));
   const std::optional<LogId>& id = *last;
   if (!id) return reply(Done{});
-  const auto waits =
-      replica_.wait_for(*id, deadline_monotonic_us, [reply = std::move(reply)](Fate fate) mutable {
-        if (fate != Fate::kApplied) return reply(std::unexpected(not_applied(fate)));
-        reply(Done{});
-      });
+  const auto waits = replica_.wait_for(*id, deadline_monotonic_us,
+                                       [reply = std::move(reply)](ProposalOutcome outcome) mutable {
+                                         if (outcome != ProposalOutcome::kApplied)
+                                           return reply(std::unexpected(not_applied(outcome)));
+                                         reply(Done{});
+                                       });
   CHECK(waits.has_value());
 }
 
@@ -576,24 +582,26 @@ void DataGroup::on_applied(const Entry& entry) {
   changes_.on_applied(entry.header.append_time, changed);
   reader_.on_applied(entry);
   // The queue is drained by the timer, because the replica is in the middle of applying.
-  if (has_queued()) replica_.wake_by(ports_.now().monotonic_us);
+  if (has_queued()) replica_.wake_by(env_.now().monotonic_us);
 }
 
 std::optional<std::int64_t> DataGroup::on_timer(const Now& now) {
   release_delayed(now.monotonic_us);
   if (has_queued() && now.monotonic_us >= sweep_at_) sweep_queue(now);
   drain_queue();
-  if (starts_untold_) forget_below_starts();
+  if (starts_pending_) forget_below_starts();
   // It wants to be called every second, as the next one does.
-  std::int64_t next = retainer_.on_timer(now);
-  spread_.on_tick(now);
+  std::int64_t next = retention_manager_.on_timer(now);
+  leader_balancer_.on_tick(now);
   idle_work_.on_tick(now);
   load_.on_tick(now.monotonic_us);
   mover_.on_tick(now);
-  if (const auto keeper_wants = members_.on_timer(now)) next = std::min(next, *keeper_wants);
-  if (const auto watches_want = changes_.on_timer(now)) next = std::min(next, *watches_want);
-  if (const auto reader_wants = reader_.on_timer(now)) next = std::min(next, *reader_wants);
-  if (const auto members_want = coordinator_.on_timer(now)) next = std::min(next, *members_want);
+  if (const auto retention_wake_at = members_.on_timer(now))
+    next = std::min(next, *retention_wake_at);
+  if (const auto watches_wake_at = changes_.on_timer(now)) next = std::min(next, *watches_wake_at);
+  if (const auto reader_wake_at = reader_.on_timer(now)) next = std::min(next, *reader_wake_at);
+  if (const auto members_wake_at = coordinator_.on_timer(now))
+    next = std::min(next, *members_wake_at);
   if (has_queued()) next = std::min(next, sweep_at_);
   if (!delayed_.empty()) next = std::min(next, delayed_.begin()->first);
   return next;
@@ -611,7 +619,7 @@ Result<std::optional<LogId>> DataGroup::propose_opens(const std::vector<ShardSet
       return fail(Errc::kOverloaded, "the group holds as many shards as it may");
     }
     // New settings of an open shard may be what frees a full disk.
-    const EntryUse use = shard == nullptr ? EntryUse::kTakesSpace : EntryUse::kGivesSpaceBack;
+    const EntryUse use = shard == nullptr ? EntryUse::kTakesSpace : EntryUse::kFreesSpace;
     Payload command = encode_open_shard(settings);
     if (shard == nullptr && net::section_of(settings.key) > 0) {
       // It was taken before it was listed, so a recovery from a lost quorum has lost it.
@@ -630,14 +638,14 @@ Result<std::optional<LogId>> DataGroup::propose_opens(const std::vector<ShardSet
 void DataGroup::open_shards(const std::vector<ShardSettings>& wanted,
                             std::int64_t deadline_monotonic_us, Reply<Done> reply) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
-  answer_after(propose_opens(wanted), deadline_monotonic_us, std::move(reply));
+  reply_after(propose_opens(wanted), deadline_monotonic_us, std::move(reply));
 }
 
 Result<std::optional<LogId>> DataGroup::propose_drops(const net::RoutingTable& table) {
   std::optional<LogId> last;
   for (const auto& [key, shard] : state_->shards()) {
     if (!table.is_deleted(key.stream)) continue;
-    TRY_ASSIGN(id, propose_command(encode_drop_shard(key), EntryUse::kGivesSpaceBack));
+    TRY_ASSIGN(id, propose_command(encode_drop_shard(key), EntryUse::kFreesSpace));
     admission_.dropping(key, id);
     last = id;
   }
@@ -650,9 +658,9 @@ void DataGroup::reconcile(const std::vector<ShardSettings>& wanted, const net::R
   // What is dropped may make the room that is missing for what is to be opened.
   const auto dropped = propose_drops(table);
   const auto opened = propose_opens(wanted);
-  mover_.look_at_all();
-  answer_after(dropped && (!opened || *opened) ? opened : dropped, deadline_monotonic_us,
-               std::move(reply));
+  mover_.check_all_sections();
+  reply_after(dropped && (!opened || *opened) ? opened : dropped, deadline_monotonic_us,
+              std::move(reply));
 }
 
 bool DataGroup::disk_full() const {
@@ -674,7 +682,7 @@ void DataGroup::forget_sizes() {
 
 void DataGroup::forget_below_starts() {
   if (replica_.log().last().index > replica_.applied().index) return;
-  starts_untold_ = false;
+  starts_pending_ = false;
   for (const ShardKey key : replica_.log().shards()) forget_below_start(key);
 }
 
@@ -686,11 +694,11 @@ void DataGroup::forget_below_start(ShardKey key) {
   replica_.log().set_shard_start(
       key, shard == nullptr ? Offset(std::numeric_limits<std::uint64_t>::max()) : shard->start,
       replica_.applied().index);
-  retainer_.space_freed();
+  retention_manager_.space_freed();
 }
 
-OpenWork DataGroup::open_work() const {
-  OpenWork work = replica_.open_work();
+PendingCounts DataGroup::pending_counts() const {
+  PendingCounts work = replica_.pending_counts();
   work.reads_parked = reader_.parked() + changes_.parked();
   work.appends_queued = queue_.size();
   for (const auto& [shard, appends] : held_) work.appends_queued += appends.size();

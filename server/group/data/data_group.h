@@ -42,8 +42,8 @@ struct DataGroupHooks {
   // This replica begins to admit, so its shards must be reconciled with the catalogue.
   std::function<void()> leads = [] {};
   // The replica was halted because its log cannot be read.
-  std::function<void()> damaged = [] {};
-  MemberKeeper::Catalogue catalogue{};
+  std::function<void()> on_corruption = [] {};
+  MembershipReconciler::ClusterMetadata metadata{};
   // Fails if a node of the cluster does not understand commands of this version. Nodes without a
   // replica count, too: they may get one, with this log.
   std::function<Result<void>(std::uint32_t)> understood = [](std::uint32_t /*version*/) {
@@ -78,15 +78,15 @@ struct DataGroupHooks {
 class DataGroup final : public Group {
  public:
   // How often the group checks whether a segment is ready for queued appends.
-  static constexpr std::int64_t kRoomPollUs = 500;
+  static constexpr std::int64_t kSpacePollUs = 500;
   // How often it looks for queued appends that are late or abandoned.
   static constexpr std::int64_t kSweepUs = 50'000;
   // Appends leave this much of the uncommitted window to commands, which do not queue.
   static constexpr std::size_t kCommandReserveBytes = std::size_t{8} << 10;
 
   // `state` contains all entries up to `applied`.
-  DataGroup(ReplicaParts parts, const AppliedMark& applied, std::unique_ptr<ShardState> state,
-            Ports& ports, StreamSizes& sizes, Router& router, DataGroupHooks hooks);
+  DataGroup(ReplicaDeps deps, const AppliedPosition& applied, std::unique_ptr<ShardState> state,
+            Env& env, StreamSizes& sizes, Router& router, DataGroupHooks hooks);
 
   void start(Task settled) override;
   // The node deletes its replica: the sizes of its shards no longer count here.
@@ -96,7 +96,7 @@ class DataGroup final : public Group {
 
   void append(AppendRequest request, Reply<AppendOutcome> reply);
   void read(const ReadRequest& request, Reply<ReadOutcome> reply);
-  // Replies to the waiting reads of a shard that were called off (ReadRequest::called_off).
+  // Replies to the waiting reads of a shard that were called off (ReadRequest::canceled).
   void wake_reads(ShardKey shard) { reader_.wake(shard); }
   void offsets(const OffsetsRequest& request, Reply<OffsetsOutcome> reply);
   // The same from the applied state, without a confirmation. `shard` is that of the request.
@@ -129,12 +129,12 @@ class DataGroup final : public Group {
   [[nodiscard]] ShardMover& mover() { return mover_; }
   // What the shards have taken lately, while this replica led.
   [[nodiscard]] std::map<ShardKey, AppendRate> load() const {
-    return load_.rates(ports_.now().monotonic_us);
+    return load_.rates(env_.now().monotonic_us);
   }
   // The members are not yet those that the catalogue wants.
   [[nodiscard]] bool changes_members() const { return !members_.complete(); }
 
-  [[nodiscard]] OpenWork open_work() const override;
+  [[nodiscard]] PendingCounts pending_counts() const override;
   [[nodiscard]] std::size_t shard_count() const { return state_->shards().size(); }
   // The applied state, for observers such as the simulator. Call on the lane.
   [[nodiscard]] const ShardState& state() const { return *state_; }
@@ -181,17 +181,17 @@ class DataGroup final : public Group {
                            Reply<AppendOutcome> reply);
   // Sends `answer()` once it is certain that no other leader could answer differently (rule A3).
   template <class T>
-  void refuse_when_confirmed(std::int64_t deadline_monotonic_us, std::function<Refusal()> answer,
-                             Reply<T> reply);
+  void refuse_when_confirmed(std::int64_t deadline_monotonic_us,
+                             std::function<Refusal()> make_reply, Reply<T> reply);
   // The first offset that a shard keeps. Empty if it may lie in an older section.
   [[nodiscard]] std::optional<Offset> known_start(const AdmissionRequest& request) const;
   void await_original(LogId original, const AppendRequest& request, Reply<AppendOutcome> reply);
   // kUnsupported if a node does not understand the command, because its replica would halt.
   [[nodiscard]] Result<LogId> propose_command(Payload command, EntryUse use,
-                                              TimeUs stamp_least = 0);
+                                              TimeUs min_append_time = 0);
   // Replies after the entry `last` is applied, or at once if `last` is empty.
-  void answer_after(const Result<std::optional<LogId>>& last, std::int64_t deadline_monotonic_us,
-                    Reply<Done> reply);
+  void reply_after(const Result<std::optional<LogId>>& last, std::int64_t deadline_monotonic_us,
+                   Reply<Done> reply);
   // Both return the last proposed entry, or nothing if there is nothing to change.
   Result<std::optional<LogId>> propose_opens(const std::vector<ShardSettings>& wanted);
   Result<std::optional<LogId>> propose_drops(const net::RoutingTable& table);
@@ -208,15 +208,15 @@ class DataGroup final : public Group {
   ShardState* const state_;
   Admission admission_;
   ShardReader reader_;
-  ChangeFeed changes_{replica_, ports_, reader_};
+  ChangeFeed changes_{replica_, env_, reader_};
   ShardMover mover_;
   LoadMeter load_;
-  RetentionNews retention_news_;
-  Retainer retainer_;
+  RetentionLog retention_log_;
+  RetentionManager retention_manager_;
   Coordinator coordinator_;
   IdleWork idle_work_;
-  MemberKeeper members_;
-  LeaderSpread spread_;
+  MembershipReconciler members_;
+  LeaderBalancer leader_balancer_;
   Queue queue_;
   // The latest turn that was served, and the earliest next turn of the accounts that are ahead of
   // it.
@@ -234,7 +234,7 @@ class DataGroup final : public Group {
   // The last append that checked for room found the disk full.
   bool disk_full_ = false;
   // forget_below_starts() must still be done after the start.
-  bool starts_untold_ = true;
+  bool starts_pending_ = true;
   Lifetime lifetime_;
 };
 

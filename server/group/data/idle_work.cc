@@ -11,9 +11,9 @@
 namespace lignum::server {
 
 void IdleWork::on_tick(const Now& now) {
-  if (stopped_ || now.monotonic_us < next_look_) return;
+  if (stopped_ || now.monotonic_us < next_poll_) return;
   // A little less, or every second tick would come too early.
-  next_look_ = now.monotonic_us + kLookEveryUs * 9 / 10;
+  next_poll_ = now.monotonic_us + kPollIntervalUs * 9 / 10;
   if (std::exchange(unpublished_, false)) return publish();
   if (job_ == nullptr) run_next();
 }
@@ -27,7 +27,7 @@ void IdleWork::run_next() {
   if (replica_.halted()) return;
   job_ = replica_.log().take_idle(replica_.applied().index);
   if (job_ == nullptr) return;
-  ports_.run(
+  env_.run(
       Pool::kIdle, [job = job_] { return job->run(); },
       [this, alive = lifetime_.flag()](const Result<void>& outcome) {
         if (!*alive || stopped_) return;
@@ -37,29 +37,29 @@ void IdleWork::run_next() {
 }
 
 void IdleWork::publish() {
-  auto begun = std::make_shared<bool>(false);
-  ports_.run(
+  auto started = std::make_shared<bool>(false);
+  env_.run(
       Pool::kBackground,
-      [job = job_, begun] {
-        *begun = true;
+      [job = job_, started] {
+        *started = true;
         return job->publish();
       },
-      [this, alive = lifetime_.flag(), begun](const Result<void>& outcome) {
+      [this, alive = lifetime_.flag(), started](const Result<void>& outcome) {
         if (!*alive || stopped_) return;
-        unpublished_ = !*begun;
-        if (*begun) complete(outcome);
+        unpublished_ = !*started;
+        if (*started) complete(outcome);
       });
 }
 
 void IdleWork::complete(const Result<void>& outcome) {
   const auto kept = replica_.log().complete_idle(*std::exchange(job_, nullptr), outcome);
   if (outcome) return run_next();
-  next_look_ = ports_.now().monotonic_us + kPauseUs;
+  next_poll_ = env_.now().monotonic_us + kPauseUs;
   if (kept) return;
-  ports_.report(Severity::kWarn,
-                fmt::format("group {}: a segment stays without a finder or unpacked until the next "
-                            "start: {}",
-                            replica_.group().value(), kept.error().message()));
+  env_.report(Severity::kWarn,
+              fmt::format("group {}: a segment stays without a finder or unpacked until the next "
+                          "start: {}",
+                          replica_.group().value(), kept.error().message()));
 }
 
 }  // namespace lignum::server

@@ -18,11 +18,11 @@ namespace lignum::server {
 // outlive it.
 class IdleWork {
  public:
-  static constexpr std::int64_t kLookEveryUs = 1'000'000;
+  static constexpr std::int64_t kPollIntervalUs = 1'000'000;
   // After a failure, such as a full disk.
   static constexpr std::int64_t kPauseUs = 10'000'000;
 
-  IdleWork(Replica& replica, Ports& ports) : replica_(replica), ports_(ports) {}
+  IdleWork(Replica& replica, Env& env) : replica_(replica), env_(env) {}
   ~IdleWork() { stop(); }
   IdleWork(const IdleWork&) = delete;
   IdleWork& operator=(const IdleWork&) = delete;
@@ -38,12 +38,12 @@ class IdleWork {
   void complete(const Result<void>& outcome);
 
   Replica& replica_;
-  Ports& ports_;
+  Env& env_;
   std::shared_ptr<storage::IdleJob> job_;
   // The job has run, and the pool had no room to publish it.
   bool unpublished_ = false;
   bool stopped_ = false;
-  std::int64_t next_look_ = 0;
+  std::int64_t next_poll_ = 0;
   Lifetime lifetime_;
 };
 

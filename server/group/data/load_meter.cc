@@ -18,14 +18,14 @@ void LoadMeter::add(const Entry& batch) {
 }
 
 void LoadMeter::on_tick(std::int64_t now_us) {
-  if (now_us - steps_.back().begun_us < kStepUs) return;
-  steps_.push_back({.begun_us = now_us, .sums = {}});
-  while (now_us - steps_[1].begun_us >= kWindowUs) steps_.pop_front();
+  if (now_us - steps_.back().start_us < kStepUs) return;
+  steps_.push_back({.start_us = now_us, .sums = {}});
+  while (now_us - steps_[1].start_us >= kWindowUs) steps_.pop_front();
 }
 
 std::map<ShardKey, AppendRate> LoadMeter::rates(std::int64_t now_us) const {
   const double seconds =
-      static_cast<double>(std::max(kStepUs, now_us - steps_.front().begun_us)) / 1e6;
+      static_cast<double>(std::max(kStepUs, now_us - steps_.front().start_us)) / 1e6;
   std::map<ShardKey, AppendRate> rates;
   for (const Step& step : steps_) {
     for (const auto& [shard, sum] : step.sums) {

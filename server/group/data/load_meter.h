@@ -32,7 +32,7 @@ class LoadMeter {
   static constexpr std::int64_t kWindowUs = 10'000'000;
   static constexpr std::int64_t kStepUs = 1'000'000;
 
-  explicit LoadMeter(std::int64_t now_us) : steps_{{.begun_us = now_us, .sums = {}}} {}
+  explicit LoadMeter(std::int64_t now_us) : steps_{{.start_us = now_us, .sums = {}}} {}
 
   void add(const Entry& batch);
   // Call this at least once a second.
@@ -42,7 +42,7 @@ class LoadMeter {
 
  private:
   struct Step {
-    std::int64_t begun_us = 0;
+    std::int64_t start_us = 0;
     std::map<ShardKey, AppendRate> sums;
   };
   // The oldest first; never empty.

@@ -37,19 +37,19 @@ constexpr std::int64_t kNotesPerAge = 64;
 
 }  // namespace
 
-AgeKeeper::AgeKeeper(Replica& replica, const ShardState& state,
-                     std::function<bool(Payload)> propose)
+AgeTracker::AgeTracker(Replica& replica, const ShardState& state,
+                       std::function<bool(Payload)> propose)
     : replica_(replica), state_(state), propose_(std::move(propose)) {}
 
-void AgeKeeper::on_admitting(const Now& now) {
-  led_from_ = replica_.last_stamp();
+void AgeTracker::on_admitting(const Now& now) {
+  led_from_ = replica_.last_append_time();
   note_gap(now);
 }
 
-void AgeKeeper::on_tick(const Now& now, std::int64_t shortest_ms) {
+void AgeTracker::on_tick(const Now& now, std::int64_t shortest_ms) {
   ConfirmedClock& clock = replica_.confirmed_clock();
   if (const auto newest = state_.ages().newest()) clock.at_least(newest->confirmed_us, now);
-  clock.look_at_wall(now);
+  clock.check_wall_clock(now);
   if (!replica_.admitting()) return;
   note_gap(now);
   if (!clock.unbroken()) return;
@@ -57,34 +57,35 @@ void AgeKeeper::on_tick(const Now& now, std::int64_t shortest_ms) {
   compare_with_wall(now);
 }
 
-void AgeKeeper::note_gap(const Now& now) {
+void AgeTracker::note_gap(const Now& now) {
   ConfirmedClock& clock = replica_.confirmed_clock();
   if (clock.unbroken()) return;
   const auto newest = state_.ages().newest();
   if (newest) clock.at_least(newest->confirmed_us, now);
   if (!state_.newest_batch() || state_.ages().has_gap()) return clock.set_unbroken();
-  propose_(encode_note_gap({.stamp = led_from_, .confirmed_us = clock.at(now)}));
+  propose_(encode_note_gap({.append_time = led_from_, .confirmed_us = clock.at(now)}));
 }
 
-void AgeKeeper::note_age(const Now& now, std::int64_t shortest_ms) {
-  const auto stamp = state_.newest_batch();
-  if (!stamp) return;
+void AgeTracker::note_age(const Now& now, std::int64_t shortest_ms) {
+  const auto append_time = state_.newest_batch();
+  if (!append_time) return;
   const ConfirmedClock& clock = replica_.confirmed_clock();
   const AppendAges& ages = state_.ages();
   const std::int64_t confirmed = clock.at(now);
   const std::int64_t ahead = now.wall_us - confirmed;
-  const std::int64_t every = std::clamp(shortest_ms / kNotesPerAge, kNoteEveryLeastUs / kUsPerMs,
-                                        kNoteEveryMostUs / kUsPerMs);
+  const std::int64_t every = std::clamp(shortest_ms / kNotesPerAge, kNoteIntervalMinUs / kUsPerMs,
+                                        kNoteIntervalMaxUs / kUsPerMs);
   const auto newest = ages.newest();
-  const bool due =
-      !newest || (newest->stamp < *stamp && confirmed - newest->confirmed_us >= every * kUsPerMs);
+  const bool due = !newest || (newest->append_time < *append_time &&
+                               confirmed - newest->confirmed_us >= every * kUsPerMs);
   // The clock was set forwards: after a restart that must not look like time that nobody counted.
   const auto before = ages.wall_ahead();
   const bool set = before && !ages.has_gap() && ahead > *before + clock.tolerance_us();
-  if (due || set) propose_(encode_note_age({.stamp = *stamp, .confirmed_us = confirmed}, ahead));
+  if (due || set)
+    propose_(encode_note_age({.append_time = *append_time, .confirmed_us = confirmed}, ahead));
 }
 
-void AgeKeeper::compare_with_wall(const Now& now) {
+void AgeTracker::compare_with_wall(const Now& now) {
   if (!state_.newest_batch()) return;
   const ConfirmedClock& clock = replica_.confirmed_clock();
   const auto agreed = replica_.agreed_wall_ahead(now);
@@ -101,99 +102,99 @@ void AgeKeeper::compare_with_wall(const Now& now) {
   }
 }
 
-std::optional<TimeUs> AgeKeeper::appended_before(std::int64_t age_ms, const Now& now) const {
+std::optional<TimeUs> AgeTracker::appended_before(std::int64_t age_ms, const Now& now) const {
   if (age_ms > std::numeric_limits<std::int64_t>::max() / kUsPerMs / 2) return std::nullopt;
   return state_.ages().appended_by(replica_.confirmed_clock().at(now) - age_ms * kUsPerMs);
 }
 
-RetentionNews::RetentionNews(GroupId group, Ports& ports,
-                             std::function<std::string(StreamId)> name_of)
-    : group_(group), ports_(ports), name_of_(std::move(name_of)) {}
+RetentionLog::RetentionLog(GroupId group, Env& env, std::function<std::string(StreamId)> name_of)
+    : group_(group), env_(env), stream_name_(std::move(name_of)) {}
 
-void RetentionNews::on_cut(const RetentionCut& cut) {
-  const auto found = untold_.find(cut.shard);
-  if (found != untold_.end()) {
+void RetentionLog::on_trim(const RetentionTrim& cut) {
+  const auto found = unreported_.find(cut.shard);
+  if (found != unreported_.end()) {
     found->second.to = cut.to;
     found->second.reason = cut.reason;
-  } else if (untold_.size() < kShardsMax) {
-    untold_.emplace(cut.shard, cut);
+  } else if (unreported_.size() < kShardsMax) {
+    unreported_.emplace(cut.shard, cut);
   } else {
     more_records_ += cut.to - cut.from;
   }
 }
 
-void RetentionNews::on_tick(const Now& now) {
-  if (untold_.empty()) return;
+void RetentionLog::on_tick(const Now& now) {
+  if (unreported_.empty()) return;
   if (now.monotonic_us < next_us_) {
     waited_ = true;
     return;
   }
-  next_us_ = now.monotonic_us + kEveryUs;
-  tell();
+  next_us_ = now.monotonic_us + kIntervalUs;
+  flush();
 }
 
-void RetentionNews::tell() {
+void RetentionLog::flush() {
   const bool waited = std::exchange(waited_, false);
   const std::string_view since = waited ? "since the last report" : "so far";
   const std::string_view next = waited ? "" : ". Further deletions are reported in an hour";
-  for (const auto& [shard, cut] : std::exchange(untold_, {})) {
-    ports_.report(
+  for (const auto& [shard, cut] : std::exchange(unreported_, {})) {
+    env_.report(
         Severity::kInfo,
         fmt::format("retention deleted offsets {} to {} of {}/{} {}: {}{}", cut.from.value(),
-                    cut.to.value() - 1, name_of_(shard.stream), shard.shard.value(), since,
+                    cut.to.value() - 1, stream_name_(shard.stream), shard.shard.value(), since,
                     cut.reason == RetentionReason::kAge ? "they were kept for as long as asked for"
                                                         : "the stream was larger than allowed",
                     next));
   }
   if (const std::uint64_t more = std::exchange(more_records_, 0); more > 0) {
-    ports_.report(Severity::kInfo, fmt::format("retention deleted {} records of other shards of "
-                                               "group {} {}",
-                                               more, group_.value(), since));
+    env_.report(Severity::kInfo, fmt::format("retention deleted {} records of other shards of "
+                                             "group {} {}",
+                                             more, group_.value(), since));
   }
 }
 
-Retainer::Retainer(Replica& replica, const ShardState& state, StreamSizes& sizes,
-                   const std::function<bool(Payload)>& propose,
-                   std::function<bool(ShardKey)> is_oldest, RetentionNews& news)
+RetentionManager::RetentionManager(Replica& replica, const ShardState& state, StreamSizes& sizes,
+                                   const std::function<bool(Payload)>& propose,
+                                   std::function<bool(ShardKey)> is_oldest,
+                                   RetentionLog& retention_log)
     : replica_(replica),
       state_(state),
       sizes_(sizes),
       propose_(propose),
       is_oldest_(std::move(is_oldest)),
-      news_(news),
+      retention_log_(retention_log),
       ages_(replica, state, propose) {}
 
-std::int64_t Retainer::on_timer(const Now& now) {
+std::int64_t RetentionManager::on_timer(const Now& now) {
   if (next_tick_ <= now.monotonic_us) {
     next_tick_ = now.monotonic_us + kTickUs;
     ages_.on_tick(now, shortest_ms_);
-    look_at_shards(now);
-    news_.on_tick(now);
-    give_back(now);
+    check_shards(now);
+    retention_log_.on_tick(now);
+    reclaim_space(now);
   }
   return next_tick_;
 }
 
-void Retainer::look_at_shards(const Now& now) {
+void RetentionManager::check_shards(const Now& now) {
   const auto& shards = state_.shards();
-  auto next = behind_ ? shards.upper_bound(*behind_) : shards.begin();
+  auto next = last_checked_ ? shards.upper_bound(*last_checked_) : shards.begin();
   const std::size_t count = std::min(shards.size(), kShardsPerTickMax);
   for (std::size_t i = 0; i < count; ++i) {
     if (next == shards.end()) next = shards.begin();
-    if (next == shards.begin()) shortest_ms_ = std::exchange(shortest_so_far_ms_, kForEver);
+    if (next == shards.begin()) shortest_ms_ = std::exchange(shortest_so_far_ms_, kForever);
     const auto& [key, shard] = *next;
     ++next;
-    behind_ = key;
+    last_checked_ = key;
     if (shard.retention_ms >= 0) {
       shortest_so_far_ms_ = std::min(shortest_so_far_ms_, shard.retention_ms);
     }
-    look_at(key, shard, now);
+    check_shard(key, shard, now);
   }
 }
 
-void Retainer::look_at(ShardKey key, const Shard& shard, const Now& now) {
+void RetentionManager::check_shard(ShardKey key, const Shard& shard, const Now& now) {
   if (shard.retention_ms < 0 && shard.retention_bytes < 0) return;
-  const Offset fitting = fitting_start(key, shard, now);
+  const Offset fitting = size_limit_start(key, shard, now);
   if (shard.start == shard.next || !replica_.admitting() || !is_oldest_(key)) return;
   const storage::Log& log = replica_.log();
   const RetentionView view{
@@ -203,14 +204,14 @@ void Retainer::look_at(ShardKey key, const Shard& shard, const Now& now) {
   const auto start = retention_start(shard, view);
   // A trim that cannot be proposed now is found again by a later tick.
   if (!start || !propose_(encode_trim_shard(key, *start))) return;
-  const bool for_age = young_start(shard, view) == *start;
-  news_.on_cut({.shard = net::shard_of(key),
-                .from = shard.start,
-                .to = *start,
-                .reason = for_age ? RetentionReason::kAge : RetentionReason::kSize});
+  const bool for_age = age_limit_start(shard, view) == *start;
+  retention_log_.on_trim({.shard = net::shard_of(key),
+                          .from = shard.start,
+                          .to = *start,
+                          .reason = for_age ? RetentionReason::kAge : RetentionReason::kSize});
 }
 
-Offset Retainer::fitting_start(ShardKey key, const Shard& shard, const Now& now) {
+Offset RetentionManager::size_limit_start(ShardKey key, const Shard& shard, const Now& now) {
   if (shard.retention_bytes < 0 || !replica_.admitting()) {
     sizes_.forget(key);
     return shard.start;
@@ -230,20 +231,20 @@ Offset Retainer::fitting_start(ShardKey key, const Shard& shard, const Now& now)
                         return *bytes - std::min(*bytes, *gone);
                       },
                       .time_at = [&](Offset offset) { return log.append_time_at(key, offset); }};
-  sizes_.report({.key = key, .cut = cut, .size = measure_shard(sizes_.kept(key, limit), view)},
+  sizes_.report({.key = key, .cut = cut, .size = measure_shard(sizes_.retained(key, limit), view)},
                 limit, now.monotonic_us);
   return start;
 }
 
-void Retainer::give_back(const Now& now) {
+void RetentionManager::reclaim_space(const Now& now) {
   if (rounds_left_ == 0 || now.monotonic_us < next_clean_ || replica_.checkpoints().busy()) return;
   const storage::Log::Usage usage = replica_.log().usage();
   if (usage.segments < 2 || usage.live_bytes >= usage.bytes) {
     rounds_left_ = 0;
     return;
   }
-  next_clean_ = now.monotonic_us + kCleanEveryUs;
-  if (!replica_.imaged()) {
+  next_clean_ = now.monotonic_us + kCleanIntervalUs;
+  if (!replica_.snapshot_file_current()) {
     // One that failed gave nothing back: the next is in its place.
     if (!replica_.checkpoint_failed()) --rounds_left_;
     replica_.checkpoint();
@@ -251,10 +252,10 @@ void Retainer::give_back(const Now& now) {
   }
   // Nothing was applied since the last image: another one needs an index of its own.
   if (!replica_.admitting()) return;
-  if (replica_.room(0, EntryUse::kGivesSpaceBack) != storage::Room::kReady) return;
-  Entry mark;
-  mark.header.kind = EntryKind::kNoOp;
-  if (replica_.propose(std::move(mark))) next_clean_ = now.monotonic_us;
+  if (replica_.space(0, EntryUse::kFreesSpace) != storage::SpaceStatus::kReady) return;
+  Entry closed_time_entry;
+  closed_time_entry.header.kind = EntryKind::kNoOp;
+  if (replica_.propose(std::move(closed_time_entry))) next_clean_ = now.monotonic_us;
 }
 
 }  // namespace lignum::server

@@ -25,13 +25,13 @@ namespace lignum::server {
 // Owned by the group's Retainer; called on its lane on every replica, but only a leader proposes.
 // After new records it notes the confirmed time: at most once a minute, or more often if records
 // are kept for less than an hour. An idle group writes nothing.
-class AgeKeeper {
+class AgeTracker {
  public:
-  static constexpr std::int64_t kNoteEveryMostUs = 60'000'000;
-  static constexpr std::int64_t kNoteEveryLeastUs = 1'000'000;
+  static constexpr std::int64_t kNoteIntervalMaxUs = 60'000'000;
+  static constexpr std::int64_t kNoteIntervalMinUs = 1'000'000;
 
   // `propose` proposes a command. It returns false if that is not possible now.
-  AgeKeeper(Replica& replica, const ShardState& state, std::function<bool(Payload)> propose);
+  AgeTracker(Replica& replica, const ShardState& state, std::function<bool(Payload)> propose);
 
   // This replica begins to admit. Call this before it accepts a batch.
   void on_admitting(const Now& now);
@@ -55,7 +55,7 @@ class AgeKeeper {
 
 enum class RetentionReason : std::uint8_t { kAge, kSize };
 
-struct RetentionCut {
+struct RetentionTrim {
   ShardKey shard;
   Offset from;
   Offset to;  // the first one kept
@@ -67,29 +67,29 @@ struct RetentionCut {
 // Owned by a data group, called on its lane. The first deletion is reported at once, and the line
 // says that it may not be the last one. After that there are at most kShardsMax + 1 lines an hour,
 // with all that was deleted since, because retention deletes a little all the time.
-class RetentionNews {
+class RetentionLog {
  public:
   static constexpr std::size_t kShardsMax = 8;
-  static constexpr std::int64_t kEveryUs = 3'600'000'000;
+  static constexpr std::int64_t kIntervalUs = 3'600'000'000;
 
   // `name_of` returns the name of a stream.
-  RetentionNews(GroupId group, Ports& ports, std::function<std::string(StreamId)> name_of);
+  RetentionLog(GroupId group, Env& env, std::function<std::string(StreamId)> name_of);
 
-  void on_cut(const RetentionCut& cut);
+  void on_trim(const RetentionTrim& cut);
   // Call this after the deletions of a tick.
   void on_tick(const Now& now);
   // Reports everything that was not reported yet.
-  void tell();
+  void flush();
 
  private:
   const GroupId group_;
-  Ports& ports_;
-  const std::function<std::string(StreamId)> name_of_;
-  std::map<ShardKey, RetentionCut> untold_;
-  // Number of records deleted from shards that did not fit into untold_.
+  Env& env_;
+  const std::function<std::string(StreamId)> stream_name_;
+  std::map<ShardKey, RetentionTrim> unreported_;
+  // Number of records deleted from shards that did not fit into unreported_.
   std::uint64_t more_records_ = 0;
   std::int64_t next_us_ = 0;
-  // Something in untold_ has waited for next_us_.
+  // Something in unreported_ has waited for next_us_.
   bool waited_ = false;
 };
 
@@ -99,24 +99,24 @@ class RetentionNews {
 // proposes trims by age or size (server/state/shard/retention.h decides). The age of records is
 // known from notes of confirmed time (retention_manager.h). Trimmed segments can be deleted only
 // below the older of two images (rule D2). So after a trim it asks for checkpoints until the log
-// has given back what it can, at most once every kCleanEveryUs.
-class Retainer {
+// has given back what it can, at most once every kCleanIntervalUs.
+class RetentionManager {
  public:
   static constexpr std::int64_t kTickUs = 1'000'000;
-  static constexpr std::int64_t kCleanEveryUs = 5'000'000;
+  static constexpr std::int64_t kCleanIntervalUs = 5'000'000;
   // Number of shards checked in one tick. The next tick continues after them.
   static constexpr std::size_t kShardsPerTickMax = 1024;
 
   // `propose` proposes a command. It returns false if that is not possible now. `is_oldest`
   // tells whether no older section of a shard has records: only then is a section trimmed.
-  Retainer(Replica& replica, const ShardState& state, StreamSizes& sizes,
-           const std::function<bool(Payload)>& propose, std::function<bool(ShardKey)> is_oldest,
-           RetentionNews& news);
+  RetentionManager(Replica& replica, const ShardState& state, StreamSizes& sizes,
+                   const std::function<bool(Payload)>& propose,
+                   std::function<bool(ShardKey)> is_oldest, RetentionLog& retention_log);
 
   // This replica begins to admit. Call this before it accepts a batch.
   void on_admitting(const Now& now) { ages_.on_admitting(now); }
 
-  [[nodiscard]] const AgeKeeper& ages() const { return ages_; }
+  [[nodiscard]] const AgeTracker& ages() const { return ages_; }
 
   // A trim or drop was applied, so there may be space to give back.
   void space_freed() { rounds_left_ = kRounds; }
@@ -126,28 +126,28 @@ class Retainer {
  private:
   // After this many new images, the older of two is above a trim.
   static constexpr int kRounds = 2;
-  static constexpr std::int64_t kForEver = std::numeric_limits<std::int64_t>::max();
-  void look_at_shards(const Now& now);
-  void look_at(ShardKey key, const Shard& shard, const Now& now);
+  static constexpr std::int64_t kForever = std::numeric_limits<std::int64_t>::max();
+  void check_shards(const Now& now);
+  void check_shard(ShardKey key, const Shard& shard, const Now& now);
   // Leader only: reports the shard's size if its stream has a limit. Returns the first offset to
   // keep.
-  Offset fitting_start(ShardKey key, const Shard& shard, const Now& now);
-  void give_back(const Now& now);
+  Offset size_limit_start(ShardKey key, const Shard& shard, const Now& now);
+  void reclaim_space(const Now& now);
 
   Replica& replica_;
   const ShardState& state_;
   StreamSizes& sizes_;
   std::function<bool(Payload)> propose_;
   std::function<bool(ShardKey)> is_oldest_;
-  RetentionNews& news_;
-  AgeKeeper ages_;
+  RetentionLog& retention_log_;
+  AgeTracker ages_;
   std::int64_t next_tick_ = 0;
   std::int64_t next_clean_ = 0;
   // The last shard that was checked.
-  std::optional<ShardKey> behind_;
+  std::optional<ShardKey> last_checked_;
   // The shortest retention time: of all shards, and of those checked so far in this pass.
   std::int64_t shortest_ms_ = 0;
-  std::int64_t shortest_so_far_ms_ = kForEver;
+  std::int64_t shortest_so_far_ms_ = kForever;
   int rounds_left_ = 0;
 };
 

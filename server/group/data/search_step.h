@@ -12,7 +12,7 @@
 namespace lignum::server {
 
 // Serves one read of one shard. Used by one thread at a time.
-class SearchStep : public storage::BatchJudge {
+class SearchStep : public storage::BatchCollector {
  public:
   // Returns true if the step has a slot in the search pool. Otherwise `wake` is called, on any
   // thread, when it has got one. The slot is returned by run(), or when the step is destroyed.

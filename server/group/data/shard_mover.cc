@@ -35,7 +35,7 @@ namespace lignum::server {
 namespace {
 
 // How long the inner client looks for a leader, before the step begins again.
-constexpr std::int64_t kAskUs = 2'000'000;
+constexpr std::int64_t kRequestTimeoutUs = 2'000'000;
 
 net::Section own_section(ShardKey stored, const Shard& section, GroupId group) {
   return {.number = net::section_of(stored),
@@ -46,53 +46,53 @@ net::Section own_section(ShardKey stored, const Shard& section, GroupId group) {
 
 }  // namespace
 
-ShardMover::ShardMover(Parts parts) : parts_(std::move(parts)) { on_restored(); }
+ShardMover::ShardMover(Deps deps) : deps_(std::move(deps)) { on_restored(); }
 
 void ShardMover::on_restored() {
-  for (const auto& [stored, section] : parts_.state.shards()) tell_router(stored, section);
+  for (const auto& [stored, section] : deps_.state.shards()) update_router(stored, section);
 }
 
-void ShardMover::tell_router(ShardKey stored, const Shard& section) const {
+void ShardMover::update_router(ShardKey stored, const Shard& section) const {
   const ShardKey shard = net::shard_of(stored);
   if (stored != shard) {
-    parts_.router.learn_section(shard, own_section(stored, section, parts_.replica.group()));
+    deps_.router.learn_section(shard, own_section(stored, section, deps_.replica.group()));
   }
-  if (section.successor) parts_.router.learn_section(shard, *section.successor);
+  if (section.successor) deps_.router.learn_section(shard, *section.successor);
 }
 
 void ShardMover::on_applied(ShardKey stored) {
-  const Shard* const section = parts_.state.find(stored);
+  const Shard* const section = deps_.state.find(stored);
   if (section == nullptr || (!section->successor && net::section_of(stored) == 0)) return;
-  tell_router(stored, *section);
+  update_router(stored, *section);
   // Not from inside of the replica.
-  parts_.ports.post([this, stored, alive = lifetime_.flag()] {
-    if (*alive) look_at(stored);
+  deps_.env.post([this, stored, alive = lifetime_.flag()] {
+    if (*alive) check_section(stored);
   });
 }
 
 void ShardMover::end() {
   open_.clear();
-  answered_ticks_ = 0;
+  confirmed_ticks_ = 0;
   released_ = false;
 }
 
-bool ShardMover::look_at_all() {
-  const auto table = parts_.router.table();
+bool ShardMover::check_all_sections() {
+  const auto table = deps_.router.table();
   bool sealed = true;
-  for (const auto& [stored, section] : parts_.state.shards()) {
+  for (const auto& [stored, section] : deps_.state.shards()) {
     const ShardKey shard = net::shard_of(stored);
     const net::StreamRoute* const stream = table->find(shard);
     const bool listed = stream != nullptr && stream->moved.contains(shard.shard);
     if (!listed && stored == shard && !section.successor) continue;
-    look_at(stored);
+    check_section(stored);
     const bool continues = listed && net::section_of(stored) < stream->newest(shard.shard).number;
-    if (continues && !section.successor && !parts_.admission.is_sealing(stored)) sealed = false;
+    if (continues && !section.successor && !deps_.admission.is_sealing(stored)) sealed = false;
   }
   return sealed;
 }
 
 void ShardMover::on_tick(const Now& now) {
-  if (now.monotonic_us < next_tick_ || !parts_.replica.admitting()) return;
+  if (now.monotonic_us < next_tick_ || !deps_.replica.admitting()) return;
   // The group's timer may come a little early.
   next_tick_ = now.monotonic_us + kTickUs * 9 / 10;
   std::vector<ShardKey> due;
@@ -101,37 +101,37 @@ void ShardMover::on_tick(const Now& now) {
     wait = Wait::kNothing;
     due.push_back(stored);
   }
-  for (const ShardKey stored : due) look_at(stored);
-  if (parts_.replica.core().membership().recovery <= parts_.state.compared()) return;
-  parts_.when_current([this, alive = lifetime_.flag()] {
-    if (*alive && parts_.replica.admitting()) compare();
+  for (const ShardKey stored : due) check_section(stored);
+  if (deps_.replica.core().membership().recovery <= deps_.state.compared()) return;
+  deps_.when_current([this, alive = lifetime_.flag()] {
+    if (*alive && deps_.replica.admitting()) compare();
   });
 }
 
 void ShardMover::compare() {
-  const auto table = parts_.router.table();
-  const auto understood = check_understood(table->nodes(), net::kMovesCommandVersion);
+  const auto table = deps_.router.table();
+  const auto understood = check_command_supported(table->nodes(), net::kMovesCommandVersion);
   const bool too_old = !understood && understood.error().code() == Errc::kUnsupported;
   // No shard can have moved.
   if (too_old || table->groups().size() == 1) released_ = true;
-  if (!released_ && ++answered_ticks_ < kCompareTicks) return;
-  if (too_old || !look_at_all()) return;
+  if (!released_ && ++confirmed_ticks_ < kCompareTicks) return;
+  if (too_old || !check_all_sections()) return;
   // Behind the seals in the log. If it fails, the next tick tries again.
-  static_cast<void>(parts_.propose(encode_compared(parts_.replica.core().membership().recovery),
-                                   EntryUse::kGivesSpaceBack, 0));
+  static_cast<void>(deps_.propose(encode_compared(deps_.replica.core().membership().recovery),
+                                  EntryUse::kFreesSpace, 0));
 }
 
 bool ShardMover::is_oldest(ShardKey stored) const {
   const ShardKey shard = net::shard_of(stored);
   if (stored == shard) return true;
-  const auto table = parts_.router.table();
+  const auto table = deps_.router.table();
   const net::StreamRoute* const stream = table ? table->find(shard) : nullptr;
   return stream != nullptr && net::section_of(stored) <= stream->oldest(shard.shard).number;
 }
 
-void ShardMover::look_at(ShardKey stored) {
-  if (!parts_.replica.admitting()) return;
-  const Shard* const section = parts_.state.find(stored);
+void ShardMover::check_section(ShardKey stored) {
+  if (!deps_.replica.admitting()) return;
+  const Shard* const section = deps_.state.find(stored);
   open_.try_emplace(stored, Wait::kNothing);
   if (section == nullptr || !step(stored, *section)) open_.erase(stored);
 }
@@ -139,29 +139,29 @@ void ShardMover::look_at(ShardKey stored) {
 const net::PlannedMove* ShardMover::plan_of(const net::RoutingTable& table, ShardKey stored) const {
   const ShardKey shard = net::shard_of(stored);
   const net::StreamRoute* const stream = table.find(shard);
-  const Shard* const section = parts_.state.find(stored);
+  const Shard* const section = deps_.state.find(stored);
   const bool may_move = stream != nullptr && section != nullptr && !section->successor &&
                         stream->newest(shard.shard).number == net::section_of(stored) &&
-                        !parts_.admission.is_sealing(stored);
+                        !deps_.admission.is_sealing(stored);
   return may_move ? stream->plan(shard.shard) : nullptr;
 }
 
 bool ShardMover::step(ShardKey stored, const Shard& section) {
-  const auto table = parts_.router.table();
+  const auto table = deps_.router.table();
   // The catalogue is being repaired.
   if (table == nullptr) return true;
   const ShardKey shard = net::shard_of(stored);
   const net::StreamRoute* const stream = table->find(shard);
   if (stream == nullptr) {
     // It may have been opened after its stream was deleted.
-    if (table->is_deleted(shard.stream)) parts_.reconcile();
+    if (table->is_deleted(shard.stream)) deps_.reconcile();
     return table->too_old_for(shard.stream);
   }
   const std::uint32_t number = net::section_of(stored);
   const std::vector<net::Section> listed = stream->sections(shard.shard);
   if (number > listed.back().number) {
     send(stored, kMetaGroup,
-         encode_note_section(shard, own_section(stored, section, parts_.replica.group())));
+         encode_note_section(shard, own_section(stored, section, deps_.replica.group())));
     return true;
   }
   if (section.successor) return step_sealed(stored, section, *section.successor, *stream);
@@ -185,7 +185,7 @@ bool ShardMover::step_sealed(ShardKey stored, const Shard& section, const net::S
     return true;
   }
   const auto propose = [this](Payload command) {
-    static_cast<void>(parts_.propose(std::move(command), EntryUse::kGivesSpaceBack, 0));
+    static_cast<void>(deps_.propose(std::move(command), EntryUse::kFreesSpace, 0));
     return true;
   };
   if (!section.producers.sessions().empty()) return propose(encode_forget_producers(stored));
@@ -200,14 +200,14 @@ bool ShardMover::step_sealed(ShardKey stored, const Shard& section, const net::S
 
 void ShardMover::make_offer(ShardKey stored, GroupId to) {
   wire::SectionRequest request;
-  request.set_offer_us(parts_.replica.last_stamp());
-  const std::int64_t by = parts_.ports.now().monotonic_us + kOfferUs;
-  ask(stored, to, std::move(request), {}, [this, stored, to, by] {
-    if (parts_.ports.now().monotonic_us > by) return;
+  request.set_offer_us(deps_.replica.last_append_time());
+  const std::int64_t by = deps_.env.now().monotonic_us + kOfferUs;
+  send_request(stored, to, std::move(request), {}, [this, stored, to, by] {
+    if (deps_.env.now().monotonic_us > by) return;
     // The plan may have been withdrawn.
-    parts_.when_current([this, stored, to, alive = lifetime_.flag()] {
-      if (!*alive || !parts_.replica.admitting() || holds_appends()) return;
-      const auto table = parts_.router.table();
+    deps_.when_current([this, stored, to, alive = lifetime_.flag()] {
+      if (!*alive || !deps_.replica.admitting() || holds_appends()) return;
+      const auto table = deps_.router.table();
       const net::PlannedMove* const plan = plan_of(*table, stored);
       if (plan == nullptr || plan->to != to) return;
       seal(stored, encode_seal_shard(stored, to));
@@ -217,10 +217,10 @@ void ShardMover::make_offer(ShardKey stored, GroupId to) {
 }
 
 void ShardMover::seal(ShardKey stored, Payload command) {
-  if (parts_.admission.is_sealing(stored)) return;
+  if (deps_.admission.is_sealing(stored)) return;
   // A shard can leave a group whose disks are full.
-  const auto id = parts_.propose(std::move(command), EntryUse::kGivesSpaceBack, 0);
-  if (id) parts_.admission.sealing(stored, *id);
+  const auto id = deps_.propose(std::move(command), EntryUse::kFreesSpace, 0);
+  if (id) deps_.admission.sealing(stored, *id);
 }
 
 void ShardMover::hand_over(ShardKey stored, const Shard& section, const net::Section& successor) {
@@ -234,11 +234,11 @@ void ShardMover::hand_over(ShardKey stored, const Shard& section, const net::Sec
 void ShardMover::send(ShardKey stored, GroupId group, Payload command) {
   wire::SectionRequest request;
   request.set_command(true);
-  ask(stored, group, std::move(request), std::move(command));
+  send_request(stored, group, std::move(request), std::move(command));
 }
 
-void ShardMover::ask(ShardKey stored, GroupId group, wire::SectionRequest request, Payload payload,
-                     std::function<void()> then) {
+void ShardMover::send_request(ShardKey stored, GroupId group, wire::SectionRequest request,
+                              Payload payload, std::function<void()> then) {
   Wait& wait = open_[stored];
   if (wait != Wait::kNothing) return;
   wait = Wait::kReply;
@@ -246,72 +246,72 @@ void ShardMover::ask(ShardKey stored, GroupId group, wire::SectionRequest reques
   call.request.set_group(group.value());
   *call.request.mutable_section() = std::move(request);
   call.payload = std::move(payload);
-  call.done = [this, &ports = parts_.ports, alive = lifetime_.flag(), stored,
+  call.done = [this, &env = deps_.env, alive = lifetime_.flag(), stored,
                then = std::move(then)](const net::CallResult& result) {
-    ports.post([this, alive, stored, then, ok = !result.error] {
+    env.post([this, alive, stored, then, ok = !result.error] {
       if (!*alive) return;
       if (const auto found = open_.find(stored); found != open_.end()) found->second = Wait::kTick;
       if (ok && then) then();
     });
   };
-  parts_.router.ask(std::move(call), kAskUs);
+  deps_.router.send_request(std::move(call), kRequestTimeoutUs);
 }
 
-void ShardMover::offer(TimeUs stamp, std::int64_t deadline_monotonic_us, Reply<Done> reply) {
-  Replica& replica = parts_.replica;
+void ShardMover::offer(TimeUs append_time, std::int64_t deadline_monotonic_us, Reply<Done> reply) {
+  Replica& replica = deps_.replica;
   const auto refuse_for = [&](Errc code, const char* why) {
     reply(refuse(code, fmt::format("group {} takes no shard: {}", replica.group().value(), why)));
   };
   if (!replica.admitting())
     return reply_when_applied(fail(Errc::kNotLeader, ""), 0, std::move(reply));
   if (holds_appends()) return refuse_for(Errc::kUnavailable, "it was just recovered");
-  if (parts_.state.shards().size() >= ShardState::kShardsMax) {
+  if (deps_.state.shards().size() >= ShardState::kShardsMax) {
     return refuse_for(Errc::kInvalidArgument, "it holds as many as it may");
   }
   // Its own append times would have to follow.
-  if (stamp >
-      std::max(parts_.ports.now().wall_us, replica.last_stamp()) + ShardReader::kSkewMaxUs) {
+  if (append_time >
+      std::max(deps_.env.now().wall_us, replica.last_append_time()) + ShardReader::kSkewMaxUs) {
     return refuse_for(Errc::kSkew, "the append times of this one are ahead of its clock");
   }
-  switch (replica.room(0)) {
-    case storage::Room::kReady:
+  switch (replica.space(0)) {
+    case storage::SpaceStatus::kReady:
       break;
-    case storage::Room::kPreparing:
+    case storage::SpaceStatus::kPreparing:
       return refuse_for(Errc::kOverloaded, "a segment is being prepared");
-    case storage::Room::kNoSpace:
-    case storage::Room::kFailed:
-      return reply(refuse(replica.room_error()));
+    case storage::SpaceStatus::kNoSpace:
+    case storage::SpaceStatus::kFailed:
+      return reply(refuse(replica.space_error()));
   }
   if (!replica.can_wait()) return refuse_for(Errc::kOverloaded, "too many requests wait");
-  Entry mark;
-  mark.header.kind = EntryKind::kNoOp;
-  reply_when_applied(replica.propose(std::move(mark)), deadline_monotonic_us, std::move(reply));
+  Entry closed_time_entry;
+  closed_time_entry.header.kind = EntryKind::kNoOp;
+  reply_when_applied(replica.propose(std::move(closed_time_entry)), deadline_monotonic_us,
+                     std::move(reply));
 }
 
 void ShardMover::take(Payload command, std::int64_t deadline_monotonic_us, Reply<Done> reply) {
-  const auto checked = parts_.state.check_take(command.bytes());
+  const auto checked = deps_.state.check_take(command.bytes());
   if (!checked) return reply(refuse(checked.error()));
   const auto [stored, after] = *checked;
-  if (parts_.state.find(stored) != nullptr) {
+  if (deps_.state.find(stored) != nullptr) {
     return reply(Done{});
   }
   // The shard waits for this entry, so it may use the reserve.
-  reply_when_applied(parts_.propose(std::move(command), EntryUse::kGivesSpaceBack,
-                                    after + 1),
+  reply_when_applied(deps_.propose(std::move(command), EntryUse::kFreesSpace, after + 1),
                      deadline_monotonic_us, std::move(reply));
 }
 
 void ShardMover::reply_when_applied(const Result<LogId>& id, std::int64_t deadline_monotonic_us,
                                     Reply<Done> reply) {
-  Replica& replica = parts_.replica;
+  Replica& replica = deps_.replica;
   if (!id) {
     return reply(
         std::unexpected(Refusal{.error = replica.admitting() ? id.error() : replica.refusal(),
                                 .leader = replica.other_leader()}));
   }
-  const auto waits =
-      replica.wait_for(*id, deadline_monotonic_us, [reply = std::move(reply)](Fate fate) mutable {
-        if (fate == Fate::kApplied) return reply(Done{});
+  const auto waits = replica.wait_for(
+      *id, deadline_monotonic_us, [reply = std::move(reply)](ProposalOutcome outcome) mutable {
+        if (outcome == ProposalOutcome::kApplied) return reply(Done{});
         reply(refuse(Errc::kUnavailable, "the group has not committed the entry in time; retry"));
       });
   CHECK(waits.has_value());

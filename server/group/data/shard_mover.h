@@ -42,21 +42,21 @@ class ShardMover {
   // not have reported their sections.
   static constexpr int kCompareTicks = 10;
 
-  struct Parts {
+  struct Deps {
     // These outlive the mover.
     Replica& replica;
-    Ports& ports;
+    Env& env;
     const ShardState& state;
     Admission& admission;
     Router& router;
     // Proposes a command with a stamp of at least this time.
     std::function<Result<LogId>(Payload, EntryUse, TimeUs)> propose;
-    // As in MemberKeeper::Catalogue.
+    // As in MembershipReconciler::Catalogue.
     std::function<void(Task)> when_current;
     // Asks for a new round of the reconciler.
     std::function<void()> reconcile;
   };
-  explicit ShardMover(Parts parts);
+  explicit ShardMover(Deps deps);
 
   // The state was replaced, or has just been loaded.
   void on_restored();
@@ -65,21 +65,21 @@ class ShardMover {
   // This replica no longer leads.
   void end();
   // The catalogue may have changed. False if a seal that it calls for could not be proposed.
-  bool look_at_all();
+  bool check_all_sections();
   // Call this at least once a second.
   void on_tick(const Now& now);
 
   // True after a recovery from a lost quorum, until the sections were compared with the catalogue:
   // the group may have forgotten a seal.
   [[nodiscard]] bool holds_appends() const {
-    return parts_.replica.core().membership().recovery > parts_.state.compared() && !released_;
+    return deps_.replica.core().membership().recovery > deps_.state.compared() && !released_;
   }
   // True if no older section of the shard has records, as far as is known here.
   [[nodiscard]] bool is_oldest(ShardKey stored) const;
 
   // Replies once this group has committed a mark, or refuses if it should not take a shard whose
   // append times have reached `stamp`.
-  void offer(TimeUs stamp, std::int64_t deadline_monotonic_us, Reply<Done> reply);
+  void offer(TimeUs append_time, std::int64_t deadline_monotonic_us, Reply<Done> reply);
   // Replies when the section of this TakeShard is open, or was before.
   void take(Payload command, std::int64_t deadline_monotonic_us, Reply<Done> reply);
 
@@ -87,8 +87,8 @@ class ShardMover {
   // What a section waits for.
   enum class Wait : std::uint8_t { kNothing, kTick, kReply };
 
-  void tell_router(ShardKey stored, const Shard& section) const;
-  void look_at(ShardKey stored);
+  void update_router(ShardKey stored, const Shard& section) const;
+  void check_section(ShardKey stored);
   // These take the next step, and return false if nothing is left to do.
   bool step(ShardKey stored, const Shard& section);
   bool step_sealed(ShardKey stored, const Shard& section, const net::Section& successor,
@@ -98,8 +98,8 @@ class ShardMover {
   void hand_over(ShardKey stored, const Shard& section, const net::Section& successor);
   // Sends a request for a section to the leader of `group`, unless the last one is too recent.
   // `then` runs on this lane after a success.
-  void ask(ShardKey stored, GroupId group, wire::SectionRequest request, Payload payload,
-           std::function<void()> then = nullptr);
+  void send_request(ShardKey stored, GroupId group, wire::SectionRequest request, Payload payload,
+                    std::function<void()> then = nullptr);
   void send(ShardKey stored, GroupId group, Payload command);
   void compare();
   [[nodiscard]] const net::PlannedMove* plan_of(const net::RoutingTable& table,
@@ -107,12 +107,12 @@ class ShardMover {
   void reply_when_applied(const Result<LogId>& id, std::int64_t deadline_monotonic_us,
                           Reply<Done> reply);
 
-  const Parts parts_;
+  const Deps deps_;
   // The sections that have unfinished work.
   std::map<ShardKey, Wait> open_;
   std::int64_t next_tick_ = 0;
   // Since this replica leads: the ticks in which group 0 has answered; no seal can be missing.
-  int answered_ticks_ = 0;
+  int confirmed_ticks_ = 0;
   bool released_ = false;
   Lifetime lifetime_;
 };

@@ -31,31 +31,32 @@ namespace lignum::server {
 
 namespace {
 
-constexpr std::int64_t kMarkSpacingUs = 1'000'000 / ShardReader::kMarksPerSecond;
-constexpr std::size_t kMarkBytes = 0;
+constexpr std::int64_t kClosedTimeEntrySpacingUs =
+    1'000'000 / ShardReader::kClosedTimeEntriesPerSecond;
+constexpr std::size_t kClosedTimeEntryBytes = 0;
 // What a search returns is never cut: its judge may have counted the batches between.
 static_assert(storage::kSearchBatchesMax <= ShardReader::kReadBatchesMax);
 
 // Where all levels were asked for, nothing may be left out: an index that lost a batch would be
 // passed over in silence otherwise. The first offsets from `from` on that the answer jumps over.
-std::optional<storage::ReadTrouble::Offsets> first_missing(const std::vector<Entry>& entries,
-                                                           Offset from, Offset below) {
-  if (entries.empty()) return storage::ReadTrouble::Offsets{.from = from, .to = below};
+std::optional<storage::ReadError::Offsets> first_missing(const std::vector<Entry>& entries,
+                                                         Offset from, Offset below) {
+  if (entries.empty()) return storage::ReadError::Offsets{.from = from, .to = below};
   for (const Entry& entry : entries) {
     const Offset base = entry.header.base_offset;
-    if (base > from) return storage::ReadTrouble::Offsets{.from = from, .to = base};
+    if (base > from) return storage::ReadError::Offsets{.from = from, .to = base};
     from = base + entry.header.record_count;
   }
   return std::nullopt;
 }
 
 // What of a shard cannot be read, and why.
-Error describe(const storage::ReadTrouble& trouble, ShardKey shard) {
-  if (!trouble.offsets) return trouble.error;
-  return {trouble.error.code(),
+Error describe(const storage::ReadError& error, ShardKey shard) {
+  if (!error.offsets) return error.error;
+  return {error.error.code(),
           fmt::format("offsets {} to {} of shard {}/{} cannot be read: {}",
-                      trouble.offsets->from.value(), trouble.offsets->to.value() - 1,
-                      shard.stream.value(), shard.shard.value(), trouble.error.message())};
+                      error.offsets->from.value(), error.offsets->to.value() - 1,
+                      shard.stream.value(), shard.shard.value(), error.error.message())};
 }
 
 std::unexpected<Refusal> other_history(const ShardBounds& bounds) {
@@ -109,7 +110,7 @@ ShardBounds bounds_of(const Shard& shard) {
   ShardBounds bounds{.start = shard.start,
                      .next = shard.next,
                      .successor = shard.successor,
-                     .event_lead = shard.event_lead};
+                     .event_time_lead = shard.event_time_lead};
   if (shard.last_append != 0) bounds.last_append = shard.last_append;
   if (shard.before_first != 0 && shard.start == shard.first) {
     bounds.before_start = shard.before_first;
@@ -118,11 +119,11 @@ ShardBounds bounds_of(const Shard& shard) {
 }
 
 TimeUs latest_close(const Replica& replica, const Now& now) {
-  return std::max(now.wall_us + ShardReader::kSkewMaxUs, replica.highest_stamp());
+  return std::max(now.wall_us + ShardReader::kSkewMaxUs, replica.max_append_time());
 }
 
-ShardReader::ShardReader(Replica& replica, Ports& ports, BoundsOf bounds_of)
-    : replica_(replica), ports_(ports), bounds_of_(std::move(bounds_of)) {}
+ShardReader::ShardReader(Replica& replica, Env& env, BoundsOf bounds_of)
+    : replica_(replica), env_(env), bounds_of_(std::move(bounds_of)) {}
 
 void ShardReader::read(const ReadRequest& request, Reply<ReadOutcome> reply) {
   const auto bounds = bounds_of_(request.shard);
@@ -169,9 +170,9 @@ void ShardReader::read(const ReadRequest& request, Reply<ReadOutcome> reply) {
 
 void ShardReader::read_at_watermark(const ReadRequest& request, const ShardBounds& bounds,
                                     Reply<ReadOutcome> reply) {
-  const Now now = ports_.now();
+  const Now now = env_.now();
   const bool closed = request.close && replica_.closed_time() >= *request.close;
-  const bool over = request.from < bounds.next || (request.called_off && *request.called_off);
+  const bool over = request.from < bounds.next || (request.canceled && *request.canceled);
   const bool waits = !closed && !over && request.deadline_monotonic_us > now.monotonic_us;
   if (auto refusal = waits ? refuse_wait(request.close, now) : std::nullopt) {
     if (refusal->error.code() == Errc::kSkew) refusal->bounds = bounds;
@@ -186,7 +187,7 @@ void ShardReader::read_at_watermark(const ReadRequest& request, const ShardBound
     return;
   }
   park(request, std::move(reply));
-  if (request.close) want_mark(*request.close);
+  if (request.close) request_closed_time(*request.close);
 }
 
 std::optional<Refusal> ShardReader::refuse_wait(std::optional<TimeUs> close, const Now& now) const {
@@ -261,7 +262,7 @@ void ShardReader::fetch(const ReadRequest& request, const ShardBounds& bounds,
     }
   }
   auto fetched = std::make_shared<Fetched>();
-  ports_.run(
+  env_.run(
       Pool::kRead,
       [plan = std::move(plan), request, below = bounds.next, fetched]() -> Result<void> {
         *fetched = run(*plan, request, below);
@@ -281,8 +282,8 @@ void ShardReader::search(const ReadRequest& request, const ShardBounds& bounds,
   if (stopping_) return reply(shutting_down());
   const std::uint64_t ticket = next_search_ticket_++;
   const bool admitted =
-      request.search->admit([this, &ports = ports_, alive = lifetime_.flag(), ticket] {
-        ports.post([this, alive, ticket] {
+      request.search->admit([this, &env = env_, alive = lifetime_.flag(), ticket] {
+        env.post([this, alive, ticket] {
           if (*alive) resume_search(ticket);
         });
       });
@@ -291,7 +292,7 @@ void ShardReader::search(const ReadRequest& request, const ShardBounds& bounds,
     return;
   }
   auto found = std::make_shared<storage::SearchResult>();
-  ports_.run(
+  env_.run(
       Pool::kSearch,
       [plan = replica_.log().search_shard(request.shard, read_options(request, bounds),
                                           request.search),
@@ -324,10 +325,10 @@ void ShardReader::resume_search(std::uint64_t ticket) {
 ShardReader::Fetched ShardReader::run(storage::ReadPlan& plan, const ReadRequest& request,
                                       Offset below) {
   Fetched fetched{.entries = plan.run()};
-  fetched.trouble = plan.trouble();
-  const bool read_all = !fetched.trouble;
+  fetched.error = plan.error();
+  const bool read_all = !fetched.error;
   check_for_holes(request, below, fetched);
-  fetched.has_hole = read_all && fetched.trouble;
+  fetched.has_hole = read_all && fetched.error;
   return fetched;
 }
 
@@ -336,14 +337,14 @@ void ShardReader::check_for_holes(const ReadRequest& request, Offset below, Fetc
   std::vector<Entry>& entries = *fetched.entries;
   const auto missing = first_missing(entries, request.from, below);
   if (!missing) return;
-  fetched.trouble = storage::ReadTrouble{
+  fetched.error = storage::ReadError{
       .error = Error(Errc::kCorrupt, fmt::format("the batch at offset {} is below the watermark {} "
                                                  "and not in the log",
                                                  missing->from.value(), below.value())),
       .offsets = missing};
   std::erase_if(entries,
                 [&](const Entry& entry) { return entry.header.base_offset >= missing->to; });
-  if (entries.empty()) fetched.entries = std::unexpected(fetched.trouble->error);
+  if (entries.empty()) fetched.entries = std::unexpected(fetched.error->error);
 }
 
 Result<void> ShardReader::charge(const ReadRequest& request, Fetched& fetched) {
@@ -366,17 +367,17 @@ Result<void> ShardReader::charge(const ReadRequest& request, Fetched& fetched) {
 
 void ShardReader::finish(const ReadRequest& request, const ShardBounds& planned, Fetched fetched,
                          Reply<ReadOutcome> reply) {
-  if (fetched.has_hole && replica_.mended()) {
+  if (fetched.has_hole && replica_.repaired()) {
     // Trimmed elsewhere, as this replica will learn when it has applied as much.
     return reply(refuse(Errc::kUnavailable, "these records are not here at present; retry"));
   }
-  if (fetched.trouble) {
-    Error error = describe(*fetched.trouble, request.shard);
+  if (fetched.error) {
+    Error error = describe(*fetched.error, request.shard);
     // The group goes on serving what is sound, but takes no more appends: the operator decides.
     if (error.code() == Errc::kCorrupt) replica_.halt_unreadable(error);
     if (!fetched.entries) {
       Refusal refusal{.error = std::move(error)};
-      if (fetched.trouble->offsets) refusal.readable_from = fetched.trouble->offsets->to;
+      if (fetched.error->offsets) refusal.readable_from = fetched.error->offsets->to;
       reply(std::unexpected(std::move(refusal)));
       return;
     }
@@ -437,7 +438,7 @@ void ShardReader::on_restored() {
 void ShardReader::schedule_wake() {
   if (wake_posted_) return;
   wake_posted_ = true;
-  ports_.post([this, alive = lifetime_.flag()] {
+  env_.post([this, alive = lifetime_.flag()] {
     if (*alive) wake_ready();
   });
 }
@@ -475,41 +476,41 @@ std::optional<std::int64_t> ShardReader::on_timer(const Now& now) {
     earliest_deadline_ = std::numeric_limits<std::int64_t>::max();
     for (const ShardKey shard : parked_shards()) wake(shard);
   }
-  if (mark_wanted_ && next_mark_at_ <= now.monotonic_us) try_mark(now);
+  if (requested_closed_time_ && next_close_at_ <= now.monotonic_us) try_advance_closed_time(now);
   std::optional<std::int64_t> next;
   if (parked_count_ > 0) next = earliest_deadline_;
-  if (mark_wanted_) next = next ? std::min(*next, next_mark_at_) : next_mark_at_;
+  if (requested_closed_time_) next = next ? std::min(*next, next_close_at_) : next_close_at_;
   return next;
 }
 
-void ShardReader::want_mark(TimeUs time) {
-  mark_wanted_ = mark_wanted_ ? std::max(*mark_wanted_, time) : time;
-  const Now now = ports_.now();
-  if (next_mark_at_ <= now.monotonic_us) {
-    try_mark(now);
+void ShardReader::request_closed_time(TimeUs time) {
+  requested_closed_time_ = requested_closed_time_ ? std::max(*requested_closed_time_, time) : time;
+  const Now now = env_.now();
+  if (next_close_at_ <= now.monotonic_us) {
+    try_advance_closed_time(now);
   } else {
-    replica_.wake_by(next_mark_at_);
+    replica_.wake_by(next_close_at_);
   }
 }
 
-void ShardReader::try_mark(const Now& now) {
-  if (!mark_wanted_) return;
-  const TimeUs wanted = *mark_wanted_;
-  mark_wanted_.reset();
+void ShardReader::try_advance_closed_time(const Now& now) {
+  if (!requested_closed_time_) return;
+  const TimeUs wanted = *requested_closed_time_;
+  requested_closed_time_.reset();
   // An entry in flight is stamped at or above it already, and will close it.
-  if (replica_.closed_time() >= wanted || replica_.last_stamp() >= wanted) return;
+  if (replica_.closed_time() >= wanted || replica_.last_append_time() >= wanted) return;
   // A few marks may follow one another closely, so that single records reach a live tail at once.
-  marks_until_ = std::max(marks_until_, now.monotonic_us) + kMarkSpacingUs;
-  next_mark_at_ = marks_until_ - kMarksAtOnce * kMarkSpacingUs;
+  close_budget_until_ = std::max(close_budget_until_, now.monotonic_us) + kClosedTimeEntrySpacingUs;
+  next_close_at_ = close_budget_until_ - kClosedTimeEntryBurst * kClosedTimeEntrySpacingUs;
   if (!replica_.admitting()) return;
-  Entry mark;
-  mark.header.kind = EntryKind::kNoOp;
-  const bool proposed = replica_.room(kMarkBytes) == storage::Room::kReady &&
-                        replica_.propose_at_least(wanted, std::move(mark)).has_value();
+  Entry closed_time_entry;
+  closed_time_entry.header.kind = EntryKind::kNoOp;
+  const bool proposed = replica_.space(kClosedTimeEntryBytes) == storage::SpaceStatus::kReady &&
+                        replica_.propose_at_least(wanted, std::move(closed_time_entry)).has_value();
   if (!proposed) {
-    mark_wanted_ = wanted;
-    next_mark_at_ = now.monotonic_us + kMarkSpacingUs;
-    replica_.wake_by(next_mark_at_);
+    requested_closed_time_ = wanted;
+    next_close_at_ = now.monotonic_us + kClosedTimeEntrySpacingUs;
+    replica_.wake_by(next_close_at_);
   }
 }
 

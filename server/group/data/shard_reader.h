@@ -32,8 +32,8 @@ namespace lignum::server {
 // through the pool for cold reads. A read at the watermark is parked until its shard has new
 // records, the closed time that it asked for is reached, or its deadline passes. Closed time is the
 // append time of the group's last applied entry. If a reader needs a later one, it asks for a mark.
-// Marks are committed only while readers ask for them, at most kMarksPerSecond a second (rule
-// F2).
+// Marks are committed only while readers ask for them, at most kClosedTimeEntriesPerSecond a second
+// (rule F2).
 class ShardReader {
  public:
   static constexpr std::size_t kParkedMax = 16384;
@@ -41,15 +41,15 @@ class ShardReader {
   // Limit for the batches in one reply. Each takes 30 to 50 bytes of the message's header, which is
   // limited (net::MessageLimits::header_bytes_max).
   static constexpr std::size_t kReadBatchesMax = 4096;
-  static constexpr std::int64_t kMarksPerSecond = 20;
+  static constexpr std::int64_t kClosedTimeEntriesPerSecond = 20;
   // So many marks may follow one another without a pause.
-  static constexpr std::int64_t kMarksAtOnce = 10;
+  static constexpr std::int64_t kClosedTimeEntryBurst = 10;
   static constexpr std::int64_t kSkewMaxUs = 500'000;
 
   // Returns the bounds of a shard as applied, or nothing if it is not open here.
   using BoundsOf = std::function<std::optional<ShardBounds>(ShardKey)>;
 
-  ShardReader(Replica& replica, Ports& ports, BoundsOf bounds_of);
+  ShardReader(Replica& replica, Env& env, BoundsOf bounds_of);
 
   // The caller has confirmed a linearizable request. Errors:
   //   kOtherHistory      the record before `from` was not appended at `after`: the log was put back
@@ -72,7 +72,7 @@ class ShardReader {
   [[nodiscard]] std::optional<Refusal> refuse_wait(std::optional<TimeUs> close,
                                                    const Now& now) const;
   // Commits a mark that closes `time`, as soon as the rate of marks allows it.
-  void want_mark(TimeUs time);
+  void request_closed_time(TimeUs time);
 
   // Repeats all reads parked on `shard`. Those that must still wait are parked again.
   void wake(ShardKey shard);
@@ -107,7 +107,7 @@ class ShardReader {
   // The result of a read or a search.
   struct Fetched {
     Result<std::vector<Entry>> entries;
-    std::optional<storage::ReadTrouble> trouble;
+    std::optional<storage::ReadError> error;
     // `trouble` is an entry that is missing in the log.
     bool has_hole = false;
     // Only of a search: the last batch that it has dealt with.
@@ -131,10 +131,10 @@ class ShardReader {
   // Posts wake_ready(), unless it is posted already.
   void schedule_wake();
   void wake_ready();
-  void try_mark(const Now& now);
+  void try_advance_closed_time(const Now& now);
 
   Replica& replica_;
-  Ports& ports_;
+  Env& env_;
   BoundsOf bounds_of_;
   std::unordered_map<ShardKey, std::vector<Parked>> parked_;
   std::size_t parked_count_ = 0;
@@ -149,10 +149,10 @@ class ShardReader {
   bool closed_moved_ = false;
   bool wake_posted_ = false;
   bool stopping_ = false;
-  std::optional<TimeUs> mark_wanted_;
-  std::int64_t next_mark_at_ = 0;
-  // The marks so far would last until this time at kMarksPerSecond.
-  std::int64_t marks_until_ = 0;
+  std::optional<TimeUs> requested_closed_time_;
+  std::int64_t next_close_at_ = 0;
+  // The marks so far would last until this time at kClosedTimeEntriesPerSecond.
+  std::int64_t close_budget_until_ = 0;
   Lifetime lifetime_;
 };
 

@@ -44,12 +44,12 @@ Result<void> remove_groups_above(storage::Directory& groups, std::uint32_t last)
   return {};
 }
 
-Result<void> make_everything(storage::Directory& root, const BootstrapOptions& options,
-                             const MakeLog& make_log) {
+Result<void> create_layout(storage::Directory& root, const BootstrapOptions& options,
+                           const MakeLog& make_log) {
   TRY_ASSIGN(exists, root.exists(storage::kHardStateFileName));
   if (exists) TRY(root.remove(storage::kHardStateFileName));
   TRY_ASSIGN(hard_state, storage::HardStateFile::create(root));
-  TRY(hard_state->make_room(GroupId(options.groups)));
+  TRY(hard_state->make_space(GroupId(options.groups)));
   TRY_ASSIGN(groups, root.open_directory(kGroupsDirectoryName));
   TRY(remove_groups_above(*groups, options.groups));
   for (std::uint32_t number = 0; number <= options.groups; ++number) {
@@ -70,11 +70,11 @@ Result<void> make_everything(storage::Directory& root, const BootstrapOptions& o
 
 Result<void> make_directory(storage::Directory& root, const BootstrapOptions& options,
                             const MakeLog& make_log) {
-  TRY_ASSIGN(begun, root.exists(kBootstrapFileName));
-  if (!begun) {
+  TRY_ASSIGN(started, root.exists(kBootstrapFileName));
+  if (!started) {
     for (const std::string_view name :
          {std::string_view(storage::kHardStateFileName), std::string_view(kGroupsDirectoryName),
-          std::string_view(kImagesDirectoryName)}) {
+          std::string_view(kSnapshotFilesDirectoryName)}) {
       TRY_ASSIGN(exists, root.exists(name));
       if (!exists) continue;
       return fail(Errc::kCorrupt,
@@ -87,7 +87,7 @@ Result<void> make_directory(storage::Directory& root, const BootstrapOptions& op
     TRY(marker->sync());
     TRY(root.sync());
   }
-  return make_everything(root, options, make_log);
+  return create_layout(root, options, make_log);
 }
 
 // The groups whose directories are there, in ascending order.

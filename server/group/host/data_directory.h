@@ -47,7 +47,7 @@ namespace lignum::server {
 using storage::group_incarnation;
 using storage::kBootstrapFileName;
 using storage::kGroupsDirectoryName;
-using storage::kImagesDirectoryName;
+using storage::kSnapshotFilesDirectoryName;
 
 struct BootstrapOptions {
   // Number of data groups, without the meta group.

@@ -58,31 +58,31 @@ MakeLog make_segmented_log(const SegmentStoreOptions& options) {
 }
 
 OpenLog open_segmented_log(const SegmentStoreOptions& options) {
-  return
-      [options](storage::Directory& directory, const OpenLogRequest& request) -> Result<OpenedLog> {
-        storage::SegmentedLogOptions all{.group = request.group,
-                                         .incarnation = request.incarnation,
-                                         .node = request.node,
-                                         .background =
-                                             [&ports = request.ports](Work work, WorkDone done) {
-                                               ports.run(Pool::kPrepare, std::move(work),
-                                                         std::move(done));
-                                             },
-                                         .segment_bytes_min = options.segment_bytes_min,
-                                         .segment_bytes_max = options.segment_bytes_max,
-                                         .tail_cache_bytes = options.tail_cache_bytes,
-                                         .early_flush_bytes = options.early_flush_bytes,
-                                         .fresh_finder_bytes = options.fresh_finder_bytes,
-                                         .finder_memory_bytes = options.finder_memory_bytes};
-        if (request.group != kMetaGroup) {
-          all.describe = options.describe;
-          all.before_packing = options.before_packing;
-        }
-        TRY_ASSIGN(opened, storage::SegmentedLog::open(directory, all, request.evidence));
-        OpenedLog result{.log = std::move(opened.log), .remarks = std::move(opened.report.remarks)};
-        if (opened.report.torn) result.remarks.push_back(describe(*opened.report.torn));
-        return result;
-      };
+  return [options](storage::Directory& directory,
+                   const OpenLogRequest& request) -> Result<OpenedLog> {
+    storage::SegmentedLogOptions all{
+        .group = request.group,
+        .incarnation = request.incarnation,
+        .node = request.node,
+        .background =
+            [&env = request.env](Work work, WorkDone done) {
+              env.run(Pool::kPrepare, std::move(work), std::move(done));
+            },
+        .segment_bytes_min = options.segment_bytes_min,
+        .segment_bytes_max = options.segment_bytes_max,
+        .tail_cache_bytes = options.tail_cache_bytes,
+        .early_flush_bytes = options.early_flush_bytes,
+        .in_memory_index_bytes = options.in_memory_index_bytes,
+        .search_index_memory_bytes = options.search_index_memory_bytes};
+    if (request.group != kMetaGroup) {
+      all.describe = options.describe;
+      all.before_compression = options.before_compression;
+    }
+    TRY_ASSIGN(opened, storage::SegmentedLog::open(directory, all, request.evidence));
+    OpenedLog result{.log = std::move(opened.log), .warnings = std::move(opened.report.warnings)};
+    if (opened.report.torn) result.warnings.push_back(describe(*opened.report.torn));
+    return result;
+  };
 }
 
 BeginRepair repair_segmented_log(const SegmentStoreOptions& options) {
@@ -128,21 +128,21 @@ raft::ConfigAt GroupFiles::first_config() const {
   return config;
 }
 
-Result<std::shared_ptr<storage::Directory>> GroupFiles::image_directory() {
-  if (!image_directory_) {
-    TRY_ASSIGN(opened, shared_.images->open_directory(group_directory_name(group_)));
+Result<std::shared_ptr<storage::Directory>> GroupFiles::snapshot_file_directory() {
+  if (!snapshot_file_directory_) {
+    TRY_ASSIGN(opened, shared_.snapshot_files->open_directory(group_directory_name(group_)));
     // A process that was killed may have made it, and not synced that.
-    TRY(shared_.images->sync());
-    image_directory_ = std::move(opened);
+    TRY(shared_.snapshot_files->sync());
+    snapshot_file_directory_ = std::move(opened);
   }
-  return image_directory_;
+  return snapshot_file_directory_;
 }
 
 std::optional<Error> GroupFiles::sync_error() const {
   if (auto error = shared_.groups->sync_error()) return error;
-  if (auto error = shared_.images->sync_error()) return error;
+  if (auto error = shared_.snapshot_files->sync_error()) return error;
   if (auto error = log_directory_ ? log_directory_->sync_error() : std::nullopt) return error;
-  return image_directory_ ? image_directory_->sync_error() : std::nullopt;
+  return snapshot_file_directory_ ? snapshot_file_directory_->sync_error() : std::nullopt;
 }
 
 OpenedGroup GroupFiles::open() {
@@ -156,16 +156,16 @@ OpenedGroup GroupFiles::open() {
 
 Result<void> GroupFiles::read(OpenedGroup& opened) {
   const OpenDirectory& node = shared_.directory;
-  const auto remark = [&opened](Severity severity, std::string text) {
-    opened.remarks.emplace_back(severity, std::move(text));
+  const auto warning = [&opened](Severity severity, std::string text) {
+    opened.warnings.emplace_back(severity, std::move(text));
   };
-  TRY(node.hard_state->read_hidden(group_));
+  TRY(node.hard_state->reread_unreadable_group(group_));
   TRY_ASSIGN(loaded, node.hard_state->load(group_));
-  for (const std::string& each : loaded.damage) remark(Severity::kWarn, each);
-  if (loaded.torn) remark(Severity::kWarn, "a vote that was being written was given up");
-  TRY_ASSIGN(images, image_directory());
+  for (const std::string& each : loaded.corruption) warning(Severity::kWarn, each);
+  if (loaded.torn) warning(Severity::kWarn, "a vote that was being written was given up");
+  TRY_ASSIGN(snapshot_files, snapshot_file_directory());
   opened.checkpoints = std::make_unique<Checkpoints>(group_, incarnation(), shared_.host.store,
-                                                     std::move(images), ports_);
+                                                     std::move(snapshot_files), env_);
   TRY_ASSIGN(evidence, opened.checkpoints->evidence());
   if (!log_directory_) {
     TRY_ASSIGN(found, shared_.groups->open_directory(group_directory_name(group_)));
@@ -175,7 +175,7 @@ Result<void> GroupFiles::read(OpenedGroup& opened) {
   // From here on it is the log.
   opened.in_log = true;
   TRY_ASSIGN(found, shared_.host.open_log(*log_directory_, log_request(std::move(evidence))));
-  for (const std::string& each : found.remarks) remark(Severity::kWarn, each);
+  for (const std::string& each : found.warnings) warning(Severity::kWarn, each);
   opened.log = std::move(found.log);
   const storage::Log& log = *opened.log;
   TRY_ASSIGN(
@@ -185,7 +185,7 @@ Result<void> GroupFiles::read(OpenedGroup& opened) {
         if (id || index < log.first_index() || index > log.last().index) return id;
         return fail(Errc::kIo, fmt::format("the log's entry {} cannot be read now", index.value()));
       }));
-  if (!settled.empty()) remark(Severity::kInfo, settled);
+  if (!settled.empty()) warning(Severity::kInfo, settled);
   TRY(restore(loaded.state, opened));
   opened.in_log = false;
   return {};
@@ -205,13 +205,13 @@ Result<void> GroupFiles::restore(const std::optional<raft::HardState>& hard_stat
   auto outcome = opened.checkpoints->restore(machine, log.first_index(), log.last().index);
   if (opened.checkpoints->out_of_reach()) opened.state_from = log.first_index();
   TRY_ASSIGN(restored, std::move(outcome));
-  if (!restored.remark.empty()) opened.remarks.emplace_back(Severity::kWarn, restored.remark);
-  opened.store_damaged = restored.store_damaged;
-  opened.applied = restored.mark;
+  if (!restored.warning.empty()) opened.warnings.emplace_back(Severity::kWarn, restored.warning);
+  opened.store_corrupt = restored.store_corrupt;
+  opened.applied = restored.position;
   TRY_ASSIGN(boot, read_boot(*opened.log, {.self = self(),
                                            .group = incarnation(),
                                            .hard_state = at_boot(hard_state, log.last().term),
-                                           .applied = restored.mark.id,
+                                           .applied = restored.position.id,
                                            .config = machine.config()}));
   opened.boot = std::move(boot);
   return {};
@@ -222,14 +222,14 @@ OpenLogRequest GroupFiles::log_request(storage::LogEvidence evidence) const {
           .incarnation = incarnation(),
           .node = shared_.directory.identity.incarnation,
           .evidence = std::move(evidence),
-          .ports = ports_};
+          .env = env_};
 }
 
 // A crash may have come between the switch to a log up to a state and the naming of that state: of
 // a log that cannot be opened, the list of its segments tells. It knows a few places only: an image
 // of another one stays as it is, and all of the log decides when that can be opened.
-Result<void> GroupFiles::settle_state(storage::Directory& images) {
-  TRY_ASSIGN(left, images.exists(storage::kImagePartName));
+Result<void> GroupFiles::settle_state(storage::Directory& snapshot_files) {
+  TRY_ASSIGN(left, snapshot_files.exists(storage::kSnapshotFilePartName));
   if (!left) return {};
   TRY_ASSIGN(read, storage::read_manifest(*log_directory_));
   const auto id_at = [&segments = read.manifest.segments](Index index) -> std::optional<LogId> {
@@ -239,18 +239,19 @@ Result<void> GroupFiles::settle_state(storage::Directory& images) {
     }
     return std::nullopt;
   };
-  const auto info = storage::read_image_info(images, storage::kImagePartName);
+  const auto info =
+      storage::read_snapshot_file_info(snapshot_files, storage::kSnapshotFilePartName);
   if (!info && info.error().code() == Errc::kIo) return std::unexpected(info.error());
   if (info && id_at(info->applied.index) != info->applied) return {};
-  TRY(storage::settle_staged_image(images, incarnation(), id_at));
+  TRY(storage::settle_staged_snapshot_file(snapshot_files, incarnation(), id_at));
   return {};
 }
 
 Result<std::unique_ptr<storage::LogRepair>> GroupFiles::begin_repair(Index flushed) {
-  TRY_ASSIGN(images, image_directory());
-  TRY(settle_state(*images));
-  const Checkpoints checkpoints(group_, incarnation(), shared_.host.store, std::move(images),
-                                ports_);
+  TRY_ASSIGN(snapshot_files, snapshot_file_directory());
+  TRY(settle_state(*snapshot_files));
+  const Checkpoints checkpoints(group_, incarnation(), shared_.host.store,
+                                std::move(snapshot_files), env_);
   TRY_ASSIGN(evidence, checkpoints.evidence());
   evidence.flushed = flushed;
   return shared_.host.begin_repair(*log_directory_, log_request(std::move(evidence)));

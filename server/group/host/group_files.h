@@ -40,9 +40,9 @@ struct SegmentStoreOptions {
   std::size_t tail_cache_bytes = storage::kTailCacheBytes;
   // As in storage::SegmentedLogOptions. The log of group 0 gets no finders and is not packed.
   storage::DescribeBatch describe{};
-  std::size_t fresh_finder_bytes = storage::kFreshFinderBytes;
-  std::size_t finder_memory_bytes = storage::FinderWriter::kMemoryBytes;
-  std::function<Result<void>()> before_packing{};
+  std::size_t in_memory_index_bytes = storage::kInMemoryIndexBytes;
+  std::size_t search_index_memory_bytes = storage::SearchIndexWriter::kMemoryBytes;
+  std::function<Result<void>()> before_compression{};
 };
 
 [[nodiscard]] MakeLog make_segmented_log(const SegmentStoreOptions& options);
@@ -53,7 +53,7 @@ struct SegmentStoreOptions {
 // The log and the state of a group, as found on disk.
 struct OpenedGroup {
   // Messages for the operator.
-  std::vector<std::pair<Severity, std::string>> remarks;
+  std::vector<std::pair<Severity, std::string>> warnings;
   // Why the group could not be opened. Then `log` is null, and other fields may be empty, too.
   std::optional<Error> error;
   // The error came from the log.
@@ -65,16 +65,18 @@ struct OpenedGroup {
   // `meta` for the meta group, `shards` for a data group.
   std::unique_ptr<MetaState> meta;
   std::unique_ptr<ShardState> shards;
-  raft::Boot boot;
-  AppliedMark applied;
-  bool store_damaged = false;
+  raft::InitialState boot;
+  AppliedPosition applied;
+  bool store_corrupt = false;
 
   // The files could not be read this time, but are not known to be damaged.
   [[nodiscard]] bool unread() const;
-  [[nodiscard]] bool log_damaged() const {
+  [[nodiscard]] bool log_corrupt() const {
     return error && in_log && error->code() == Errc::kCorrupt;
   }
-  [[nodiscard]] bool log_refused() const { return error && in_log && error->code() == Errc::kIo; }
+  [[nodiscard]] bool log_read_failed() const {
+    return error && in_log && error->code() == Errc::kIo;
+  }
 };
 
 // The files of one group: its log and the images of its state.
@@ -85,14 +87,14 @@ struct OpenedGroup {
 class GroupFiles {
  public:
   // All references must outlive this object.
-  GroupFiles(storage::LocalReplica replica, SharedParts& shared, Ports& ports)
-      : group_(replica.group), replica_(std::move(replica)), shared_(shared), ports_(ports) {}
+  GroupFiles(storage::LocalReplica replica, HostContext& shared, Env& env)
+      : group_(replica.group), replica_(std::move(replica)), shared_(shared), env_(env) {}
 
   [[nodiscard]] OpenedGroup open();
   // Examines the whole of a damaged log. `flushed`: see storage::LogEvidence.
   [[nodiscard]] Result<std::unique_ptr<storage::LogRepair>> begin_repair(Index flushed);
   // The directory of the images. Always the same object, because it remembers a failed sync.
-  [[nodiscard]] Result<std::shared_ptr<storage::Directory>> image_directory();
+  [[nodiscard]] Result<std::shared_ptr<storage::Directory>> snapshot_file_directory();
   // The error if a sync of one of the group's directories failed. The process must then end.
   [[nodiscard]] std::optional<Error> sync_error() const;
   [[nodiscard]] GroupIncarnation incarnation() const;
@@ -107,16 +109,16 @@ class GroupFiles {
   // Restores the state. The log must be open.
   Result<void> restore(const std::optional<raft::HardState>& hard_state, OpenedGroup& opened);
   [[nodiscard]] OpenLogRequest log_request(storage::LogEvidence evidence) const;
-  [[nodiscard]] Result<void> settle_state(storage::Directory& images);
+  [[nodiscard]] Result<void> settle_state(storage::Directory& snapshot_files);
   // The membership with which the log of the group begins.
   [[nodiscard]] raft::ConfigAt first_config() const;
 
   const GroupId group_;
   const storage::LocalReplica replica_;
-  SharedParts& shared_;
-  Ports& ports_;
+  HostContext& shared_;
+  Env& env_;
   std::unique_ptr<storage::Directory> log_directory_;
-  std::shared_ptr<storage::Directory> image_directory_;
+  std::shared_ptr<storage::Directory> snapshot_file_directory_;
 };
 
 }  // namespace lignum::server

@@ -44,7 +44,7 @@ class Countdown {
   Task done_;
 };
 
-bool has_met_others(storage::Directory& root) {
+bool detect_joined_peers(storage::Directory& root) {
   const auto file = root.open(storage::kAddressesFileName, storage::OpenMode::kRead);
   // The file is only a hint.
   if (!file) return false;
@@ -53,85 +53,87 @@ bool has_met_others(storage::Directory& root) {
 
 }  // namespace
 
-GroupHost::GroupHost(GroupHostParts parts)
-    : shared_(std::move(parts)), local_(std::make_unique<LocalReplicas>(shared_)) {}
+GroupHost::GroupHost(GroupHostDeps deps)
+    : shared_(std::move(deps)), local_(std::make_unique<LocalReplicas>(shared_)) {}
 
 GroupHost::~GroupHost() = default;
 
 Result<BootReport> GroupHost::open() {
-  const GroupHostParts& parts = shared_.host;
-  TRY_ASSIGN(directory, open_data_directory(parts.root, parts.bootstrap, parts.make_log));
+  const GroupHostDeps& deps = shared_.host;
+  TRY_ASSIGN(directory, open_data_directory(deps.root, deps.bootstrap, deps.make_log));
   shared_.directory = std::move(directory);
-  TRY_ASSIGN(groups, parts.root.open_directory(kGroupsDirectoryName));
+  TRY_ASSIGN(groups, deps.root.open_directory(kGroupsDirectoryName));
   shared_.groups = std::move(groups);
-  TRY_ASSIGN(images, parts.root.open_directory(kImagesDirectoryName));
-  shared_.images = std::move(images);
+  TRY_ASSIGN(snapshot_files, deps.root.open_directory(kSnapshotFilesDirectoryName));
+  shared_.snapshot_files = std::move(snapshot_files);
   // A process that was killed may have made them, and not synced that.
-  TRY(parts.root.sync());
+  TRY(deps.root.sync());
   TRY(local_->clean_up());
-  shared_.met_others = has_met_others(parts.root);
+  shared_.has_joined_peers = detect_joined_peers(deps.root);
   const storage::NodeIdentity& identity = shared_.directory.identity;
   shared_.router.set_node(identity.node, identity.members.empty());
   // The state store is shared: damage found by one group drops it for all, and those restored
   // from it before write themselves anew.
   std::vector<OpenedGroup> opened;
-  bool store_damaged = false;
+  bool store_corrupt = false;
   for (const storage::LocalReplica& replica : shared_.directory.replicas) {
-    seats_.push_back(std::make_unique<GroupSeat>(replica, shared_));
-    TRY_ASSIGN(found, seats_.back()->open());
-    store_damaged = store_damaged || found.store_damaged;
+    hosted_groups_.push_back(std::make_unique<HostedGroup>(replica, shared_));
+    TRY_ASSIGN(found, hosted_groups_.back()->open());
+    store_corrupt = store_corrupt || found.store_corrupt;
     opened.push_back(std::move(found));
   }
-  if (store_damaged) {
-    parts.boot_ports.report(Severity::kWarn,
-                            "the state store is damaged; dropped and rebuilt from image and log");
-    TRY(parts.reset_store());
+  if (store_corrupt) {
+    deps.boot_env.report(Severity::kWarn,
+                         "the state store is damaged; dropped and rebuilt from image and log");
+    TRY(deps.reset_store());
   }
   BootReport report{.made = shared_.directory.made,
-                    .groups = static_cast<std::uint32_t>(seats_.size())};
-  auto table = std::make_shared<Router::Seats>();
-  for (std::size_t i = 0; i < seats_.size(); ++i) {
-    GroupSeat& seat = *seats_[i];
+                    .groups = static_cast<std::uint32_t>(hosted_groups_.size())};
+  auto table = std::make_shared<Router::HostedGroups>();
+  for (std::size_t i = 0; i < hosted_groups_.size(); ++i) {
+    HostedGroup& hosted_group = *hosted_groups_[i];
     OpenedGroup& found = opened[i];
-    if (store_damaged && found.checkpoints) found.checkpoints->store_was_replaced();
+    if (store_corrupt && found.checkpoints) found.checkpoints->store_was_replaced();
     if (found.error) ++report.halted;
-    if (found.unread()) report.unread.push_back(seat.id());
+    if (found.unread()) report.unread.push_back(hosted_group.id());
     if (found.log) report.log_bytes += found.log->usage().bytes;
-    TRY(seat.seat(std::move(found)));
-    if (seat.wants_repair()) ++report.mending;
-    if (seat.id() != kMetaGroup) table->emplace(seat.id(), &seat);
+    TRY(hosted_group.install(std::move(found)));
+    if (hosted_group.wants_repair()) ++report.repairing;
+    if (hosted_group.id() != kMetaGroup) table->emplace(hosted_group.id(), &hosted_group);
   }
-  shared_.router.set_meta(seats_.front().get());
+  shared_.router.set_meta(hosted_groups_.front().get());
   // Others may have joined since the cluster began. The catalogue shows them only when it is
   // applied.
-  Group* const meta = seats_.front()->group();
+  Group* const meta = hosted_groups_.front()->group();
   if (meta == nullptr || !meta->replica().alone()) shared_.router.set_node(identity.node, false);
-  shared_.router.set_seats(std::move(table));
-  keeper_ = std::make_unique<SeatKeeper>(shared_, *local_);
-  shared_.catalogue_changed = [this] { keeper_->look(); };
-  shared_.removed = [this] { keeper_->on_removed(); };
+  shared_.router.set_hosted_groups(std::move(table));
+  reconciler_ = std::make_unique<ReplicaReconciler>(shared_, *local_);
+  shared_.metadata_changed = [this] { reconciler_->reconcile(); };
+  shared_.removed = [this] { reconciler_->on_removed(); };
   return report;
 }
 
-std::vector<GroupSeat*> GroupHost::seats() const {
-  std::vector<GroupSeat*> all;
-  if (GroupSeat* const meta = shared_.router.seat(kMetaGroup)) all.push_back(meta);
-  for (const auto& [group, seat] : *shared_.router.seats()) all.push_back(seat);
+std::vector<HostedGroup*> GroupHost::hosted_groups() const {
+  std::vector<HostedGroup*> all;
+  if (HostedGroup* const meta = shared_.router.hosted_group(kMetaGroup)) all.push_back(meta);
+  for (const auto& [group, hosted_group] : *shared_.router.hosted_groups())
+    all.push_back(hosted_group);
   return all;
 }
 
 std::vector<Replica*> GroupHost::replicas() {
   std::vector<Replica*> all;
-  for (const GroupSeat* const seat : seats()) {
-    if (Group* const group = seat->group()) all.push_back(&group->replica());
+  for (const HostedGroup* const hosted_group : hosted_groups()) {
+    if (Group* const group = hosted_group->group()) all.push_back(&group->replica());
   }
   return all;
 }
 
-std::map<GroupId, OpenWork> GroupHost::open_work() const {
-  std::map<GroupId, OpenWork> all;
-  for (const GroupSeat* const seat : seats()) {
-    if (const Group* const group = seat->group()) all.emplace(seat->id(), group->open_work());
+std::map<GroupId, PendingCounts> GroupHost::pending_counts() const {
+  std::map<GroupId, PendingCounts> all;
+  for (const HostedGroup* const hosted_group : hosted_groups()) {
+    if (const Group* const group = hosted_group->group())
+      all.emplace(hosted_group->id(), group->pending_counts());
   }
   return all;
 }
@@ -141,40 +143,42 @@ Result<void> GroupHost::store_hard_state(GroupId group, const raft::HardState& s
 }
 
 void GroupHost::start(Task serving) {
-  GroupSeat* const meta = shared_.router.seat(kMetaGroup);
-  std::vector<GroupSeat*> seated;
-  for (GroupSeat* const seat : seats()) {
-    if (seat != meta && seat->group() != nullptr) seated.push_back(seat);
+  HostedGroup* const meta = shared_.router.hosted_group(kMetaGroup);
+  std::vector<HostedGroup*> installed;
+  for (HostedGroup* const hosted_group : hosted_groups()) {
+    if (hosted_group != meta && hosted_group->group() != nullptr) installed.push_back(hosted_group);
   }
   // From here on each lane may seat what it has repaired.
-  for (GroupSeat* const seat : seats()) seat->start_repair();
+  for (HostedGroup* const hosted_group : hosted_groups()) hosted_group->start_repair();
   // The meta group reconciles, so it starts when the data groups have settled.
   const auto settled = std::make_shared<Countdown>(
-      seated.size() + 1,
+      installed.size() + 1,
       [meta, serving = std::move(serving)]() mutable { meta->start(std::move(serving)); });
-  for (GroupSeat* const seat : seated) seat->start([settled] { (*settled)(); });
+  for (HostedGroup* const hosted_group : installed)
+    hosted_group->start([settled] { (*settled)(); });
   (*settled)();
 }
 
 void GroupHost::receive(net::PeerMessage message) {
   if (message.to().node != shared_.self().node) return;
   // A group that is unknown here hears nothing.
-  if (GroupSeat* const seat = shared_.router.seat(message.group)) seat->receive(std::move(message));
+  if (HostedGroup* const hosted_group = shared_.router.hosted_group(message.group))
+    hosted_group->receive(std::move(message));
 }
 
 void GroupHost::unreachable(NodeId node) {
-  for (GroupSeat* const seat : seats()) seat->unreachable(node);
+  for (HostedGroup* const hosted_group : hosted_groups()) hosted_group->unreachable(node);
 }
 
 void GroupHost::gone(NodeId node) {
-  for (GroupSeat* const seat : seats()) seat->gone(node);
+  for (HostedGroup* const hosted_group : hosted_groups()) hosted_group->gone(node);
 }
 
 void GroupHost::stop(Task stopped) {
-  keeper_->stop([this, stopped = std::move(stopped)]() mutable {
-    const std::vector<GroupSeat*> all = seats();
+  reconciler_->stop([this, stopped = std::move(stopped)]() mutable {
+    const std::vector<HostedGroup*> all = hosted_groups();
     const auto last = std::make_shared<Countdown>(all.size(), std::move(stopped));
-    for (GroupSeat* const seat : all) seat->stop([last] { (*last)(); });
+    for (HostedGroup* const hosted_group : all) hosted_group->stop([last] { (*last)(); });
   });
 }
 

@@ -18,9 +18,9 @@
 
 namespace lignum::server {
 
-class GroupSeat;
+class HostedGroup;
 class LocalReplicas;
-class SeatKeeper;
+class ReplicaReconciler;
 
 // The results of open(), for the ready line.
 struct BootReport {
@@ -28,7 +28,7 @@ struct BootReport {
   std::uint32_t groups = 0;
   std::uint32_t halted = 0;
   // How many of the halted groups are being repaired.
-  std::uint32_t mending = 0;
+  std::uint32_t repairing = 0;
   std::uint64_t log_bytes = 0;
   // Halted groups that are not known to be damaged. Something they need could not be read.
   std::vector<GroupId> unread;
@@ -47,7 +47,7 @@ struct BootReport {
 // served before the meta group is open.
 class GroupHost {
  public:
-  explicit GroupHost(GroupHostParts parts);
+  explicit GroupHost(GroupHostDeps deps);
   ~GroupHost();
   GroupHost(const GroupHost&) = delete;
   GroupHost& operator=(const GroupHost&) = delete;
@@ -74,7 +74,7 @@ class GroupHost {
   // all groups share one lane. Call on that lane.
   [[nodiscard]] std::vector<Replica*> replicas();
   // The open work of the same groups. Call on the same lane.
-  [[nodiscard]] std::map<GroupId, OpenWork> open_work() const;
+  [[nodiscard]] std::map<GroupId, PendingCounts> pending_counts() const;
   [[nodiscard]] const storage::NodeIdentity& identity() const { return shared_.directory.identity; }
   // Replaces the hard state of a group that will not be started any more (offline_node.h). Call
   // between open() and start().
@@ -82,15 +82,15 @@ class GroupHost {
 
  private:
   // The seats in use, the meta group's first. Empty until open() has succeeded. From any thread.
-  [[nodiscard]] std::vector<GroupSeat*> seats() const;
+  [[nodiscard]] std::vector<HostedGroup*> hosted_groups() const;
 
-  SharedParts shared_;
+  HostContext shared_;
   // The seats created at boot. The router has the table of the seats in use. A seat removed from
   // that table must stay here, because other threads may still use it.
-  std::vector<std::unique_ptr<GroupSeat>> seats_;
+  std::vector<std::unique_ptr<HostedGroup>> hosted_groups_;
   std::unique_ptr<LocalReplicas> local_;
   // Holds the seats created later.
-  std::unique_ptr<SeatKeeper> keeper_;
+  std::unique_ptr<ReplicaReconciler> reconciler_;
 };
 
 }  // namespace lignum::server

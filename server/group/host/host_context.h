@@ -35,7 +35,7 @@ namespace lignum::server {
 // An opened log and the remarks of its recovery (one line each, empty if there were none).
 struct OpenedLog {
   std::unique_ptr<storage::Log> log;
-  std::vector<std::string> remarks;
+  std::vector<std::string> warnings;
 };
 
 struct OpenLogRequest {
@@ -45,7 +45,7 @@ struct OpenLogRequest {
   // The log is damaged if it does not reach this.
   storage::LogEvidence evidence;
   // For the log's background work. Must outlive the log.
-  Ports& ports;
+  Env& env;
 };
 // Opens a log. `directory` must outlive it.
 using OpenLog =
@@ -55,7 +55,7 @@ using OpenLog =
 using BeginRepair = std::function<Result<std::unique_ptr<storage::LogRepair>>(
     storage::Directory& directory, const OpenLogRequest& request)>;
 
-struct GroupHostParts {
+struct GroupHostDeps {
   storage::Directory& root;
   BootstrapOptions bootstrap;
   MakeLog make_log;
@@ -63,8 +63,8 @@ struct GroupHostParts {
   // The state store. `reset_store` drops it and creates it again.
   storage::StateStore& store;
   std::function<Result<void>()> reset_store;
-  std::function<std::unique_ptr<Ports>(GroupId)> make_ports;
-  Ports& boot_ports;
+  std::function<std::unique_ptr<Env>(GroupId)> make_env;
+  Env& boot_env;
   MetaDefaults defaults;
   // The public key that is derived from this node's token. If empty, this node records none.
   std::string cluster_key{};
@@ -81,19 +81,19 @@ struct GroupHostParts {
   std::int64_t clock_proof_us = ConfirmedClock::kProofUs;
   // See Placer.
   std::int64_t replace_after_us = 600'000'000;
-  // See ReplicaParts.
-  std::size_t snapshot_piece_bytes = net::kSnapshotPieceBytes;
+  // See ReplicaDeps.
+  std::size_t snapshot_chunk_bytes = net::kSnapshotChunkBytes;
   // Limit for all snapshots together that this node sends. 0 means no limit.
-  std::uint64_t snapshot_bytes_per_second = TransferPace::kBytesPerSecond;
+  std::uint64_t snapshot_bytes_per_second = TransferRateLimiter::kBytesPerSecond;
   // If empty, a group whose log is damaged stays halted.
   BeginRepair begin_repair{};
   // How fast the logs of groups with other members are checked for damage.
-  ScrubPace scrub;
+  ScrubRate scrub;
 };
 
 // The objects that all groups of a node share. Owned by the group host; outlives the seats.
-struct SharedParts {
-  explicit SharedParts(GroupHostParts given)
+struct HostContext {
+  explicit HostContext(GroupHostDeps given)
       : host(std::move(given)),
         pace(host.snapshot_bytes_per_second),
         disk(host.raft.election_ticks) {}
@@ -101,21 +101,21 @@ struct SharedParts {
     return {.node = directory.identity.node, .incarnation = directory.identity.incarnation};
   }
 
-  GroupHostParts host;
-  TransferPace pace;
-  DiskWatch disk;
-  HighestStamp highest_stamp;
+  GroupHostDeps host;
+  TransferRateLimiter pace;
+  DiskWatchdog disk;
+  MaxAppendTime max_append_time;
   // Filled in when the host opens.
   OpenDirectory directory;
   // Other nodes have joined this one, or were joined by it. A damaged log may not say so any more.
-  bool met_others = false;
+  bool has_joined_peers = false;
   // The directories of logs and images. Each group has its own directory in both.
   std::unique_ptr<storage::Directory> groups;
-  std::unique_ptr<storage::Directory> images;
+  std::unique_ptr<storage::Directory> snapshot_files;
   Router router;
   StreamSizes sizes;
   // Called on the meta group's lane after it has published its catalogue.
-  std::function<void()> catalogue_changed = [] {};
+  std::function<void()> metadata_changed = [] {};
   // Called on the lane of a group that has removed the replica on this node.
   std::function<void()> removed = [] {};
 };

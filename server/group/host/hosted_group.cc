@@ -54,18 +54,18 @@ bool is_replication(const net::PeerMessage& message) {
 
 }  // namespace
 
-GroupSeat::GroupSeat(storage::LocalReplica replica, SharedParts& shared)
+HostedGroup::HostedGroup(storage::LocalReplica replica, HostContext& shared)
     : id_(replica.group),
       shared_(shared),
-      ports_(shared.host.make_ports(replica.group)),
-      files_(replica, shared, *ports_),
+      env_(shared.host.make_env(replica.group)),
+      files_(replica, shared, *env_),
       members_(std::move(replica.first_members)) {}
 
-GroupSeat::~GroupSeat() = default;
+HostedGroup::~HostedGroup() = default;
 
 // ---------------------------------------------------------------- boot
 
-Result<OpenedGroup> GroupSeat::open() {
+Result<OpenedGroup> HostedGroup::open() {
   OpenedGroup opened = files_.open();
   report(opened);
   if (!opened.error) return opened;
@@ -73,49 +73,48 @@ Result<OpenedGroup> GroupSeat::open() {
   if (opened.error->code() == Errc::kTooManyFiles) return std::unexpected(*opened.error);
   if (const auto lost = files_.sync_error()) return std::unexpected(*lost);
   if (opened.checkpoints) note_members(opened.checkpoints->members());
-  shared_.host.boot_ports.report(
-      Severity::kError,
-      fmt::format("group {} is halted: {}", id_.value(), opened.error->message()));
+  shared_.host.boot_env.report(Severity::kError, fmt::format("group {} is halted: {}", id_.value(),
+                                                             opened.error->message()));
   return opened;
 }
 
-void GroupSeat::report(const OpenedGroup& opened) {
-  for (const auto& [severity, text] : opened.remarks) {
-    shared_.host.boot_ports.report(severity, fmt::format("group {}: {}", id_.value(), text));
+void HostedGroup::report(const OpenedGroup& opened) {
+  for (const auto& [severity, text] : opened.warnings) {
+    shared_.host.boot_env.report(severity, fmt::format("group {}: {}", id_.value(), text));
   }
 }
 
-Result<void> GroupSeat::seat(OpenedGroup opened) {
+Result<void> HostedGroup::install(OpenedGroup opened) {
   if (!opened.error) {
-    take_seat(opened);
+    install_group(opened);
     return {};
   }
-  damage_ = opened.error->message();
+  corruption_ = opened.error->message();
   repair_wanted_ = repair_for(opened);
   if (id_ != kMetaGroup) return {};
   if (!repair_wanted_) {
     return fail(opened.unread() ? Errc::kIo : Errc::kCorrupt,
                 fmt::format("the catalogue (group 0) {}, so nothing can be found: {}",
-                            opened.unread() ? "cannot be read" : "is damaged", damage_));
+                            opened.unread() ? "cannot be read" : "is damaged", corruption_));
   }
-  shared_.disk.set_catalogue_away(true);
+  shared_.disk.set_metadata_halted(true);
   return {};
 }
 
 // ---------------------------------------------------------------- the group
 
-void GroupSeat::take_seat(OpenedGroup& opened) {
+void HostedGroup::install_group(OpenedGroup& opened) {
   Group* const before = group_;
   groups_.push_back(make_group(opened));
   group_ = groups_.back().get();
   if (before != nullptr) before->replica().retire();
 }
 
-std::unique_ptr<Group> GroupSeat::make_group(OpenedGroup& opened) {
-  ReplicaParts parts = replica_parts(opened);
+std::unique_ptr<Group> HostedGroup::make_group(OpenedGroup& opened) {
+  ReplicaDeps deps = replica_deps(opened);
   if (id_ != kMetaGroup) {
-    return std::make_unique<DataGroup>(std::move(parts), opened.applied, std::move(opened.shards),
-                                       *ports_, shared_.sizes, shared_.router, hooks());
+    return std::make_unique<DataGroup>(std::move(deps), opened.applied, std::move(opened.shards),
+                                       *env_, shared_.sizes, shared_.router, hooks());
   }
   const OpenDirectory& node = shared_.directory;
   std::vector<GroupId> data_groups;
@@ -123,22 +122,22 @@ std::unique_ptr<Group> GroupSeat::make_group(OpenedGroup& opened) {
     if (replica.group != kMetaGroup) data_groups.push_back(replica.group);
   }
   return std::make_unique<MetaGroup>(
-      MetaGroup::Parts{.replica = std::move(parts),
-                       .applied = opened.applied,
-                       .state = std::move(opened.meta),
-                       .identity = node.identity,
-                       .data_groups = std::move(data_groups),
-                       .defaults = shared_.host.defaults,
-                       .replace_after_us = shared_.host.replace_after_us,
-                       .cluster_key = shared_.host.cluster_key,
-                       .sizes = shared_.sizes,
-                       .damaged = [this] { on_damaged(); },
-                       .catalogue_changed = [this] { shared_.catalogue_changed(); }},
-      *ports_, shared_.router);
+      MetaGroup::Deps{.replica = std::move(deps),
+                      .applied = opened.applied,
+                      .state = std::move(opened.meta),
+                      .identity = node.identity,
+                      .data_groups = std::move(data_groups),
+                      .defaults = shared_.host.defaults,
+                      .replace_after_us = shared_.host.replace_after_us,
+                      .cluster_key = shared_.host.cluster_key,
+                      .sizes = shared_.sizes,
+                      .on_corruption = [this] { on_corrupt(); },
+                      .metadata_changed = [this] { shared_.metadata_changed(); }},
+      *env_, shared_.router);
 }
 
-ReplicaParts GroupSeat::replica_parts(OpenedGroup& opened) {
-  const GroupHostParts& host = shared_.host;
+ReplicaDeps HostedGroup::replica_deps(OpenedGroup& opened) {
+  const GroupHostDeps& host = shared_.host;
   storage::HardStateFile* const hard_state = shared_.directory.hard_state.get();
   raft::Options tuning = host.raft;
   // Another one for every replica in this seat: a reply to the one before must not match.
@@ -155,32 +154,32 @@ ReplicaParts GroupSeat::replica_parts(OpenedGroup& opened) {
           .checkpoints = std::move(opened.checkpoints),
           .raft = tuning,
           .tick_us = host.tick_us,
-          .snapshot_piece_bytes = host.snapshot_piece_bytes,
+          .snapshot_chunk_bytes = host.snapshot_chunk_bytes,
           .pace = shared_.pace,
           .disk = shared_.disk,
-          .highest_stamp = shared_.highest_stamp,
+          .max_append_time = shared_.max_append_time,
           .clock_proof_us = host.clock_proof_us,
-          .mended = repaired_,
+          .repaired = repaired_,
           .scrub = host.scrub};
 }
 
-DataGroupHooks GroupSeat::hooks() {
+DataGroupHooks HostedGroup::hooks() {
   Router& router = shared_.router;
   return {.leads = [&router] { router.on_meta([](MetaGroup& meta) { meta.reconcile_soon(); }); },
-          .damaged = [this] { on_damaged(); },
-          .catalogue = {.wanted = [&router,
-                                   id = id_] { return wanted_members(router.table().get(), id); },
-                        .when_current = [this](Task task) { when_current(std::move(task)); },
-                        .stalled =
-                            [&router, id = id_](NodeId node) {
-                              router.on_meta(
-                                  [id, node](MetaGroup& meta) { meta.note_stalled(id, node); });
-                            }},
+          .on_corruption = [this] { on_corrupt(); },
+          .metadata = {.wanted = [&router,
+                                  id = id_] { return desired_members(router.table().get(), id); },
+                       .when_current = [this](Task task) { when_current(std::move(task)); },
+                       .stalled =
+                           [&router, id = id_](NodeId node) {
+                             router.on_meta(
+                                 [id, node](MetaGroup& meta) { meta.note_stalled(id, node); });
+                           }},
           .understood =
               [&router](std::uint32_t version) {
                 const auto table = router.table();
-                return check_understood(table ? table->nodes() : std::span<const net::NodeRoute>(),
-                                        version);
+                return check_command_supported(
+                    table ? table->nodes() : std::span<const net::NodeRoute>(), version);
               },
           .name_of =
               [&router](StreamId stream) {
@@ -196,40 +195,40 @@ DataGroupHooks GroupSeat::hooks() {
           .consumer_limits = shared_.host.consumer_limits};
 }
 
-void GroupSeat::when_current(Task task) const {
+void HostedGroup::when_current(Task task) const {
   constexpr std::int64_t kPatienceUs = 5'000'000;
-  Ports& ports = *ports_;
-  shared_.router.on_meta([&ports, task = std::move(task)](MetaGroup& meta) mutable {
-    meta.when_current(ports.now().monotonic_us + kPatienceUs,
-                      [&ports, task = std::move(task)](const Result<void>& current) mutable {
-                        if (current) ports.post(std::move(task));
+  Env& env = *env_;
+  shared_.router.on_meta([&env, task = std::move(task)](MetaGroup& meta) mutable {
+    meta.when_current(env.now().monotonic_us + kPatienceUs,
+                      [&env, task = std::move(task)](const Result<void>& current) mutable {
+                        if (current) env.post(std::move(task));
                       });
   });
 }
 
-void GroupSeat::start(Task settled) {
-  ports_->post([this, settled = std::move(settled)]() mutable {
+void HostedGroup::start(Task settled) {
+  env_->post([this, settled = std::move(settled)]() mutable {
     if (group() != nullptr) return group()->start(std::move(settled));
     settled_ = std::move(settled);
   });
 }
 
-void GroupSeat::stop(Task stopped) {
-  ports_->post([this, stopped = std::move(stopped)]() mutable {
+void HostedGroup::stop(Task stopped) {
+  env_->post([this, stopped = std::move(stopped)]() mutable {
     stopping_ = true;
     if (repairer_) return repairer_->stop(std::move(stopped));
     if (repairing_) {
       stopped_ = std::move(stopped);
-    } else if (group() != nullptr && !given_up_) {
+    } else if (group() != nullptr && !abandoned_) {
       group()->stop(std::move(stopped));
     } else {
-      ports_->post(std::move(stopped));
+      env_->post(std::move(stopped));
     }
   });
 }
 
-void GroupSeat::receive(net::PeerMessage message) {
-  ports_->post([this, message = std::move(message)]() mutable {
+void HostedGroup::receive(net::PeerMessage message) {
+  env_->post([this, message = std::move(message)]() mutable {
     // A replica that asks to leave knows the other nodes, not their replicas.
     const bool leaves = std::holds_alternative<net::LeaveRequest>(message.body);
     if (removed_ || (!leaves && message.to() != self())) return;
@@ -242,47 +241,46 @@ void GroupSeat::receive(net::PeerMessage message) {
   });
 }
 
-void GroupSeat::on_leave_reply(const net::LeaveReply& reply) {
+void HostedGroup::on_leave_reply(const net::LeaveReply& reply) {
   if (reply.nonce != leave_nonce_) return;
   removed_ = true;
   shared_.removed();
 }
 
-void GroupSeat::unreachable(NodeId node) {
+void HostedGroup::unreachable(NodeId node) {
   if (group() == nullptr) return;
-  ports_->post([this, node] { group()->unreachable(node); });
+  env_->post([this, node] { group()->unreachable(node); });
 }
 
-void GroupSeat::gone(NodeId node) {
+void HostedGroup::gone(NodeId node) {
   if (group() == nullptr) return;
-  ports_->post([this, node] { group()->gone(node); });
+  env_->post([this, node] { group()->gone(node); });
 }
 
-void GroupSeat::ask_to_leave(std::span<const net::NodeRoute> nodes) {
+void HostedGroup::send_leave_requests(std::span<const net::NodeRoute> nodes) {
   std::vector<ReplicaId> others;
   for (const net::NodeRoute& node : nodes) {
     if (node.replica.node != self().node && !node.address.empty()) others.push_back(node.replica);
   }
-  ports_->post([this, others = std::move(others)] {
+  env_->post([this, others = std::move(others)] {
     if (!leave_nonce_) {
       // Differs from every earlier one, also across restarts.
-      const Now now = ports_->now();
+      const Now now = env_->now();
       leave_nonce_ = static_cast<std::uint64_t>(now.wall_us) ^
                      std::rotl(static_cast<std::uint64_t>(now.monotonic_us), 32);
     }
     for (const ReplicaId& other : others) {
-      ports_->send(
-          {.group = id_,
-           .incarnation = files_.incarnation(),
-           .body = net::LeaveRequest{.from = self(), .to = other, .nonce = *leave_nonce_}});
+      env_->send({.group = id_,
+                  .incarnation = files_.incarnation(),
+                  .body = net::LeaveRequest{.from = self(), .to = other, .nonce = *leave_nonce_}});
     }
   });
 }
 
-void GroupSeat::release(Task done) {
-  ports_->post([this, done = std::move(done)]() mutable {
+void HostedGroup::release(Task done) {
+  env_->post([this, done = std::move(done)]() mutable {
     const bool open = !std::exchange(released_, true);
-    ports_->on_wake([] {});
+    env_->on_wake([] {});
     if (open && group() != nullptr) {
       data()->forget_sizes();
       group()->replica().log().stop_preparing();
@@ -294,33 +292,33 @@ void GroupSeat::release(Task done) {
 
 // ---------------------------------------------------------------- repair
 
-bool GroupSeat::may_repair() const {
+bool HostedGroup::may_repair() const {
   const auto other = [this](const ReplicaId& member) { return member != self(); };
   return shared_.host.begin_repair != nullptr &&
-         (shared_.met_others || std::ranges::any_of(members_, other));
+         (shared_.has_joined_peers || std::ranges::any_of(members_, other));
 }
 
 // Others may have joined since the first day, and have what is missing here.
-void GroupSeat::note_members(std::vector<ReplicaId> members) {
+void HostedGroup::note_members(std::vector<ReplicaId> members) {
   if (!members.empty()) members_ = std::move(members);
 }
 
-bool GroupSeat::stops() {
+bool HostedGroup::finish_if_stopping() {
   if (!stopped_) return false;
-  ports_->post(std::exchange(stopped_, nullptr));
+  env_->post(std::exchange(stopped_, nullptr));
   return true;
 }
 
-void GroupSeat::on_damaged() {
-  if (id_ == kMetaGroup) shared_.disk.set_catalogue_away(true);
+void HostedGroup::on_corrupt() {
+  if (id_ == kMetaGroup) shared_.disk.set_metadata_halted(true);
   if (repairing_) return;
   note_members(group()->replica().core().membership().members());
   if (!may_repair()) return;
   // Not from inside of the replica.
-  ports_->post([this] { retire_damaged(); });
+  env_->post([this] { retire_corrupt(); });
 }
 
-void GroupSeat::retire_damaged() {
+void HostedGroup::retire_corrupt() {
   if (repairing_ || stopping_) return;
   repairing_ = true;
   Replica& replica = group()->replica();
@@ -331,138 +329,137 @@ void GroupSeat::retire_damaged() {
     replica.log().stop_preparing();
     // What was on its way then may have cut the log.
     flushed_ = std::min(flushed_, replica.log().durable());
-    if (stops()) return;
+    if (finish_if_stopping()) return;
     repaired_ = false;
     repair({.after_ticks = pause_after_halt()});
   });
 }
 
-std::uint32_t GroupSeat::take_pause() {
+std::uint32_t HostedGroup::take_pause() {
   return std::exchange(pause_ticks_, std::min(2 * pause_ticks_, LogRepairer::kReopenTicksMax));
 }
 
 // On a full disk a replica may halt as soon as it sits: all of its log is read every time.
-std::uint32_t GroupSeat::pause_after_halt() {
+std::uint32_t HostedGroup::pause_after_halt() {
   const std::int64_t soon_us = LogRepairer::kReopenTicks * shared_.host.repair_tick_us;
-  if (reseated_us_ && ports_->now().monotonic_us < *reseated_us_ + soon_us) return take_pause();
+  if (reinstalled_us_ && env_->now().monotonic_us < *reinstalled_us_ + soon_us) return take_pause();
   pause_ticks_ = LogRepairer::kReopenTicks;
   return 0;
 }
 
 // What cannot be read refuses nobody here; the start of the group tells of it.
-std::uint64_t GroupSeat::recovery() const {
+std::uint64_t HostedGroup::recovery() const {
   const auto loaded = shared_.directory.hard_state->load(id_);
   return loaded ? loaded->state.value_or(raft::HardState{}).recovery : 0;
 }
 
-std::optional<GroupSeat::Repair> GroupSeat::repair_for(const OpenedGroup& opened) {
+std::optional<HostedGroup::Repair> HostedGroup::repair_for(const OpenedGroup& opened) {
   const bool others = may_repair();
   // Reading it again needs nobody else; a catalogue that is alone waits for the next start.
   const bool again = shared_.host.begin_repair != nullptr && id_ != kMetaGroup;
   if (opened.unread() && (others || again)) {
-    if (!others || refusals_ < kRefusalsMax) {
+    if (!others || read_failures_ < kReadFailuresMax) {
       return Repair{.after_ticks = take_pause(), .reopen_only = true};
     }
-    refusals_ = 0;
+    read_failures_ = 0;
     return Repair{};
   }
-  if (!others || !opened.log_damaged()) return std::nullopt;
+  if (!others || !opened.log_corrupt()) return std::nullopt;
   const bool repaired = std::exchange(repaired_, false);
   if (!opened.state_from) return Repair{};
   // Where another one's state was of no use to this log the log is made anew. Not at once: another
   // member may have to be found.
   return Repair{.after_ticks = repaired ? LogRepairer::kReopenTicks : 0,
                 .state_from = opened.state_from,
-                .make_anew = repaired};
+                .rebuild_log = repaired};
 }
 
-void GroupSeat::start_repair() {
+void HostedGroup::start_repair() {
   if (!repair_wanted_) return;
-  ports_->post([this] { repair(*std::exchange(repair_wanted_, std::nullopt)); });
+  env_->post([this] { repair(*std::exchange(repair_wanted_, std::nullopt)); });
 }
 
-void GroupSeat::repair(const Repair& how) {
+void HostedGroup::repair(const Repair& how) {
   repairing_ = true;
   std::function<Result<std::unique_ptr<storage::LogRepair>>()> begin;
   if (!how.reopen_only) begin = [this] { return files_.begin_repair(flushed_); };
   repairer_ = std::make_unique<LogRepairer>(
-      LogRepairer::Parts{.group = id_,
-                         .incarnation = files_.incarnation(),
-                         .self = self(),
-                         .recovery = recovery(),
-                         .state_from = how.state_from,
-                         .make_anew = how.make_anew,
-                         .peers = members_,
-                         .ports = *ports_,
-                         .begin = std::move(begin),
-                         .images = [this] { return files_.image_directory(); },
-                         .sync_error = [this] { return files_.sync_error(); },
-                         .tick_us = shared_.host.repair_tick_us,
-                         .piece_bytes = shared_.host.snapshot_piece_bytes,
-                         .whole =
-                             [this, looked = !how.reopen_only](bool repaired) {
-                               looked_ = looked;
-                               repaired_ = repaired_ || repaired;
-                               // Not from inside of the repairer, which goes.
-                               ports_->post([this] { on_repaired(); });
-                             }});
+      LogRepairer::Deps{.group = id_,
+                        .incarnation = files_.incarnation(),
+                        .self = self(),
+                        .recovery = recovery(),
+                        .state_from = how.state_from,
+                        .rebuild_log = how.rebuild_log,
+                        .peers = members_,
+                        .env = *env_,
+                        .begin = std::move(begin),
+                        .snapshot_files = [this] { return files_.snapshot_file_directory(); },
+                        .sync_error = [this] { return files_.sync_error(); },
+                        .tick_us = shared_.host.repair_tick_us,
+                        .chunk_bytes = shared_.host.snapshot_chunk_bytes,
+                        .on_complete =
+                            [this, scanned = !how.reopen_only](bool repaired) {
+                              scanned_ = scanned;
+                              repaired_ = repaired_ || repaired;
+                              // Not from inside of the repairer, which goes.
+                              env_->post([this] { on_repaired(); });
+                            }});
   repairer_->start(how.after_ticks);
 }
 
-void GroupSeat::on_repaired() {
+void HostedGroup::on_repaired() {
   repairer_.reset();
   // It was told to stop before, and said that it has.
   if (stopping_ && !stopped_) return;
-  if (!stops()) reopen();
+  if (!finish_if_stopping()) reopen();
 }
 
-void GroupSeat::reopen() {
+void HostedGroup::reopen() {
   auto opened = std::make_shared<OpenedGroup>();
-  ports_->run(
+  env_->run(
       Pool::kBackground,
       [this, opened]() -> Result<void> {
         *opened = files_.open();
         return {};
       },
       [this, opened](const Result<void>& outcome) {
-        if (stops()) return;
+        if (finish_if_stopping()) return;
         // The pool is busy.
         if (!outcome) return repair({.after_ticks = LogRepairer::kRoundTicks, .reopen_only = true});
         on_reopened(std::move(*opened));
       });
 }
 
-void GroupSeat::on_reopened(OpenedGroup opened) {
+void HostedGroup::on_reopened(OpenedGroup opened) {
   report(opened);
   repairing_ = false;
-  if (opened.error) return on_still_damaged(opened, *opened.error);
+  if (opened.error) return on_still_corrupt(opened, *opened.error);
   // The store was read before; what is wrong with it now concerns all groups and waits for a start.
-  if (opened.store_damaged) opened.checkpoints->store_was_replaced();
-  reseated_us_ = ports_->now().monotonic_us;
-  refusals_ = 0;
-  fruitless_ = 0;
+  if (opened.store_corrupt) opened.checkpoints->store_was_replaced();
+  reinstalled_us_ = env_->now().monotonic_us;
+  read_failures_ = 0;
+  clean_scans_ = 0;
   flushed_ = Index();
-  ports_->report(Severity::kInfo,
-                 fmt::format("group {}: its log is whole; the replica joins again", id_.value()));
-  take_seat(opened);
-  if (id_ == kMetaGroup) shared_.disk.set_catalogue_away(false);
+  env_->report(Severity::kInfo,
+               fmt::format("group {}: its log is whole; the replica joins again", id_.value()));
+  install_group(opened);
+  if (id_ == kMetaGroup) shared_.disk.set_metadata_halted(false);
   group()->start(settled_ ? std::exchange(settled_, nullptr) : Task([] {}));
 }
 
-void GroupSeat::on_still_damaged(const OpenedGroup& opened, const Error& why) {
+void HostedGroup::on_still_corrupt(const OpenedGroup& opened, const Error& why) {
   if (const auto lost = files_.sync_error()) {
-    given_up_ = true;
-    return ports_->disk_failed(fmt::format("group {}: {}", id_.value(), lost->describe()));
+    abandoned_ = true;
+    return env_->disk_failed(fmt::format("group {}: {}", id_.value(), lost->describe()));
   }
-  ports_->report(Severity::kError,
-                 fmt::format("group {} is halted: {}", id_.value(), why.message()));
-  if (opened.unread()) refusals_ = opened.log_refused() ? refusals_ + 1 : 0;
+  env_->report(Severity::kError, fmt::format("group {} is halted: {}", id_.value(), why.message()));
+  if (opened.unread()) read_failures_ = opened.log_read_failed() ? read_failures_ + 1 : 0;
   // Where two looks at all of it found nothing to repair, another one finds nothing
   // either. One may have come before the damage.
-  const bool found = repaired_ || opened.unread() || opened.state_from.has_value() || !looked_;
-  fruitless_ = found ? 0 : fruitless_ + 1;
-  const auto how = fruitless_ < 2 ? repair_for(opened) : std::nullopt;
-  given_up_ = !how;
+  const bool found = repaired_ || opened.unread() || opened.state_from.has_value() || !scanned_;
+  clean_scans_ = found ? 0 : clean_scans_ + 1;
+  const auto how = clean_scans_ < 2 ? repair_for(opened) : std::nullopt;
+  abandoned_ = !how;
   if (how) repair(*how);
 }
 

@@ -35,20 +35,20 @@ namespace lignum::server {
 // halted. Owned by the group host and kept as long as the host, because other threads may still use
 // a group that was replaced. Stays on the group's lane; comments name the methods that other
 // threads may call.
-class GroupSeat {
+class HostedGroup {
  public:
   // `shared` must outlive the seat.
-  GroupSeat(storage::LocalReplica replica, SharedParts& shared);
-  ~GroupSeat();
-  GroupSeat(const GroupSeat&) = delete;
-  GroupSeat& operator=(const GroupSeat&) = delete;
+  HostedGroup(storage::LocalReplica replica, HostContext& shared);
+  ~HostedGroup();
+  HostedGroup(const HostedGroup&) = delete;
+  HostedGroup& operator=(const HostedGroup&) = delete;
 
   // Opens the group's files. Call on the booting thread, or on any thread for a new replica. Fails
   // if the cause is not in the group itself; then the node must not start.
   [[nodiscard]] Result<OpenedGroup> open();
   // Creates the group. Call on the booting thread, or on the lane for a new replica. Fails only if
   // the meta group can neither be opened nor repaired.
-  Result<void> seat(OpenedGroup opened);
+  Result<void> install(OpenedGroup opened);
   // The group could not be opened, but can be repaired.
   [[nodiscard]] bool wants_repair() const { return repair_wanted_.has_value(); }
 
@@ -64,9 +64,9 @@ class GroupSeat {
   void unreachable(NodeId node);
   void gone(NodeId node);
   // Asks all other nodes whether the group has removed this replica. If so, removed() becomes true
-  // and SharedParts::removed is called. The leader knows the answer, but may be on a node that
+  // and HostContext::removed is called. The leader knows the answer, but may be on a node that
   // should not have the group.
-  void ask_to_leave(std::span<const net::NodeRoute> nodes);
+  void send_leave_requests(std::span<const net::NodeRoute> nodes);
   // Closes the files, after stop(). `done` is called on the lane.
   void release(Task done);
   // The files are closed, so the group must not be used any more. Call on the lane.
@@ -76,12 +76,12 @@ class GroupSeat {
   [[nodiscard]] GroupId id() const { return id_; }
   // The id by which other members know this replica.
   [[nodiscard]] ReplicaId self() const { return files_.self(); }
-  [[nodiscard]] Ports& ports() const { return *ports_; }
+  [[nodiscard]] Env& env() const { return *env_; }
   // The group has removed this replica. It ignores all messages from then on, so it cannot become
   // a voter again before its files are deleted.
   [[nodiscard]] bool removed() const { return removed_; }
   // Why the group could not be opened at the start. Empty if it was opened.
-  [[nodiscard]] const std::string& damage() const { return damage_; }
+  [[nodiscard]] const std::string& corruption() const { return corruption_; }
   // Null until the group was opened. The group lives as long as the seat, but another one may
   // replace it here. Its own comments say what other threads may call.
   [[nodiscard]] Group* group() const { return group_; }
@@ -96,17 +96,17 @@ class GroupSeat {
     bool reopen_only = false;
     // See LogRepairer::Parts.
     std::optional<Index> state_from{};
-    bool make_anew = false;
+    bool rebuild_log = false;
   };
   // After this many failures in a row to read the log, it is repaired from the other members.
-  static constexpr std::uint32_t kRefusalsMax = 3;
+  static constexpr std::uint32_t kReadFailuresMax = 3;
 
   void report(const OpenedGroup& opened);
   // Moves the log and the state out of `opened`.
   [[nodiscard]] std::unique_ptr<Group> make_group(OpenedGroup& opened);
-  [[nodiscard]] ReplicaParts replica_parts(OpenedGroup& opened);
+  [[nodiscard]] ReplicaDeps replica_deps(OpenedGroup& opened);
   [[nodiscard]] DataGroupHooks hooks();
-  void take_seat(OpenedGroup& opened);
+  void install_group(OpenedGroup& opened);
   // Runs `task` on the lane when the catalogue on this node contains everything committed before
   // the call. Never runs it if that cannot be confirmed.
   void when_current(Task task) const;
@@ -118,8 +118,8 @@ class GroupSeat {
   // Remembers the group's members. Ignores an empty list.
   void note_members(std::vector<ReplicaId> members);
   // The replica was halted because its log is damaged.
-  void on_damaged();
-  void retire_damaged();
+  void on_corrupt();
+  void retire_corrupt();
   // Returns nothing if the group cannot be repaired, or has no other member to repair it from.
   [[nodiscard]] std::optional<Repair> repair_for(const OpenedGroup& opened);
   // Returns the ticks to wait before a halted replica is repaired: more if it halts repeatedly.
@@ -129,16 +129,16 @@ class GroupSeat {
   void on_repaired();
   void reopen();
   void on_reopened(OpenedGroup opened);
-  void on_still_damaged(const OpenedGroup& opened, const Error& why);
+  void on_still_corrupt(const OpenedGroup& opened, const Error& why);
   [[nodiscard]] std::uint64_t recovery() const;
   // If the host is stopping, reports that this group has stopped, and returns true.
-  bool stops();
+  bool finish_if_stopping();
 
   const GroupId id_;
-  SharedParts& shared_;
-  const std::unique_ptr<Ports> ports_;
+  HostContext& shared_;
+  const std::unique_ptr<Env> env_;
   GroupFiles files_;
-  std::string damage_;
+  std::string corruption_;
   // All groups that were in this seat, the newest last. The older ones have no log any more.
   std::vector<std::unique_ptr<Group>> groups_;
   std::atomic<Group*> group_ = nullptr;
@@ -159,19 +159,19 @@ class GroupSeat {
   bool released_ = false;
   Task stopped_;
   // The damaged replica was stopped and will not be replaced.
-  bool given_up_ = false;
+  bool abandoned_ = false;
   // A repair has changed the log since the last replica was damaged.
   bool repaired_ = false;
   // The last repair examined the whole log.
-  bool looked_ = false;
+  bool scanned_ = false;
   // How often in a row an examination of the whole log found nothing to repair.
-  std::uint32_t fruitless_ = 0;
+  std::uint32_t clean_scans_ = 0;
   // How often in a row the disk failed to read the log.
-  std::uint32_t refusals_ = 0;
+  std::uint32_t read_failures_ = 0;
   // The pause before a log that could not be read is tried again. Grows each time.
   std::uint32_t pause_ticks_ = LogRepairer::kReopenTicks;
   // When the last replica took the seat after a repair.
-  std::optional<std::int64_t> reseated_us_;
+  std::optional<std::int64_t> reinstalled_us_;
   // storage::LogEvidence::flushed of the replica that was stopped.
   Index flushed_{};
 };

@@ -33,11 +33,11 @@
 namespace lignum::server {
 
 // The ports of a node that serves nobody: work is done when its turn comes, messages go nowhere.
-class OfflineNode::Lane final : public Ports {
+class OfflineNode::InlineEnv final : public Env {
  public:
-  Lane(const Parts& parts, std::deque<Task>& tasks) : parts_(parts), tasks_(tasks) {}
+  InlineEnv(const Deps& deps, std::deque<Task>& tasks) : deps_(deps), tasks_(tasks) {}
 
-  [[nodiscard]] Now now() const override { return parts_.now; }
+  [[nodiscard]] Now now() const override { return deps_.now; }
   void post(Task task) override { tasks_.push_back(std::move(task)); }
   void run(Pool /*pool*/, Work work, WorkDone done) override {
     tasks_.emplace_back(
@@ -46,11 +46,11 @@ class OfflineNode::Lane final : public Ports {
   void on_wake(std::function<void()> /*callback*/) override {}
   void wake_at(std::int64_t /*monotonic_us*/) override {}
   void send(net::PeerMessage /*message*/) override {}
-  void disk_failed(std::string text) override { parts_.report(Severity::kError, text); }
-  void report(Severity severity, std::string text) override { parts_.report(severity, text); }
+  void disk_failed(std::string text) override { deps_.report(Severity::kError, text); }
+  void report(Severity severity, std::string text) override { deps_.report(severity, text); }
 
  private:
-  const Parts& parts_;
+  const Deps& deps_;
   std::deque<Task>& tasks_;
 };
 
@@ -75,32 +75,32 @@ raft::Survivor survivor_of(const raft::Core& core, GroupIncarnation incarnation)
 
 }  // namespace
 
-OfflineNode::OfflineNode(Parts parts)
-    : parts_(std::move(parts)), boot_ports_(std::make_unique<Lane>(parts_, tasks_)) {
+OfflineNode::OfflineNode(Deps deps)
+    : deps_(std::move(deps)), boot_env_(std::make_unique<InlineEnv>(deps_, tasks_)) {
   host_ = std::make_unique<GroupHost>(
-      GroupHostParts{.root = parts_.root,
-                     .bootstrap = {},
-                     .make_log = make_segmented_log(parts_.segments),
-                     .open_log = open_segmented_log(parts_.segments),
-                     .store = parts_.store,
-                     .reset_store = parts_.reset_store,
-                     .make_ports = [this](GroupId) -> std::unique_ptr<Ports> {
-                       return std::make_unique<Lane>(parts_, tasks_);
-                     },
-                     .boot_ports = *boot_ports_,
-                     .defaults = {}});
+      GroupHostDeps{.root = deps_.root,
+                    .bootstrap = {},
+                    .make_log = make_segmented_log(deps_.segments),
+                    .open_log = open_segmented_log(deps_.segments),
+                    .store = deps_.store,
+                    .reset_store = deps_.reset_store,
+                    .make_env = [this](GroupId) -> std::unique_ptr<Env> {
+                      return std::make_unique<InlineEnv>(deps_, tasks_);
+                    },
+                    .boot_env = *boot_env_,
+                    .defaults = {}});
 }
 
 OfflineNode::~OfflineNode() = default;
 
-Result<std::unique_ptr<OfflineNode>> OfflineNode::open(Parts parts) {
+Result<std::unique_ptr<OfflineNode>> OfflineNode::open(Deps deps) {
   // A start would make a new node here.
-  TRY_ASSIGN(exists, parts.root.exists(storage::kIdentityFileName));
+  TRY_ASSIGN(exists, deps.root.exists(storage::kIdentityFileName));
   if (!exists) {
     return fail(Errc::kNotFound, fmt::format("{}: no node's data is here (there is no file '{}')",
-                                             parts.root.path(), storage::kIdentityFileName));
+                                             deps.root.path(), storage::kIdentityFileName));
   }
-  std::unique_ptr<OfflineNode> node(new OfflineNode(std::move(parts)));
+  std::unique_ptr<OfflineNode> node(new OfflineNode(std::move(deps)));
   TRY_ASSIGN(report, node->host_->open());
   node->unread_ = std::move(report.unread);
   run_all(node->tasks_);
@@ -124,51 +124,51 @@ Replica* OfflineNode::find(GroupId group) {
   return found == replicas.end() ? nullptr : *found;
 }
 
-Result<bool> OfflineNode::recover(const GroupSurvivor& told, const raft::RecoveryPlan& plan) {
-  Replica* const replica = find(told.group);
-  if (std::ranges::find(unread_, told.group) != unread_.end()) {
+Result<bool> OfflineNode::recover(const GroupSurvivor& reported, const raft::RecoveryPlan& plan) {
+  Replica* const replica = find(reported.group);
+  if (std::ranges::find(unread_, reported.group) != unread_.end()) {
     return fail(Errc::kIo,
-                fmt::format("group {} cannot be read now: try again", told.group.value()));
+                fmt::format("group {} cannot be read now: try again", reported.group.value()));
   }
   if (replica == nullptr) {
     return fail(Errc::kNotFound,
                 fmt::format("group {} cannot be opened here, so its replica cannot survive: take "
                             "this node's line out of the facts",
-                            told.group.value()));
+                            reported.group.value()));
   }
   const raft::Survivor now =
-      survivor_of(replica->core(), group_incarnation(host_->identity().cluster, told.group));
-  switch (raft::recovery_step(plan, told.survivor, now)) {
+      survivor_of(replica->core(), group_incarnation(host_->identity().cluster, reported.group));
+  switch (raft::recovery_step(plan, reported.survivor, now)) {
     case raft::RecoveryStep::kDone:
       return false;
     case raft::RecoveryStep::kChanged:
       return fail(Errc::kInvalidArgument,
                   fmt::format("group {}: the replica of node {} has changed since the facts were "
                               "written: stop every survivor and write them anew",
-                              told.group.value(), node().value()));
+                              reported.group.value(), node().value()));
     case raft::RecoveryStep::kTodo:
       break;
   }
   if (now.self == plan.seed) {
     TRY(append(replica->log(), raft::recovery_entry(plan, now.group)));
   }
-  TRY(host_->store_hard_state(told.group, raft::recovered_hard_state(plan, now)));
+  TRY(host_->store_hard_state(reported.group, raft::recovered_hard_state(plan, now)));
   return true;
 }
 
 Result<void> OfflineNode::append(storage::Log& log, Entry entry) {
   const std::size_t bytes = entry.payload.size() + kLogEntryWeight;
-  storage::Room room = log.upkeep_room(bytes);
-  if (room == storage::Room::kPreparing) {
+  storage::SpaceStatus space = log.housekeeping_space(bytes);
+  if (space == storage::SpaceStatus::kPreparing) {
     run_all(tasks_);
-    room = log.upkeep_room(bytes);
+    space = log.housekeeping_space(bytes);
   }
-  if (room != storage::Room::kReady) {
+  if (space != storage::SpaceStatus::kReady) {
     const auto& error = log.prepare_error();
     return error ? std::unexpected(*error)
                  : fail(Errc::kNoSpace, "the log has no room for an entry: make room");
   }
-  entry.header.append_time = std::max(parts_.now.wall_us, log.last_append_time() + 1);
+  entry.header.append_time = std::max(deps_.now.wall_us, log.last_append_time() + 1);
   entry.header.previous_chain = log.last_chain();
   entry.header.payload_bytes = static_cast<std::uint32_t>(entry.payload.size());
   entry.header.payload_crc = crc32c(entry.payload.bytes());

@@ -32,7 +32,7 @@ namespace lignum::server {
 // the step, and a repeated call recognizes a step that was done.
 class OfflineNode {
  public:
-  struct Parts {
+  struct Deps {
     storage::Directory& root;
     storage::StateStore& store;
     std::function<Result<void>()> reset_store;
@@ -42,7 +42,7 @@ class OfflineNode {
     std::function<void(Severity, const std::string&)> report;
   };
   // kNotFound if there is no node's data. Other errors as for GroupHost::open.
-  static Result<std::unique_ptr<OfflineNode>> open(Parts parts);
+  static Result<std::unique_ptr<OfflineNode>> open(Deps deps);
   ~OfflineNode();
   OfflineNode(const OfflineNode&) = delete;
   OfflineNode& operator=(const OfflineNode&) = delete;
@@ -56,19 +56,19 @@ class OfflineNode {
   // Does this node's part of `plan`. `told` is the survivor of this node from which the plan was
   // made. Returns true if the step was done now, false if it was done before. kInvalidArgument if
   // the replica has changed since, kNotFound if the group cannot be opened here, kIo or kNoSpace.
-  Result<bool> recover(const GroupSurvivor& told, const raft::RecoveryPlan& plan);
+  Result<bool> recover(const GroupSurvivor& reported, const raft::RecoveryPlan& plan);
 
  private:
-  class Lane;
-  explicit OfflineNode(Parts parts);
+  class InlineEnv;
+  explicit OfflineNode(Deps deps);
 
   [[nodiscard]] Replica* find(GroupId group);
   Result<void> append(storage::Log& log, Entry entry);
 
-  Parts parts_;
+  Deps deps_;
   // Posted tasks that have not run yet. No task runs inside the call that posted it.
   std::deque<Task> tasks_;
-  std::unique_ptr<Ports> boot_ports_;
+  std::unique_ptr<Env> boot_env_;
   std::unique_ptr<GroupHost> host_;
   std::vector<GroupId> unread_;
 };

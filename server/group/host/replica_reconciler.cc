@@ -48,9 +48,9 @@ Result<void> LocalReplicas::clean_up() {
 Result<void> LocalReplicas::add(const storage::LocalReplica& replica) {
   // There must be a list before there is a directory that is not listed. An earlier attempt may
   // have left files, too.
-  TRY(take_from_list(replica.group));
+  TRY(remove_from_list(replica.group));
   TRY(delete_files(replica.group));
-  TRY(shared_.directory.hard_state->make_room(replica.group));
+  TRY(shared_.directory.hard_state->make_space(replica.group));
   const storage::NodeIdentity& identity = shared_.directory.identity;
   TRY_ASSIGN(directory, shared_.groups->open_directory(group_directory_name(replica.group)));
   TRY(shared_.host.make_log(*directory,
@@ -66,7 +66,7 @@ Result<void> LocalReplicas::add(const storage::LocalReplica& replica) {
   return {};
 }
 
-Result<void> LocalReplicas::take_from_list(GroupId group) {
+Result<void> LocalReplicas::remove_from_list(GroupId group) {
   std::vector<storage::LocalReplica> now = replicas_;
   std::erase_if(now, [group](const auto& replica) { return replica.group == group; });
   TRY(storage::store_replica_list(shared_.host.root, now));
@@ -75,7 +75,7 @@ Result<void> LocalReplicas::take_from_list(GroupId group) {
 }
 
 Result<void> LocalReplicas::remove(GroupId group) {
-  TRY(take_from_list(group));
+  TRY(remove_from_list(group));
   // The empty state stays, and shows that there was a replica.
   if (!had(group)) TRY(shared_.directory.hard_state->store(group, raft::HardState{}));
   return delete_files(group);
@@ -91,11 +91,11 @@ bool LocalReplicas::had(GroupId group) const {
 Result<void> LocalReplicas::delete_files(GroupId group) {
   const std::string name = group_directory_name(group);
   if (had(group)) TRY(shared_.directory.hard_state->store(group, raft::HardState{}));
-  for (storage::Directory* const parent : {shared_.images.get(), shared_.groups.get()}) {
+  for (storage::Directory* const parent : {shared_.snapshot_files.get(), shared_.groups.get()}) {
     TRY(empty_directory(*parent, name));
   }
   TRY(shared_.host.store.drop(Checkpoints::prefix_of(group)));
-  for (storage::Directory* const parent : {shared_.images.get(), shared_.groups.get()}) {
+  for (storage::Directory* const parent : {shared_.snapshot_files.get(), shared_.groups.get()}) {
     TRY_ASSIGN(exists, parent->exists(name));
     if (!exists) continue;
     TRY(parent->remove(name));
@@ -125,51 +125,51 @@ storage::LocalReplica replica_for(const storage::NodeIdentity& identity, GroupId
 
 }  // namespace
 
-SeatKeeper::SeatKeeper(SharedParts& shared, LocalReplicas& local)
-    : shared_(shared), local_(local), ports_(shared.host.make_ports(kMetaGroup)) {
-  ports_->on_wake([this] { look(); });
+ReplicaReconciler::ReplicaReconciler(HostContext& shared, LocalReplicas& local)
+    : shared_(shared), local_(local), env_(shared.host.make_env(kMetaGroup)) {
+  env_->on_wake([this] { reconcile(); });
 }
 
-void SeatKeeper::look() {
+void ReplicaReconciler::reconcile() {
   if (stopping_) return;
-  if (dismissed_ != nullptr) {
+  if (stopped_replica_ != nullptr) {
     // Something else may have set the timer to an earlier time.
-    if (ports_->now().monotonic_us < delete_at_) return ports_->wake_at(delete_at_);
-    return delete_files(std::exchange(dismissed_, nullptr));
+    if (env_->now().monotonic_us < delete_at_) return env_->wake_at(delete_at_);
+    return delete_files(std::exchange(stopped_replica_, nullptr));
   }
   if (busy_) return;
   const Difference found = difference();
   if (found.empty()) return;
-  const std::int64_t now = ports_->now().monotonic_us;
+  const std::int64_t now = env_->now().monotonic_us;
   const bool soon = !found.unwanted.empty() || !found.missing.empty();
-  ports_->wake_at(now + (soon ? kTickUs : kSlowTickUs));
+  env_->wake_at(now + (soon ? kTickUs : kSlowTickUs));
   // An old copy of the catalogue may want a replica again that was deleted since. It would come
   // back without its votes and records.
   shared_.router.on_meta([this, now](MetaGroup& meta) {
     meta.when_current(now + kTickUs, [this](const Result<void>& current) {
       if (current) return step();
-      ports_->wake_at(ports_->now().monotonic_us + kAgainUs);
+      env_->wake_at(env_->now().monotonic_us + kRecheckUs);
     });
   });
 }
 
-SeatKeeper::Difference SeatKeeper::difference() const {
+ReplicaReconciler::Difference ReplicaReconciler::difference() const {
   const auto table = shared_.router.table();
   const ReplicaId self = shared_.self();
   // A catalogue that does not know this node says nothing about its replicas.
   const auto known = [&](const net::NodeRoute& node) { return node.replica == self; };
   if (table == nullptr || std::ranges::none_of(table->nodes(), known)) return {};
-  const auto here = shared_.router.seats();
+  const auto here = shared_.router.hosted_groups();
   Difference found;
   for (const auto& [group, route] : table->group_routes()) {
     if (group == kMetaGroup) continue;
     const auto wanted = std::ranges::find(route.replicas, self.node, &ReplicaId::node);
     const bool wants = wanted != route.replicas.end();
-    const auto seat = here->find(group);
-    if (seat != here->end()) {
-      const NodeIncarnation present = seat->second->self().incarnation;
-      if (!wants) found.unwanted.push_back(seat->second);
-      if (wants && wanted->incarnation != present) found.replaced.push_back(seat->second);
+    const auto hosted_group = here->find(group);
+    if (hosted_group != here->end()) {
+      const NodeIncarnation present = hosted_group->second->self().incarnation;
+      if (!wants) found.unwanted.push_back(hosted_group->second);
+      if (wants && wanted->incarnation != present) found.replaced.push_back(hosted_group->second);
       continue;
     }
     // A group cannot begin without a majority of its first members. So each of them is made once,
@@ -183,115 +183,116 @@ SeatKeeper::Difference SeatKeeper::difference() const {
   return found;
 }
 
-void SeatKeeper::step() {
+void ReplicaReconciler::step() {
   if (stopping_ || busy_) return;
   const Difference found = difference();
   const auto table = shared_.router.table();
-  for (const auto* const seats : {&found.unwanted, &found.replaced}) {
-    for (GroupSeat* const seat : *seats) {
-      if (seat->removed()) return dismiss(seat);
-      seat->ask_to_leave(table->nodes());
+  for (const auto* const hosted_groups : {&found.unwanted, &found.replaced}) {
+    for (HostedGroup* const hosted_group : *hosted_groups) {
+      if (hosted_group->removed()) return stop_replica(hosted_group);
+      hosted_group->send_leave_requests(table->nodes());
     }
   }
   if (!found.missing.empty()) make(found.missing.front());
 }
 
-void SeatKeeper::make(const storage::LocalReplica& replica) {
+void ReplicaReconciler::make(const storage::LocalReplica& replica) {
   busy_ = true;
-  seats_.push_back(std::make_unique<GroupSeat>(replica, shared_));
-  GroupSeat* const seat = seats_.back().get();
+  hosted_groups_.push_back(std::make_unique<HostedGroup>(replica, shared_));
+  HostedGroup* const hosted_group = hosted_groups_.back().get();
   const auto opened = std::make_shared<OpenedGroup>();
-  ports_->run(
+  env_->run(
       Pool::kBackground,
-      [this, seat, opened, replica]() -> Result<void> {
+      [this, hosted_group, opened, replica]() -> Result<void> {
         TRY(local_.add(replica));
-        TRY_ASSIGN(found, seat->open());
+        TRY_ASSIGN(found, hosted_group->open());
         *opened = std::move(found);
         return {};
       },
       [this, opened, replica](const Result<void>& outcome) {
-        if (outcome && !stopping_) return seat_new(opened);
+        if (outcome && !stopping_) return install_new(opened);
         // Nobody else knows of the seat.
-        seats_.pop_back();
+        hosted_groups_.pop_back();
         done(outcome, fmt::format("a replica of group {} cannot be made", replica.group.value()));
       });
 }
 
-void SeatKeeper::seat_new(std::shared_ptr<OpenedGroup> opened) {
-  GroupSeat* const seat = seats_.back().get();
-  seat->ports().post([this, seat, opened = std::move(opened)] {
-    const Result<void> seated = seat->seat(std::move(*opened));
-    ports_->post([this, seat, seated] {
-      publish(seat->id(), seat);
-      seat->start_repair();
-      seat->start([] {});
-      done(seated, "a new replica cannot begin");
+void ReplicaReconciler::install_new(std::shared_ptr<OpenedGroup> opened) {
+  HostedGroup* const hosted_group = hosted_groups_.back().get();
+  hosted_group->env().post([this, hosted_group, opened = std::move(opened)] {
+    const Result<void> installed = hosted_group->install(std::move(*opened));
+    env_->post([this, hosted_group, installed] {
+      publish(hosted_group->id(), hosted_group);
+      hosted_group->start_repair();
+      hosted_group->start([] {});
+      done(installed, "a new replica cannot begin");
     });
   });
 }
 
-void SeatKeeper::dismiss(GroupSeat* seat) {
+void ReplicaReconciler::stop_replica(HostedGroup* hosted_group) {
   busy_ = true;
-  publish(seat->id(), nullptr);
-  seat->stop([this, seat] {
-    ports_->post([this, seat] {
+  publish(hosted_group->id(), nullptr);
+  hosted_group->stop([this, hosted_group] {
+    env_->post([this, hosted_group] {
       if (stopped_) return done({}, {});
       // A request that had found the seat before has reached it by then, and was refused.
-      dismissed_ = seat;
-      delete_at_ = ports_->now().monotonic_us + kGraceUs;
-      ports_->wake_at(delete_at_);
+      stopped_replica_ = hosted_group;
+      delete_at_ = env_->now().monotonic_us + kGraceUs;
+      env_->wake_at(delete_at_);
     });
   });
 }
 
-void SeatKeeper::delete_files(GroupSeat* seat) {
-  seat->release([this, seat] {
-    ports_->run(
-        Pool::kBackground, [this, seat] { return local_.remove(seat->id()); },
-        [this, seat](const Result<void>& outcome) {
+void ReplicaReconciler::delete_files(HostedGroup* hosted_group) {
+  hosted_group->release([this, hosted_group] {
+    env_->run(
+        Pool::kBackground, [this, hosted_group] { return local_.remove(hosted_group->id()); },
+        [this, hosted_group](const Result<void>& outcome) {
           if (!outcome) {
             // Again, before anything else is made or deleted.
-            dismissed_ = seat;
-            delete_at_ = ports_->now().monotonic_us + kTickUs;
+            stopped_replica_ = hosted_group;
+            delete_at_ = env_->now().monotonic_us + kTickUs;
           }
-          done(outcome, fmt::format("the files of group {} cannot be deleted", seat->id().value()));
+          done(outcome,
+               fmt::format("the files of group {} cannot be deleted", hosted_group->id().value()));
         });
   });
 }
 
-void SeatKeeper::done(const Result<void>& outcome, const std::string& what) {
-  busy_ = dismissed_ != nullptr;
+void ReplicaReconciler::done(const Result<void>& outcome, const std::string& what) {
+  busy_ = stopped_replica_ != nullptr;
   if (!outcome) {
     const std::string text = fmt::format("{}: {}", what, outcome.error().describe());
     // Other groups use the same files: the votes, and the directories.
-    if (outcome.error().code() == Errc::kIo) ports_->disk_failed(text);
-    if (std::exchange(reported_, text) != text) ports_->report(Severity::kError, text);
+    if (outcome.error().code() == Errc::kIo) env_->disk_failed(text);
+    if (std::exchange(reported_, text) != text) env_->report(Severity::kError, text);
   }
   if (stopped_) return std::exchange(stopped_, nullptr)();
   // After a failure not at once.
-  if (outcome) return look();
-  ports_->wake_at(ports_->now().monotonic_us + kTickUs);
+  if (outcome) return reconcile();
+  env_->wake_at(env_->now().monotonic_us + kTickUs);
 }
 
-void SeatKeeper::publish(GroupId group, GroupSeat* seat) {
-  auto table = std::make_shared<Router::Seats>(*shared_.router.seats());
-  if (seat == nullptr) {
+void ReplicaReconciler::publish(GroupId group, HostedGroup* hosted_group) {
+  auto table = std::make_shared<Router::HostedGroups>(*shared_.router.hosted_groups());
+  if (hosted_group == nullptr) {
     table->erase(group);
   } else {
-    table->emplace(group, seat);
+    table->emplace(group, hosted_group);
   }
-  shared_.router.set_seats(std::move(table));
+  shared_.router.set_hosted_groups(std::move(table));
 }
 
-void SeatKeeper::on_removed() {
-  ports_->post([this] { look(); });
+void ReplicaReconciler::on_removed() {
+  env_->post([this] { reconcile(); });
 }
 
-void SeatKeeper::stop(Task stopped) {
-  ports_->post([this, stopped = std::move(stopped)]() mutable {
+void ReplicaReconciler::stop(Task stopped) {
+  env_->post([this, stopped = std::move(stopped)]() mutable {
     stopping_ = true;
     // Its files stay listed: the next start finds that the replica is not wanted.
-    if (!busy_ || dismissed_ != nullptr) return stopped();
+    if (!busy_ || stopped_replica_ != nullptr) return stopped();
     stopped_ = std::move(stopped);
   });
 }

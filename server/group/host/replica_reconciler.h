@@ -37,7 +37,7 @@ namespace lignum::server {
 class LocalReplicas {
  public:
   // `shared` outlives the object.
-  explicit LocalReplicas(SharedParts& shared) : shared_(shared) {}
+  explicit LocalReplicas(HostContext& shared) : shared_(shared) {}
 
   // Deletes files of replicas that are not listed. At boot, before any group is opened.
   Result<void> clean_up();
@@ -50,15 +50,15 @@ class LocalReplicas {
 
  private:
   [[nodiscard]] bool listed(GroupId group) const;
-  Result<void> take_from_list(GroupId group);
+  Result<void> remove_from_list(GroupId group);
   Result<void> delete_files(GroupId group);
   static Result<void> empty_directory(storage::Directory& parent, const std::string& name);
 
-  SharedParts& shared_;
+  HostContext& shared_;
   std::vector<storage::LocalReplica> replicas_;
 };
 
-class SeatKeeper {
+class ReplicaReconciler {
  public:
   // How often it looks again while something is to be done.
   static constexpr std::int64_t kTickUs = 1'000'000;
@@ -66,16 +66,16 @@ class SeatKeeper {
   static constexpr std::int64_t kSlowTickUs = 30'000'000;
   // How soon it asks again after it could not find out whether its catalogue is the newest. Not a
   // divisor of kTickUs: nodes that ask at the same moments may refuse each other every time.
-  static constexpr std::int64_t kAgainUs = 300'000;
+  static constexpr std::int64_t kRecheckUs = 300'000;
   // From the stop of a replica to the deletion of its files.
   static constexpr std::int64_t kGraceUs = 200'000;
 
   // `local` knows the replicas that are there. Both outlive the keeper. On the booting thread.
-  SeatKeeper(SharedParts& shared, LocalReplicas& local);
+  ReplicaReconciler(HostContext& shared, LocalReplicas& local);
 
   // The catalogue may have changed.
-  void look();
-  // A group has removed its replica here (GroupSeat::removed()). From any thread.
+  void reconcile();
+  // A group has removed its replica here (HostedGroup::removed()). From any thread.
   void on_removed();
   // Finishes what is under way, then calls `stopped` on the lane. From any thread.
   void stop(Task stopped);
@@ -83,10 +83,10 @@ class SeatKeeper {
  private:
   // How the replicas here differ from those that the catalogue wants.
   struct Difference {
-    std::vector<GroupSeat*> unwanted;
+    std::vector<HostedGroup*> unwanted;
     // Another replica of one of these groups is wanted here. The group may keep the old one, which
     // is as good (membership_reconciler.h): then the difference stays.
-    std::vector<GroupSeat*> replaced;
+    std::vector<HostedGroup*> replaced;
     std::vector<storage::LocalReplica> missing;
     [[nodiscard]] bool empty() const {
       return unwanted.empty() && replaced.empty() && missing.empty();
@@ -96,22 +96,22 @@ class SeatKeeper {
   // Begins the next change. The catalogue must be the newest one.
   void step();
   void make(const storage::LocalReplica& replica);
-  void seat_new(std::shared_ptr<OpenedGroup> opened);
-  void dismiss(GroupSeat* seat);
-  void delete_files(GroupSeat* seat);
+  void install_new(std::shared_ptr<OpenedGroup> opened);
+  void stop_replica(HostedGroup* hosted_group);
+  void delete_files(HostedGroup* hosted_group);
   // The change under way has ended.
   void done(const Result<void>& outcome, const std::string& what);
   // Changes the table of the seats in use.
-  void publish(GroupId group, GroupSeat* seat);
+  void publish(GroupId group, HostedGroup* hosted_group);
 
-  SharedParts& shared_;
+  HostContext& shared_;
   LocalReplicas& local_;
-  const std::unique_ptr<Ports> ports_;
+  const std::unique_ptr<Env> env_;
   // Every seat that was made here; other threads may still use one that is not in use any more.
-  std::vector<std::unique_ptr<GroupSeat>> seats_;
+  std::vector<std::unique_ptr<HostedGroup>> hosted_groups_;
   bool busy_ = false;
   // A seat that was stopped, and when its files are deleted.
-  GroupSeat* dismissed_ = nullptr;
+  HostedGroup* stopped_replica_ = nullptr;
   std::int64_t delete_at_ = 0;
   std::string reported_;
   Task stopped_;

@@ -139,35 +139,35 @@ struct Gathered {
 
 }  // namespace
 
-MetaGroup::MetaGroup(Parts parts, Ports& ports, Router& router)
-    : Group(std::move(parts.replica), parts.applied, std::move(parts.state), ports,
-            std::move(parts.damaged)),
+MetaGroup::MetaGroup(Deps deps, Env& env, Router& router)
+    : Group(std::move(deps.replica), deps.applied, std::move(deps.state), env,
+            std::move(deps.on_corruption)),
       router_(router),
       state_(static_cast<MetaState*>(&machine())),
       members_(replica_,
-               {.wanted = [this] { return wanted_members(state_->table().get(), kMetaGroup); },
+               {.wanted = [this] { return desired_members(state_->table().get(), kMetaGroup); },
                 .when_current =
                     [this](Task task) {
-                      when_current(ports_.now().monotonic_us + kOwnDeadlineUs,
+                      when_current(env_.now().monotonic_us + kOwnDeadlineUs,
                                    [task = std::move(task)](const auto& current) mutable {
                                      if (current) task();
                                    });
                     },
                 .stalled = [this](NodeId node) { note_stalled(kMetaGroup, node); }}),
-      placer_(replica_, state_->map(), parts.replace_after_us),
-      sizes_(replica_, parts.sizes, ports),
-      identity_(parts.identity),
-      data_groups_(std::move(parts.data_groups)),
-      defaults_(parts.defaults),
-      cluster_key_(std::move(parts.cluster_key)),
-      catalogue_changed_(std::move(parts.catalogue_changed)) {
+      allocator_(replica_, state_->map(), deps.replace_after_us),
+      sizes_(replica_, deps.sizes, env),
+      identity_(deps.identity),
+      data_groups_(std::move(deps.data_groups)),
+      defaults_(deps.defaults),
+      cluster_key_(std::move(deps.cluster_key)),
+      metadata_changed_(std::move(deps.metadata_changed)) {
   publish();
 }
 
 void MetaGroup::start(Task settled) {
   Group::start(std::move(settled));
-  replica_.wake_by(ports_.now().monotonic_us + SizeKeeper::kTickUs);
-  catalogue_changed_();
+  replica_.wake_by(env_.now().monotonic_us + SizeReporter::kTickUs);
+  metadata_changed_();
 }
 
 void MetaGroup::stop(Task done) {
@@ -176,9 +176,9 @@ void MetaGroup::stop(Task done) {
 }
 
 void MetaGroup::on_admitting() {
-  if (!members_.complete() || misses_token()) replica_.wake_by(ports_.now().monotonic_us);
-  placer_.on_admitting();
-  if (placer_.active()) replica_.wake_by(ports_.now().monotonic_us);
+  if (!members_.complete() || token_unrecorded()) replica_.wake_by(env_.now().monotonic_us);
+  allocator_.on_admitting();
+  if (allocator_.active()) replica_.wake_by(env_.now().monotonic_us);
   note_nodes_again();
   begin();
 }
@@ -190,17 +190,17 @@ void MetaGroup::begin() {
     if (!outcome) {
       // Another leader tries by itself; this one again, as long as it leads.
       if (!std::exchange(begin_failed_, true)) {
-        ports_.report(Severity::kError,
-                      fmt::format("the cluster is not initialised yet, trying again: {}",
-                                  outcome.error().error.describe()));
+        env_.report(Severity::kError,
+                    fmt::format("the cluster is not initialised yet, trying again: {}",
+                                outcome.error().error.describe()));
       }
       if (replica_.admitting()) {
-        begin_at_ = ports_.now().monotonic_us + kBeginRetryUs;
+        begin_at_ = env_.now().monotonic_us + kBeginRetryUs;
         replica_.wake_by(*begin_at_);
       }
       return settle();
     }
-    reconcile(ports_.now().monotonic_us + kOwnDeadlineUs,
+    reconcile(env_.now().monotonic_us + kOwnDeadlineUs,
               [this](const std::expected<Done, Refusal>& /*outcome*/) { settle(); });
   };
   if (state_->cluster()) return go_on(Done{});
@@ -212,7 +212,7 @@ void MetaGroup::begin() {
     if (member.node == identity_.node) continue;
     command.others.push_back(member);
   }
-  propose(encode_init_cluster(command), ports_.now().monotonic_us + kOwnDeadlineUs, go_on);
+  propose(encode_init_cluster(command), env_.now().monotonic_us + kOwnDeadlineUs, go_on);
 }
 
 void MetaGroup::on_leadership_lost() {
@@ -232,18 +232,18 @@ void MetaGroup::on_applied(const Entry& entry) {
   if (std::holds_alternative<StreamDeleted>(state_->last_outcome())) reconciled_ = nullptr;
   const auto& done = moves().moves();
   if (replica_.admitting() && !done.empty() && done.back().time == entry.header.append_time) {
-    const MoveBook::Move& move = done.back();
-    ports_.report(Severity::kInfo,
-                  fmt::format("{}/{} moved from group {} to {}: {}", move.stream,
-                              move.shard.value(), move.from.value(), move.to.value(), move.reason));
+    const MoveTable::Move& move = done.back();
+    env_.report(Severity::kInfo,
+                fmt::format("{}/{} moved from group {} to {}: {}", move.stream, move.shard.value(),
+                            move.from.value(), move.to.value(), move.reason));
   }
-  if (!members_.complete() || misses_token()) replica_.wake_by(ports_.now().monotonic_us);
-  if (replica_.admitting() && placer_.active()) {
-    next_place_ = 0;
-    replica_.wake_by(ports_.now().monotonic_us);
+  if (!members_.complete() || token_unrecorded()) replica_.wake_by(env_.now().monotonic_us);
+  if (replica_.admitting() && allocator_.active()) {
+    next_placement_ = 0;
+    replica_.wake_by(env_.now().monotonic_us);
   }
   // Alone, whoever asked for the change sees to the shards.
-  if (!replica_.alone()) reconcile_changes_at(ports_.now().monotonic_us + kReconcileSoonUs);
+  if (!replica_.alone()) reconcile_changes_at(env_.now().monotonic_us + kReconcileSoonUs);
 }
 
 void MetaGroup::on_restored() {
@@ -251,7 +251,7 @@ void MetaGroup::on_restored() {
   reconcile_soon();
 }
 
-void MetaGroup::reconcile_soon() { reconcile_at(ports_.now().monotonic_us + kReconcileSoonUs); }
+void MetaGroup::reconcile_soon() { reconcile_at(env_.now().monotonic_us + kReconcileSoonUs); }
 
 void MetaGroup::reconcile_at(std::int64_t monotonic_us) {
   reconciled_ = nullptr;
@@ -280,7 +280,7 @@ void MetaGroup::publish() {
   const Epoch epoch = table->epoch();
   router_.set_table(std::move(table));
   epoch_waiters_.reached(epoch);
-  catalogue_changed_();
+  metadata_changed_();
 }
 
 void MetaGroup::when_changed(EpochWaiters::Waiter waiter) {
@@ -291,8 +291,8 @@ void MetaGroup::when_changed(EpochWaiters::Waiter waiter) {
 
 std::optional<std::int64_t> MetaGroup::on_timer(const Now& now) {
   epoch_waiters_.expire(now.monotonic_us);
-  set_missing_token(now);
-  report_standstill(now);
+  record_token(now);
+  report_unavailable(now);
   if (hello_unrecorded_ && replica_.admitting()) note_nodes_again();
   std::optional<std::int64_t> next = sizes_.on_timer(now, [this](StreamId id) {
     const net::StreamRoute* const stream = state_->table()->find(id);
@@ -321,23 +321,24 @@ std::optional<std::int64_t> MetaGroup::reconcile_if_due(const Now& now) {
 void MetaGroup::propose(Payload command, std::int64_t deadline_monotonic_us, Reply<Done> reply,
                         EntryUse use) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
-  const auto understood = check_understood(state_->map().nodes(), command_version_of(command));
+  const auto understood =
+      check_command_supported(state_->map().nodes(), command_version_of(command));
   if (!understood) return reply(refuse(understood.error()));
   if (!replica_.can_wait()) return reply(refuse(Errc::kOverloaded, "too many requests wait"));
-  const storage::Room room = replica_.room(command.size(), use);
-  if (room != storage::Room::kReady) {
+  const storage::SpaceStatus space = replica_.space(command.size(), use);
+  if (space != storage::SpaceStatus::kReady) {
     if (const auto stall = replica_.checkpoint_stall()) return reply(refuse(*stall));
-    if (room == storage::Room::kPreparing) {
+    if (space == storage::SpaceStatus::kPreparing) {
       return reply(refuse(Errc::kUnavailable, "room for the catalogue is being made; retry"));
     }
-    return reply(refuse(replica_.room_error()));
+    return reply(refuse(replica_.space_error()));
   }
   const auto id = propose_entry(std::move(command));
   if (!id) return reply(refuse(id.error()));
-  const auto waits =
-      replica_.wait_for(*id, deadline_monotonic_us, [reply = std::move(reply)](Fate fate) mutable {
-        if (fate == Fate::kApplied) return reply(Done{});
-        if (fate == Fate::kLost) {
+  const auto waits = replica_.wait_for(
+      *id, deadline_monotonic_us, [reply = std::move(reply)](ProposalOutcome outcome) mutable {
+        if (outcome == ProposalOutcome::kApplied) return reply(Done{});
+        if (outcome == ProposalOutcome::kLost) {
           return reply(refuse(Errc::kNotLeader, "the catalogue was not changed; retry"));
         }
         reply(refuse(Errc::kUnknownOutcome, "whether the catalogue was changed is not known"));
@@ -345,7 +346,8 @@ void MetaGroup::propose(Payload command, std::int64_t deadline_monotonic_us, Rep
   CHECK(waits.has_value());
 }
 
-void MetaGroup::ask_groups(const GroupShards& shards, const Ask& ask, Reply<Done> done) {
+void MetaGroup::request_groups(const GroupShards& shards, const GroupRequest& ask,
+                               Reply<Done> done) {
   if (shards.empty()) return done(Done{});
   auto gathered = std::make_shared<Gathered>();
   gathered->open = shards.size();
@@ -365,7 +367,7 @@ void MetaGroup::ask_groups(const GroupShards& shards, const Ask& ask, Reply<Done
     // Back on this lane before the count is touched.
     const auto back = [this, answered,
                        alive = lifetime_.flag()](std::expected<Done, Refusal> outcome) {
-      ports_.post([answered, alive, outcome = std::move(outcome)]() mutable {
+      env_.post([answered, alive, outcome = std::move(outcome)]() mutable {
         if (*alive) answered(std::move(outcome));
       });
     };
@@ -386,7 +388,7 @@ void MetaGroup::reconcile(std::int64_t deadline_monotonic_us, Reply<Done> done) 
                [this, deadline_monotonic_us, done = std::move(done)](Result<void> current) mutable {
                  if (current) return reconcile_now(deadline_monotonic_us, std::move(done));
                  reconciling_ = false;
-                 reconcile_at(ports_.now().monotonic_us + kReconcileEveryUs);
+                 reconcile_at(env_.now().monotonic_us + kReconcileIntervalUs);
                  done(refuse(std::move(current).error()));
                });
 }
@@ -399,10 +401,10 @@ void MetaGroup::reconcile_now(std::int64_t deadline_monotonic_us, Reply<Done> do
   GroupShards shards = all ? all_shards(*table) : *std::move(changed);
   // A halted group cannot be helped, and must not keep the node busy.
   std::erase_if(shards, [this](const auto& each) {
-    const GroupSeat* const seat = router_.seat(each.first);
-    return seat == nullptr || seat->group() == nullptr;
+    const HostedGroup* const hosted_group = router_.hosted_group(each.first);
+    return hosted_group == nullptr || hosted_group->group() == nullptr;
   });
-  ask_groups(
+  request_groups(
       shards,
       [deadline_monotonic_us, table, all](
           DataGroup& group, const std::vector<ShardSettings>& wanted, Reply<Done> reply) {
@@ -415,7 +417,7 @@ void MetaGroup::reconcile_now(std::int64_t deadline_monotonic_us, Reply<Done> do
       [this, epoch = table->epoch(),
        done = std::move(done)](const std::expected<Done, Refusal>& outcome) mutable {
         reconciling_ = false;
-        const std::int64_t again = ports_.now().monotonic_us + kReconcileEveryUs;
+        const std::int64_t again = env_.now().monotonic_us + kReconcileIntervalUs;
         // A group that was halted meanwhile is not asked again.
         if (!outcome && outcome.error().error.code() != Errc::kHalted) reconcile_at(again);
         if (state_->table()->epoch() != epoch) reconcile_changes_at(again);
@@ -488,14 +490,14 @@ void MetaGroup::settle_shards(const net::StreamRoute& stream, std::int64_t deadl
                               Reply<Done> reply) {
   GroupShards shards;
   add_shards(stream, shards);
-  ask_groups(
+  request_groups(
       shards,
       [deadline_monotonic_us](DataGroup& group, const std::vector<ShardSettings>& wanted,
                               Reply<Done> done) {
         group.open_shards(wanted, deadline_monotonic_us, led_elsewhere_is_fine(std::move(done)));
       },
       [this, reply = std::move(reply)](std::expected<Done, Refusal> settled) mutable {
-        if (!settled) reconcile_at(ports_.now().monotonic_us + kReconcileEveryUs);
+        if (!settled) reconcile_at(env_.now().monotonic_us + kReconcileIntervalUs);
         reply(std::move(settled));
       });
 }
@@ -524,7 +526,7 @@ void MetaGroup::change_stream(const ChangeStreamRequest& request, Reply<net::Str
                         reply(stream);
                       });
       },
-      EntryUse::kGivesSpaceBack);
+      EntryUse::kFreesSpace);
 }
 
 void MetaGroup::delete_stream(const std::string& name, std::int64_t deadline_monotonic_us,
@@ -542,11 +544,11 @@ void MetaGroup::delete_stream(const std::string& name, std::int64_t deadline_mon
                   [this, id, reply = std::move(reply)](
                       const std::expected<Done, Refusal>& /*dropped*/) mutable {
                     // Shards whose opening was in flight are found by the next round.
-                    reconcile_at(ports_.now().monotonic_us + kReconcileEveryUs);
+                    reconcile_at(env_.now().monotonic_us + kReconcileIntervalUs);
                     reply(id);
                   });
       },
-      EntryUse::kGivesSpaceBack);
+      EntryUse::kFreesSpace);
 }
 
 void MetaGroup::receive(net::PeerMessage message) {
@@ -564,7 +566,7 @@ void MetaGroup::receive(net::PeerMessage message) {
   }
 }
 
-bool MetaGroup::answers(const ReplicaId& node) const {
+bool MetaGroup::is_responsive(const ReplicaId& node) const {
   if (node == replica_.core().self()) return true;
   const std::vector<raft::PeerStatus> peers = replica_.core().peers();
   const auto peer = std::ranges::find(peers, node, &raft::PeerStatus::replica);
@@ -574,13 +576,13 @@ bool MetaGroup::answers(const ReplicaId& node) const {
 void MetaGroup::add_node(const AddNodeRequest& request, Reply<JoinOutcome> reply) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
   const auto table = state_->table();
-  const auto new_enough = check_newcomer(table->nodes(), request.command_version);
+  const auto new_enough = check_joining_node(table->nodes(), request.command_version);
   if (!new_enough) return reply(refuse(new_enough.error()));
   std::optional<NodeId> replaces;
   for (const net::NodeRoute& node : table->nodes()) {
-    const bool same_place = !request.address.empty() && node.address == request.address;
-    if (!same_place || node.replica.incarnation == request.incarnation) continue;
-    if (answers(node.replica)) {
+    const bool same_address = !request.address.empty() && node.address == request.address;
+    if (!same_address || node.replica.incarnation == request.incarnation) continue;
+    if (is_responsive(node.replica)) {
       return reply(
           refuse(Errc::kUnavailable, fmt::format("node {} at {} was heard of a moment ago; retry",
                                                  node.replica.node.value(), node.address)));
@@ -606,19 +608,20 @@ std::string MetaGroup::removal_advice(const net::NodeRoute& node) const {
   if (state_->map().nodes().size() == 1)
     return fmt::format("node {} is the only node of the cluster", id);
   const std::vector<ReplicaId>& voters = replica_.core().membership().voters;
-  const auto others = std::ranges::count_if(
-      voters, [&](const ReplicaId& voter) { return voter != node.replica && answers(voter); });
+  const auto others = std::ranges::count_if(voters, [&](const ReplicaId& voter) {
+    return voter != node.replica && is_responsive(voter);
+  });
   if (2 * static_cast<std::size_t>(others) > voters.size()) {
     return fmt::format("node {} at {} answers; stop it first", id, node.address);
   }
   return fmt::format(
       "node {} at {} answers, and the cluster has no quorum without it; {}, then stop it", id,
       node.address,
-      placer_.can_spare(node.replica.node) ? fmt::format("run 'logctl node drain {}'", id)
-                                           : "start or replace the nodes that do not answer");
+      allocator_.can_drain(node.replica.node) ? fmt::format("run 'logctl node drain {}'", id)
+                                              : "start or replace the nodes that do not answer");
 }
 
-void MetaGroup::report_standstill(const Now& now) {
+void MetaGroup::report_unavailable(const Now& now) {
   constexpr std::int64_t kLeaderlessUs = 10'000'000;
   const ClusterMap& map = state_->map();
   const ReplicaId self = replica_.core().self();
@@ -628,41 +631,41 @@ void MetaGroup::report_standstill(const Now& now) {
       std::ranges::none_of(
           map.nodes(),
           [&self](const net::NodeRoute& node) { return node.replica.node == self.node; });
-  if (removed && !std::exchange(told_removed_, true)) {
-    ports_.report(Severity::kWarn,
-                  "this node was removed from the cluster; stop it, or start it with an empty data "
-                  "directory and --join");
+  if (removed && !std::exchange(reported_removed_, true)) {
+    env_.report(Severity::kWarn,
+                "this node was removed from the cluster; stop it, or start it with an empty data "
+                "directory and --join");
   }
   if (replica_.core().leader() || replica_.halted()) {
     leaderless_since_.reset();
-    if (std::exchange(told_leaderless_, false) && !replica_.halted())
-      ports_.report(Severity::kInfo, "group 0 has a leader again");
+    if (std::exchange(reported_leaderless_, false) && !replica_.halted())
+      env_.report(Severity::kInfo, "group 0 has a leader again");
     return;
   }
   if (!leaderless_since_) leaderless_since_ = now.monotonic_us;
   if (now.monotonic_us - *leaderless_since_ < kLeaderlessUs ||
-      std::exchange(told_leaderless_, true))
+      std::exchange(reported_leaderless_, true))
     return;
-  ports_.report(Severity::kWarn, fmt::format("{}. 'logctl cluster status' shows which nodes "
-                                             "answer, and whether this one is still a member",
-                                             replica_.refusal().message()));
+  env_.report(Severity::kWarn, fmt::format("{}. 'logctl cluster status' shows which nodes "
+                                           "answer, and whether this one is still a member",
+                                           replica_.refusal().message()));
 }
 
 void MetaGroup::note_stalled(GroupId group, NodeId node) {
-  if (replica_.admitting()) return placer_.note_stalled(group, node);
+  if (replica_.admitting()) return allocator_.note_stalled(group, node);
   const auto leader = replica_.core().leader();
   if (!leader || *leader == replica_.core().self()) return;
-  ports_.send({.group = kMetaGroup,
-               .incarnation = replica_.incarnation(),
-               .body = net::StalledLearner{
-                   .from = replica_.core().self(), .to = *leader, .group = group, .node = node}});
+  env_.send({.group = kMetaGroup,
+             .incarnation = replica_.incarnation(),
+             .body = net::StalledLearner{
+                 .from = replica_.core().self(), .to = *leader, .group = group, .node = node}});
 }
 
 void MetaGroup::remove_node(NodeId node, std::int64_t deadline_monotonic_us, Reply<Done> reply) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
   const auto table = state_->table();
   for (const net::NodeRoute& each : table->nodes()) {
-    if (each.replica.node != node || !answers(each.replica)) continue;
+    if (each.replica.node != node || !is_responsive(each.replica)) continue;
     return reply(refuse(Errc::kInvalidArgument, removal_advice(each)));
   }
   propose(encode_remove_node(node), deadline_monotonic_us,
@@ -676,23 +679,23 @@ void MetaGroup::remove_node(NodeId node, std::int64_t deadline_monotonic_us, Rep
 }
 
 std::optional<std::int64_t> MetaGroup::place_if_due(const Now& now) {
-  if (!replica_.admitting() || !placer_.active()) return std::nullopt;
-  if (now.monotonic_us < next_place_) return next_place_;
-  next_place_ = now.monotonic_us + Placer::kTickUs;
-  if (placing_) return next_place_;
-  std::vector<GroupReplicas> places = placer_.next(now);
-  if (places.empty()) return next_place_;
-  if (places.size() > kPlacesAtOnceMax) places.resize(kPlacesAtOnceMax);
-  for (const GroupReplicas& place : places) {
-    if (!place.stalled) continue;
-    ports_.report(Severity::kWarn, fmt::format("group {}: node {} does not answer, so the replica "
-                                               "that it was to receive goes to another node",
-                                               place.group.value(), place.stalled->value()));
+  if (!replica_.admitting() || !allocator_.active()) return std::nullopt;
+  if (now.monotonic_us < next_placement_) return next_placement_;
+  next_placement_ = now.monotonic_us + ReplicaAllocator::kTickUs;
+  if (placing_) return next_placement_;
+  std::vector<GroupReplicas> places = allocator_.next(now);
+  if (places.empty()) return next_placement_;
+  if (places.size() > kPlacementsPerCommandMax) places.resize(kPlacementsPerCommandMax);
+  for (const GroupReplicas& placement : places) {
+    if (!placement.stalled) continue;
+    env_.report(Severity::kWarn, fmt::format("group {}: node {} does not answer, so the replica "
+                                             "that it was to receive goes to another node",
+                                             placement.group.value(), placement.stalled->value()));
   }
   placing_ = true;
   propose(encode_set_replicas(places), now.monotonic_us + kOwnDeadlineUs,
           [this](const std::expected<Done, Refusal>& /*outcome*/) { placing_ = false; });
-  return next_place_;
+  return next_placement_;
 }
 
 void MetaGroup::drain_node(const DrainNodeRequest& request, Reply<std::vector<ReplicaMove>> reply) {
@@ -703,7 +706,7 @@ void MetaGroup::drain_node(const DrainNodeRequest& request, Reply<std::vector<Re
     return reply(
         refuse(Errc::kNotFound, fmt::format("the cluster has no node {}", request.node.value())));
   }
-  if (request.draining && !placer_.can_spare(request.node)) {
+  if (request.draining && !allocator_.can_drain(request.node)) {
     return reply(refuse(Errc::kInvalidArgument,
                         fmt::format("node {0} cannot be drained: its replicas need three other "
                                     "nodes that are not drained. Start another node first, with "
@@ -712,7 +715,7 @@ void MetaGroup::drain_node(const DrainNodeRequest& request, Reply<std::vector<Re
                                     request.node.value())));
   }
   std::vector<ReplicaMove> moves;
-  if (request.draining) moves = placer_.moves_without(request.node);
+  if (request.draining) moves = allocator_.moves_without(request.node);
   if (request.dry_run) return reply(std::move(moves));
   propose(encode_set_draining(request.node, request.draining), request.deadline_monotonic_us,
           [this, moves = std::move(moves),
@@ -727,12 +730,12 @@ void MetaGroup::drain_node(const DrainNodeRequest& request, Reply<std::vector<Re
 void MetaGroup::add_groups(std::uint32_t count, std::int64_t deadline_monotonic_us,
                            Reply<std::uint32_t> reply) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
-  if (count == 0 || count > kPlacesAtOnceMax) {
+  if (count == 0 || count > kPlacementsPerCommandMax) {
     return reply(refuse(Errc::kInvalidArgument,
                         fmt::format("between 1 and {} groups can be added at once, not {}",
-                                    kPlacesAtOnceMax, count)));
+                                    kPlacementsPerCommandMax, count)));
   }
-  propose(encode_add_groups(placer_.places_of_new(count)), deadline_monotonic_us,
+  propose(encode_add_groups(allocator_.place_new_groups(count)), deadline_monotonic_us,
           [this, reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
             if (!outcome) return reply(std::unexpected(outcome.error()));
             const auto* error = std::get_if<Error>(&state_->last_outcome());
@@ -741,23 +744,25 @@ void MetaGroup::add_groups(std::uint32_t count, std::int64_t deadline_monotonic_
           });
 }
 
-void MetaGroup::note_node(const net::NodeRoute& heard) {
+void MetaGroup::note_node(const net::NodeRoute& hello_route) {
   const auto table = state_->table();
-  const auto known = std::ranges::find(table->nodes(), heard.replica, &net::NodeRoute::replica);
+  const auto known =
+      std::ranges::find(table->nodes(), hello_route.replica, &net::NodeRoute::replica);
   if (known == table->nodes().end()) {
     // After a start, nodes say hello before this one has read the catalogue.
-    const bool may_be_member = !replica_.admitting() && heard_.size() < ClusterMap::kNodesMax;
-    if (may_be_member) heard_.insert_or_assign(heard.replica.node, heard);
+    const bool may_be_member = !replica_.admitting() && last_hellos_.size() < ClusterMap::kNodesMax;
+    if (may_be_member) last_hellos_.insert_or_assign(hello_route.replica.node, hello_route);
     return;
   }
-  if (heard.start < known->start) return;
+  if (hello_route.start < known->start) return;
   // The cluster may have been upgraded since the node joined. Its hello was refused, or will be.
-  if (known->address.empty() && !check_newcomer(table->nodes(), heard.command_version)) return;
-  heard_.insert_or_assign(heard.replica.node, heard);
-  net::NodeRoute now = heard;
+  if (known->address.empty() && !check_joining_node(table->nodes(), hello_route.command_version))
+    return;
+  last_hellos_.insert_or_assign(hello_route.replica.node, hello_route);
+  net::NodeRoute now = hello_route;
   now.draining = known->draining;
   if (*known == now || !replica_.admitting()) return;
-  propose(encode_set_address(heard), ports_.now().monotonic_us + kOwnDeadlineUs,
+  propose(encode_set_address(hello_route), env_.now().monotonic_us + kOwnDeadlineUs,
           [this](const std::expected<Done, Refusal>& outcome) {
             if (!outcome) hello_unrecorded_ = true;
           });
@@ -765,16 +770,16 @@ void MetaGroup::note_node(const net::NodeRoute& heard) {
 
 void MetaGroup::note_nodes_again() {
   hello_unrecorded_ = false;
-  for (const auto& [node, heard] : std::exchange(heard_, {})) note_node(heard);
+  for (const auto& [node, hello_route] : std::exchange(last_hellos_, {})) note_node(hello_route);
 }
 
-bool MetaGroup::misses_token() const {
+bool MetaGroup::token_unrecorded() const {
   return state_->cluster() && !cluster_key_.empty() &&
          state_->token_state(cluster_key_) == TokenState::kNew;
 }
 
-void MetaGroup::set_missing_token(const Now& now) {
-  if (!misses_token() || setting_token_ || !replica_.admitting()) return;
+void MetaGroup::record_token(const Now& now) {
+  if (!token_unrecorded() || setting_token_ || !replica_.admitting()) return;
   setting_token_ = true;
   propose(encode_set_token(cluster_key_), now.monotonic_us + kOwnDeadlineUs,
           [this](const std::expected<Done, Refusal>& /*outcome*/) { setting_token_ = false; });
@@ -783,7 +788,7 @@ void MetaGroup::set_missing_token(const Now& now) {
 // The ids that group 0 gives out (declared in meta_group.h).
 
 std::uint64_t MetaGroup::pick_id() const {
-  const Now now = ports_.now();
+  const Now now = env_.now();
   const auto wall = static_cast<std::uint64_t>(now.wall_us);
   const auto monotonic = static_cast<std::uint64_t>(now.monotonic_us);
   return Random(wall ^ std::rotl(monotonic, 32), "pick an id").next();
@@ -812,7 +817,7 @@ void MetaGroup::allocate_producers(std::int64_t deadline_monotonic_us) {
               next_producer_ = block->first;
               serve_producers();
               // More may wait than a block holds.
-              return allocate_producers(ports_.now().monotonic_us + kOwnDeadlineUs);
+              return allocate_producers(env_.now().monotonic_us + kOwnDeadlineUs);
             }
             for (auto& waiting : std::exchange(producers_waiting_, {})) {
               waiting(std::unexpected(outcome.error()));
@@ -849,7 +854,7 @@ void MetaGroup::change_users(Payload command, std::int64_t deadline_monotonic_us
         if (error != nullptr) return reply(refuse(*error));
         reply(state_->users().table());
       },
-      EntryUse::kGivesSpaceBack);
+      EntryUse::kFreesSpace);
 }
 
 void MetaGroup::change_moves(Payload command, std::int64_t deadline_monotonic_us,
@@ -865,7 +870,7 @@ void MetaGroup::change_moves(Payload command, std::int64_t deadline_monotonic_us
         if (state_->table()->epoch() != known) reconcile_soon();
         reply(Done{});
       },
-      EntryUse::kGivesSpaceBack);
+      EntryUse::kFreesSpace);
 }
 
 void MetaGroup::note_key_use(const std::string& user, std::uint32_t number) {
@@ -873,7 +878,7 @@ void MetaGroup::note_key_use(const std::string& user, std::uint32_t number) {
   const auto found = users->find(user);
   if (found == users->end()) return;
   const auto key = std::ranges::find(found->second.keys, number, &UserKey::number);
-  const Now now = ports_.now();
+  const Now now = env_.now();
   // The node that sent this may be behind, or its clock may be ahead.
   if (key == found->second.keys.end() || now.wall_us - key->used < kKeyUseStepUs) return;
   if (replica_.admitting()) {
@@ -882,14 +887,14 @@ void MetaGroup::note_key_use(const std::string& user, std::uint32_t number) {
   }
   const auto leader = replica_.core().leader();
   if (!leader || *leader == replica_.core().self()) return;
-  ports_.send({.group = kMetaGroup,
-               .incarnation = replica_.incarnation(),
-               .body = net::KeyUse{
-                   .from = replica_.core().self(), .to = *leader, .user = user, .number = number}});
+  env_.send({.group = kMetaGroup,
+             .incarnation = replica_.incarnation(),
+             .body = net::KeyUse{
+                 .from = replica_.core().self(), .to = *leader, .user = user, .number = number}});
 }
 
-OpenWork MetaGroup::open_work() const {
-  OpenWork work = replica_.open_work();
+PendingCounts MetaGroup::pending_counts() const {
+  PendingCounts work = replica_.pending_counts();
   work.producers_waiting = producers_waiting_.size();
   return work;
 }

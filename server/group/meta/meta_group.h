@@ -110,9 +110,9 @@ struct JoinOutcome {
 // A stream is created in two steps: the command here, then its shards in their groups. Then the
 // reply is sent. A crash or a full disk may prevent the second step, so the data groups are
 // reconciled: each gets the full list of its shards, opens missing ones and drops those of deleted
-// streams. This happens at every start, and every kReconcileEveryUs while something is known to be
-// missing. It is idempotent. Halted groups are left alone. If streams were only created or changed
-// since the last round, a round covers only these.
+// streams. This happens at every start, and every kReconcileIntervalUs while something is known to
+// be missing. It is idempotent. Halted groups are left alone. If streams were only created or
+// changed since the last round, a round covers only these.
 //
 // With several nodes, each node reconciles the data groups that it leads, so group 0 need not know
 // their leaders. The node uses its own copy of the catalogue, after a read index has confirmed that
@@ -120,7 +120,7 @@ struct JoinOutcome {
 // until then requests for them get kUnavailable.
 class MetaGroup final : public Group {
  public:
-  static constexpr std::int64_t kReconcileEveryUs = 1'000'000;
+  static constexpr std::int64_t kReconcileIntervalUs = 1'000'000;
   // Catalogue changes within this time are reconciled together.
   static constexpr std::int64_t kReconcileSoonUs = 20'000;
   static constexpr std::int64_t kBeginRetryUs = 1'000'000;
@@ -129,9 +129,9 @@ class MetaGroup final : public Group {
   // Limit for clients that wait until ids are reserved.
   static constexpr std::size_t kProducersWaitingMax = 10'000;
 
-  struct Parts {
-    ReplicaParts replica;
-    AppliedMark applied;
+  struct Deps {
+    ReplicaDeps replica;
+    AppliedPosition applied;
     std::unique_ptr<MetaState> state;
     storage::NodeIdentity identity;
     // The data groups in the data directory, for the first command of a cluster.
@@ -139,17 +139,17 @@ class MetaGroup final : public Group {
     MetaDefaults defaults;
     // See Placer.
     std::int64_t replace_after_us = 0;
-    // See GroupHostParts.
+    // See GroupHostDeps.
     std::string cluster_key;
     // The sizes of the shards on this node.
     StreamSizes& sizes;
     // Called on the lane when the replica was halted because its log cannot be read.
-    std::function<void()> damaged = [] {};
+    std::function<void()> on_corruption = [] {};
     // Called on the lane after a start, and when the routing table was replaced.
-    std::function<void()> catalogue_changed = [] {};
+    std::function<void()> metadata_changed = [] {};
   };
   // `router` must outlive the group.
-  MetaGroup(Parts parts, Ports& ports, Router& router);
+  MetaGroup(Deps deps, Env& env, Router& router);
 
   void stop(Task done) override;
 
@@ -185,17 +185,17 @@ class MetaGroup final : public Group {
                   Reply<std::uint32_t> reply);
   // Handles the hello of a node. If it is a member and the catalogue differs, the leader updates
   // the catalogue, and tries again until that succeeds.
-  void note_node(const net::NodeRoute& heard);
+  void note_node(const net::NodeRoute& hello_route);
   // Carries out a command of server/state/meta/user_table.h, and replies with the users right after
-  // it. The errors are those of UserBook::apply().
+  // it. The errors are those of UserTable::apply().
   void change_users(Payload command, std::int64_t deadline_monotonic_us,
                     Reply<Router::UsersPtr> reply);
   // Carries out a command of server/state/meta/move_table.h. The errors are those of
-  // MoveBook::apply().
+  // MoveTable::apply().
   void change_moves(Payload command, std::int64_t deadline_monotonic_us, Reply<Done> reply);
-  [[nodiscard]] const MoveBook& moves() const { return state_->moves(); }
+  [[nodiscard]] const MoveTable& moves() const { return state_->moves(); }
   // Decides where replicas lie; the balancer tells it about the disks.
-  [[nodiscard]] Placer& placer() { return placer_; }
+  [[nodiscard]] ReplicaAllocator& allocator() { return allocator_; }
   // Records the hour in which a key was used, unless that is known. Other nodes tell the leader.
   void note_key_use(const std::string& user, std::uint32_t number);
   // Replies with an id that no producer ever had, not even in a history that was rolled back.
@@ -208,7 +208,7 @@ class MetaGroup final : public Group {
   // Calls the waiter back as soon as the router's table is newer than the one its client knows.
   void when_changed(EpochWaiters::Waiter waiter);
 
-  [[nodiscard]] OpenWork open_work() const override;
+  [[nodiscard]] PendingCounts pending_counts() const override;
 
  private:
   // Deadline for the node's own requests, for which no client waits.
@@ -226,20 +226,20 @@ class MetaGroup final : public Group {
   // Handles the last hellos again, and forgets those of nodes that are not members.
   void note_nodes_again();
   // True if this node runs with a token that group 0 has not recorded: the first one, or a new one.
-  [[nodiscard]] bool misses_token() const;
+  [[nodiscard]] bool token_unrecorded() const;
   // Tries again until all members understand the command.
-  void set_missing_token(const Now& now);
+  void record_token(const Now& now);
   // Proposes a command and replies when it is applied. kUnsupported if a member does not understand
   // the command, because its replica would halt.
   void propose(Payload command, std::int64_t deadline_monotonic_us, Reply<Done> reply,
                EntryUse use = EntryUse::kTakesSpace);
   void publish();
   // This leader has heard from the node within the last election timeout.
-  [[nodiscard]] bool answers(const ReplicaId& node) const;
+  [[nodiscard]] bool is_responsive(const ReplicaId& node) const;
   // Why a node that answers cannot be removed, and what to do first.
   [[nodiscard]] std::string removal_advice(const net::NodeRoute& node) const;
   // Logs once why this node cannot serve: group 0 has no leader, or the node was removed.
-  void report_standstill(const Now& now);
+  void report_unavailable(const Now& now);
   // Sends every data group the list of its shards. Calls `done` when all have replied. Groups that
   // another node leads are reconciled there.
   void reconcile(std::int64_t deadline_monotonic_us, Reply<Done> done);
@@ -249,9 +249,10 @@ class MetaGroup final : public Group {
   void reconcile_at(std::int64_t monotonic_us);
   void reconcile_changes_at(std::int64_t monotonic_us);
   // Asks several groups and replies once, with a refusal if there was one.
-  using Ask = std::function<void(DataGroup&, const std::vector<ShardSettings>&, Reply<Done>)>;
-  void ask_groups(const std::map<GroupId, std::vector<ShardSettings>>& shards, const Ask& ask,
-                  Reply<Done> done);
+  using GroupRequest =
+      std::function<void(DataGroup&, const std::vector<ShardSettings>&, Reply<Done>)>;
+  void request_groups(const std::map<GroupId, std::vector<ShardSettings>>& shards,
+                      const GroupRequest& ask, Reply<Done> done);
   void created(const CreateStreamRequest& request, bool existed, Reply<CreateStreamOutcome> reply);
   // Opens the stream's missing shards and gives all its shards its settings.
   void settle_shards(const net::StreamRoute& stream, std::int64_t deadline_monotonic_us,
@@ -265,15 +266,15 @@ class MetaGroup final : public Group {
   Router& router_;
   // Owned by the base class.
   MetaState* const state_;
-  MemberKeeper members_;
-  Placer placer_;
-  SizeKeeper sizes_;
-  std::int64_t next_place_ = 0;
+  MembershipReconciler members_;
+  ReplicaAllocator allocator_;
+  SizeReporter sizes_;
+  std::int64_t next_placement_ = 0;
   bool placing_ = false;
   // Since when this replica knows no leader (monotonic time), and what was logged.
   std::optional<std::int64_t> leaderless_since_;
-  bool told_leaderless_ = false;
-  bool told_removed_ = false;
+  bool reported_leaderless_ = false;
+  bool reported_removed_ = false;
   EpochWaiters epoch_waiters_;
   storage::NodeIdentity identity_;
   std::vector<GroupId> data_groups_;
@@ -281,10 +282,10 @@ class MetaGroup final : public Group {
   const std::string cluster_key_;
   bool setting_token_ = false;
   // The last hello of each node. A new leader of group 0 records them in the catalogue.
-  std::map<NodeId, net::NodeRoute> heard_;
+  std::map<NodeId, net::NodeRoute> last_hellos_;
   // The catalogue could not be updated after a hello.
   bool hello_unrecorded_ = false;
-  const std::function<void()> catalogue_changed_;
+  const std::function<void()> metadata_changed_;
   // Data groups may differ from the catalogue.
   bool dirty_ = true;
   // The catalogue of the last round. Null: the next round covers all streams.

@@ -27,19 +27,19 @@ bool contains(const std::vector<NodeId>& nodes, NodeId node) {
 
 }  // namespace
 
-std::vector<GroupReplicas> Placer::places() const {
-  std::vector<GroupReplicas> places;
+std::vector<GroupReplicas> ReplicaAllocator::placements() const {
+  std::vector<GroupReplicas> placements;
   for (const auto& [group, route] : map_.groups()) {
-    places.push_back({.group = group, .nodes = {}});
-    for (const ReplicaId& replica : route.replicas) places.back().nodes.push_back(replica.node);
+    placements.push_back({.group = group, .nodes = {}});
+    for (const ReplicaId& replica : route.replicas) placements.back().nodes.push_back(replica.node);
     if (disks_ && disks_->group_bytes.contains(group)) {
-      places.back().bytes = disks_->group_bytes.at(group);
+      placements.back().bytes = disks_->group_bytes.at(group);
     }
   }
-  return places;
+  return placements;
 }
 
-bool Placer::active() const {
+bool ReplicaAllocator::active() const {
   if (map_.nodes().size() == 1) {
     const net::NodeRoute& only = map_.nodes().front();
     return !only.address.empty() && std::ranges::any_of(map_.groups(), [&only](const auto& group) {
@@ -52,7 +52,7 @@ bool Placer::active() const {
   });
 }
 
-std::optional<NodeId> Placer::last_node(std::optional<NodeId> without) const {
+std::optional<NodeId> ReplicaAllocator::last_node(std::optional<NodeId> without) const {
   std::optional<NodeId> last;
   for (const net::NodeRoute& node : map_.nodes()) {
     if (node.draining || node.replica.node == without) continue;
@@ -62,21 +62,21 @@ std::optional<NodeId> Placer::last_node(std::optional<NodeId> without) const {
   return last;
 }
 
-std::size_t Placer::replicas_on(NodeId node) const {
+std::size_t ReplicaAllocator::replicas_on(NodeId node) const {
   return static_cast<std::size_t>(std::ranges::count_if(map_.groups(), [node](const auto& group) {
     const std::vector<ReplicaId>& replicas = group.second.replicas;
     return std::ranges::find(replicas, node, &ReplicaId::node) != replicas.end();
   }));
 }
 
-bool Placer::can_spare(NodeId node) const {
+bool ReplicaAllocator::can_drain(NodeId node) const {
   if (last_node(node)) return true;
   const std::vector<PlacementNode> left = nodes({node});
   return std::ranges::count(left, false, &PlacementNode::leaving) >=
          std::ptrdiff_t{kReplicasPerGroup};
 }
 
-std::vector<PlacementNode> Placer::nodes(const std::vector<NodeId>& lost) const {
+std::vector<PlacementNode> ReplicaAllocator::nodes(const std::vector<NodeId>& lost) const {
   std::set<NodeId> silent;
   for (const raft::PeerStatus& peer : replica_.core().peers()) {
     if (!peer.recently_active) silent.insert(peer.replica.node);
@@ -97,7 +97,7 @@ std::vector<PlacementNode> Placer::nodes(const std::vector<NodeId>& lost) const 
   return nodes;
 }
 
-std::vector<NodeId> Placer::lost_nodes(const Now& now) {
+std::vector<NodeId> ReplicaAllocator::lost_nodes(const Now& now) {
   std::vector<NodeId> lost;
   std::map<NodeId, std::int64_t> silent;
   for (const raft::PeerStatus& peer : replica_.core().peers()) {
@@ -121,10 +121,10 @@ std::vector<NodeId> Placer::lost_nodes(const Now& now) {
   return lost;
 }
 
-std::vector<GroupReplicas> Placer::next(const Now& now) {
+std::vector<GroupReplicas> ReplicaAllocator::next(const Now& now) {
   const std::vector<NodeId> lost = lost_nodes(now);
   const std::map<GroupId, NodeId> reported = std::exchange(stalled_, {});
-  std::vector<GroupReplicas> groups = places();
+  std::vector<GroupReplicas> groups = placements();
   if (const auto last = last_node()) {
     const std::vector<NodeId> only = {*last};
     std::erase_if(groups, [&only](const GroupReplicas& group) { return group.nodes == only; });
@@ -146,18 +146,19 @@ std::vector<GroupReplicas> Placer::next(const Now& now) {
   };
   const bool measured = std::ranges::all_of(all, is_measured);
   return place_replicas(
-      all, groups, {.disks = disks_ && disks_->relieves, .counts = measured || !expects_disks_});
+      all, groups,
+      {.disks = disks_ && disks_->relieve_full_disks, .counts = measured || !expects_disks_});
 }
 
-std::vector<GroupReplicas> Placer::places_of_new(std::size_t count) const {
-  std::vector<PlacementNode> answering = nodes({});
-  for (PlacementNode& node : answering) node.leaving = node.leaving || node.silent;
-  std::vector<GroupReplicas> now = places();
+std::vector<GroupReplicas> ReplicaAllocator::place_new_groups(std::size_t count) const {
+  std::vector<PlacementNode> responsive = nodes({});
+  for (PlacementNode& node : responsive) node.leaving = node.leaving || node.silent;
+  std::vector<GroupReplicas> now = placements();
   const GroupId last = now.back().group;
   for (std::size_t i = 1; i <= count; ++i) {
     now.push_back({.group = GroupId(last.value() + static_cast<std::uint32_t>(i)), .nodes = {}});
   }
-  std::vector<GroupReplicas> placed = place_replicas(answering, now);
+  std::vector<GroupReplicas> placed = place_replicas(responsive, now);
   std::erase_if(placed, [last](const GroupReplicas& group) { return group.group <= last; });
   // If one of two voters were lost, the group could not begin. So it begins with one, and gets the
   // others like every group.
@@ -168,9 +169,9 @@ std::vector<GroupReplicas> Placer::places_of_new(std::size_t count) const {
   return placed;
 }
 
-std::vector<ReplicaMove> Placer::moves_without(NodeId node) const {
+std::vector<ReplicaMove> ReplicaAllocator::moves_without(NodeId node) const {
   const std::vector<PlacementNode> left = nodes({node});
-  std::vector<GroupReplicas> now = places();
+  std::vector<GroupReplicas> now = placements();
   std::vector<ReplicaMove> moves;
   if (const auto last = last_node(node)) {
     for (const GroupReplicas& group : now) {
@@ -180,20 +181,21 @@ std::vector<ReplicaMove> Placer::moves_without(NodeId node) const {
     return moves;
   }
   // Each round moves one replica of a group.
-  const Evening evening{.disks = false};
-  for (auto next = place_replicas(left, now, evening); !next.empty();
-       next = place_replicas(left, now, evening)) {
+  const RebalanceOptions rebalance{.disks = false};
+  for (auto next = place_replicas(left, now, rebalance); !next.empty();
+       next = place_replicas(left, now, rebalance)) {
     for (GroupReplicas& changed : next) {
-      const auto place = std::ranges::lower_bound(now, changed.group, {}, &GroupReplicas::group);
+      const auto placement =
+          std::ranges::lower_bound(now, changed.group, {}, &GroupReplicas::group);
       for (const NodeId to : changed.nodes) {
-        if (contains(place->nodes, to)) continue;
+        if (contains(placement->nodes, to)) continue;
         const auto from = std::ranges::find_if(
-            place->nodes, [&](const NodeId old) { return !contains(changed.nodes, old); });
+            placement->nodes, [&](const NodeId old) { return !contains(changed.nodes, old); });
         moves.push_back({.group = changed.group,
-                         .from = from == place->nodes.end() ? NodeId(0) : *from,
+                         .from = from == placement->nodes.end() ? NodeId(0) : *from,
                          .to = to});
       }
-      *place = std::move(changed);
+      *placement = std::move(changed);
     }
   }
   return moves;

@@ -23,13 +23,13 @@ struct ReplicaMove {
 };
 
 // What the nodes have last said about their disks.
-struct DiskUse {
+struct DiskUsage {
   // Only with `disk_bytes` and `other_bytes`.
   std::map<NodeId, PlacementNode> nodes;
   // The largest replica of each group.
   std::map<GroupId, std::uint64_t> group_bytes;
   // Full disks give replicas away.
-  bool relieves = true;
+  bool relieve_full_disks = true;
   // Every node has answered.
   bool complete = true;
 };
@@ -39,7 +39,7 @@ struct DiskUse {
 // The algorithm is in placement.h. This class knows the nodes: which are draining, and
 // which have been silent for so long that their replicas are replaced. Owned by the meta group,
 // called on its lane.
-class Placer {
+class ReplicaAllocator {
  public:
   static constexpr std::int64_t kTickUs = 1'000'000;
   // A replica that is being copied to a node goes to another one once that node has been silent for
@@ -48,7 +48,7 @@ class Placer {
 
   // The replicas of a node that was silent for `replace_after_us` are replaced. Both references
   // must outlive the placer.
-  Placer(const Replica& replica, const ClusterMap& map, std::int64_t replace_after_us)
+  ReplicaAllocator(const Replica& replica, const ClusterMap& map, std::int64_t replace_after_us)
       : replica_(replica), map_(map), replace_after_us_(replace_after_us) {}
 
   // This replica begins to lead. From now on it measures how long other nodes are silent.
@@ -60,7 +60,7 @@ class Placer {
   // From now on a new leader evens nothing out before set_disks(): it could move replicas back to a
   // full disk.
   void expect_disks() { expects_disks_ = true; }
-  void set_disks(DiskUse disks) { disks_ = std::move(disks); }
+  void set_disks(DiskUsage disks) { disks_ = std::move(disks); }
   // The leader of `group` waits for a learner on `node` that does not reply.
   void note_stalled(GroupId group, NodeId node) { stalled_.insert_or_assign(group, node); }
   // There are several nodes, or a removed one still has replicas, and the address of every node
@@ -71,12 +71,12 @@ class Placer {
   // every group. GroupReplicas::stalled is set where that node is replaced.
   [[nodiscard]] std::vector<GroupReplicas> next(const Now& now);
   // The nodes for `count` new groups: three nodes that answer, or one if there are fewer.
-  [[nodiscard]] std::vector<GroupReplicas> places_of_new(std::size_t count) const;
+  [[nodiscard]] std::vector<GroupReplicas> place_new_groups(std::size_t count) const;
   // The moves if `node` were drained. Empty if it has no replicas.
   [[nodiscard]] std::vector<ReplicaMove> moves_without(NodeId node) const;
   // Whether `node` may be drained: three other nodes can take its replicas, or the cluster shrinks
   // to one node. Nodes that are drained do not count: they take no replicas.
-  [[nodiscard]] bool can_spare(NodeId node) const;
+  [[nodiscard]] bool can_drain(NodeId node) const;
 
  private:
   // The only member that is not drained, apart from `without`. Empty if there are more, or none.
@@ -84,7 +84,7 @@ class Placer {
   // The number of groups that have a replica on `node`.
   [[nodiscard]] std::size_t replicas_on(NodeId node) const;
   [[nodiscard]] std::vector<PlacementNode> nodes(const std::vector<NodeId>& lost) const;
-  [[nodiscard]] std::vector<GroupReplicas> places() const;
+  [[nodiscard]] std::vector<GroupReplicas> placements() const;
   // The nodes that should have no replicas because they do not answer: the one that was silent for
   // too long, and all silent ones without replicas. No node counts as silent for too long while a
   // second one with replicas is silent, because then the network may be at fault.
@@ -97,7 +97,7 @@ class Placer {
   std::map<NodeId, std::int64_t> silent_since_;
   // Reported since the last next().
   std::map<GroupId, NodeId> stalled_;
-  std::optional<DiskUse> disks_;
+  std::optional<DiskUsage> disks_;
   bool expects_disks_ = false;
 };
 

@@ -15,7 +15,7 @@
 
 namespace lignum::server {
 
-std::int64_t SizeKeeper::on_timer(const Now& now, const StreamLimits::LimitOf& limit_of) {
+std::int64_t SizeReporter::on_timer(const Now& now, const StreamLimits::LimitOf& limit_of) {
   if (now.monotonic_us < next_) return next_;
   next_ = now.monotonic_us + kTickUs;
   const auto leader =
@@ -23,7 +23,7 @@ std::int64_t SizeKeeper::on_timer(const Now& now, const StreamLimits::LimitOf& l
   if (leader != leader_) {
     leader_ = leader;
     limits_.clear();
-    sizes_.repeat_all();
+    sizes_.resend_all();
   }
   if (replica_.admitting()) {
     decide(now, limit_of);
@@ -33,12 +33,12 @@ std::int64_t SizeKeeper::on_timer(const Now& now, const StreamLimits::LimitOf& l
   return next_;
 }
 
-void SizeKeeper::decide(const Now& now, const StreamLimits::LimitOf& limit_of) {
+void SizeReporter::decide(const Now& now, const StreamLimits::LimitOf& limit_of) {
   const ReplicaId self = replica_.core().self();
-  limits_.hear(self, sizes_.take_news(now.monotonic_us), now.monotonic_us);
+  limits_.observe(self, sizes_.take_updates(now.monotonic_us), now.monotonic_us);
   for (auto& [node, streams] : limits_.decide(limit_of, now.monotonic_us)) {
     if (node == self) {
-      sizes_.obey(streams, now.monotonic_us);
+      sizes_.apply_decisions(streams, now.monotonic_us);
       continue;
     }
     net::SizeCuts cuts{.from = self, .to = node, .streams = {}};
@@ -49,16 +49,16 @@ void SizeKeeper::decide(const Now& now, const StreamLimits::LimitOf& limit_of) {
       if (parts > net::kExcessMax) break;
       cuts.streams.push_back(std::move(stream));
     }
-    ports_.send(
+    env_.send(
         {.group = kMetaGroup, .incarnation = replica_.incarnation(), .body = std::move(cuts)});
   }
 }
 
-void SizeKeeper::report_to(const ReplicaId& leader, const Now& now) {
-  const std::vector<net::SizeReport::Shard> news = sizes_.take_news(now.monotonic_us);
-  for (std::span<const net::SizeReport::Shard> rest = news; !rest.empty();) {
+void SizeReporter::report_to(const ReplicaId& leader, const Now& now) {
+  const std::vector<net::SizeReport::Shard> updates = sizes_.take_updates(now.monotonic_us);
+  for (std::span<const net::SizeReport::Shard> rest = updates; !rest.empty();) {
     const std::size_t count = std::min(rest.size(), net::kSizedShardsMax);
-    ports_.send(
+    env_.send(
         {.group = kMetaGroup,
          .incarnation = replica_.incarnation(),
          .body = net::SizeReport{.from = replica_.core().self(),
@@ -68,14 +68,14 @@ void SizeKeeper::report_to(const ReplicaId& leader, const Now& now) {
   }
 }
 
-void SizeKeeper::receive(const net::SizeReport& report) {
+void SizeReporter::receive(const net::SizeReport& report) {
   if (replica_.admitting()) {
-    limits_.hear(report.from, report.shards, ports_.now().monotonic_us);
+    limits_.observe(report.from, report.shards, env_.now().monotonic_us);
   }
 }
 
-void SizeKeeper::receive(const net::SizeCuts& cuts) {
-  if (leader_ == cuts.from) sizes_.obey(cuts.streams, ports_.now().monotonic_us);
+void SizeReporter::receive(const net::SizeCuts& cuts) {
+  if (leader_ == cuts.from) sizes_.apply_decisions(cuts.streams, env_.now().monotonic_us);
 }
 
 }  // namespace lignum::server

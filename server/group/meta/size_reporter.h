@@ -16,13 +16,13 @@ namespace lignum::server {
 //
 // Owned by the meta group, called on its lane. The leader of group 0 decides for all nodes
 // (server/state/meta/stream_limits.h). Without a leader, no record is deleted because of a size.
-class SizeKeeper {
+class SizeReporter {
  public:
   static constexpr std::int64_t kTickUs = 500'000;
 
   // All references must outlive the keeper.
-  SizeKeeper(const Replica& replica, StreamSizes& sizes, Ports& ports)
-      : replica_(replica), sizes_(sizes), ports_(ports) {}
+  SizeReporter(const Replica& replica, StreamSizes& sizes, Env& env)
+      : replica_(replica), sizes_(sizes), env_(env) {}
 
   // Returns when it must be called next, in monotonic microseconds.
   std::int64_t on_timer(const Now& now, const StreamLimits::LimitOf& limit_of);
@@ -35,7 +35,7 @@ class SizeKeeper {
 
   const Replica& replica_;
   StreamSizes& sizes_;
-  Ports& ports_;
+  Env& env_;
   StreamLimits limits_;
   std::int64_t next_ = 0;
   // The leader that got the last report. The decisions of others are ignored.

@@ -144,12 +144,12 @@ class BodyRecords {
  public:
   // Both outlive this object.
   BodyRecords(const ingest::InputOptions& options, net::MemoryMeter& memory)
-      : raw_(options.raw), intake_(options, writer_name()), charge_(memory) {}
+      : raw_(options.raw), ingest_(options, writer_name()), charge_(memory) {}
 
   Result<void> add(const ingest::Item& item) {
     // A raw item is not parsed, but copied and cut into parts.
     TRY(charge_.meter().scratch(raw_ ? 2 * item.text.size() : storage::parser_bytes(item.text)));
-    TRY_ASSIGN(taken, intake_.take(item));
+    TRY_ASSIGN(taken, ingest_.take(item));
     for (Record& record : taken.records) {
       TRY(charge_.add(memory_of(record)));
       records_.push_back(std::move(record));
@@ -165,7 +165,7 @@ class BodyRecords {
 
  private:
   const bool raw_;
-  ingest::RecordIntake intake_;
+  ingest::RecordBuilder ingest_;
   net::MemoryCharge charge_;
   std::vector<Record> records_;
 };
@@ -211,7 +211,7 @@ Result<BodyForm> form_of(std::string_view media) {
 Result<std::vector<Record>> read_body(const Request& request, ingest::InputOptions options,
                                       net::MemoryMeter& memory) {
   Content content(memory);
-  TRY_ASSIGN(body, content.decode(request, HttpDoor::kBodyBytesMax));
+  TRY_ASSIGN(body, content.decode(request, HttpServer::kBodyBytesMax));
   TRY_ASSIGN(form, form_of(request.media_type()));
   if (form == BodyForm::kOneRecord) options.raw = true;
   if (form == BodyForm::kJson || form == BodyForm::kJsonLines) {
@@ -250,7 +250,7 @@ Reply acknowledged(std::uint64_t records, json::array positions, bool duplicate)
 }
 
 // Set if the client marks its records (docs/http.md, safe retries).
-Result<std::optional<OnceMark>> mark_of(const Request& request) {
+Result<std::optional<IdempotencyKey>> idempotency_key_of(const Request& request) {
   TRY_ASSIGN(producer, request.number("producer"));
   TRY_ASSIGN(sequence, request.number("sequence"));
   if (!producer && !sequence) return std::nullopt;
@@ -262,18 +262,18 @@ Result<std::optional<OnceMark>> mark_of(const Request& request) {
                 "key_field cannot be used with producer: all records of a request go to one shard; "
                 "use key");
   }
-  return OnceMark{.producer = ProducerId(static_cast<std::int64_t>(*producer)),
-                  .sequence = *sequence,
-                  .key = request.parameter("key")};
+  return IdempotencyKey{.producer = ProducerId(static_cast<std::int64_t>(*producer)),
+                        .sequence = *sequence,
+                        .key = request.parameter("key")};
 }
 
 }  // namespace
 
-Replied append_records(const Backend& backend, Exchange& exchange) {
+HandlerResult append_records(const Backend& backend, Exchange& exchange) {
   const Request& request = exchange.request();
   const std::string stream = request.path.at(2);
   TRY_ASSIGN(options, input_options(request));
-  TRY_ASSIGN(mark, mark_of(request));
+  TRY_ASSIGN(idempotency_key, idempotency_key_of(request));
   TRY_ASSIGN(create, request.flag("create", true));
   TRY_ASSIGN(tenant, writing_tenant(request));
   // Records that are cut into parts need room for this field.
@@ -288,8 +288,8 @@ Replied append_records(const Backend& backend, Exchange& exchange) {
   std::uint64_t bytes = 0;
   for (const Record& record : records) bytes += quota_bytes_of(record);
   if (auto refusal = backend.admit_write(bytes)) return refusal;
-  if (mark) {
-    TRY_ASSIGN(ack, append_once(backend.client, stream, *mark, records));
+  if (idempotency_key) {
+    TRY_ASSIGN(ack, append_idempotent(backend.client, stream, *idempotency_key, records));
     return acknowledged(records.size(), {position(ack.shard, ack.offset, records.size())},
                         ack.duplicate);
   }
@@ -301,18 +301,18 @@ Replied append_records(const Backend& backend, Exchange& exchange) {
     return failed_append(*outcome.error, outcome.appended);
   }
   json::array positions;
-  for (const AppendRun::Place& place : outcome.places) {
-    positions.push_back(position(place.shard, place.offset, place.records));
+  for (const AppendRun::Position& location : outcome.positions) {
+    positions.push_back(position(location.shard, location.offset, location.records));
   }
   return acknowledged(outcome.appended, std::move(positions), false);
 }
 
-Replied new_producer(const Backend& backend, Exchange& exchange) {
+HandlerResult new_producer(const Backend& backend, Exchange& exchange) {
   TRY(exchange.request().check_parameters({}));
   wire::Request request;
   request.mutable_init_producer();
-  TRY_ASSIGN(response,
-             backend.client.ask(std::move(request), std::nullopt, net::Retry::kIdempotent));
+  TRY_ASSIGN(response, backend.client.send_request(std::move(request), std::nullopt,
+                                                   net::Retry::kIdempotent));
   return Reply{.body =
                    fmt::format("{{\"producer\":{}}}\n", response.init_producer().producer_id())};
 }

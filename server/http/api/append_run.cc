@@ -46,7 +46,7 @@ std::string writer_name() {
 void AppendRun::add(std::string_view stream, const Record& record) {
   const std::vector<FieldView> fields = net::fields_of(record);
   const BorrowedRecord borrowed = net::borrow(record, fields);
-  const auto until = std::chrono::steady_clock::now() + kRoomWait;
+  const auto until = std::chrono::steady_clock::now() + kBufferWait;
   {
     const MutexLock lock(mutex_);
     ++open_;
@@ -55,7 +55,7 @@ void AppendRun::add(std::string_view stream, const Record& record) {
     const auto queued = client_.append_view(stream, borrowed, *this, 0);
     if (queued) return;
     if (queued.error().code() == Errc::kOverloaded && std::chrono::steady_clock::now() < until) {
-      pause_for(std::chrono::milliseconds(5));
+      interruptible_sleep(std::chrono::milliseconds(5));
       continue;
     }
     const MutexLock lock(mutex_);
@@ -76,17 +76,17 @@ void AppendRun::on_appended(std::span<const std::uint64_t> tags, const Result<Ap
   open_ -= tags.size();
   if (first) {
     outcome_.appended += tags.size();
-    const auto before = std::ranges::find_if(outcome_.places, [&](const Place& known) {
+    const auto before = std::ranges::find_if(outcome_.positions, [&](const Position& known) {
       return known.stream == first->stream && known.shard == first->shard &&
              known.offset + known.records == first->offset;
     });
-    if (before != outcome_.places.end()) {
+    if (before != outcome_.positions.end()) {
       before->records += tags.size();
     } else {
-      outcome_.places.push_back({.stream = first->stream,
-                                 .shard = first->shard,
-                                 .offset = first->offset,
-                                 .records = tags.size()});
+      outcome_.positions.push_back({.stream = first->stream,
+                                    .shard = first->shard,
+                                    .offset = first->offset,
+                                    .records = tags.size()});
     }
   } else if (!outcome_.error) {
     outcome_.error = first.error();
@@ -106,17 +106,19 @@ Reply failed_append(const Error& error, std::uint64_t appended) {
 
 namespace {
 
-ShardNumber shard_for(const OnceMark& mark, std::uint32_t shards) {
-  if (mark.key) return net::shard_of_key(std::as_bytes(std::span(*mark.key)), shards);
+ShardNumber shard_for(const IdempotencyKey& idempotency_key, std::uint32_t shards) {
+  if (idempotency_key.key)
+    return net::shard_of_key(std::as_bytes(std::span(*idempotency_key.key)), shards);
   std::array<std::byte, sizeof(std::int64_t)> key{};
-  store_be<std::int64_t>(key, 0, mark.producer.value());
+  store_be<std::int64_t>(key, 0, idempotency_key.producer.value());
   return net::shard_of_key(key, shards);
 }
 
-Result<wire::StreamInfo> resolve(net::AskingClient& client, const std::string& name) {
+Result<wire::StreamInfo> resolve(net::AdminClient& client, const std::string& name) {
   wire::Request request;
   request.mutable_resolve()->add_names(name);
-  TRY_ASSIGN(response, client.ask(std::move(request), std::nullopt, net::Retry::kIdempotent));
+  TRY_ASSIGN(response,
+             client.send_request(std::move(request), std::nullopt, net::Retry::kIdempotent));
   const auto& streams = response.resolve().streams();
   const auto found = std::ranges::find(streams, name, &wire::StreamInfo::name);
   if (found != streams.end()) return *found;
@@ -154,27 +156,29 @@ Result<void> add_record(BatchBuilder& batch, const Record& record) {
                     .headers = headers});
 }
 
-Result<OnceAck> append_once(net::AskingClient& client, const std::string& stream,
-                            const OnceMark& mark, const std::vector<Record>& records) {
+Result<IdempotentAck> append_idempotent(net::AdminClient& client, const std::string& stream,
+                                        const IdempotencyKey& idempotency_key,
+                                        const std::vector<Record>& records) {
   // After 2^31 - 1 comes 0.
   constexpr std::uint64_t kSequences = std::uint64_t{1} << 31U;
   BatchBuilder builder;
   for (const Record& record : records) TRY(add_record(builder, record));
-  TRY_ASSIGN(batch, builder.build(ProducerStamp{.id = mark.producer,
-                                                .base_sequence = static_cast<std::int32_t>(
-                                                    mark.sequence % kSequences)},
+  TRY_ASSIGN(batch, builder.build(ProducerInfo{.id = idempotency_key.producer,
+                                               .base_sequence = static_cast<std::int32_t>(
+                                                   idempotency_key.sequence % kSequences)},
                                   Codec::kNone));
   TRY_ASSIGN(info, resolve(client, stream));
-  const ShardKey shard{.stream = StreamId(info.id()),
-                       .shard = shard_for(mark, static_cast<std::uint32_t>(info.shards_size()))};
+  const ShardKey shard{
+      .stream = StreamId(info.id()),
+      .shard = shard_for(idempotency_key, static_cast<std::uint32_t>(info.shards_size()))};
   wire::Request request;
   request.mutable_append()->set_stream(shard.stream.value());
   request.mutable_append()->set_shard(shard.shard.value());
-  TRY_ASSIGN(response, client.ask(std::move(request), shard, net::Retry::kIdempotent,
-                                  Payload(std::move(batch))));
-  return OnceAck{.shard = shard.shard,
-                 .offset = Offset(response.append().base_offset()),
-                 .duplicate = response.append().duplicate()};
+  TRY_ASSIGN(response, client.send_request(std::move(request), shard, net::Retry::kIdempotent,
+                                           Payload(std::move(batch))));
+  return IdempotentAck{.shard = shard.shard,
+                       .offset = Offset(response.append().base_offset()),
+                       .duplicate = response.append().duplicate()};
 }
 
 }  // namespace lignum::server::http

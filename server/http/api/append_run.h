@@ -31,14 +31,14 @@ namespace lignum::server::http {
 class AppendRun final : public AppendListener {
  public:
   // Records that lie one after the other in a shard.
-  struct Place {
+  struct Position {
     StreamId stream;
     ShardNumber shard;
     Offset offset;
     std::uint64_t records = 0;
   };
   struct Outcome {
-    std::vector<Place> places;
+    std::vector<Position> positions;
     std::uint64_t appended = 0;
     // The first one, if a record was not appended or nobody knows.
     std::optional<Error> error;
@@ -50,7 +50,7 @@ class AppendRun final : public AppendListener {
   AppendRun(const AppendRun&) = delete;
   AppendRun& operator=(const AppendRun&) = delete;
 
-  // Blocks while the client's buffer is full, at most for kRoomWait.
+  // Blocks while the client's buffer is full, at most for kBufferWait.
   void add(std::string_view stream, const Record& record) EXCLUDES(mutex_);
   // Blocks until every record has its outcome.
   [[nodiscard]] Outcome wait() EXCLUDES(mutex_);
@@ -59,7 +59,7 @@ class AppendRun final : public AppendListener {
       EXCLUDES(mutex_);
 
  private:
-  static constexpr std::chrono::seconds kRoomWait{10};
+  static constexpr std::chrono::seconds kBufferWait{10};
 
   Client& client_;
   Mutex mutex_;
@@ -72,7 +72,7 @@ class AppendRun final : public AppendListener {
 [[nodiscard]] Reply failed_append(const Error& error, std::uint64_t appended);
 
 // How a client marks its records, so that sending them twice appends them once (KIP-98).
-struct OnceMark {
+struct IdempotencyKey {
   ProducerId producer;
   // Number of records that the producer has appended to the stream before.
   std::uint64_t sequence = 0;
@@ -80,7 +80,7 @@ struct OnceMark {
   std::optional<std::string> key;
 };
 
-struct OnceAck {
+struct IdempotentAck {
   ShardNumber shard;
   Offset offset;
   // They were in the log already.
@@ -89,8 +89,10 @@ struct OnceAck {
 
 // Appends all records as one batch, or none. kOutOfSequence if records before them are missing,
 // kTooLarge if they do not fit into a batch. After any other error the same call may be repeated.
-[[nodiscard]] Result<OnceAck> append_once(net::AskingClient& client, const std::string& stream,
-                                          const OnceMark& mark, const std::vector<Record>& records);
+[[nodiscard]] Result<IdempotentAck> append_idempotent(net::AdminClient& client,
+                                                      const std::string& stream,
+                                                      const IdempotencyKey& idempotency_key,
+                                                      const std::vector<Record>& records);
 
 // The size of a record's message and fields.
 [[nodiscard]] std::size_t bytes_of(const Record& record);

@@ -46,7 +46,7 @@ Result<CountBy> count_by(const Request& request) {
   CountBy by;
   const auto keys = request.parameter("by");
   if (keys) {
-    const auto parsed = RecordTally::parse_by(*keys);
+    const auto parsed = CountTable::parse_by(*keys);
     if (!parsed) return fail(Errc::kInvalidArgument, "by: " + parsed.error().message());
     by = *parsed;
   }
@@ -69,11 +69,11 @@ Result<CountBy> count_by(const Request& request) {
   return by;
 }
 
-boost::json::object chart_json(const RecordTally& tally, const CountBy& by, bool complete) {
+boost::json::object chart_json(const CountTable& stats, const CountBy& by, bool complete) {
   const char* const member = by.level ? "levels" : "values";
   boost::json::array rows;
   std::optional<TimeUs> time;
-  for (const RecordTally::Row& row : tally.rows()) {
+  for (const CountTable::Row& row : stats.rows()) {
     if (std::exchange(time, row.group.time) != row.group.time) {
       rows.push_back(boost::json::object{{"time", rfc3339(row.group.time, Zone::kUtc)},
                                          {member, boost::json::object()}});
@@ -89,15 +89,15 @@ boost::json::object chart_json(const RecordTally& tally, const CountBy& by, bool
     }
   }
   boost::json::object chart{{"step_ms", by.interval / 1000},
-                            {"complete", complete && tally.error_max() == 0}};
-  if (tally.error_max() > 0) chart["error_max"] = tally.error_max();
+                            {"complete", complete && stats.error_max() == 0}};
+  if (stats.error_max() > 0) chart["error_max"] = stats.error_max();
   chart["rows"] = std::move(rows);
   return chart;
 }
 
 // Returns false if the chart has not all records: it took too long, would have too many rows, or
 // some cannot be read.
-Result<bool> count_chart(Exchange& exchange, Tail& tail, RecordTally& tally,
+Result<bool> count_chart(Exchange& exchange, Tail& tail, CountTable& stats,
                          net::MemoryCharge& charge) {
   const auto until = std::chrono::steady_clock::now() + kChartMax;
   std::set<TimeUs> times;
@@ -106,14 +106,14 @@ Result<bool> count_chart(Exchange& exchange, Tail& tail, RecordTally& tally,
     TRY_ASSIGN(item, tail.next(kCountsWait));
     if (std::holds_alternative<Tail::End>(item)) return whole;
     whole = whole && !unreadable_text(item);
-    Counts counts = counts_in(tally.request(), item);
+    Counts counts = counts_in(stats.request(), item);
     const std::size_t too_many = std::erase_if(counts.records, [&](const auto& counted) {
-      const TimeUs start = tally.start_of(counted.first.time);
+      const TimeUs start = stats.start_of(counted.first.time);
       if (times.size() < kChartRowsMax) times.insert(start);
       return !times.contains(start);
     });
-    TRY(tally.add(counts));
-    TRY(charge.set(tally.bytes()));
+    TRY(stats.add(counts));
+    TRY(charge.set(stats.bytes()));
     if (too_many > 0) break;
   }
   return false;
@@ -121,28 +121,28 @@ Result<bool> count_chart(Exchange& exchange, Tail& tail, RecordTally& tally,
 
 }  // namespace
 
-Replied count_records(const Backend& backend, Exchange& exchange) {
+HandlerResult count_records(const Backend& backend, Exchange& exchange) {
   const Request& request = exchange.request();
   TRY(request.check_parameters(
       {"query", "since", "until", "by", "of", "step", "limit", "shard", "tz"}));
   auto zone = TimeZone::named(request.parameter("tz").value_or("UTC"));
   if (!zone) return fail(Errc::kInvalidArgument, "tz: " + zone.error().message());
   const auto now = std::chrono::floor<std::chrono::microseconds>(std::chrono::system_clock::now());
-  TRY_ASSIGN(wish,
-             record_wish(request, now.time_since_epoch().count(), TimeOf::kEvent, backend.memory));
+  TRY_ASSIGN(selection, parse_record_selection(request, now.time_since_epoch().count(),
+                                               TimeOf::kEvent, backend.memory));
   TRY_ASSIGN(by, count_by(request));
   TRY_ASSIGN(limit, request.number("limit"));
   // The reply takes several times the memory of the tally.
-  RecordTally tally(by, *std::move(zone),
-                    std::min(RecordTally::kBytesMax, backend.memory.limit() / 4));
+  CountTable stats(by, *std::move(zone),
+                   std::min(CountTable::kBytesMax, backend.memory.limit() / 4));
   net::MemoryCharge charge(backend.memory);
-  wish.options.count = tally.request();
-  TRY_ASSIGN(tail, open_tail(backend.client, std::move(wish), backend.memory));
+  selection.options.count = stats.request();
+  TRY_ASSIGN(tail, open_tail(backend.client, std::move(selection), backend.memory));
   if (request.parameter("step")) {
-    TRY_ASSIGN(complete, count_chart(exchange, *tail, tally, charge));
-    tally.keep_most_frequent(limit.value_or(kChartValues));
-    TRY(charge.set(tally.bytes() + tally.output_bytes()));
-    return Reply{.body = boost::json::serialize(chart_json(tally, by, complete)) + "\n"};
+    TRY_ASSIGN(complete, count_chart(exchange, *tail, stats, charge));
+    stats.keep_most_frequent(limit.value_or(kChartValues));
+    TRY(charge.set(stats.bytes() + stats.output_bytes()));
+    return Reply{.body = boost::json::serialize(chart_json(stats, by, complete)) + "\n"};
   }
   while (true) {
     if (!exchange.is_open()) return fail(Errc::kShuttingDown, "not all records were counted");
@@ -151,12 +151,12 @@ Replied count_records(const Backend& backend, Exchange& exchange) {
     if (const auto text = unreadable_text(item)) {
       return fail(Errc::kCorrupt, *text + "; 'logctl count --skip-gaps' counts the others");
     }
-    TRY(tally.add(counts_in(tally.request(), item)));
-    TRY(charge.set(tally.bytes()));
+    TRY(stats.add(counts_in(stats.request(), item)));
+    TRY(charge.set(stats.bytes()));
   }
-  if (limit) tally.keep_most_frequent(*limit);
-  TRY(charge.set(tally.bytes() + tally.output_bytes()));
-  return Reply{.type = "application/x-ndjson", .body = tally.json()};
+  if (limit) stats.keep_most_frequent(*limit);
+  TRY(charge.set(stats.bytes() + stats.output_bytes()));
+  return Reply{.type = "application/x-ndjson", .body = stats.json()};
 }
 
 }  // namespace lignum::server::http

@@ -34,7 +34,7 @@
 
 namespace lignum::server::http {
 
-Replied show_cluster(const Backend& backend, Exchange& exchange) {
+HandlerResult serve_cluster_state(const Backend& backend, Exchange& exchange) {
   TRY(exchange.request().check_parameters({}));
   TRY_ASSIGN(body,
              backend.cluster.json(backend.client, net::stat_of(backend.stat(exchange.caller()))));
@@ -116,7 +116,7 @@ void add_groups(Families& out, const wire::StatReply& stat) {
   for (const Group& group : stat.groups()) {
     const bool votes = std::ranges::count(group.voters(), stat.node_id()) > 0 &&
                        std::ranges::count(group.learners(), stat.node_id()) == 0;
-    if (!votes || !group.damage().empty()) continue;
+    if (!votes || !group.corruption().empty()) continue;
     out.add(group.has_leader() ? 1 : 0,
             {{.name = "group", .value = std::to_string(group.group())}});
   }
@@ -125,7 +125,7 @@ void add_groups(Families& out, const wire::StatReply& stat) {
   out.begin(MetricType::Gauge, "group_healthy",
             "0 if the replica is damaged, or its log cannot grow");
   add_for_groups(out, stat, [](const Group& group) {
-    return group.damage().empty() && group.trouble().empty() ? 1 : 0;
+    return group.corruption().empty() && group.error().empty() ? 1 : 0;
   });
   out.begin(MetricType::Counter, "group_committed_entries_total",
             "Entries that this node knows to be on a majority");
@@ -197,7 +197,7 @@ void add_certificate(Families& out, const wire::StatReply& stat) {
   gauge("certificate_valid", "0 if it has expired or is not valid yet",
         certificate.valid() ? 1 : 0);
   gauge("certificate_trouble", "1 if it is invalid, expires soon, or cannot be reloaded",
-        certificate.trouble().empty() ? 0 : 1);
+        certificate.error().empty() ? 0 : 1);
 }
 
 // A node that makes no backups has no values.
@@ -214,7 +214,7 @@ void add_backups(Families& out, const wire::StatReply& stat) {
   gauge("backup_complete", "0 if the newest backup lacks records",
         backup.missing().empty() ? 1 : 0);
   gauge("backup_trouble", "1 if this node cannot use the store, or its last backup had warnings",
-        backup.trouble().empty() ? 0 : 1);
+        backup.error().empty() ? 0 : 1);
 }
 
 // Prometheus refuses the whole reply if a label is not UTF-8. Backslashes are escaped, too, so
@@ -268,16 +268,17 @@ void add_consumers(Families& out, const Backend& backend, const Caller& caller,
                        });
   const ConsumerLags::Groups groups = reports ? backend.consumers.groups() : nullptr;
   const StreamFilter is_visible = [&](std::string_view stream) {
-    const Need need{.right = Right::kAnyRight, .name = std::string(stream)};
-    return backend.gate.check(caller, need, Rules::kKnown).has_value();
+    const Requirement requirement{.permission = Permission::kAnyPermission,
+                                  .name = std::string(stream)};
+    return backend.authenticator.check(caller, requirement, Freshness::kCached).has_value();
   };
   bool known = groups != nullptr;
   std::vector<StreamLag> lags;
   out.begin(MetricType::Gauge, "consumer_members", "Members of the consumer group");
   for (std::size_t i = 0; groups && i < groups->size(); ++i) {
     const ConsumerGroup& group = (*groups)[i];
-    const Need need{.right = Right::kGroup, .name = group.name};
-    if (!backend.gate.check(caller, need, Rules::kKnown)) continue;
+    const Requirement requirement{.permission = Permission::kGroup, .name = group.name};
+    if (!backend.authenticator.check(caller, requirement, Freshness::kCached)) continue;
     out.add(static_cast<double>(group.members.size()), {label_of(group)});
     collect_lags(group, is_visible, lags);
     known = known && std::ranges::none_of(group.shards, [](const ConsumerGroup::Shard& shard) {
@@ -300,13 +301,13 @@ void add_consumers(Families& out, const Backend& backend, const Caller& caller,
 
 }  // namespace
 
-Replied show_metrics(const Backend& backend, Exchange& exchange) {
+HandlerResult serve_metrics(const Backend& backend, Exchange& exchange) {
   constexpr double kMillisecond = 1e-3;
   constexpr double kMicrosecond = 1e-6;
   const wire::StatReply stat = backend.stat(exchange.caller());
   wire::Request members;
   members.mutable_cluster();
-  const int nodes = backend.ask_node(exchange.caller(), std::move(members)).cluster().nodes_size();
+  const int nodes = backend.call_node(exchange.caller(), std::move(members)).cluster().nodes_size();
   Families out;
   out.begin(MetricType::Gauge, "build_info", "Always 1")
       .add(1, {{.name = "version", .value = stat.version()},

@@ -66,7 +66,7 @@ Result<std::optional<TimeUs>> time_of(const Request& request, std::string_view n
   return fail(Errc::kInvalidArgument, fmt::format("{}: {}", name, time.error().message()));
 }
 
-Result<void> set_shard(const Request& request, RecordWish& wish) {
+Result<void> set_shard(const Request& request, RecordSelection& selection) {
   TRY_ASSIGN(shard, request.number("shard"));
   TRY_ASSIGN(from, request.number("from"));
   if (from && !shard) {
@@ -74,19 +74,20 @@ Result<void> set_shard(const Request& request, RecordWish& wish) {
                 "from is an offset of one shard; give shard, too, or use since for a time");
   }
   if (!shard) return {};
-  if (wish.names.size() != 1 || has_pattern(wish.names)) {
+  if (selection.names.size() != 1 || has_pattern(selection.names)) {
     return fail(Errc::kInvalidArgument, "shard needs the name of one stream");
   }
   if (*shard > UINT32_MAX) {
     return fail(Errc::kInvalidArgument, fmt::format("shard: {} is out of range", *shard));
   }
-  wish.options.shard = ShardNumber(static_cast<std::uint32_t>(*shard));
-  if (from) wish.options.start = {.kind = TailStart::Kind::kOffset, .offset = Offset(*from)};
+  selection.options.shard = ShardNumber(static_cast<std::uint32_t>(*shard));
+  if (from) selection.options.start = {.kind = TailStart::Kind::kOffset, .offset = Offset(*from)};
   return {};
 }
 
 // Exactly one parameter sets the start.
-Result<void> set_start(const Request& request, std::optional<TimeUs> since, RecordWish& wish) {
+Result<void> set_start(const Request& request, std::optional<TimeUs> since,
+                       RecordSelection& selection) {
   std::string after(request.header("last-event-id"));
   if (after.empty()) after = request.parameter("after").value_or("");
   TRY_ASSIGN(last, request.number("last"));
@@ -94,14 +95,14 @@ Result<void> set_start(const Request& request, std::optional<TimeUs> since, Reco
   if (starts > 1) {
     return fail(Errc::kInvalidArgument, "since, last and from all set the start; use one of them");
   }
-  TailStart& start = wish.options.start;
+  TailStart& start = selection.options.start;
   if (!after.empty()) {
     start = {.kind = TailStart::Kind::kCursor, .cursor = std::move(after)};
   } else if (since) {
     start = {.kind = TailStart::Kind::kTime, .time = *since};
   } else if (last && *last > 0) {
     start = {.kind = TailStart::Kind::kLast, .count = *last};
-  } else if (last || (wish.options.follow && starts == 0)) {
+  } else if (last || (selection.options.follow && starts == 0)) {
     start = {.kind = TailStart::Kind::kLatest};
   } else if (starts == 0) {
     start = {.kind = TailStart::Kind::kEarliest};
@@ -109,32 +110,32 @@ Result<void> set_start(const Request& request, std::optional<TimeUs> since, Reco
   return {};
 }
 
-Result<std::unique_ptr<Tail>> open_backwards(Client& client, RecordWish wish,
+Result<std::unique_ptr<Tail>> open_backwards(Client& client, RecordSelection selection,
                                              net::MemoryMeter& memory) {
-  TRY_ASSIGN(oldest, first_creation(client, wish.options.streams));
+  TRY_ASSIGN(oldest, first_creation(client, selection.options.streams));
   ReverseTail::Range range;
-  const TailStart& start = wish.options.start;
+  const TailStart& start = selection.options.start;
   if (start.kind == TailStart::Kind::kTime) range.since = start.time;
   if (start.kind == TailStart::Kind::kOffset) range.from = start.offset;
-  return std::make_unique<ReverseTail>(client, std::move(wish.options), range, oldest, memory);
+  return std::make_unique<ReverseTail>(client, std::move(selection.options), range, oldest, memory);
 }
 
 }  // namespace
 
-Result<RecordWish> record_wish(const Request& request, TimeUs now, TimeOf by,
-                               net::MemoryMeter& memory) {
-  RecordWish wish{.names = split(request.path.at(2)), .options = {}};
-  if (wish.names.empty()) return fail(Errc::kInvalidArgument, "the address names no stream");
-  TailOptions& options = wish.options;
+Result<RecordSelection> parse_record_selection(const Request& request, TimeUs now, TimeOf by,
+                                               net::MemoryMeter& memory) {
+  RecordSelection selection{.names = split(request.path.at(2)), .options = {}};
+  if (selection.names.empty()) return fail(Errc::kInvalidArgument, "the address names no stream");
+  TailOptions& options = selection.options;
   options.skip_gaps = true;
   TRY_ASSIGN(follow, request.flag("follow"));
   options.follow = follow;
   TRY_ASSIGN(reverse, request.flag("reverse"));
-  wish.reverse = reverse;
+  selection.reverse = reverse;
   TRY_ASSIGN(since, time_of(request, "since", now));
   TRY_ASSIGN(until, time_of(request, "until", now));
-  TRY(set_shard(request, wish));
-  TRY(set_start(request, since, wish));
+  TRY(set_shard(request, selection));
+  TRY(set_start(request, since, selection));
   const bool resumes = options.start.kind == TailStart::Kind::kCursor;
   TRY_ASSIGN(cursor, request.flag("cursor"));
   if (reverse && (follow || cursor || resumes || request.parameter("last"))) {
@@ -157,39 +158,41 @@ Result<RecordWish> record_wish(const Request& request, TimeUs now, TimeOf by,
   }
   TRY_ASSIGN(wanted, query::Query::parse(text));
   apply_query(wanted, options);
-  return wish;
+  return selection;
 }
 
-Result<std::unique_ptr<Tail>> open_tail(Client& client, RecordWish wish, net::MemoryMeter& memory) {
-  const bool pattern = has_pattern(wish.names);
+Result<std::unique_ptr<Tail>> open_tail(Client& client, RecordSelection selection,
+                                        net::MemoryMeter& memory) {
+  const bool pattern = has_pattern(selection.names);
   if (!pattern) {
-    wish.options.streams = wish.names;
-    std::ranges::sort(wish.options.streams);
-    const auto repeated = std::ranges::unique(wish.options.streams);
-    wish.options.streams.erase(repeated.begin(), repeated.end());
+    selection.options.streams = selection.names;
+    std::ranges::sort(selection.options.streams);
+    const auto repeated = std::ranges::unique(selection.options.streams);
+    selection.options.streams.erase(repeated.begin(), repeated.end());
   } else {
-    TRY_ASSIGN(chosen, chosen_streams(client, wish.names));
-    if (wish.options.start.kind == TailStart::Kind::kCursor) {
-      wish.options.start = start_after(wish.options.start.cursor, chosen);
+    TRY_ASSIGN(chosen, selected_streams(client, selection.names));
+    if (selection.options.start.kind == TailStart::Kind::kCursor) {
+      selection.options.start = start_after(selection.options.start.cursor, chosen);
     }
-    if (wish.options.follow) {
-      TRY_ASSIGN(tail, PatternTail::open(client, wish.names, std::move(wish.options),
+    if (selection.options.follow) {
+      TRY_ASSIGN(tail, PatternTail::open(client, selection.names, std::move(selection.options),
                                          [](std::string_view /*line*/) {}));
       return std::move(tail);
     }
     if (chosen.empty()) {
       return fail(Errc::kNotFound,
-                  fmt::format("no stream matches '{}'", fmt::join(wish.names, ",")));
+                  fmt::format("no stream matches '{}'", fmt::join(selection.names, ",")));
     }
-    for (const auto& [name, id] : chosen) wish.options.streams.push_back(name);
-    wish.options.skip_deleted = are_all_patterns(wish.names);
+    for (const auto& [name, id] : chosen) selection.options.streams.push_back(name);
+    selection.options.skip_deleted = are_all_patterns(selection.names);
   }
-  if (wish.event_order) {
-    wish.event_order->memory = &memory;
-    return EventTimeTail::open(client, std::move(wish.options), *wish.event_order, wall_time());
+  if (selection.event_order) {
+    selection.event_order->memory = &memory;
+    return EventTimeTail::open(client, std::move(selection.options), *selection.event_order,
+                               wall_time());
   }
-  if (wish.reverse) return open_backwards(client, std::move(wish), memory);
-  return client.tail(std::move(wish.options));
+  if (selection.reverse) return open_backwards(client, std::move(selection), memory);
+  return client.tail(std::move(selection.options));
 }
 
 namespace {
@@ -197,7 +200,7 @@ namespace {
 namespace json = boost::json;
 
 // Records that arrive together leave together.
-constexpr std::size_t kPieceBytes = std::size_t{64} << 10;
+constexpr std::size_t kChunkBytes = std::size_t{64} << 10;
 // How often an idle reader looks whether its client is still there.
 constexpr std::chrono::milliseconds kIdleWait{250};
 // How often an idle client gets a sign of life, and its newest cursor.
@@ -246,7 +249,7 @@ void RecordSender::run() {
   if (options_.events)
     exchange_.write(fmt::format(": connected\nid: {}\n\n", tail_.short_cursor()));
   while (!enough() && exchange_.is_open()) {
-    const auto item = tail_.next(piece_.empty() ? kIdleWait : std::chrono::milliseconds(0));
+    const auto item = tail_.next(chunk_.empty() ? kIdleWait : std::chrono::milliseconds(0));
     if (!item) return fail_with(item.error());
     if (std::holds_alternative<Tail::End>(*item)) break;
     if (const auto* record = std::get_if<ReadRecord>(&*item)) {
@@ -268,8 +271,8 @@ void RecordSender::run() {
 }
 
 void RecordSender::take(const Gap& gap) {
-  if (!piece_.empty()) flush(cursor_before(gap));
-  tell("gap", gap_json(gap));
+  if (!chunk_.empty()) flush(cursor_before(gap));
+  send_event("gap", gap_json(gap));
   if (options_.events) return;
   exchange_.write(fmt::format("{{\"gap\":{}}}\n", gap_json(gap)));
 }
@@ -291,25 +294,25 @@ std::string RecordSender::cursor_before(const Gap& gap) const {
 
 Result<void> RecordSender::take(const ReadRecord& record) {
   TRY(options_.memory->scratch(json_memory(record)));
-  if (options_.events) piece_ += "data: ";
-  piece_ += json::serialize(ingest::json_record(record));
-  piece_ += '\n';
+  if (options_.events) chunk_ += "data: ";
+  chunk_ += json::serialize(ingest::json_record(record));
+  chunk_ += '\n';
   ++sent_;
-  if (piece_.size() >= kPieceBytes) flush(tail_.short_cursor());
+  if (chunk_.size() >= kChunkBytes) flush(tail_.short_cursor());
   return {};
 }
 
 void RecordSender::flush(std::string_view cursor) {
-  if (piece_.empty()) return;
+  if (chunk_.empty()) return;
   // The browser resumes after the last event whose end it has seen.
-  if (options_.events) piece_ += fmt::format("id: {}\n\n", cursor);
-  exchange_.write(piece_);
-  piece_.clear();
-  if (piece_.capacity() > 4 * kPieceBytes) piece_.shrink_to_fit();
-  signed_at_ = std::chrono::steady_clock::now();
+  if (options_.events) chunk_ += fmt::format("id: {}\n\n", cursor);
+  exchange_.write(chunk_);
+  chunk_.clear();
+  if (chunk_.capacity() > 4 * kChunkBytes) chunk_.shrink_to_fit();
+  last_sent_at_ = std::chrono::steady_clock::now();
 }
 
-void RecordSender::tell(std::string_view event, std::string_view data) {
+void RecordSender::send_event(std::string_view event, std::string_view data) {
   if (!options_.events) return;
   exchange_.write(
       fmt::format("event: {}\ndata: {}\nid: {}\n\n", event, data, tail_.short_cursor()));
@@ -322,11 +325,11 @@ void RecordSender::rest(const Tail::Idle& idle) {
     json::object reason;
     reason["reason"] = nullptr;
     if (idle.stalled) reason["reason"] = idle.stalled->message();
-    tell("waiting", json::serialize(reason));
+    send_event("waiting", json::serialize(reason));
   }
   const auto now = std::chrono::steady_clock::now();
-  if (!options_.events || now - signed_at_ < kSignEvery) return;
-  signed_at_ = now;
+  if (!options_.events || now - last_sent_at_ < kSignEvery) return;
+  last_sent_at_ = now;
   // An event without data only moves the cursor, past records that did not match.
   exchange_.write(fmt::format(": idle\nid: {}\n\n", tail_.short_cursor()));
 }
@@ -349,25 +352,25 @@ void RecordSender::fail_with(const Error& error) {
     exchange_.write(body);
     return exchange_.abort();
   }
-  tell("error", std::string_view(body).substr(0, body.size() - 1));
+  send_event("error", std::string_view(body).substr(0, body.size() - 1));
   exchange_.end();
 }
 
-Replied give_search_hint(const Backend& backend, Exchange& exchange) {
+HandlerResult serve_search_hint(const Backend& backend, Exchange& exchange) {
   const Request& request = exchange.request();
   TRY(request.check_parameters({"query"}));
-  TRY_ASSIGN(wish, record_wish(request, 0, TimeOf::kAppend, backend.memory));
+  TRY_ASSIGN(selection, parse_record_selection(request, 0, TimeOf::kAppend, backend.memory));
   TRY_ASSIGN(query, query::Query::parse(request.parameter("query").value_or("")));
-  for (const std::string& name : wish.names) {
+  for (const std::string& name : selection.names) {
     if (has_pattern({name})) continue;
-    TRY(backend.gate.check(exchange.caller(), {.right = Right::kRead, .name = name},
-                           Rules::kNewest));
+    TRY(backend.authenticator.check(
+        exchange.caller(), {.permission = Permission::kRead, .name = name}, Freshness::kNewest));
   }
-  TRY_ASSIGN(streams, chosen_streams(backend.client, wish.names));
+  TRY_ASSIGN(streams, selected_streams(backend.client, selection.names));
   // With a filter, the tail charges the memory to look into each record.
   TailOptions where{.streams = {}, .filter = [](const ReadRecord&) { return true; }};
   for (const auto& [name, id] : streams) where.streams.push_back(name);
-  const auto hint = search_hint(backend.client, where, query.asked_fields());
+  const auto hint = search_hint(backend.client, where, query.queried_fields());
   boost::json::object body;
   body["hint"] = nullptr;
   if (hint) body["hint"] = *hint;
@@ -381,7 +384,7 @@ TimeUs wall_time() {
 
 namespace {
 
-Result<void> set_order(const Request& request, RecordWish& wish) {
+Result<void> set_order(const Request& request, RecordSelection& selection) {
   const std::string order = request.parameter("order").value_or("append-time");
   if (order == "append-time") return {};
   if (order != "event-time") {
@@ -389,20 +392,20 @@ Result<void> set_order(const Request& request, RecordWish& wish) {
                 fmt::format("order: '{}' must be append-time or event-time", order));
   }
   TRY_ASSIGN(cursor, request.flag("cursor"));
-  const bool resumes = wish.options.start.kind == TailStart::Kind::kCursor;
-  if (wish.options.follow || cursor || resumes || request.parameter("last")) {
+  const bool resumes = selection.options.start.kind == TailStart::Kind::kCursor;
+  if (selection.options.follow || cursor || resumes || request.parameter("last")) {
     return fail(Errc::kInvalidArgument,
                 "order=event-time needs a fixed range; use since, until, limit and reverse instead "
                 "of follow, cursor, after and last");
   }
   TRY_ASSIGN(limit, request.number("limit"));
-  wish.event_order = {.newest_first = wish.reverse, .limit = limit};
+  selection.event_order = {.newest_first = selection.reverse, .limit = limit};
   return {};
 }
 
 }  // namespace
 
-Replied read_records(const Backend& backend, Exchange& exchange) {
+HandlerResult read_records(const Backend& backend, Exchange& exchange) {
   Request& request = exchange.request();
   TRY(request.check_parameters({"query", "since", "until", "by", "last", "limit", "reverse",
                                 "order", "follow", "shard", "from", "cursor", "after", "tz"}));
@@ -412,12 +415,13 @@ Replied read_records(const Backend& backend, Exchange& exchange) {
   if (by != "event" && by != "append") {
     return fail(Errc::kInvalidArgument, fmt::format("by: '{}' must be event or append", by));
   }
-  TRY_ASSIGN(wish, record_wish(request, wall_time(),
-                               by == "append" ? TimeOf::kAppend : TimeOf::kEvent, backend.memory));
-  TRY(set_order(request, wish));
+  TRY_ASSIGN(selection, parse_record_selection(request, wall_time(),
+                                               by == "append" ? TimeOf::kAppend : TimeOf::kEvent,
+                                               backend.memory));
+  TRY(set_order(request, selection));
   TRY_ASSIGN(limit, request.number("limit"));
   TRY_ASSIGN(cursor, request.flag("cursor"));
-  TRY_ASSIGN(tail, open_tail(backend.client, std::move(wish), backend.memory));
+  TRY_ASSIGN(tail, open_tail(backend.client, std::move(selection), backend.memory));
   RecordSender(
       exchange, *tail,
       {.events = events, .cursor = cursor && !events, .limit = limit, .memory = &backend.memory})

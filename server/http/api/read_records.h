@@ -22,7 +22,7 @@ namespace lignum::server::http {
 
 // Which records a request asks for, from its parameters.
 
-struct RecordWish {
+struct RecordSelection {
   // Names and patterns.
   std::vector<std::string> names;
   // With the filter, the start and the end; without the streams.
@@ -38,11 +38,11 @@ enum class TimeOf : std::uint8_t { kEvent, kAppend };
 
 // Reads the names in the path, and the parameters query, since, until, shard, from, last, after,
 // reverse and follow. `now` is the wall clock. The query is charged to `memory`.
-[[nodiscard]] Result<RecordWish> record_wish(const Request& request, TimeUs now, TimeOf by,
-                                             net::MemoryMeter& memory);
+[[nodiscard]] Result<RecordSelection> parse_record_selection(const Request& request, TimeUs now,
+                                                             TimeOf by, net::MemoryMeter& memory);
 
 // Opens what was asked for; blocks until the start is found.
-[[nodiscard]] Result<std::unique_ptr<Tail>> open_tail(Client& client, RecordWish wish,
+[[nodiscard]] Result<std::unique_ptr<Tail>> open_tail(Client& client, RecordSelection selection,
                                                       net::MemoryMeter& memory);
 
 // Writes the records of a tail to a client as they arrive: as lines, or as server-sent events
@@ -72,7 +72,7 @@ class RecordSender {
   void take(const Gap& gap);
   // Sends the records so far. A client that loses the connection continues after `cursor`.
   void flush(std::string_view cursor);
-  void tell(std::string_view event, std::string_view data);
+  void send_event(std::string_view event, std::string_view data);
   void rest(const Tail::Idle& idle);
   void fail_with(const Error& error);
   // Ends the reply with an error, and without a new cursor.
@@ -83,10 +83,10 @@ class RecordSender {
   Exchange& exchange_;
   Tail& tail_;
   const Options options_;
-  std::string piece_;
+  std::string chunk_;
   std::uint64_t sent_ = 0;
   bool stalled_ = false;
-  std::chrono::steady_clock::time_point signed_at_ = std::chrono::steady_clock::now();
+  std::chrono::steady_clock::time_point last_sent_at_ = std::chrono::steady_clock::now();
 };
 
 // The wall clock.

@@ -114,7 +114,7 @@ Result<StreamOptions> read_settings(std::string_view body) {
 
 }  // namespace
 
-Replied list_streams(const Backend& backend, Exchange& exchange) {
+HandlerResult list_streams(const Backend& backend, Exchange& exchange) {
   const Request& request = exchange.request();
   TRY(request.check_parameters({"counters"}));
   TRY_ASSIGN(counters, request.flag("counters"));
@@ -132,13 +132,13 @@ Replied list_streams(const Backend& backend, Exchange& exchange) {
   return Reply{.body = std::move(body)};
 }
 
-Replied describe_stream(const Backend& backend, Exchange& exchange) {
+HandlerResult describe_stream(const Backend& backend, Exchange& exchange) {
   TRY(exchange.request().check_parameters({}));
   TRY_ASSIGN(stream, backend.client.describe_stream(exchange.request().path.at(2)));
   return Reply{.body = json::serialize(described(stream)) + "\n"};
 }
 
-Replied create_stream(const Backend& backend, Exchange& exchange) {
+HandlerResult create_stream(const Backend& backend, Exchange& exchange) {
   Request& request = exchange.request();
   TRY(request.check_parameters({}));
   Content content(backend.memory);

@@ -114,7 +114,7 @@ bool is_indexed(const LokiLabel& label) {
 // ---------------------------------------------------------------- lines by label values
 
 // The number and size of lines, by time and by the values of some labels.
-class LineTally {
+class LineStats {
  public:
   struct Group {
     // The start of a step, or 0.
@@ -129,7 +129,7 @@ class LineTally {
   };
 
   // Reader and scope outlive it. Steps begin at the start of the range; 0 means no steps.
-  LineTally(LokiReader& reader, const Scope& scope, std::vector<std::string> labels, TimeUs step)
+  LineStats(LokiReader& reader, const Scope& scope, std::vector<std::string> labels, TimeUs step)
       : reader_(reader),
         scope_(scope),
         labels_(std::move(labels)),
@@ -306,9 +306,9 @@ Result<std::string> labels(LokiReader& reader) {
   TRY_ASSIGN(complete, scope.query.stages.empty() ? add_counted_names(reader, scope, names)
                                                   : Result<bool>(false));
   if (!complete) {
-    LineTally tally(reader, scope, {}, 0);
-    TRY(tally.measure_names());
-    for (const auto& [group, volume] : tally.groups()) names.insert(group.values.front());
+    LineStats table(reader, scope, {}, 0);
+    TRY(table.measure_names());
+    for (const auto& [group, volume] : table.groups()) names.insert(group.values.front());
   }
   return loki_names(std::vector(names.begin(), names.end()));
 }
@@ -317,10 +317,10 @@ Result<std::string> label_values(LokiReader& reader) {
   Request& request = reader.exchange().request();
   TRY(take_loki_parameters(request, reader.memory(), {"query", "start", "end", "since"}));
   TRY_ASSIGN(scope, scope_of(reader, kLabelLookback));
-  LineTally tally(reader, scope, {request.path.at(4)}, 0);
-  TRY(tally.count());
+  LineStats table(reader, scope, {request.path.at(4)}, 0);
+  TRY(table.count());
   std::vector<std::string> values;
-  for (const auto& [group, volume] : tally.groups()) {
+  for (const auto& [group, volume] : table.groups()) {
     if (!group.values.front().empty()) values.push_back(group.values.front());
   }
   return loki_names(values);
@@ -454,10 +454,10 @@ Result<std::string> stats(LokiReader& reader) {
   TRY(take_loki_parameters(reader.exchange().request(), reader.memory(),
                            {"query", "start", "end", "since"}));
   TRY_ASSIGN(scope, scope_of(reader));
-  LineTally tally(reader, scope, {"stream"}, 0);
-  TRY(tally.measure());
-  LokiStats sum{.streams = tally.groups().size(), .chunks = tally.groups().size()};
-  for (const auto& [group, volume] : tally.groups()) {
+  LineStats table(reader, scope, {"stream"}, 0);
+  TRY(table.measure());
+  LokiStats sum{.streams = table.groups().size(), .chunks = table.groups().size()};
+  for (const auto& [group, volume] : table.groups()) {
     sum.entries += volume.lines;
     sum.bytes += static_cast<std::uint64_t>(std::llround(volume.bytes));
   }
@@ -484,7 +484,7 @@ Result<VolumeGrouping> volume_grouping(const Request& request) {
   for (const auto name : std::views::split(targets, ',')) labels.emplace(name.begin(), name.end());
   if (labels.empty() && by == "series") {
     const std::string selector = request.parameter("query").value_or("");
-    LogqlScanner in(selector);
+    LogqlLexer in(selector);
     for (bool more = in.take("{"); more && !in.sees("}"); more = in.take(",")) {
       TRY_ASSIGN(matcher, read_matcher(in));
       labels.insert(matcher.label);
@@ -506,10 +506,10 @@ std::vector<Field> volume_labels(const VolumeGrouping& by, const std::vector<std
 }
 
 // The largest first. A point has the bytes of the step that ends at its time.
-std::vector<LokiSeries> volume_series(const LineTally& tally, const VolumeGrouping& by, TimeUs step,
+std::vector<LokiSeries> volume_series(const LineStats& table, const VolumeGrouping& by, TimeUs step,
                                       TimeUs end) {
   std::map<std::vector<std::string>, LokiSeries> by_values;
-  for (const auto& [group, volume] : tally.groups()) {
+  for (const auto& [group, volume] : table.groups()) {
     if (by.targeted && std::ranges::any_of(group.values, &std::string::empty)) continue;
     LokiSeries& series = by_values[group.values];
     if (series.points.empty()) series.labels = volume_labels(by, group.values);
@@ -545,9 +545,9 @@ Result<std::string> volume(LokiReader& reader) {
     return fail(Errc::kInvalidArgument,
                 fmt::format("more than {} points; use a longer step", kPointsMax));
   }
-  LineTally tally(reader, scope, by.labels, step);
-  TRY(by.by_name ? tally.measure_names() : tally.measure());
-  std::vector<LokiSeries> all = volume_series(tally, by, step, times.end);
+  LineStats table(reader, scope, by.labels, step);
+  TRY(by.by_name ? table.measure_names() : table.measure());
+  std::vector<LokiSeries> all = volume_series(table, by, step, times.end);
   // Here Loki takes 0 for the default.
   keep_first(reader, limit == 0 ? std::nullopt : limit, kSeries, all);
   return step > 0 ? loki_matrix(all) : loki_vector(all);
@@ -582,7 +582,7 @@ Result<std::string> fields(LokiReader& reader) {
   return loki_detected_values(values);
 }
 
-Result<std::string> answer(const Backend& backend, LokiReader& reader) {
+Result<std::string> reply(const Backend& backend, LokiReader& reader) {
   Request& request = reader.exchange().request();
   // The path after /loki/api/v1/.
   const std::string& what = request.path.at(3);
@@ -601,9 +601,9 @@ Result<std::string> answer(const Backend& backend, LokiReader& reader) {
 
 }  // namespace
 
-Replied answer_loki_index(const Backend& backend, Exchange& exchange) {
+HandlerResult serve_loki_index(const Backend& backend, Exchange& exchange) {
   LokiReader reader(backend.client, exchange, backend.memory);
-  return reader.reply(answer(backend, reader));
+  return reader.reply(reply(backend, reader));
 }
 
 }  // namespace lignum::server::http

@@ -105,7 +105,7 @@ class LokiSampler {
       TRY_ASSIGN(streams, client_.list_streams());
       for (auto& stream : streams) existing_.push_back(std::move(stream.name));
     }
-    query.look_into_fields(existing_);
+    query.fall_back_to_fields(existing_);
     return query;
   }
 

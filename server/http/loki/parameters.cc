@@ -85,7 +85,7 @@ Result<void> take_form(Request& request, net::MemoryMeter& memory) {
                                                 type));
   }
   Content content(memory);
-  TRY_ASSIGN(body, content.decode(request, HttpDoor::kHeaderBytesMax));
+  TRY_ASSIGN(body, content.decode(request, HttpServer::kHeaderBytesMax));
   // Each parameter is a pair of strings in two vectors.
   TRY(memory.add(4 * body.size() + 256 * static_cast<std::size_t>(std::ranges::count(body, '&'))));
   Request form;

@@ -60,7 +60,7 @@ class LokiLines {
   void add(std::optional<std::int64_t> time_ns, std::string_view line,
            std::span<const Field> metadata) {
     if (!memory().scratch(line.size())) return;
-    SentRecord sent{.stream = stream_, .record = {.value = to_bytes(line)}, .time_ns = time_ns};
+    PushRecord sent{.stream = stream_, .record = {.value = to_bytes(line)}, .time_ns = time_ns};
     if (time_ns) sent.record.time = *time_ns / kNsPerMs;
     add_fields(metadata, sent.record);
     // As in Loki, metadata does not hide the stream's label of the same name.
@@ -73,11 +73,11 @@ class LokiLines {
   }
 
   void refuse(const PartList& list) {
-    if (!list.trouble.empty()) records_.refuse(list.trouble, list.lost);
+    if (!list.error_message.empty()) records_.refuse(list.error_message, list.lost);
   }
   [[nodiscard]] bool full() const { return records_.full(); }
   [[nodiscard]] net::MemoryMeter& memory() const { return records_.memory(); }
-  [[nodiscard]] Result<SentBatch> take() && { return std::move(records_).take(); }
+  [[nodiscard]] Result<PushBatch> take() && { return std::move(records_).take(); }
 
  private:
   [[nodiscard]] std::string stream_of_labels() const {
@@ -103,7 +103,7 @@ class LokiLines {
   }
 
   const std::optional<std::string_view> chosen_stream_;
-  SentRecords records_;
+  PushBatchBuilder records_;
   std::string stream_;
   std::vector<Field> labels_;
   // Points into labels_.
@@ -121,7 +121,7 @@ std::unexpected<Error> not_a_push() {
 std::vector<Field> read_labels(std::string_view text, LokiLines& lines) {
   std::vector<Field> labels;
   if (!lines.memory().scratch(2 * text.size())) return labels;
-  LogqlScanner in(text);
+  LogqlLexer in(text);
   bool understood = in.take("{");
   while (understood && !lines.full() && !in.take("}")) {
     const auto name = in.take_name();
@@ -134,12 +134,12 @@ std::vector<Field> read_labels(std::string_view text, LokiLines& lines) {
 }
 
 // google.protobuf.Timestamp { int64 seconds = 1; int32 nanos = 2; }
-SentTime read_timestamp(std::string_view message) {
+PushTime read_timestamp(std::string_view message) {
   // In the year 2255.
   constexpr std::int64_t kSecondsMax = 9'000'000'000;
   std::int64_t seconds = 0;
   std::int64_t nanos = 0;
-  WireReader in(message);
+  ProtoReader in(message);
   while (in.next()) (in.field() == 1 ? seconds : nanos) = std::bit_cast<std::int64_t>(in.number());
   // Go's zero time, in the year 1.
   constexpr std::int64_t kUnsetSeconds = -62'135'596'800;
@@ -151,21 +151,21 @@ SentTime read_timestamp(std::string_view message) {
 // EntryAdapter { Timestamp timestamp = 1; string line = 2; repeated LabelPair metadata = 3; }
 // LabelPair { string name = 1; string value = 2; }
 void read_entry(std::string_view message, LokiLines& lines) {
-  SentTime time;
+  PushTime time;
   std::string_view line;
   std::vector<Field> metadata;
-  WireReader in(message);
+  ProtoReader in(message);
   while (in.next() && !lines.full()) {
     if (in.field() == 1) time = read_timestamp(in.bytes());
     if (in.field() == 2) line = in.bytes();
     if (in.field() != 3) continue;
     std::string_view name;
     std::string_view value;
-    WireReader pair(in.bytes());
+    ProtoReader pair(in.bytes());
     while (pair.next()) (pair.field() == 1 ? name : value) = pair.bytes();
     lines.add_label(name, std::string(value), metadata);
   }
-  if (in.damaged()) lines.add_label("damaged", base64(message), metadata);
+  if (in.corrupt()) lines.add_label("damaged", base64(message), metadata);
   if (!time.unknown.empty()) lines.add_label("ts", std::move(time.unknown), metadata);
   lines.add(time.ns, line, metadata);
 }
@@ -173,13 +173,13 @@ void read_entry(std::string_view message, LokiLines& lines) {
 // StreamAdapter { string labels = 1; repeated EntryAdapter entries = 2; }
 Result<void> read_stream(std::string_view message, LokiLines& lines) {
   std::string_view labels;
-  WireReader first(message);
+  ProtoReader first(message);
   while (first.next()) {
     if (first.field() == 1) labels = first.bytes();
   }
-  if (first.damaged()) return not_a_push();
+  if (first.corrupt()) return not_a_push();
   lines.begin_stream(read_labels(labels, lines));
-  WireReader in(message);
+  ProtoReader in(message);
   while (in.next() && !lines.full()) {
     if (in.field() == 2) read_entry(in.bytes(), lines);
   }
@@ -198,14 +198,14 @@ Result<void> read_protobuf(std::string_view body, LokiLines& lines) {
     return fail(code == Errc::kTooLarge ? code : Errc::kInvalidArgument,
                 "the body is not a push request of Loki: " + message.error().message());
   }
-  WireReader in({reinterpret_cast<const char*>(message->data()), message->size()});
+  ProtoReader in({reinterpret_cast<const char*>(message->data()), message->size()});
   bool known = message->empty();
   while (in.next() && !lines.full()) {
     if (in.field() != 1) continue;
     known = true;
     TRY(read_stream(in.bytes(), lines));
   }
-  if (in.damaged() || !known) return not_a_push();
+  if (in.corrupt() || !known) return not_a_push();
   return {};
 }
 
@@ -257,7 +257,7 @@ void read_value(const json::value& value, LokiLines& lines) {
     const bool has_ts = find_member(value, {"ts"}) != nullptr;
     add_members(value.get_object(), {has_ts ? "ts" : "timestamp", "line"}, lines, metadata);
   }
-  SentTime time = time_of(line == nullptr ? nullptr : sent_at);
+  PushTime time = time_of(line == nullptr ? nullptr : sent_at);
   if (!time.unknown.empty()) lines.add_label("ts", std::move(time.unknown), metadata);
   lines.add(time.ns, text_of(line == nullptr ? value : *line), metadata);
 }
@@ -286,7 +286,7 @@ Result<void> read_json(std::string_view body, LokiLines& lines) {
 
 }  // namespace
 
-Result<SentBatch> read_loki_push(std::string_view body, Encoding encoding,
+Result<PushBatch> read_loki_push(std::string_view body, Encoding encoding,
                                  std::optional<std::string_view> stream, net::MemoryMeter& memory) {
   LokiLines lines(stream, memory);
   TRY(encoding == Encoding::kJson ? read_json(body, lines) : read_protobuf(body, lines));

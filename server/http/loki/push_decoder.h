@@ -20,8 +20,9 @@ namespace lignum::server::http {
 //
 // Structured metadata and labels become fields. The level is that of the label `level` or
 // `detected_level`, else the one that the line shows. kInvalidArgument if the body is in another
-// format, kTooLarge if it is too large. Charges `memory` as SentRecords does, and fails with it.
-[[nodiscard]] Result<SentBatch> read_loki_push(
+// format, kTooLarge if it is too large. Charges `memory` as PushBatchBuilder does, and fails with
+// it.
+[[nodiscard]] Result<PushBatch> read_loki_push(
     std::string_view body, Encoding encoding, std::optional<std::string_view> stream,
     net::MemoryMeter& memory = net::MemoryMeter::unlimited());
 

@@ -78,7 +78,7 @@ Result<std::string> range_query(const Backend& backend, LokiReader& reader) {
 
 }  // namespace
 
-Replied answer_loki_query(const Backend& backend, Exchange& exchange) {
+HandlerResult serve_loki_query(const Backend& backend, Exchange& exchange) {
   LokiReader reader(backend.client, exchange, backend.memory);
   const bool instant = exchange.request().path.back() == "query";
   return reader.reply(instant ? instant_query(backend, reader) : range_query(backend, reader));

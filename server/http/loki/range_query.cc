@@ -82,7 +82,7 @@ Result<LokiQuery> loki_query(Client& client, std::string_view text, net::MemoryM
   std::vector<std::string> names;
   names.reserve(known.size());
   for (const StreamDescription& stream : known) names.push_back(stream.name);
-  query.look_into_fields(names);
+  query.fall_back_to_fields(names);
   return query;
 }
 

@@ -158,7 +158,7 @@ class LiveSender {
 
 }  // namespace
 
-Replied follow_loki_lines(const Backend& backend, Exchange& exchange) {
+HandlerResult follow_loki_lines(const Backend& backend, Exchange& exchange) {
   // Lines that exist already may have a timestamp in the future.
   constexpr TimeNs kLastTimestamp = TimeNs{1} << 62U;
   Request& request = exchange.request();

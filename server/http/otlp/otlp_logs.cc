@@ -37,7 +37,7 @@ namespace {
 // The last field `number` of the message. Empty if the message does not have it.
 std::string_view find_field(std::string_view message, int number) {
   std::string_view found;
-  WireReader in(message);
+  ProtoReader in(message);
   while (in.next()) {
     if (in.field() == number) found = in.bytes();
   }
@@ -55,7 +55,7 @@ class ProtobufDecoder {
 
   // ExportLogsServiceRequest { repeated ResourceLogs resource_logs = 1; }
   Result<void> read(std::string_view request) {
-    WireReader in(request);
+    ProtoReader in(request);
     bool known = request.empty();
     while (in.next() && !records_.full()) {
       if (in.field() != 1) continue;
@@ -68,8 +68,8 @@ class ProtobufDecoder {
   }
 
  private:
-  static Result<void> complete(const WireReader& in) {
-    if (!in.damaged()) return {};
+  static Result<void> complete(const ProtoReader& in) {
+    if (!in.corrupt()) return {};
     return fail(Errc::kInvalidArgument,
                 "the body is not an OTLP request in protobuf, or its end is missing");
   }
@@ -77,7 +77,7 @@ class ProtobufDecoder {
   // ResourceLogs { Resource resource = 1; repeated ScopeLogs scope_logs = 2; }
   Result<void> read_resource_logs(std::string_view logs) {
     records_.begin_resource(attributes(find_field(logs, 1), 1));
-    WireReader in(logs);
+    ProtoReader in(logs);
     while (in.next() && !records_.full()) {
       // 1000 are instrumentation_library_logs, the name of 2021.
       if (in.field() == 2 || in.field() == 1000) TRY(read_scope_logs(in.bytes()));
@@ -91,7 +91,7 @@ class ProtobufDecoder {
     const std::string_view scope = find_field(logs, 1);
     records_.begin_scope(std::string(find_field(scope, 1)), std::string(find_field(scope, 2)),
                          attributes(scope, 3));
-    WireReader in(logs);
+    ProtoReader in(logs);
     while (in.next() && !records_.full()) {
       if (in.field() == 2) read_record(in.bytes());
     }
@@ -102,7 +102,7 @@ class ProtobufDecoder {
     // Ids become hexadecimal, and a damaged record base64.
     if (!records_.memory().scratch(3 * message.size())) return;
     OtlpLogRecord log;
-    WireReader in(message);
+    ProtoReader in(message);
     while (in.next()) {
       // Requests with spans and metrics have the same form. These begin with an id or a name, log
       // records with a time.
@@ -111,11 +111,11 @@ class ProtobufDecoder {
       }
       read_record_field(in, log);
     }
-    if (in.damaged()) records_.add_attribute("damaged", base64(message), log.attributes);
+    if (in.corrupt()) records_.add_attribute("damaged", base64(message), log.attributes);
     records_.add(std::move(log));
   }
 
-  void read_record_field(const WireReader& in, OtlpLogRecord& log) {
+  void read_record_field(const ProtoReader& in, OtlpLogRecord& log) {
     switch (in.field()) {
       case 1:
         log.time = in.number();
@@ -152,11 +152,11 @@ class ProtobufDecoder {
   // The repeated KeyValue with this number.
   std::vector<Field> attributes(std::string_view message, int number) {
     std::vector<Field> fields;
-    WireReader in(message);
+    ProtoReader in(message);
     while (in.next() && !records_.full()) {
       if (in.field() == number) add_attribute(in.bytes(), fields);
     }
-    if (in.damaged()) records_.add_attribute("damaged", base64(message), fields);
+    if (in.corrupt()) records_.add_attribute("damaged", base64(message), fields);
     return fields;
   }
 
@@ -164,12 +164,12 @@ class ProtobufDecoder {
   void add_attribute(std::string_view pair, std::vector<Field>& fields) {
     std::string_view name;
     std::string_view value;
-    WireReader in(pair);
+    ProtoReader in(pair);
     while (in.next()) {
       if (in.field() == 1) name = in.bytes();
       if (in.field() == 2) value = in.bytes();
     }
-    records_.add_attribute(name, in.damaged() ? base64(pair) : otlp_text(value, records_.memory()),
+    records_.add_attribute(name, in.corrupt() ? base64(pair) : otlp_text(value, records_.memory()),
                            fields);
   }
 
@@ -265,8 +265,8 @@ class JsonDecoder {
 
  private:
   void refuse(const PartList& list, std::string_view hint = {}) {
-    if (list.trouble.empty()) return;
-    records_.refuse(list.trouble + std::string(hint), list.lost);
+    if (list.error_message.empty()) return;
+    records_.refuse(list.error_message + std::string(hint), list.lost);
   }
 
   // The records are good without it, so the reply has a warning.
@@ -334,7 +334,7 @@ class JsonDecoder {
 
   // In nanoseconds; 0 if there is none. One that is not understood becomes an attribute.
   std::uint64_t take_time(Members& in, Names names, OtlpLogRecord& record) {
-    SentTime sent = time_of(in.take(names));
+    PushTime sent = time_of(in.take(names));
     if (!sent.unknown.empty()) {
       records_.add_attribute(*names.begin(), std::move(sent.unknown), record.attributes);
     }
@@ -436,7 +436,7 @@ std::string number_and_text(std::uint64_t number, std::string_view text) {
 
 }  // namespace
 
-Result<SentBatch> read_otlp_logs(std::string_view body, Encoding encoding,
+Result<PushBatch> read_otlp_logs(std::string_view body, Encoding encoding,
                                  std::optional<std::string_view> stream, net::MemoryMeter& memory) {
   OtlpRecords records(stream, memory);
   TRY(encoding == Encoding::kJson ? read_otlp_json(body, records)
@@ -444,14 +444,14 @@ Result<SentBatch> read_otlp_logs(std::string_view body, Encoding encoding,
   return std::move(records).take();
 }
 
-std::string otlp_success(Encoding encoding, std::uint64_t refused, std::string_view trouble) {
+std::string otlp_success(Encoding encoding, std::uint64_t refused, std::string_view error_message) {
   const bool json = encoding == Encoding::kJson;
-  if (trouble.empty()) return json ? "{}" : "";
-  if (!json) return text_field(1, number_and_text(refused, trouble));
+  if (error_message.empty()) return json ? "{}" : "";
+  if (!json) return text_field(1, number_and_text(refused, error_message));
   // Numbers of 64 bits are strings.
   std::string out =
       fmt::format(R"({{"partialSuccess":{{"rejectedLogRecords":"{}","errorMessage":)", refused);
-  append_json(trouble, out);
+  append_json(error_message, out);
   return out + "}}";
 }
 

@@ -18,15 +18,16 @@ namespace lignum::server::http {
 
 // Decodes a request. `stream`, a valid name, is used for all records; without it each resource's
 // service.name is. kInvalidArgument if the body is in another format. Charges `memory` as
-// SentRecords does, and fails with it. A single attribute that is damaged is kept as it was sent.
-[[nodiscard]] Result<SentBatch> read_otlp_logs(
+// PushBatchBuilder does, and fails with it. A single attribute that is damaged is kept as it was
+// sent.
+[[nodiscard]] Result<PushBatch> read_otlp_logs(
     std::string_view body, Encoding encoding, std::optional<std::string_view> stream,
     net::MemoryMeter& memory = net::MemoryMeter::unlimited());
 
 // The body of a reply with status 200. It has a partial_success if a part of the request was not
-// understood (SentBatch).
+// understood (PushBatch).
 [[nodiscard]] std::string otlp_success(Encoding encoding, std::uint64_t refused,
-                                       std::string_view trouble);
+                                       std::string_view error_message);
 // The body of any other reply: a google.rpc.Status.
 [[nodiscard]] std::string otlp_failure(Encoding encoding, const Error& error);
 

@@ -62,7 +62,7 @@ void OtlpRecords::begin_scope(std::string name, std::string version,
 }
 
 void OtlpRecords::add(OtlpLogRecord log) {
-  SentRecord sent{.stream = stream_, .record = {}};
+  PushRecord sent{.stream = stream_, .record = {}};
   Record& record = sent.record;
   const std::uint64_t time = log.time != 0 ? log.time : log.observed_time;
   if (time != 0) {
@@ -99,7 +99,7 @@ void OtlpRecords::add(OtlpLogRecord log) {
   records_.add(std::move(sent));
 }
 
-Result<SentBatch> OtlpRecords::take() && {
+Result<PushBatch> OtlpRecords::take() && {
   auto batch = std::move(records_).take();
   // Two events of one second may well be equal, and be sent in requests of their own.
   if (batch) batch->repeatable = batch->repeatable && has_fine_times_;

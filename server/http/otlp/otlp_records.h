@@ -48,15 +48,15 @@ class OtlpRecords {
   void add_attribute(std::string_view name, std::string value, std::vector<Field>& attributes) {
     records_.add_field(name, std::move(value), attributes);
   }
-  // See SentRecords.
+  // See PushBatchBuilder.
   void refuse(std::string why, std::uint64_t records) { records_.refuse(std::move(why), records); }
   [[nodiscard]] bool full() const { return records_.full(); }
   [[nodiscard]] net::MemoryMeter& memory() const { return records_.memory(); }
-  [[nodiscard]] Result<SentBatch> take() &&;
+  [[nodiscard]] Result<PushBatch> take() &&;
 
  private:
   const std::optional<std::string_view> chosen_stream_;
-  SentRecords records_;
+  PushBatchBuilder records_;
   std::string stream_;
   std::vector<Field> resource_;
   std::vector<Field> scope_;

@@ -46,16 +46,16 @@ struct WireValue {
   int kind = kNothing;
   std::uint64_t number = 0;
   std::string_view bytes;
-  bool damaged = false;
+  bool corrupt = false;
 
   explicit WireValue(std::string_view value) {
-    WireReader in(value);
+    ProtoReader in(value);
     while (in.next()) {
       kind = in.field();
       number = in.number();
       bytes = in.bytes();
     }
-    damaged = in.damaged() || kind > kBytes;
+    corrupt = in.corrupt() || kind > kBytes;
   }
 };
 
@@ -76,26 +76,26 @@ class WireValueWriter {
   }
 
  private:
-  [[nodiscard]] bool has_room(std::size_t more) {
+  [[nodiscard]] bool has_capacity(std::size_t more) {
     return memory_.scratch(2 * (out_.size() + more)).has_value();
   }
 
   void append_text(std::string_view text) {
-    if (has_room(escaped_size(text))) append_json(text, out_);
+    if (has_capacity(escaped_size(text))) append_json(text, out_);
   }
 
   void append_base64(std::string_view bytes) {
-    if (has_room(2 * bytes.size())) append_json(base64(bytes), out_);
+    if (has_capacity(2 * bytes.size())) append_json(base64(bytes), out_);
   }
 
   void append_array(std::string_view array, std::size_t depth) {
     out_ += '[';
-    WireReader in(array);
-    for (bool first = true; has_room(0) && in.next(); first = false) {
+    ProtoReader in(array);
+    for (bool first = true; has_capacity(0) && in.next(); first = false) {
       if (!first) out_ += ',';
       append_value(in.bytes(), depth);
     }
-    if (in.damaged()) {
+    if (in.corrupt()) {
       if (!out_.ends_with('[')) out_ += ',';
       append_base64(array);
     }
@@ -104,18 +104,18 @@ class WireValueWriter {
 
   void append_map(std::string_view map, std::size_t depth) {
     out_ += '{';
-    WireReader in(map);
-    for (bool first = true; has_room(0) && in.next(); first = false) {
+    ProtoReader in(map);
+    for (bool first = true; has_capacity(0) && in.next(); first = false) {
       std::string_view name;
       std::string_view value;
-      WireReader pair(in.bytes());
+      ProtoReader pair(in.bytes());
       while (pair.next()) (pair.field() == 1 ? name : value) = pair.bytes();
       if (!first) out_ += ',';
       append_text(name);
       out_ += ':';
       append_value(value, depth);
     }
-    if (in.damaged()) {
+    if (in.corrupt()) {
       out_ += out_.ends_with('{') ? "\"damaged\":" : ",\"damaged\":";
       append_base64(map);
     }
@@ -125,7 +125,7 @@ class WireValueWriter {
   void append_value(std::string_view bytes, std::size_t depth) {
     const WireValue value(bytes);
     const bool nested = value.kind == kArray || value.kind == kMap;
-    if (value.damaged || (nested && depth == kDepthMax)) {
+    if (value.corrupt || (nested && depth == kDepthMax)) {
       append_base64(bytes);
     } else if (value.kind == kNothing) {
       out_ += "null";
@@ -252,7 +252,7 @@ void append_value(const json::value& value, std::size_t depth, std::string& out)
 std::string otlp_text(std::string_view bytes, net::MemoryMeter& memory) {
   if (!memory.scratch(2 * bytes.size())) return "";
   const WireValue value(bytes);
-  if (value.damaged) return base64(bytes);
+  if (value.corrupt) return base64(bytes);
   switch (value.kind) {
     case kNothing:
       return "";

@@ -21,7 +21,7 @@ extern const char lignum_page_end;  // NOLINT(readability-identifier-naming): a 
 
 namespace lignum::server::http {
 
-Reply show_page() {
+Reply serve_page() {
   return Reply{.type = "text/html; charset=utf-8",
                .body = {},
                .headers = {{"Cache-Control", "no-cache"},

@@ -101,7 +101,7 @@ void Reader::operator()(Records& records) {
   const std::int32_t length = take_length<std::int32_t>();
   const std::size_t at = cursor_.position();
   const auto bytes = take(length);
-  if (bytes && !bytes->empty()) records.pieces = {bytes_.slice(at, bytes->size())};
+  if (bytes && !bytes->empty()) records.buffers = {bytes_.slice(at, bytes->size())};
 }
 
 void Writer::put_varint(std::uint32_t number) {
@@ -115,9 +115,9 @@ void Writer::append(std::string_view text) {
 }
 
 void Writer::operator()(const std::string& text) {
-  const auto kept = std::string_view(text).substr(0, std::numeric_limits<std::int16_t>::max());
-  put_length(static_cast<std::int16_t>(kept.size()));
-  append(kept);
+  const auto retained = std::string_view(text).substr(0, std::numeric_limits<std::int16_t>::max());
+  put_length(static_cast<std::int16_t>(retained.size()));
+  append(retained);
 }
 
 void Writer::operator()(const std::optional<std::string>& text) {
@@ -132,25 +132,25 @@ void Writer::operator()(const Blob& blob) {
 
 void Writer::operator()(const Records& records) {
   std::size_t bytes = 0;
-  for (const Payload& piece : records.pieces) bytes += piece.size();
+  for (const Payload& buffer : records.buffers) bytes += buffer.size();
   put_length(static_cast<std::int32_t>(bytes));
-  for (const Payload& piece : records.pieces) inserted_.emplace_back(bytes_.size(), piece);
+  for (const Payload& buffer : records.buffers) inserted_.emplace_back(bytes_.size(), buffer);
 }
 
 std::vector<Payload> Writer::frame() {
   std::size_t length = bytes_.size() - sizeof(std::int32_t);
-  for (const auto& [at, piece] : inserted_) length += piece.size();
+  for (const auto& [at, buffer] : inserted_) length += buffer.size();
   store_be<std::int32_t>(bytes_, 0, static_cast<std::int32_t>(length));
   const Payload own(std::move(bytes_));
-  std::vector<Payload> pieces;
+  std::vector<Payload> buffers;
   std::size_t done = 0;
-  for (auto& [at, piece] : inserted_) {
-    if (at > done) pieces.push_back(own.slice(done, at - done));
+  for (auto& [at, buffer] : inserted_) {
+    if (at > done) buffers.push_back(own.slice(done, at - done));
     done = at;
-    pieces.push_back(std::move(piece));
+    buffers.push_back(std::move(buffer));
   }
-  if (own.size() > done) pieces.push_back(own.slice(done, own.size() - done));
-  return pieces;
+  if (own.size() > done) buffers.push_back(own.slice(done, own.size() - done));
+  return buffers;
 }
 
 }  // namespace lignum::server::kafka

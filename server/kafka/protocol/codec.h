@@ -92,7 +92,7 @@ struct Blob {
 
 // Record batches back to back. They are not copied. Null is read as none.
 struct Records {
-  std::vector<Payload> pieces;
+  std::vector<Payload> buffers;
 };
 
 // What Reader and Writer have in common.

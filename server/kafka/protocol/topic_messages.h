@@ -40,8 +40,8 @@ struct CreateTopics {
   };
   std::vector<Topic> topics;
   std::int32_t timeout_ms = 0;
-  bool only_check = false;
-  void fields(auto& f) { f(topics), f(timeout_ms), f.since(1, only_check); }
+  bool validate_only = false;
+  void fields(auto& f) { f(topics), f(timeout_ms), f.since(1, validate_only); }
 
   struct Response {
     struct Topic {
@@ -86,8 +86,8 @@ struct CreatePartitions {
   };
   std::vector<Topic> topics;
   std::int32_t timeout_ms = 0;
-  bool only_check = false;
-  void fields(auto& f) { f(topics), f(timeout_ms), f(only_check); }
+  bool validate_only = false;
+  void fields(auto& f) { f(topics), f(timeout_ms), f(validate_only); }
 
   struct Response {
     struct Topic {
@@ -203,8 +203,8 @@ struct AlterConfigs {
     void fields(auto& f) { f(type), f(name), f(settings); }
   };
   std::vector<Resource> resources;
-  bool only_check = false;
-  void fields(auto& f) { f(resources), f(only_check); }
+  bool validate_only = false;
+  void fields(auto& f) { f(resources), f(validate_only); }
 
   using Response = Altered;
 };
@@ -228,8 +228,8 @@ struct IncrementalAlterConfigs {
     void fields(auto& f) { f(type), f(name), f(changes); }
   };
   std::vector<Resource> resources;
-  bool only_check = false;
-  void fields(auto& f) { f(resources), f(only_check); }
+  bool validate_only = false;
+  void fields(auto& f) { f(resources), f(validate_only); }
 
   using Response = Altered;
 };

@@ -53,7 +53,7 @@ class LogRepairer {
   // Limit for the members that are asked. Further ones are ignored.
   static constexpr std::size_t kPeersMax = 16;
   // How long to wait for a reply.
-  static constexpr std::uint32_t kAnswerTicks = 10;
+  static constexpr std::uint32_t kReplyTimeoutTicks = 10;
   // Pause after a round in which no member had the missing part, and after a failure.
   static constexpr std::uint32_t kRoundTicks = 10;
   // Pause before a complete log that could not be opened is tried again. Doubles up to the maximum.
@@ -63,41 +63,41 @@ class LogRepairer {
   static constexpr std::uint32_t kNoSpaceTicks = 100;
   // While a log is made again from a state: after this many rounds without new entries, a newer
   // state is fetched.
-  static constexpr std::uint32_t kAnewRounds = 20;
+  static constexpr std::uint32_t kRebuildRounds = 20;
   // If the disk failed to read a part of the log: rounds without success before the log is checked
   // again. Doubles each time, because the check reads the whole log.
-  static constexpr std::uint32_t kLookRounds = 5;
-  static constexpr std::uint32_t kLookRoundsMax = 320;
+  static constexpr std::uint32_t kRescanRounds = 5;
+  static constexpr std::uint32_t kRescanRoundsMax = 320;
   // How often the operator is told that a part is still missing.
-  static constexpr std::int64_t kTellEveryUs = 60'000'000;
+  static constexpr std::int64_t kReportIntervalUs = 60'000'000;
 
-  struct Parts {
+  struct Deps {
     GroupId group;
     GroupIncarnation incarnation;
     ReplicaId self;
     // The newest recovery from a lost quorum that this replica knows.
     std::uint64_t recovery = 0;
     // Set if the log is sound and begins at this entry, but no state on this node reaches it. The
-    // state of another member is fetched and used when the log is opened. With `make_anew` the log
-    // is made again from that state, because an earlier one did not help.
+    // state of another member is fetched and used when the log is opened. With `rebuild_log` the
+    // log is made again from that state, because an earlier one did not help.
     std::optional<Index> state_from{};
-    bool make_anew = false;
+    bool rebuild_log = false;
     // The known members of the group. Members that send messages are added.
     std::vector<ReplicaId> peers;
-    Ports& ports;
+    Env& env;
     // Checks the log. Runs on the background pool. Empty: the log only has to be opened again.
     std::function<Result<std::unique_ptr<storage::LogRepair>>()> begin;
     // Opens the directory of the group's images. Runs on the background pool.
-    std::function<Result<std::shared_ptr<storage::Directory>>()> images;
+    std::function<Result<std::shared_ptr<storage::Directory>>()> snapshot_files;
     // Returns the error if a sync of one of the group's directories failed.
     std::function<std::optional<Error>()> sync_error;
     std::int64_t tick_us = 50'000;
-    std::size_t piece_bytes = net::kRepairPieceBytes;
+    std::size_t chunk_bytes = net::kRepairChunkBytes;
     // Called once when the log is complete, on the lane, from a posted task. `mended`: something
     // was repaired.
-    std::function<void(bool mended)> whole;
+    std::function<void(bool repaired)> on_complete;
   };
-  explicit LogRepairer(Parts parts);
+  explicit LogRepairer(Deps deps);
 
   // Starts the repair after this many ticks.
   void start(std::uint32_t after_ticks = 0);
@@ -108,65 +108,65 @@ class LogRepairer {
 
  private:
   // The data that the pool works on, one piece of work at a time.
-  struct Bench {
+  struct WorkState {
     std::unique_ptr<storage::LogRepair> repair;
     std::optional<storage::MissingRange> missing;
     // The staged state that the log is made again from. It becomes an image later.
-    std::optional<storage::LogMark> state;
+    std::optional<storage::LogPosition> state;
   };
   // Continues the repair. When the log has reached the staged state, that becomes an image.
-  [[nodiscard]] static Result<void> advance(Bench& bench, const Parts& parts);
+  [[nodiscard]] static Result<void> advance(WorkState& work_state, const Deps& deps);
 
   void begin();
   // The preparing thread may still write a segment of the log that was open before, to file names
   // that the repair uses. Waits for it, then begins.
-  void outlast_preparation();
+  void wait_for_preallocation();
   // Runs `step` on the repair, then continues until something is missing.
   void work(std::move_only_function<Result<void>(storage::LogRepair&)> step);
   void run(Work work, std::function<void(const Result<void>&)> then, Pool pool = Pool::kBackground);
-  void worked(const Result<void>& outcome);
-  void add(std::vector<storage::KeptItem> items);
-  void rest();
+  void on_work_done(const Result<void>& outcome);
+  void add(std::vector<storage::RetainedItem> items);
+  void back_off();
   // Has the log checked again after this round, if that may help and is due.
-  void look_again();
+  void rescan_if_due();
   void fetch_state();
-  void fetched(const std::optional<storage::LogMark>& mark);
+  void fetched(const std::optional<storage::LogPosition>& position);
   // Declares the log complete at its current end.
   void end_here();
   // A write or sync failed, so the process must end.
   void disk_failed(const Error& error);
   void fail_with(const Error& error);
-  void ask();
-  void ask_next();
+  void send_request();
+  void try_next_peer();
   void on_reply(net::RepairReply reply);
   void on_request(const net::RepairRequest& request);
   void send(net::RepairReply reply);
   void on_timer();
-  void tell();
+  void report_missing();
   [[nodiscard]] std::string describe_missing() const;
   // The first entry of the log whose state is missing.
   [[nodiscard]] std::uint64_t state_from() const {
-    return parts_.state_from.value_or(Index(1)).value();
+    return deps_.state_from.value_or(Index(1)).value();
   }
   void finish();
 
-  Parts parts_;
-  RepairImageFetch fetch_;
-  std::shared_ptr<Bench> bench_ = std::make_shared<Bench>();
-  std::shared_ptr<const storage::LogSurvey> survey_;
+  Deps deps_;
+  SnapshotFetcher fetch_;
+  std::shared_ptr<WorkState> work_state_ = std::make_shared<WorkState>();
+  std::shared_ptr<const storage::CorruptionMap> corruption_map_;
   // The range that the members are asked for. Used on the lane.
   std::optional<storage::MissingRange> missing_;
   bool busy_ = false;
-  // See outlast_preparation().
-  bool outlasted_ = false;
-  bool answering_ = false;
+  // See wait_for_preallocation().
+  bool preallocation_done_ = false;
+  bool serving_ = false;
   // The log is complete, but the state before it is missing.
   bool state_missing_ = false;
   // The log is being made again from a fetched state.
-  bool anew_ = false;
-  bool mended_ = false;
-  bool over_ = false;
-  // Index into parts_.peers of the member that is asked, and the number of members without the
+  bool rebuilding_ = false;
+  bool repaired_ = false;
+  bool finished_ = false;
+  // Index into deps_.peers of the member that is asked, and the number of members without the
   // range since the last progress.
   std::size_t peer_ = 0;
   std::size_t refusals_ = 0;
@@ -175,16 +175,16 @@ class LogRepairer {
   // Rounds without progress while the log is made again.
   std::uint32_t idle_rounds_ = 0;
   // Rounds until the next check of the log, and until the one after it.
-  std::uint32_t look_in_rounds_ = kLookRounds;
-  std::uint32_t look_every_rounds_ = kLookRounds;
+  std::uint32_t rounds_until_rescan_ = kRescanRounds;
+  std::uint32_t rescan_interval_rounds_ = kRescanRounds;
   std::uint64_t number_ = 0;
   std::uint64_t first_number_ = 0;
   // Set while waiting for a reply or for the end of a pause.
   std::optional<std::uint32_t> ticks_left_;
-  bool resting_ = false;
+  bool backing_off_ = false;
   // If the end of the log is unknown: where a leader's log ended when it first replied.
   std::optional<Index> goal_;
-  std::optional<std::int64_t> told_at_;
+  std::optional<std::int64_t> reported_at_;
   std::optional<std::int64_t> warned_at_;
   Task stopped_;
   Lifetime lifetime_;

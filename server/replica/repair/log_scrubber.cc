@@ -15,30 +15,31 @@
 
 namespace lignum::server {
 
-LogScrubber::LogScrubber(Parts parts) : parts_(std::move(parts)) {}
+LogScrubber::LogScrubber(Deps deps) : deps_(std::move(deps)) {}
 
 void LogScrubber::tick(std::int64_t now) {
   if (busy_ || now < next_at_) return;
-  const Index to = parts_.log.durable();
+  const Index to = deps_.log.durable();
   if (at_ >= to) {
     at_ = Index();
     ++passes_;
-    next_at_ = std::max(pass_began_ + parts_.pace.pass_every_us, now + parts_.pace.piece_every_us);
+    next_at_ =
+        std::max(pass_began_ + deps_.pace.pass_interval_us, now + deps_.pace.chunk_interval_us);
     return;
   }
   if (at_ == Index()) pass_began_ = now;
   busy_ = true;
-  auto read =
-      std::make_shared<storage::KeptRead>(parts_.log.read_kept(at_, to, parts_.pace.piece_bytes));
+  auto read = std::make_shared<storage::RetainedRead>(
+      deps_.log.read_retained(at_, to, deps_.pace.chunk_bytes));
   auto reached = std::make_shared<Result<Index>>(at_);
-  parts_.ports.run(
+  deps_.env.run(
       Pool::kRead,
       [read, reached]() -> Result<void> {
         const auto items = (*read)();
         if (!items) {
           *reached = std::unexpected(items.error());
         } else if (!items->empty()) {
-          const storage::KeptItem& last = items->back();
+          const storage::RetainedItem& last = items->back();
           *reached = last.skip_to ? last.skip_to->id.index : last.entry.header.index;
         }
         return {};
@@ -46,7 +47,7 @@ void LogScrubber::tick(std::int64_t now) {
       [this, alive = lifetime_.flag(), now, reached, to](const Result<void>& outcome) {
         if (!*alive) return;
         busy_ = false;
-        next_at_ = now + parts_.pace.piece_every_us;
+        next_at_ = now + deps_.pace.chunk_interval_us;
         if (outcome) on_read(*reached, to);
       });
 }
@@ -55,7 +56,7 @@ void LogScrubber::on_read(const Result<Index>& reached, Index to) {
   if (!reached) {
     const Errc why = reached.error().code();
     if (why == Errc::kCorrupt || (why == Errc::kIo && ++failed_ == kTriesMax)) {
-      parts_.damaged(reached.error());
+      deps_.on_corruption(reached.error());
     }
     return;
   }

@@ -14,10 +14,10 @@
 namespace lignum::server {
 
 // The speed of the scrubber: at most one megabyte per second, and one pass per day.
-struct ScrubPace {
-  std::size_t piece_bytes = std::size_t{1} << 20;
-  std::int64_t piece_every_us = 1'000'000;
-  std::int64_t pass_every_us = std::int64_t{86'400} * 1'000'000;
+struct ScrubRate {
+  std::size_t chunk_bytes = std::size_t{1} << 20;
+  std::int64_t chunk_interval_us = 1'000'000;
+  std::int64_t pass_interval_us = std::int64_t{86'400} * 1'000'000;
 };
 
 // Reads the whole log of a replica regularly to find damage while other members still have the
@@ -33,14 +33,14 @@ class LogScrubber {
   // Failed reads of one place before it counts as damaged.
   static constexpr std::uint32_t kTriesMax = 5;
 
-  struct Parts {
-    Ports& ports;
+  struct Deps {
+    Env& env;
     storage::Log& log;
-    ScrubPace pace;
+    ScrubRate pace;
     // The log is damaged, or cannot be read.
-    std::function<void(const Error&)> damaged;
+    std::function<void(const Error&)> on_corruption;
   };
-  explicit LogScrubber(Parts parts);
+  explicit LogScrubber(Deps deps);
 
   // Starts to read the next piece if that is due. `now` is the monotonic time in microseconds.
   void tick(std::int64_t now);
@@ -51,7 +51,7 @@ class LogScrubber {
  private:
   void on_read(const Result<Index>& reached, Index to);
 
-  const Parts parts_;
+  const Deps deps_;
   // Everything up to this entry was read in this pass.
   Index at_;
   std::int64_t next_at_ = 0;

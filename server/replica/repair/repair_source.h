@@ -31,44 +31,44 @@ namespace lignum::server {
 //
 // One piece of log is read for each member at a time, and one piece of an image. The image stays
 // open while it is requested, so it cannot disappear. Part of a replica; called from its lane.
-class RepairAnswers {
+class RepairSource {
  public:
   // An image is closed after this time without a request.
   static constexpr std::uint32_t kIdleTicks = 200;
 
-  struct Parts {
+  struct Deps {
     GroupId group;
     GroupIncarnation incarnation;
-    Ports& ports;
+    Env& env;
     storage::Log& log;
-    storage::Directory& images;
+    storage::Directory& snapshot_files;
     const raft::Core& core;
-    std::size_t piece_bytes = net::kRepairPieceBytes;
+    std::size_t chunk_bytes = net::kRepairChunkBytes;
     // See Replica::confirm_read.
     std::function<void(ReadWaiters::Callback)> confirm;
     // This log cannot be read either.
-    std::function<void(const Error&)> damaged;
+    std::function<void(const Error&)> on_corruption;
     // No image reaches this entry. Requests a new one if the entry has been applied.
-    std::function<void(Index)> need_image;
+    std::function<void(Index)> need_snapshot_file;
   };
-  explicit RepairAnswers(Parts parts);
+  explicit RepairSource(Deps deps);
 
   void on_request(const net::RepairRequest& request);
-  void on_request(const net::RepairImageRequest& request);
+  void on_request(const net::RepairSnapshotFileRequest& request);
   void tick();
 
  private:
-  void answer(const net::RepairRequest& request, net::RepairReply reply);
-  void answer_end(net::RepairReply reply);
+  void serve(const net::RepairRequest& request, net::RepairReply reply);
+  void serve_log_end(net::RepairReply reply);
   // Runs `fill` on the pool, then sends `reply`.
   void read(net::RepairReply reply, std::move_only_function<Result<void>(net::RepairReply&)> fill);
   template <class Reply>
   void send(Reply reply);
 
-  const Parts parts_;
+  const Deps deps_;
   std::set<ReplicaId> busy_;
-  std::shared_ptr<const storage::ImageSource> image_;
-  bool reads_image_ = false;
+  std::shared_ptr<const storage::SnapshotFileSource> snapshot_file_;
+  bool reads_snapshot_file_ = false;
   std::uint32_t idle_ticks_ = 0;
   Lifetime lifetime_;
 };

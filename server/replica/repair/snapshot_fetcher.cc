@@ -19,127 +19,128 @@
 
 namespace lignum::server {
 
-RepairImageFetch::RepairImageFetch(Parts parts)
-    : parts_(std::move(parts)),
+SnapshotFetcher::SnapshotFetcher(Deps deps)
+    : deps_(std::move(deps)),
       // An answer to a question of an earlier life is none to one of this.
-      number_(static_cast<std::uint64_t>(parts_.ports.now().wall_us)) {}
+      number_(static_cast<std::uint64_t>(deps_.env.now().wall_us)) {}
 
-void RepairImageFetch::begin(std::vector<ReplicaId> peers, Index least) {
-  CHECK(!under_way() && !peers.empty());
+void SnapshotFetcher::begin(std::vector<ReplicaId> peers, Index least) {
+  CHECK(!in_progress() && !peers.empty());
   peers_ = std::move(peers);
   peer_ = 0;
-  least_ = least;
+  min_index_ = least;
   tries_ = 0;
-  image_.reset();
+  snapshot_file_.reset();
   bytes_ = 0;
   first_number_ = number_ + 1;
   staged_ = std::make_shared<Staged>();
-  ask();
+  send_request();
 }
 
-void RepairImageFetch::ask() {
-  ticks_left_ = kAnswerTicks;
-  parts_.ports.send({.group = parts_.group,
-                     .incarnation = parts_.incarnation,
-                     .body = net::RepairImageRequest{.from = parts_.self,
-                                                     .to = peers_[peer_],
-                                                     .number = ++number_,
-                                                     .least = least_,
-                                                     .image = image_,
-                                                     .from_byte = bytes_}});
+void SnapshotFetcher::send_request() {
+  ticks_left_ = kReplyTimeoutTicks;
+  deps_.env.send({.group = deps_.group,
+                  .incarnation = deps_.incarnation,
+                  .body = net::RepairSnapshotFileRequest{.from = deps_.self,
+                                                         .to = peers_[peer_],
+                                                         .number = ++number_,
+                                                         .least = min_index_,
+                                                         .snapshot_file = snapshot_file_,
+                                                         .from_byte = bytes_}});
 }
 
-void RepairImageFetch::ask_next() {
+void SnapshotFetcher::try_next_peer() {
   tries_ = 0;
   // Each member makes its own images: what is here of another's is of no use.
-  image_.reset();
+  snapshot_file_.reset();
   bytes_ = 0;
   first_number_ = number_ + 1;
-  if (++peer_ < peers_.size()) return ask();
+  if (++peer_ < peers_.size()) return send_request();
   end(std::nullopt);
 }
 
-void RepairImageFetch::drop() {
+void SnapshotFetcher::drop() {
   peers_.clear();
   ticks_left_.reset();
   staged_.reset();
 }
 
-void RepairImageFetch::end(const std::optional<storage::LogMark>& mark) {
+void SnapshotFetcher::end(const std::optional<storage::LogPosition>& position) {
   drop();
-  parts_.done(mark);
+  deps_.done(position);
 }
 
-void RepairImageFetch::receive(const net::RepairImage& piece) {
+void SnapshotFetcher::receive(const net::RepairSnapshotFile& chunk) {
   // Also what answers an earlier one of the same questions: opening an image may take long.
-  const bool asked = piece.number >= first_number_ && piece.number <= number_;
-  if (!ticks_left_ || !asked || piece.from != peers_[peer_]) return;
-  const bool none = piece.image_bytes == 0 || piece.bytes.empty() || piece.image.index < least_;
-  if (none || piece.recovery < parts_.recovery) {
-    if (piece.number == number_) ask_next();
+  const bool requested = chunk.number >= first_number_ && chunk.number <= number_;
+  if (!ticks_left_ || !requested || chunk.from != peers_[peer_]) return;
+  const bool none = chunk.snapshot_file_bytes == 0 || chunk.bytes.empty() ||
+                    chunk.snapshot_file.index < min_index_;
+  if (none || chunk.recovery < deps_.recovery) {
+    if (chunk.number == number_) try_next_peer();
     return;
   }
-  if (image_ != piece.image) {
-    if (piece.from_byte != 0) return;
-    image_ = piece.image;
+  if (snapshot_file_ != chunk.snapshot_file) {
+    if (chunk.from_byte != 0) return;
+    snapshot_file_ = chunk.snapshot_file;
     bytes_ = 0;
   }
-  if (piece.from_byte != bytes_) return;
-  add(piece);
+  if (chunk.from_byte != bytes_) return;
+  add(chunk);
 }
 
-void RepairImageFetch::add(const net::RepairImage& piece) {
+void SnapshotFetcher::add(const net::RepairSnapshotFile& chunk) {
   ticks_left_.reset();
-  parts_.run(
-      [this, staged = staged_, piece] { return add_on_pool(parts_, least_, *staged, piece); },
-      [this, staged = staged_, size = piece.bytes.size()](const Result<void>& outcome) {
+  deps_.run(
+      [this, staged = staged_, chunk] { return add_on_pool(deps_, min_index_, *staged, chunk); },
+      [this, staged = staged_, size = chunk.bytes.size()](const Result<void>& outcome) {
         const Errc code = outcome ? Errc{} : outcome.error().code();
         if (code == Errc::kNoSpace || code == Errc::kIo) {
           drop();
-          return parts_.failed(outcome.error());
+          return deps_.failed(outcome.error());
         }
         if (!outcome && code != Errc::kOverloaded) {
-          parts_.ports.report(
+          deps_.env.report(
               Severity::kWarn,
               fmt::format("group {}: the state of another member could not be taken: {}",
-                          parts_.group.value(), outcome.error().describe()));
-          return ask_next();
+                          deps_.group.value(), outcome.error().describe()));
+          return try_next_peer();
         }
         tries_ = 0;
         if (outcome) bytes_ += size;
-        if (staged->mark) return end(staged->mark);
-        ask();
+        if (staged->position) return end(staged->position);
+        send_request();
       });
 }
 
-Result<void> RepairImageFetch::add_on_pool(const Parts& parts, Index least, Staged& staged,
-                                           const net::RepairImage& piece) {
+Result<void> SnapshotFetcher::add_on_pool(const Deps& deps, Index least, Staged& staged,
+                                          const net::RepairSnapshotFile& chunk) {
   if (!staged.directory) {
-    TRY_ASSIGN(directory, parts.directory());
+    TRY_ASSIGN(directory, deps.directory());
     staged.directory = std::move(directory);
   }
-  if (piece.from_byte == 0) {
-    staged.image.reset();
-    TRY_ASSIGN(image, storage::StagedImage::create(*staged.directory));
-    staged.image = std::move(image);
+  if (chunk.from_byte == 0) {
+    staged.snapshot_file.reset();
+    TRY_ASSIGN(snapshot_file, storage::StagedSnapshotFile::create(*staged.directory));
+    staged.snapshot_file = std::move(snapshot_file);
   }
-  TRY(staged.image->append(piece.bytes.bytes()));
-  if (piece.from_byte + piece.bytes.size() < piece.image_bytes) return {};
-  TRY_ASSIGN(info, staged.image->finish(
+  TRY(staged.snapshot_file->append(chunk.bytes.bytes()));
+  if (chunk.from_byte + chunk.bytes.size() < chunk.snapshot_file_bytes) return {};
+  TRY_ASSIGN(info, staged.snapshot_file->finish(
                        [](std::string_view, std::string_view) { return Result<void>(); }));
-  if (info.group != parts.group || info.incarnation != parts.incarnation ||
-      info.applied != piece.image || info.applied.index < least) {
+  if (info.group != deps.group || info.incarnation != deps.incarnation ||
+      info.applied != chunk.snapshot_file || info.applied.index < least) {
     return fail(Errc::kCorrupt, "it is not the image that was asked for");
   }
-  staged.mark =
-      storage::LogMark{.id = info.applied, .chain = info.chain, .append_time = info.append_time};
+  staged.position = storage::LogPosition{
+      .id = info.applied, .chain = info.chain, .append_time = info.append_time};
   return {};
 }
 
-void RepairImageFetch::tick() {
+void SnapshotFetcher::tick() {
   if (!ticks_left_ || --*ticks_left_ > 0) return;
-  if (++tries_ < kTriesMax) return ask();
-  ask_next();
+  if (++tries_ < kTriesMax) return send_request();
+  try_next_peer();
 }
 
 }  // namespace lignum::server

@@ -29,58 +29,58 @@ namespace lignum::server {
 // The image is written to the file image.part. It becomes a real image when the log has reached its
 // entry (storage/node/snapshot_file_transfer.h); until then it has no effect. Owned by a
 // LogRepairer, on the group's lane.
-class RepairImageFetch {
+class SnapshotFetcher {
  public:
   // How long to wait for a reply, and how often one member is asked.
-  static constexpr std::uint32_t kAnswerTicks = 10;
+  static constexpr std::uint32_t kReplyTimeoutTicks = 10;
   static constexpr std::uint32_t kTriesMax = 3;
 
-  struct Parts {
+  struct Deps {
     GroupId group;
     GroupIncarnation incarnation;
     ReplicaId self;
     // The newest recovery from a lost quorum that this replica knows.
     std::uint64_t recovery = 0;
-    Ports& ports;
+    Env& env;
     // Opens the directory of the group's images. Runs on the background pool.
     std::function<Result<std::shared_ptr<storage::Directory>>()> directory;
     // Runs work on that pool, one piece at a time. `then` is not called if the owner stops first.
     std::function<void(Work, std::function<void(const Result<void>&)> then)> run;
     // One of these is called once for each begin(), never during it. `failed`: the image cannot be
     // stored on this node (kNoSpace, kIo).
-    std::function<void(const std::optional<storage::LogMark>&)> done;
+    std::function<void(const std::optional<storage::LogPosition>&)> done;
     std::function<void(const Error&)> failed;
   };
-  explicit RepairImageFetch(Parts parts);
+  explicit SnapshotFetcher(Deps deps);
 
   // Fetches an image at entry `least` or later. `peers` must not be empty. Precondition: not
-  // under_way().
+  // in_progress().
   void begin(std::vector<ReplicaId> peers, Index least);
-  [[nodiscard]] bool under_way() const { return !peers_.empty(); }
-  void receive(const net::RepairImage& piece);
+  [[nodiscard]] bool in_progress() const { return !peers_.empty(); }
+  void receive(const net::RepairSnapshotFile& chunk);
   void tick();
 
  private:
   // The data that the pool works on.
   struct Staged {
     std::shared_ptr<storage::Directory> directory;
-    std::unique_ptr<storage::StagedImage> image;
+    std::unique_ptr<storage::StagedSnapshotFile> snapshot_file;
     // The position of the image. Set when it is complete.
-    std::optional<storage::LogMark> mark;
+    std::optional<storage::LogPosition> position;
   };
 
-  void ask();
-  void ask_next();
+  void send_request();
+  void try_next_peer();
   void drop();
-  void end(const std::optional<storage::LogMark>& mark);
-  void add(const net::RepairImage& piece);
-  [[nodiscard]] static Result<void> add_on_pool(const Parts& parts, Index least, Staged& staged,
-                                                const net::RepairImage& piece);
+  void end(const std::optional<storage::LogPosition>& position);
+  void add(const net::RepairSnapshotFile& chunk);
+  [[nodiscard]] static Result<void> add_on_pool(const Deps& deps, Index least, Staged& staged,
+                                                const net::RepairSnapshotFile& chunk);
 
-  const Parts parts_;
+  const Deps deps_;
   std::vector<ReplicaId> peers_;
   std::size_t peer_ = 0;
-  Index least_;
+  Index min_index_;
   std::uint64_t number_ = 0;
   // Number of the first request to the member that is asked now.
   std::uint64_t first_number_ = 0;
@@ -88,7 +88,7 @@ class RepairImageFetch {
   // Empty if no reply is expected.
   std::optional<std::uint32_t> ticks_left_;
   // The image that is being received, and the number of bytes received.
-  std::optional<LogId> image_;
+  std::optional<LogId> snapshot_file_;
   std::uint64_t bytes_ = 0;
   std::shared_ptr<Staged> staged_;
 };

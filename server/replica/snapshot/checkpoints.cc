@@ -43,98 +43,101 @@ Result<void> lived_with(const Result<T>& read) {
 }
 
 // Sorts before every state key, so that a scan meets the mark first.
-constexpr std::string_view kMarkKey = "!";
+constexpr std::string_view kPositionKey = "!";
 constexpr char kStateKey = 's';
-constexpr std::size_t kMarkBytes = 48;
+constexpr std::size_t kPositionBytes = 48;
 
-std::string encode_mark(const AppliedMark& mark, GroupIncarnation incarnation) {
-  std::array<std::byte, kMarkBytes> bytes{};
+std::string encode_position(const AppliedPosition& position, GroupIncarnation incarnation) {
+  std::array<std::byte, kPositionBytes> bytes{};
   store_le<std::uint64_t>(bytes, 0, incarnation.value());
-  store_le<std::uint64_t>(bytes, 8, mark.id.term.value());
-  store_le<std::uint64_t>(bytes, 16, mark.id.index.value());
-  store_le<std::int64_t>(bytes, 24, mark.append_time);
-  store_le<std::uint64_t>(bytes, 32, mark.chain.low);
-  store_le<std::uint64_t>(bytes, 40, mark.chain.high);
-  std::string text(kMarkBytes, '\0');
-  std::memcpy(text.data(), bytes.data(), kMarkBytes);
+  store_le<std::uint64_t>(bytes, 8, position.id.term.value());
+  store_le<std::uint64_t>(bytes, 16, position.id.index.value());
+  store_le<std::int64_t>(bytes, 24, position.append_time);
+  store_le<std::uint64_t>(bytes, 32, position.chain.low);
+  store_le<std::uint64_t>(bytes, 40, position.chain.high);
+  std::string text(kPositionBytes, '\0');
+  std::memcpy(text.data(), bytes.data(), kPositionBytes);
   return text;
 }
 
-Result<AppliedMark> decode_mark(std::string_view text, GroupIncarnation incarnation) {
-  if (text.size() != kMarkBytes) return fail(Errc::kCorrupt, "the applied mark has a wrong size");
+Result<AppliedPosition> decode_position(std::string_view text, GroupIncarnation incarnation) {
+  if (text.size() != kPositionBytes)
+    return fail(Errc::kCorrupt, "the applied mark has a wrong size");
   const Bytes bytes = std::as_bytes(std::span(text.data(), text.size()));
   if (load_le<std::uint64_t>(bytes, 0) != incarnation.value()) {
     return fail(Errc::kCorrupt, "the checkpoint belongs to another group");
   }
-  return AppliedMark{.id = {.term = Term(load_le<std::uint64_t>(bytes, 8)),
-                            .index = Index(load_le<std::uint64_t>(bytes, 16))},
-                     .append_time = load_le<std::int64_t>(bytes, 24),
-                     .chain = {.low = load_le<std::uint64_t>(bytes, 32),
-                               .high = load_le<std::uint64_t>(bytes, 40)}};
+  return AppliedPosition{.id = {.term = Term(load_le<std::uint64_t>(bytes, 8)),
+                                .index = Index(load_le<std::uint64_t>(bytes, 16))},
+                         .append_time = load_le<std::int64_t>(bytes, 24),
+                         .chain = {.low = load_le<std::uint64_t>(bytes, 32),
+                                   .high = load_le<std::uint64_t>(bytes, 40)}};
 }
 
-void add_remark(std::string& remark, std::string_view text) {
-  if (!remark.empty()) remark += "; ";
-  remark += text;
+void add_warning(std::string& warning, std::string_view text) {
+  if (!warning.empty()) warning += "; ";
+  warning += text;
 }
 
 }  // namespace
 
 Checkpoints::Checkpoints(GroupId group, GroupIncarnation incarnation, storage::StateStore& store,
-                         std::shared_ptr<storage::Directory> images, Ports& ports)
+                         std::shared_ptr<storage::Directory> snapshot_files, Env& env)
     : group_(group),
       incarnation_(incarnation),
       prefix_(prefix_of(group)),
       store_(store),
-      images_(std::move(images)),
-      ports_(ports) {}
+      snapshot_files_(std::move(snapshot_files)),
+      env_(env) {}
 
 std::string Checkpoints::prefix_of(GroupId group) { return fmt::format("{:08x}/", group.value()); }
 
-Result<void> Checkpoints::take_stock(const std::vector<std::string>& names, std::string& remark) {
+Result<void> Checkpoints::scan_snapshot_files(const std::vector<std::string>& names,
+                                              std::string& warning) {
   for (const std::string& name : names) {
-    const auto info = storage::read_image_info(*images_, name);
+    const auto info = storage::read_snapshot_file_info(*snapshot_files_, name);
     TRY(lived_with(info));
     if (info && info->incarnation == incarnation_) {
-      kept_.push_back(info->applied.index);
+      retained_.push_back(info->applied.index);
     } else {
-      add_remark(remark,
-                 info ? fmt::format("image {} is of another group", name) : info.error().message());
+      add_warning(warning, info ? fmt::format("image {} is of another group", name)
+                                : info.error().message());
     }
   }
-  std::ranges::sort(kept_);
+  std::ranges::sort(retained_);
   return {};
 }
 
 Result<storage::LogEvidence> Checkpoints::evidence() const {
   storage::LogEvidence found;
   // What of the store cannot be read is told by restore().
-  (void)store_.scan(
-      prefix_ + std::string(kMarkKey),
-      [&](std::string_view, std::string_view value) -> Result<void> {
-        const auto mark = decode_mark(value, incarnation_);
-        if (mark) {
-          found = {.index = mark->id.index,
-                   .source = "the checkpoint",
-                   .mark = storage::LogMark{
-                       .id = mark->id, .chain = mark->chain, .append_time = mark->append_time}};
-        }
-        return {};
-      });
-  TRY_ASSIGN(names, storage::list_images(*images_));
+  (void)store_.scan(prefix_ + std::string(kPositionKey),
+                    [&](std::string_view, std::string_view value) -> Result<void> {
+                      const auto position = decode_position(value, incarnation_);
+                      if (position) {
+                        found = {
+                            .index = position->id.index,
+                            .source = "the checkpoint",
+                            .position = storage::LogPosition{.id = position->id,
+                                                             .chain = position->chain,
+                                                             .append_time = position->append_time}};
+                      }
+                      return {};
+                    });
+  TRY_ASSIGN(names, storage::list_snapshot_files(*snapshot_files_));
   for (const std::string& name : names) {
-    const auto info = storage::read_image_info(*images_, name);
+    const auto info = storage::read_snapshot_file_info(*snapshot_files_, name);
     TRY(lived_with(info));
     // What the disk refuses may be whole, and read well a moment later: until then its name tells.
     if (!info && info.error().code() != Errc::kCorrupt &&
-        storage::image_index(name) > found.index) {
-      found = {.index = storage::image_index(name),
+        storage::snapshot_file_index(name) > found.index) {
+      found = {.index = storage::snapshot_file_index(name),
                .source = fmt::format("the name of the image {}, which the disk refuses,", name)};
     }
     if (!info || info->incarnation != incarnation_ || info->applied.index <= found.index) continue;
     found = {.index = info->applied.index,
              .source = fmt::format("the image {}", name),
-             .mark = storage::LogMark{
+             .position = storage::LogPosition{
                  .id = info->applied, .chain = info->chain, .append_time = info->append_time}};
   }
   return found;
@@ -154,76 +157,80 @@ std::vector<ReplicaId> Checkpoints::members() const {
 Result<Checkpoints::Restored> Checkpoints::restore(StateMachine& machine, Index log_floor,
                                                    Index log_last) {
   Restored restored;
-  const auto fits = [&](const AppliedMark& mark) {
-    return mark.id.index.next() >= log_floor && mark.id.index <= log_last;
+  const auto fits = [&](const AppliedPosition& position) {
+    return position.id.index.next() >= log_floor && position.id.index <= log_last;
   };
-  TRY_ASSIGN(names, storage::list_images(*images_));
-  TRY(take_stock(names, restored.remark));
-  std::erase_if(kept_, [&](Index index) { return index.next() < log_floor || index > log_last; });
+  TRY_ASSIGN(names, storage::list_snapshot_files(*snapshot_files_));
+  TRY(scan_snapshot_files(names, restored.warning));
+  std::erase_if(retained_,
+                [&](Index index) { return index.next() < log_floor || index > log_last; });
 
   auto from_store = restore_from_store(machine);
   TRY(lived_with(from_store));
   if (!from_store && is_shortage(from_store.error())) {
-    add_remark(restored.remark, from_store.error().message());
+    add_warning(restored.warning, from_store.error().message());
     rewrite_ = true;
   } else if (!from_store) {
-    add_remark(restored.remark, from_store.error().message());
-    restored.store_damaged = true;
+    add_warning(restored.warning, from_store.error().message());
+    restored.store_corrupt = true;
     rewrite_ = true;
-  } else if (const auto& mark = *from_store;
-             mark && fits(*mark) && (kept_.empty() || kept_.back() <= mark->id.index)) {
-    restored.mark = *mark;
-    checkpoint_ = mark->id.index;
+  } else if (const auto& position = *from_store;
+             position && fits(*position) &&
+             (retained_.empty() || retained_.back() <= position->id.index)) {
+    restored.position = *position;
+    checkpoint_ = position->id.index;
     return restored;
-  } else if (mark && mark->id.index > log_last) {
+  } else if (position && position->id.index > log_last) {
     // Only what is durable is applied: the log once reached further than it does now.
     machine.reset();
     return fail(Errc::kCorrupt,
                 fmt::format("the log ends at entry {}, but the checkpoint has applied entry {}: "
                             "entries that were flushed are missing",
-                            log_last.value(), mark->id.index.value()));
-  } else if (mark) {
-    add_remark(restored.remark,
-               fmt::format("the checkpoint stands at entry {}, before the newest image",
-                           mark->id.index.value()));
+                            log_last.value(), position->id.index.value()));
+  } else if (position) {
+    add_warning(restored.warning,
+                fmt::format("the checkpoint stands at entry {}, before the newest image",
+                            position->id.index.value()));
     rewrite_ = true;
   }
 
   for (const std::string& name : names) {
     machine.reset();
-    const auto mark = restore_from_image(machine, name);
-    if (mark && fits(*mark)) {
-      restored.mark = *mark;
+    const auto position = restore_from_snapshot_file(machine, name);
+    if (position && fits(*position)) {
+      restored.position = *position;
       rewrite_ = true;
       return restored;
     }
-    TRY(lived_with(mark));
-    add_remark(restored.remark,
-               mark ? fmt::format("the image {} stands at entry {} of a log from {} to {}", name,
-                                  mark->id.index.value(), log_floor.value(), log_last.value())
-                    : mark.error().message());
+    TRY(lived_with(position));
+    add_warning(restored.warning,
+                position
+                    ? fmt::format("the image {} stands at entry {} of a log from {} to {}", name,
+                                  position->id.index.value(), log_floor.value(), log_last.value())
+                    : position.error().message());
   }
   machine.reset();
   if (log_floor <= Index(1)) return restored;
   out_of_reach_ = true;
-  return fail(
-      Errc::kCorrupt,
-      fmt::format("the log begins at entry {} and no checkpoint or image reaches it{}",
-                  log_floor.value(), restored.remark.empty() ? "" : " (" + restored.remark + ")"));
+  return fail(Errc::kCorrupt,
+              fmt::format("the log begins at entry {} and no checkpoint or image reaches it{}",
+                          log_floor.value(),
+                          restored.warning.empty() ? "" : " (" + restored.warning + ")"));
 }
 
-Result<std::optional<AppliedMark>> Checkpoints::restore_from_store(StateMachine& machine) const {
-  std::optional<AppliedMark> mark;
+Result<std::optional<AppliedPosition>> Checkpoints::restore_from_store(
+    StateMachine& machine) const {
+  std::optional<AppliedPosition> position;
   machine.reset();
   const Result<void> scanned =
       store_.scan(prefix_, [&](std::string_view key, std::string_view value) -> Result<void> {
         key.remove_prefix(prefix_.size());
-        if (key == kMarkKey) {
-          TRY_ASSIGN(decoded, decode_mark(value, incarnation_));
-          mark = decoded;
+        if (key == kPositionKey) {
+          TRY_ASSIGN(decoded, decode_position(value, incarnation_));
+          position = decoded;
           return {};
         }
-        if (!mark || key.empty() || key.front() != kStateKey) {
+        if (!position || key.empty() || key.front() != kStateKey) {
           return fail(Errc::kCorrupt, "a checkpoint without its mark");
         }
         return machine.restore(key.substr(1), value);
@@ -233,13 +240,13 @@ Result<std::optional<AppliedMark>> Checkpoints::restore_from_store(StateMachine&
     if (is_shortage(scanned.error())) return std::unexpected(scanned.error());
     return fail(Errc::kCorrupt, fmt::format("state store: {}", scanned.error().message()));
   }
-  return mark;
+  return position;
 }
 
-Result<AppliedMark> Checkpoints::restore_from_image(StateMachine& machine,
-                                                    std::string_view name) const {
-  const auto info =
-      storage::read_image(*images_, name, [&machine](std::string_view key, std::string_view value) {
+Result<AppliedPosition> Checkpoints::restore_from_snapshot_file(StateMachine& machine,
+                                                                std::string_view name) const {
+  const auto info = storage::read_snapshot_file(
+      *snapshot_files_, name, [&machine](std::string_view key, std::string_view value) {
         return machine.restore(key, value);
       });
   if (!info) {
@@ -250,13 +257,14 @@ Result<AppliedMark> Checkpoints::restore_from_image(StateMachine& machine,
     machine.reset();
     return fail(Errc::kCorrupt, fmt::format("image {} is of another group", name));
   }
-  return AppliedMark{.id = info->applied, .append_time = info->append_time, .chain = info->chain};
+  return AppliedPosition{
+      .id = info->applied, .append_time = info->append_time, .chain = info->chain};
 }
 
 Result<std::string> Checkpoints::settle_snapshot(const storage::EntryLookup& id_at) {
-  TRY_ASSIGN(left, images_->exists(storage::kImagePartName));
+  TRY_ASSIGN(left, snapshot_files_->exists(storage::kSnapshotFilePartName));
   if (!left) return std::string();
-  TRY_ASSIGN(index, storage::settle_staged_image(*images_, incarnation_, id_at));
+  TRY_ASSIGN(index, storage::settle_staged_snapshot_file(*snapshot_files_, incarnation_, id_at));
   return index ? fmt::format("the image of a snapshot up to entry {} had arrived; it is kept",
                              index->value())
                : std::string("a snapshot that was being received was given up");
@@ -264,7 +272,7 @@ Result<std::string> Checkpoints::settle_snapshot(const storage::EntryLookup& id_
 
 void Checkpoints::restored(Index index) {
   CHECK(!busy_);
-  kept_ = {index};
+  retained_ = {index};
   checkpoint_ = Index(0);
   rewrite_ = true;
 }
@@ -274,20 +282,20 @@ void Checkpoints::store_was_replaced() {
   checkpoint_ = Index(0);
 }
 
-void Checkpoints::begin(const AppliedMark& mark, StateMachine& machine, Image image,
-                        WorkDone done) {
+void Checkpoints::begin(const AppliedPosition& position, StateMachine& machine,
+                        SnapshotFile snapshot_file, WorkDone done) {
   CHECK(!busy_);
   busy_ = true;
   auto plan = std::make_shared<Plan>();
   plan->info = {.group = group_,
                 .incarnation = incarnation_,
-                .applied = mark.id,
-                .chain = mark.chain,
-                .append_time = mark.append_time};
+                .applied = position.id,
+                .chain = position.chain,
+                .append_time = position.append_time};
   plan->rewrite = std::exchange(rewrite_, false);
   plan->stored = checkpoint_;
   // The store is dropped before it is written anew, and the state must survive a crash in between.
-  plan->image = image == Image::kNeeded || plan->rewrite;
+  plan->snapshot_file = snapshot_file == SnapshotFile::kNeeded || plan->rewrite;
   plan->batch = machine.take_changes();
   if (plan->rewrite) {
     plan->batch.clear();
@@ -296,9 +304,9 @@ void Checkpoints::begin(const AppliedMark& mark, StateMachine& machine, Image im
     });
   }
   for (storage::StateWrite& change : plan->batch) change.key.insert(0, prefix_ + kStateKey);
-  plan->batch.push_back(
-      {.key = prefix_ + std::string(kMarkKey), .value = encode_mark(mark, incarnation_)});
-  ports_.run(
+  plan->batch.push_back({.key = prefix_ + std::string(kPositionKey),
+                         .value = encode_position(position, incarnation_)});
+  env_.run(
       Pool::kBackground, [this, plan] { return write(*plan); },
       [this, plan, alive = lifetime_.flag(),
        done = std::move(done)](const Result<void>& outcome) mutable {
@@ -308,21 +316,21 @@ void Checkpoints::begin(const AppliedMark& mark, StateMachine& machine, Image im
 
 Result<void> Checkpoints::write(Plan& plan) const {
   // The image first: it is what proves how far the log reached where the store is lost.
-  if (plan.image) TRY(write_image(plan));
+  if (plan.snapshot_file) TRY(write_snapshot_file(plan));
   auto stored = write_store(plan);
-  plan.store_behind = !stored && stored.error().code() == Errc::kNoSpace;
-  if (!plan.store_behind) return stored;
-  return std::exchange(plan.image, true) ? Result<void>() : write_image(plan);
+  plan.store_stale = !stored && stored.error().code() == Errc::kNoSpace;
+  if (!plan.store_stale) return stored;
+  return std::exchange(plan.snapshot_file, true) ? Result<void>() : write_snapshot_file(plan);
 }
 
 // Merges two sorted lists: the pairs of the store, and the batch.
-Result<void> Checkpoints::write_image(const Plan& plan) const {
+Result<void> Checkpoints::write_snapshot_file(const Plan& plan) const {
   const std::size_t key_at = prefix_.size() + 1;
   std::map<std::string_view, const std::optional<std::string>*> changes;
   for (const storage::StateWrite& change : std::span(plan.batch).first(plan.batch.size() - 1)) {
     changes.insert_or_assign(change.key, &change.value);
   }
-  TRY_ASSIGN(writer, storage::ImageWriter::create(*images_, plan.info));
+  TRY_ASSIGN(writer, storage::SnapshotFileWriter::create(*snapshot_files_, plan.info));
   const auto add_changes = [&](auto end) -> Result<void> {
     for (auto at = changes.begin(); at != end; at = changes.erase(at)) {
       const std::optional<std::string>& value = *at->second;
@@ -332,9 +340,9 @@ Result<void> Checkpoints::write_image(const Plan& plan) const {
   };
   Index stored;
   const auto add_stored = [&](std::string_view key, std::string_view value) -> Result<void> {
-    if (key.substr(prefix_.size()) == kMarkKey) {
-      TRY_ASSIGN(mark, decode_mark(value, incarnation_));
-      stored = mark.id.index;
+    if (key.substr(prefix_.size()) == kPositionKey) {
+      TRY_ASSIGN(position, decode_position(value, incarnation_));
+      stored = position.id.index;
       return {};
     }
     TRY(add_changes(changes.lower_bound(key)));
@@ -361,15 +369,16 @@ void Checkpoints::completed(const Plan& plan, const Result<void>& outcome, WorkD
   busy_ = false;
   if (outcome) {
     checkpoint_ = plan.info.applied.index;
-    if (plan.image && newest_image() < checkpoint_) kept_.push_back(checkpoint_);
-    while (kept_.size() > storage::kImagesKept) kept_.erase(kept_.begin());
+    if (plan.snapshot_file && newest_snapshot_file() < checkpoint_)
+      retained_.push_back(checkpoint_);
+    while (retained_.size() > storage::kSnapshotFilesRetained) retained_.erase(retained_.begin());
   }
-  if (!outcome || plan.store_behind) rewrite_ = true;
+  if (!outcome || plan.store_stale) rewrite_ = true;
   done(outcome);
 }
 
-Index Checkpoints::durable_image() const {
-  return kept_.size() < storage::kImagesKept ? Index(0) : kept_.front();
+Index Checkpoints::durable_snapshot_file() const {
+  return retained_.size() < storage::kSnapshotFilesRetained ? Index(0) : retained_.front();
 }
 
 }  // namespace lignum::server

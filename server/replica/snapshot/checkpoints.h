@@ -22,11 +22,11 @@
 namespace lignum::server {
 
 // The position of a state: the last applied entry, its append time, and the group chain after it.
-struct AppliedMark {
+struct AppliedPosition {
   LogId id;
   TimeUs append_time = 0;
   Hash128 chain;
-  friend bool operator==(const AppliedMark&, const AppliedMark&) = default;
+  friend bool operator==(const AppliedPosition&, const AppliedPosition&) = default;
 };
 
 // Writes and restores the durable copies of a group's state: its pairs in the state store, and two
@@ -50,7 +50,7 @@ class Checkpoints {
  public:
   // `images` is the group's own directory. References must outlive this object.
   Checkpoints(GroupId group, GroupIncarnation incarnation, storage::StateStore& store,
-              std::shared_ptr<storage::Directory> images, Ports& ports);
+              std::shared_ptr<storage::Directory> snapshot_files, Env& env);
   // What the keys of a group in the state store begin with.
   [[nodiscard]] static std::string prefix_of(GroupId group);
 
@@ -64,13 +64,13 @@ class Checkpoints {
   [[nodiscard]] std::vector<ReplicaId> members() const;
 
   struct Restored {
-    AppliedMark mark;
+    AppliedPosition position;
     // A message for the operator: what was damaged, and what was used instead. Empty if nothing
     // was.
-    std::string remark;
+    std::string warning;
     // The state store is damaged. Its owner must delete it and call store_was_replaced() for every
     // group that shares it.
-    bool store_damaged = false;
+    bool store_corrupt = false;
   };
   // Restores `machine` to the newest sound state within (log_floor - 1 .. log_last), from the state
   // store if possible, otherwise from an image. If log_floor is 1, an empty machine at index 0 is
@@ -92,46 +92,50 @@ class Checkpoints {
   // checkpoint writes every pair.
   void restored(Index index);
   // The directory of the images. Written to on the background pool.
-  [[nodiscard]] storage::Directory& images() const { return *images_; }
+  [[nodiscard]] storage::Directory& snapshot_files() const { return *snapshot_files_; }
 
   // The state store was deleted and is empty. The next checkpoint writes every pair.
   void store_was_replaced();
 
   [[nodiscard]] bool busy() const { return busy_; }
-  enum class Image : std::uint8_t { kNotNeeded, kNeeded };
+  enum class SnapshotFile : std::uint8_t { kNotNeeded, kNeeded };
   // Writes a checkpoint of `machine`, whose state is that of `mark`, and an image if it is needed.
   // Takes the changes out of `machine` at once. Calls `done` on the lane when all is durable or has
   // failed. Precondition: !busy().
-  void begin(const AppliedMark& mark, StateMachine& machine, Image image, WorkDone done);
+  void begin(const AppliedPosition& position, StateMachine& machine, SnapshotFile snapshot_file,
+             WorkDone done);
 
   // The index of the newest durable image; 0 if there is none.
-  [[nodiscard]] Index newest_image() const { return kept_.empty() ? Index(0) : kept_.back(); }
+  [[nodiscard]] Index newest_snapshot_file() const {
+    return retained_.empty() ? Index(0) : retained_.back();
+  }
   // The index up to which the log may be cleaned: that of the older of two durable images, or 0 if
   // there are fewer.
-  [[nodiscard]] Index durable_image() const;
+  [[nodiscard]] Index durable_snapshot_file() const;
   // The index of the newest durable checkpoint.
   [[nodiscard]] Index durable_checkpoint() const { return checkpoint_; }
 
  private:
   // The data that one checkpoint writes. Collected on the lane.
   struct Plan {
-    storage::ImageInfo info;
+    storage::SnapshotFileInfo info;
     // With the keys of the store. The mark is the last one.
     std::vector<storage::StateWrite> batch;
     // The batch has all pairs. Otherwise the store has the rest, as of entry `stored`.
     bool rewrite = false;
     Index stored;
     // Also set by write(): both are if the state store has no room for the batch.
-    bool image = false;
-    bool store_behind = false;
+    bool snapshot_file = false;
+    bool store_stale = false;
   };
 
   // Finds out which images are sound.
-  Result<void> take_stock(const std::vector<std::string>& names, std::string& remark);
-  Result<std::optional<AppliedMark>> restore_from_store(StateMachine& machine) const;
-  Result<AppliedMark> restore_from_image(StateMachine& machine, std::string_view name) const;
+  Result<void> scan_snapshot_files(const std::vector<std::string>& names, std::string& warning);
+  Result<std::optional<AppliedPosition>> restore_from_store(StateMachine& machine) const;
+  Result<AppliedPosition> restore_from_snapshot_file(StateMachine& machine,
+                                                     std::string_view name) const;
   [[nodiscard]] Result<void> write(Plan& plan) const;
-  [[nodiscard]] Result<void> write_image(const Plan& plan) const;
+  [[nodiscard]] Result<void> write_snapshot_file(const Plan& plan) const;
   [[nodiscard]] Result<void> write_store(const Plan& plan) const;
   void completed(const Plan& plan, const Result<void>& outcome, WorkDone done);
 
@@ -140,10 +144,10 @@ class Checkpoints {
   // Prefix of this group's keys in the store.
   const std::string prefix_;
   storage::StateStore& store_;
-  std::shared_ptr<storage::Directory> images_;
-  Ports& ports_;
+  std::shared_ptr<storage::Directory> snapshot_files_;
+  Env& env_;
   // Indexes of the sound image files, ascending.
-  std::vector<Index> kept_;
+  std::vector<Index> retained_;
   Index checkpoint_;
   // The next checkpoint writes every pair, because the changes of a failed one are lost.
   bool rewrite_ = false;

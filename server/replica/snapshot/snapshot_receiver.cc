@@ -38,22 +38,22 @@ auto age_of(const net::SnapshotOffer& offer) {
   return std::tuple(offer.term, offer.session, offer.last.id.index);
 }
 
-Index end_of(const storage::KeptItem& item) {
+Index end_of(const storage::RetainedItem& item) {
   return item.skip_to ? item.skip_to->id.index : item.entry.header.index;
 }
 
 }  // namespace
 
-SnapshotReceiver::SnapshotReceiver(Parts parts) : parts_(std::move(parts)) {}
+SnapshotReceiver::SnapshotReceiver(Deps deps) : deps_(std::move(deps)) {}
 
 void SnapshotReceiver::receive(net::PeerMessage message, Term term, Index commit) {
   if (installing()) return;
   if (const auto* const offer = std::get_if<net::SnapshotOffer>(&message.body)) {
     if (offer->term >= term) on_offer(*offer, commit);
-  } else if (auto* const log = std::get_if<net::SnapshotLog>(&message.body)) {
+  } else if (auto* const log = std::get_if<net::SnapshotLogChunk>(&message.body)) {
     on_log(std::move(*log));
-  } else if (const auto* const image = std::get_if<net::SnapshotImage>(&message.body)) {
-    on_image(*image);
+  } else if (const auto* const snapshot_file = std::get_if<net::SnapshotFileChunk>(&message.body)) {
+    on_snapshot_file(*snapshot_file);
   }
 }
 
@@ -70,14 +70,15 @@ void SnapshotReceiver::on_offer(const net::SnapshotOffer& offer, Index commit) {
     return;
   }
   offer_ = offer;
-  placed_ = false;
+  positioned_ = false;
   idle_ticks_ = 0;
-  drop_image();
-  if (staged_->log && staged_->log->mark().id.index > offer.last.id.index) drop_log();
+  drop_snapshot_file();
+  if (staged_->log && staged_->log->position().id.index > offer.last.id.index) drop_log();
   pull();
 }
 
-bool SnapshotReceiver::answers(const ReplicaId& from, std::uint64_t session, LogId snapshot) const {
+bool SnapshotReceiver::matches_offer(const ReplicaId& from, std::uint64_t session,
+                                     LogId snapshot) const {
   return !stopped_ && !busy_ && offer_ && offer_->from == from && offer_->session == session &&
          offer_->last.id == snapshot;
 }
@@ -88,8 +89,7 @@ void SnapshotReceiver::send(net::SnapshotPull pull) {
   pull.to = offer_->from;
   pull.session = offer_->session;
   pull.snapshot = offer_->last.id;
-  parts_.ports.send(
-      {.group = parts_.group, .incarnation = parts_.incarnation, .body = std::move(pull)});
+  deps_.env.send({.group = deps_.group, .incarnation = deps_.incarnation, .body = std::move(pull)});
 }
 
 void SnapshotReceiver::pull_nothing() { send({.want = net::SnapshotPull::Want::kNothing}); }
@@ -98,68 +98,68 @@ void SnapshotReceiver::pull() {
   if (!offer_) return;
   const Index last = offer_->last.id.index;
   net::SnapshotPull pull;
-  if (!placed_) {
-    pull.want = net::SnapshotPull::Want::kPlace;
-    if (staged_->log) pull.known.push_back(staged_->log->mark());
-    for (const storage::LogMark& mark :
-         parts_.log.boundaries(net::kSnapshotKnownMax - pull.known.size())) {
-      if (mark.id.index <= last) pull.known.push_back(mark);
+  if (!positioned_) {
+    pull.want = net::SnapshotPull::Want::kPosition;
+    if (staged_->log) pull.known.push_back(staged_->log->position());
+    for (const storage::LogPosition& position :
+         deps_.log.boundaries(net::kSnapshotKnownMax - pull.known.size())) {
+      if (position.id.index <= last) pull.known.push_back(position);
     }
-  } else if (received_ = staged_->log->mark().id.index; received_ < last) {
+  } else if (received_ = staged_->log->position().id.index; received_ < last) {
     pull.want = net::SnapshotPull::Want::kLog;
-    pull.known = {staged_->log->mark()};
-  } else if (staged_->image_bytes == offer_->image_bytes) {
+    pull.known = {staged_->log->position()};
+  } else if (staged_->snapshot_file_bytes == offer_->snapshot_file_bytes) {
     return verify();
   } else {
-    pull.want = net::SnapshotPull::Want::kImage;
-    pull.image_from = staged_->image_bytes;
+    pull.want = net::SnapshotPull::Want::kSnapshotFile;
+    pull.snapshot_file_from = staged_->snapshot_file_bytes;
   }
   send(std::move(pull));
 }
 
-void SnapshotReceiver::on_log(net::SnapshotLog piece) {
-  if (!answers(piece.from, piece.session, piece.snapshot)) return;
-  if (!placed_) {
-    if (piece.items.empty()) begin_at(piece.after);
+void SnapshotReceiver::on_log(net::SnapshotLogChunk chunk) {
+  if (!matches_offer(chunk.from, chunk.session, chunk.snapshot)) return;
+  if (!positioned_) {
+    if (chunk.items.empty()) begin_at(chunk.after);
     return;
   }
-  if (piece.items.empty() || piece.after != staged_->log->mark()) return;
+  if (chunk.items.empty() || chunk.after != staged_->log->position()) return;
   CHECK(offer_.has_value());
-  if (end_of(piece.items.back()) > offer_->last.id.index) return;
-  parts_.log.extend(*staged_->log);
-  auto items = std::make_shared<std::vector<storage::KeptItem>>(std::move(piece.items));
+  if (end_of(chunk.items.back()) > offer_->last.id.index) return;
+  deps_.log.extend(*staged_->log);
+  auto items = std::make_shared<std::vector<storage::RetainedItem>>(std::move(chunk.items));
   run([staged = staged_, items] { return staged->log->add(*items); }, [this] { pull(); });
 }
 
-void SnapshotReceiver::begin_at(const storage::LogMark& after) {
-  const bool goes_on = staged_->log && staged_->log->mark() == after;
+void SnapshotReceiver::begin_at(const storage::LogPosition& after) {
+  const bool goes_on = staged_->log && staged_->log->position() == after;
   if (!goes_on) {
-    const std::vector<storage::LogMark> ours = parts_.log.boundaries(net::kSnapshotKnownMax);
+    const std::vector<storage::LogPosition> ours = deps_.log.boundaries(net::kSnapshotKnownMax);
     // An answer to an earlier question: the segment is gone, or was never named.
-    if (after != storage::LogMark{} && std::ranges::find(ours, after) == ours.end()) return;
+    if (after != storage::LogPosition{} && std::ranges::find(ours, after) == ours.end()) return;
     drop_log();
-    staged_->log = parts_.log.begin_stage(after);
+    staged_->log = deps_.log.begin_stage(after);
   }
-  placed_ = true;
+  positioned_ = true;
   pull();
 }
 
-void SnapshotReceiver::on_image(const net::SnapshotImage& piece) {
-  if (!answers(piece.from, piece.session, piece.snapshot) || !placed_) return;
+void SnapshotReceiver::on_snapshot_file(const net::SnapshotFileChunk& chunk) {
+  if (!matches_offer(chunk.from, chunk.session, chunk.snapshot) || !positioned_) return;
   CHECK(offer_.has_value());
-  const bool log_is_here = staged_->log->mark().id.index == offer_->last.id.index;
-  if (!log_is_here || piece.from_byte != staged_->image_bytes) return;
-  const std::uint64_t left = offer_->image_bytes - staged_->image_bytes;
-  if (piece.bytes.empty() || piece.bytes.size() > left) return;
+  const bool log_is_here = staged_->log->position().id.index == offer_->last.id.index;
+  if (!log_is_here || chunk.from_byte != staged_->snapshot_file_bytes) return;
+  const std::uint64_t left = offer_->snapshot_file_bytes - staged_->snapshot_file_bytes;
+  if (chunk.bytes.empty() || chunk.bytes.size() > left) return;
   run(
-      [staged = staged_, images = &parts_.checkpoints.images(),
-       bytes = piece.bytes]() -> Result<void> {
-        if (!staged->image) {
-          TRY_ASSIGN(image, storage::StagedImage::create(*images));
-          staged->image = std::move(image);
+      [staged = staged_, snapshot_files = &deps_.checkpoints.snapshot_files(),
+       bytes = chunk.bytes]() -> Result<void> {
+        if (!staged->snapshot_file) {
+          TRY_ASSIGN(snapshot_file, storage::StagedSnapshotFile::create(*snapshot_files));
+          staged->snapshot_file = std::move(snapshot_file);
         }
-        TRY(staged->image->append(bytes.bytes()));
-        staged->image_bytes += bytes.size();
+        TRY(staged->snapshot_file->append(bytes.bytes()));
+        staged->snapshot_file_bytes += bytes.size();
         return {};
       },
       [this] { pull(); });
@@ -167,7 +167,7 @@ void SnapshotReceiver::on_image(const net::SnapshotImage& piece) {
 
 void SnapshotReceiver::run(Work work, std::function<void()> then) {
   busy_ = true;
-  parts_.ports.run(
+  deps_.env.run(
       Pool::kBackground, std::move(work),
       [this, alive = lifetime_.flag(), then = std::move(then)](const Result<void>& outcome) {
         if (!*alive) return;
@@ -188,26 +188,26 @@ void SnapshotReceiver::run(Work work, std::function<void()> then) {
 
 void SnapshotReceiver::verify() {
   CHECK(offer_.has_value());
-  run([this, staged = staged_, offer = *offer_] { return check(*staged, parts_, offer); },
+  run([this, staged = staged_, offer = *offer_] { return check(*staged, deps_, offer); },
       [this] { verified(); });
 }
 
 // Everything that was staged is durable, and is what the offer names.
-Result<void> SnapshotReceiver::check(Staged& staged, const Parts& parts,
+Result<void> SnapshotReceiver::check(Staged& staged, const Deps& deps,
                                      const net::SnapshotOffer& offer) {
   TRY(staged.log->finish());
   std::optional<raft::ConfigAt> config;
-  TRY_ASSIGN(info, staged.image->finish(
+  TRY_ASSIGN(info, staged.snapshot_file->finish(
                        [&config](std::string_view key, std::string_view value) -> Result<void> {
                          if (key != ConfiguredState::kKey) return {};
                          TRY_ASSIGN(decoded, ConfiguredState::decode(value));
                          config = std::move(decoded);
                          return {};
                        }));
-  const storage::LogMark end{
+  const storage::LogPosition end{
       .id = info.applied, .chain = info.chain, .append_time = info.append_time};
-  if (info.group != parts.group || info.incarnation != parts.incarnation || end != offer.last ||
-      end != staged.log->mark() || !config || config->membership != offer.snapshot.membership) {
+  if (info.group != deps.group || info.incarnation != deps.incarnation || end != offer.last ||
+      end != staged.log->position() || !config || config->membership != offer.snapshot.membership) {
     return fail(Errc::kCorrupt, "the image of a snapshot is not that of the log that came with it");
   }
   return {};
@@ -219,40 +219,40 @@ void SnapshotReceiver::verified() {
   offer_.reset();
   // It comes again.
   next_offer_.reset();
-  placed_ = false;
-  drop_image();
+  positioned_ = false;
+  drop_snapshot_file();
   // The cleaner may have freed the segment meanwhile behind which the stage begins.
-  const storage::LogMark& after = staged_->log->after();
-  const std::vector<storage::LogMark> ours = parts_.log.boundaries(SIZE_MAX);
-  if (after != storage::LogMark{} && std::ranges::find(ours, after) == ours.end()) {
+  const storage::LogPosition& after = staged_->log->after();
+  const std::vector<storage::LogPosition> ours = deps_.log.boundaries(SIZE_MAX);
+  if (after != storage::LogPosition{} && std::ranges::find(ours, after) == ours.end()) {
     return drop_log();
   }
   offer_to_core(offer);
 }
 
 void SnapshotReceiver::give_up(const Error& why) {
-  parts_.ports.report(Severity::kWarn, fmt::format("group {}: a snapshot could not be taken: {}",
-                                                   parts_.group.value(), why.describe()));
+  deps_.env.report(Severity::kWarn, fmt::format("group {}: a snapshot could not be taken: {}",
+                                                deps_.group.value(), why.describe()));
   offer_.reset();
-  placed_ = false;
+  positioned_ = false;
   drop_all();
 }
 
-void SnapshotReceiver::drop_image() {
-  staged_->image.reset();
-  staged_->image_bytes = 0;
+void SnapshotReceiver::drop_snapshot_file() {
+  staged_->snapshot_file.reset();
+  staged_->snapshot_file_bytes = 0;
 }
 
 void SnapshotReceiver::drop_all() {
-  drop_image();
+  drop_snapshot_file();
   drop_log();
 }
 
 void SnapshotReceiver::drop_log() {
   if (!staged_->log) return;
-  parts_.ports.run(
+  deps_.env.run(
       Pool::kBackground,
-      [log = std::shared_ptr<storage::LogStage>(std::move(staged_->log))]() -> Result<void> {
+      [log = std::shared_ptr<storage::StagedLog>(std::move(staged_->log))]() -> Result<void> {
         log->discard();
         return {};
       },
@@ -268,14 +268,14 @@ void SnapshotReceiver::tick(Index commit) {
   }
   if (!offer_) {
     // The log went on without it.
-    if (staged_->log && staged_->log->mark().id.index <= commit) drop_log();
+    if (staged_->log && staged_->log->position().id.index <= commit) drop_log();
     return;
   }
   ++idle_ticks_;
   if (offer_->last.id.index <= commit || idle_ticks_ > kGiveUpTicks) {
     offer_.reset();
-    placed_ = false;
-    drop_image();
+    positioned_ = false;
+    drop_snapshot_file();
   } else if (idle_ticks_ % kRetryTicks == 0) {
     pull();
   }
@@ -283,44 +283,45 @@ void SnapshotReceiver::tick(Index commit) {
 
 void SnapshotReceiver::offer_to_core(const net::SnapshotOffer& offer) {
   installing_ = std::make_shared<Installing>();
-  installing_->mark = {
+  installing_->position = {
       .id = offer.last.id, .append_time = offer.last.append_time, .chain = offer.last.chain};
-  parts_.ready(offer);
+  deps_.ready(offer);
   // The core had no use for it: it comes from an earlier term, or the log reaches as far by now.
   if (installing() && !installing_->accepted) installing_.reset();
 }
 
 void SnapshotReceiver::accept(LogId last) {
-  CHECK(installing() && installing_->mark.id == last);
+  CHECK(installing() && installing_->position.id == last);
   CHECK(!busy_ && staged_->log);
   installing_->accepted = true;
   installing_->stage = std::move(staged_->log);
 }
 
 LogWriter::Restore SnapshotReceiver::restore_work() {
-  storage::Directory& images = parts_.checkpoints.images();
+  storage::Directory& snapshot_files = deps_.checkpoints.snapshot_files();
   const std::shared_ptr<Installing> installing = installing_;
-  return {.before = [installing, &images]() -> Result<void> {
-            TRY(storage::read_staged_image(
-                images, [&](std::string_view key, std::string_view value) -> Result<void> {
+  return {.before = [installing, &snapshot_files]() -> Result<void> {
+            TRY(storage::read_staged_snapshot_file(
+                snapshot_files, [&](std::string_view key, std::string_view value) -> Result<void> {
                   installing->pairs.emplace_back(key, value);
                   return {};
                 }));
             return {};
           },
-          .job = parts_.log.take_restore(std::move(installing_->stage)),
+          .job = deps_.log.take_restore(std::move(installing_->stage)),
           .after =
-              [installing, &images] {
-                return storage::install_staged_image(images, installing->mark.id.index);
+              [installing, &snapshot_files] {
+                return storage::install_staged_snapshot_file(snapshot_files,
+                                                             installing->position.id.index);
               }};
 }
 
-Result<AppliedMark> SnapshotReceiver::finish(StateMachine& machine) {
+Result<AppliedPosition> SnapshotReceiver::finish(StateMachine& machine) {
   const std::shared_ptr<Installing> done = std::move(installing_);
   machine.reset();
   for (const auto& [key, value] : done->pairs) TRY(machine.restore(key, value));
   ++installed_;
-  return done->mark;
+  return done->position;
 }
 
 void SnapshotReceiver::stop() {

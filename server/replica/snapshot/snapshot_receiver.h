@@ -46,17 +46,17 @@ class SnapshotReceiver {
   // After this time without a message the transfer is given up. The staged part of the log is kept.
   static constexpr std::uint32_t kGiveUpTicks = 200;
 
-  struct Parts {
+  struct Deps {
     GroupId group;
     GroupIncarnation incarnation;
-    Ports& ports;
+    Env& env;
     storage::Log& log;
     const Checkpoints& checkpoints;
     // The whole snapshot was received and verified. Called on the lane. During this call the
     // replica may call accept(); otherwise the staged log is kept.
     std::function<void(const net::SnapshotOffer&)> ready;
   };
-  explicit SnapshotReceiver(Parts parts);
+  explicit SnapshotReceiver(Deps deps);
 
   // Handles an offer or a piece; ignores other messages. `term` and `commit` are those of this
   // replica. If a snapshot is not above `commit`, no piece is needed and `ready` is called at once.
@@ -66,7 +66,7 @@ class SnapshotReceiver {
   // A snapshot that this replica needs is being received.
   [[nodiscard]] bool receiving() const { return offer_.has_value(); }
   // The last entry of the snapshot that has arrived. 0 if no snapshot is being received.
-  [[nodiscard]] Index received() const { return offer_ && placed_ ? received_ : Index(); }
+  [[nodiscard]] Index received() const { return offer_ && positioned_ ? received_ : Index(); }
 
   // Only during ready(): the core installs the snapshot, which ends with entry `last`.
   void accept(LogId last);
@@ -76,7 +76,7 @@ class SnapshotReceiver {
   [[nodiscard]] LogWriter::Restore restore_work();
   // After that work: gives `machine` the state of the snapshot, and returns its position. Fails
   // like StateMachine::restore().
-  [[nodiscard]] Result<AppliedMark> finish(StateMachine& machine);
+  [[nodiscard]] Result<AppliedPosition> finish(StateMachine& machine);
   // Number of snapshots installed.
   [[nodiscard]] std::uint64_t installed() const { return installed_; }
 
@@ -86,46 +86,47 @@ class SnapshotReceiver {
  private:
   // The staged files. Shared with the work that runs on the pool.
   struct Staged {
-    std::unique_ptr<storage::LogStage> log;
-    std::unique_ptr<storage::StagedImage> image;
-    std::uint64_t image_bytes = 0;
+    std::unique_ptr<storage::StagedLog> log;
+    std::unique_ptr<storage::StagedSnapshotFile> snapshot_file;
+    std::uint64_t snapshot_file_bytes = 0;
   };
 
   struct Installing {
     // Null until the core has accepted the snapshot, and after restore_work().
-    std::unique_ptr<storage::LogStage> stage;
-    AppliedMark mark;
+    std::unique_ptr<storage::StagedLog> stage;
+    AppliedPosition position;
     bool accepted = false;
     std::vector<std::pair<std::string, std::string>> pairs;
   };
 
   void on_offer(const net::SnapshotOffer& offer, Index commit);
-  void on_log(net::SnapshotLog piece);
-  void on_image(const net::SnapshotImage& piece);
+  void on_log(net::SnapshotLogChunk chunk);
+  void on_snapshot_file(const net::SnapshotFileChunk& chunk);
   void offer_to_core(const net::SnapshotOffer& offer);
-  [[nodiscard]] bool answers(const ReplicaId& from, std::uint64_t session, LogId snapshot) const;
+  [[nodiscard]] bool matches_offer(const ReplicaId& from, std::uint64_t session,
+                                   LogId snapshot) const;
   void pull();
   void pull_nothing();
   void send(net::SnapshotPull pull);
-  void begin_at(const storage::LogMark& after);
+  void begin_at(const storage::LogPosition& after);
   // Runs `work` on the staged files, then `then`. Gives up if `work` fails.
   void run(Work work, std::function<void()> then);
   void verify();
-  [[nodiscard]] static Result<void> check(Staged& staged, const Parts& parts,
+  [[nodiscard]] static Result<void> check(Staged& staged, const Deps& deps,
                                           const net::SnapshotOffer& offer);
   void give_up(const Error& why);
-  void drop_image();
+  void drop_snapshot_file();
   void drop_log();
   void drop_all();
   void verified();
 
-  const Parts parts_;
+  const Deps deps_;
   std::shared_ptr<Staged> staged_ = std::make_shared<Staged>();
   std::optional<net::SnapshotOffer> offer_;
   // An offer that arrived while work was running.
   std::optional<net::SnapshotOffer> next_offer_;
   // The leader has told where the staged log begins or continues.
-  bool placed_ = false;
+  bool positioned_ = false;
   Index received_;
   bool busy_ = false;
   bool stopped_ = false;

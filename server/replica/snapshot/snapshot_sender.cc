@@ -31,7 +31,7 @@
 
 namespace lignum::server {
 
-bool TransferPace::take(std::size_t bytes, std::int64_t now_us) {
+bool TransferRateLimiter::take(std::size_t bytes, std::int64_t now_us) {
   if (rate_ == 0) return true;
   const auto cost = static_cast<std::int64_t>(bytes * std::uint64_t{1'000'000} / rate_);
   std::int64_t paid_at = paid_at_us_.load(std::memory_order_relaxed);
@@ -45,15 +45,15 @@ bool TransferPace::take(std::size_t bytes, std::int64_t now_us) {
 namespace {
 
 // What the pool finds out about the newest image.
-struct OpenedImage {
-  std::shared_ptr<const storage::ImageSource> source;
+struct OpenedSnapshotFile {
+  std::shared_ptr<const storage::SnapshotFileSource> source;
   std::optional<raft::ConfigAt> config;
 };
 
-Result<void> open_image(storage::Directory& images, GroupIncarnation incarnation,
-                        OpenedImage& out) {
-  TRY_ASSIGN(source, storage::ImageSource::open_newest(
-                         images, incarnation, [&out] { out.config.reset(); },
+Result<void> open_snapshot_file(storage::Directory& snapshot_files, GroupIncarnation incarnation,
+                                OpenedSnapshotFile& out) {
+  TRY_ASSIGN(source, storage::SnapshotFileSource::open_newest(
+                         snapshot_files, incarnation, [&out] { out.config.reset(); },
                          [&out](std::string_view key, std::string_view value) -> Result<void> {
                            if (key != ConfiguredState::kKey) return {};
                            TRY_ASSIGN(config, ConfiguredState::decode(value));
@@ -66,21 +66,21 @@ Result<void> open_image(storage::Directory& images, GroupIncarnation incarnation
 
 }  // namespace
 
-SnapshotSender::SnapshotSender(Parts parts)
-    : group_(parts.group),
-      incarnation_(parts.incarnation),
-      ports_(parts.ports),
-      log_(parts.log),
-      checkpoints_(parts.checkpoints),
-      piece_bytes_(std::min(parts.piece_bytes, net::kSnapshotPieceBytes)),
-      pace_(parts.pace),
-      need_image_(std::move(parts.need_image)),
-      failed_(std::move(parts.failed)),
-      damaged_(std::move(parts.damaged)) {}
+SnapshotSender::SnapshotSender(Deps deps)
+    : group_(deps.group),
+      incarnation_(deps.incarnation),
+      env_(deps.env),
+      log_(deps.log),
+      checkpoints_(deps.checkpoints),
+      chunk_bytes_(std::min(deps.chunk_bytes, net::kSnapshotChunkBytes)),
+      pace_(deps.pace),
+      need_snapshot_file_(std::move(deps.need_snapshot_file)),
+      failed_(std::move(deps.failed)),
+      corrupt_(std::move(deps.on_corruption)) {}
 
 template <class Body>
 void SnapshotSender::send(Body body) {
-  ports_.send({.group = group_, .incarnation = incarnation_, .body = std::move(body)});
+  env_.send({.group = group_, .incarnation = incarnation_, .body = std::move(body)});
 }
 
 SnapshotSender::Transfer* SnapshotSender::find(const ReplicaId& to, std::uint64_t number) {
@@ -95,13 +95,13 @@ void SnapshotSender::want(const raft::SendSnapshot& request) {
 }
 
 void SnapshotSender::open(Transfer& transfer) {
-  auto out = std::make_shared<OpenedImage>();
+  auto out = std::make_shared<OpenedSnapshotFile>();
   transfer.busy = true;
-  ++reads_begun_;
+  ++reads_started_;
   // In line with the writing of images, which removes old ones.
-  ports_.run(
+  env_.run(
       Pool::kBackground,
-      [this, out] { return open_image(checkpoints_.images(), incarnation_, *out); },
+      [this, out] { return open_snapshot_file(checkpoints_.snapshot_files(), incarnation_, *out); },
       [this, alive = lifetime_.flag(), out, to = transfer.request.to,
        number = transfer.number](const Result<void>& outcome) {
         if (!*alive) return;
@@ -113,25 +113,25 @@ void SnapshotSender::open(Transfer& transfer) {
           opened(*mine, std::move(out->source), out->config->membership);
         } else {
           // Tried again with the next tick.
-          need_image_();
+          need_snapshot_file_();
         }
       });
 }
 
-void SnapshotSender::opened(Transfer& transfer, std::shared_ptr<const storage::ImageSource> image,
+void SnapshotSender::opened(Transfer& transfer,
+                            std::shared_ptr<const storage::SnapshotFileSource> snapshot_file,
                             const raft::Membership& membership) {
-  const LogId applied = image->info().applied;
-  if (applied.index.next() < log_.first_index()) return need_image_();
-  transfer.image = std::move(image);
+  const LogId applied = snapshot_file->info().applied;
+  if (applied.index.next() < log_.first_index()) return need_snapshot_file_();
+  transfer.snapshot_file = std::move(snapshot_file);
   transfer.snapshot = {.id = applied, .membership = membership};
-  ports_.report(
-      Severity::kInfo,
-      fmt::format("group {}: node {} is sent the state after entry {} and the log before",
-                  group_.value(), transfer.request.to.node.value(), applied.index.value()));
+  env_.report(Severity::kInfo,
+              fmt::format("group {}: node {} is sent the state after entry {} and the log before",
+                          group_.value(), transfer.request.to.node.value(), applied.index.value()));
 }
 
 void SnapshotSender::offer(const Transfer& transfer, const raft::Core& core) {
-  const storage::ImageInfo& info = transfer.image->info();
+  const storage::SnapshotFileInfo& info = transfer.snapshot_file->info();
   send(net::SnapshotOffer{
       .from = self_,
       .to = transfer.request.to,
@@ -140,18 +140,18 @@ void SnapshotSender::offer(const Transfer& transfer, const raft::Core& core) {
       .recovery = core.recovery(),
       .snapshot = transfer.snapshot,
       .last = {.id = info.applied, .chain = info.chain, .append_time = info.append_time},
-      .image_bytes = transfer.image->bytes()});
+      .snapshot_file_bytes = transfer.snapshot_file->bytes()});
 }
 
-bool SnapshotSender::go_on(Transfer& transfer, const raft::Core& core) {
-  if (!transfer.image) {
+bool SnapshotSender::advance_transfer(Transfer& transfer, const raft::Core& core) {
+  if (!transfer.snapshot_file) {
     if (!transfer.busy) open(transfer);
   } else if (transfer.held) {
     transfer.idle_ticks = 0;
     if (transfer.busy) return true;
     net::SnapshotPull pull = *std::move(transfer.held);
     transfer.held.reset();
-    answer(transfer, std::move(pull));
+    serve(transfer, std::move(pull));
   } else if (++transfer.idle_ticks > kIdleTicks) {
     return false;
   } else if (!transfer.pulled && transfer.idle_ticks % kOfferTicks == 1) {
@@ -168,13 +168,13 @@ void SnapshotSender::tick(const raft::Core& core) {
     Transfer& transfer = at->second;
     const auto peer = std::ranges::find(peers, at->first, &raft::PeerStatus::replica);
     if (peer == peers.end() || peer->state != raft::ProgressState::kSnapshot) {
-      const bool has_it =
-          transfer.image && peer != peers.end() && peer->match >= transfer.snapshot.id.index;
+      const bool has_it = transfer.snapshot_file && peer != peers.end() &&
+                          peer->match >= transfer.snapshot.id.index;
       if (has_it) ++sent_;
       at = transfers_.erase(at);
       continue;
     }
-    if (go_on(transfer, core)) {
+    if (advance_transfer(transfer, core)) {
       ++at;
     } else {
       failed.push_back(transfer.request);
@@ -188,32 +188,32 @@ void SnapshotSender::on_pull(net::SnapshotPull pull) {
   const auto found = transfers_.find(pull.from);
   if (found == transfers_.end()) return;
   Transfer& transfer = found->second;
-  if (!transfer.image || pull.session != transfer.request.session ||
+  if (!transfer.snapshot_file || pull.session != transfer.request.session ||
       pull.snapshot != transfer.snapshot.id) {
     return;
   }
   transfer.idle_ticks = 0;
   transfer.pulled = true;
   transfer.held.reset();
-  if (!transfer.busy) answer(transfer, std::move(pull));
+  if (!transfer.busy) serve(transfer, std::move(pull));
 }
 
-void SnapshotSender::answer(Transfer& transfer, net::SnapshotPull pull) {
-  const bool piece =
-      pull.want == net::SnapshotPull::Want::kLog || pull.want == net::SnapshotPull::Want::kImage;
-  if (piece && !pace_.take(piece_bytes_, ports_.now().monotonic_us)) {
+void SnapshotSender::serve(Transfer& transfer, net::SnapshotPull pull) {
+  const bool chunk = pull.want == net::SnapshotPull::Want::kLog ||
+                     pull.want == net::SnapshotPull::Want::kSnapshotFile;
+  if (chunk && !pace_.take(chunk_bytes_, env_.now().monotonic_us)) {
     transfer.held = std::move(pull);
     return;
   }
   switch (pull.want) {
     case net::SnapshotPull::Want::kNothing:
       return;
-    case net::SnapshotPull::Want::kPlace:
-      return send_place(transfer, std::move(pull));
+    case net::SnapshotPull::Want::kPosition:
+      return send_position(transfer, std::move(pull));
     case net::SnapshotPull::Want::kLog:
       return send_log(transfer, pull);
-    case net::SnapshotPull::Want::kImage:
-      return send_image(transfer, pull);
+    case net::SnapshotPull::Want::kSnapshotFile:
+      return send_snapshot_file(transfer, pull);
   }
 }
 
@@ -224,46 +224,47 @@ void SnapshotSender::send_later(Transfer& transfer, const std::shared_ptr<Body>&
   body->session = transfer.request.session;
   body->snapshot = transfer.snapshot.id;
   transfer.busy = true;
-  ++reads_begun_;
-  ports_.run(Pool::kRead, std::move(read),
-             [this, alive = lifetime_.flag(), body,
-              number = transfer.number](const Result<void>& outcome) {
-               if (!*alive) return;
-               ++reads_done_;
-               Transfer* const mine = find(body->to, number);
-               if (mine == nullptr) return;
-               mine->busy = false;
-               if (outcome) return send(std::move(*body));
-               if (outcome.error().code() == Errc::kCorrupt) return damaged_(outcome.error());
-               // The follower asks again.
-               if (outcome.error().code() != Errc::kOverloaded) {
-                 ports_.report(Severity::kWarn,
-                               fmt::format("group {}: no snapshot for node {}: {}", group_.value(),
-                                           body->to.node.value(), outcome.error().describe()));
-               }
-             });
+  ++reads_started_;
+  env_.run(Pool::kRead, std::move(read),
+           [this, alive = lifetime_.flag(), body,
+            number = transfer.number](const Result<void>& outcome) {
+             if (!*alive) return;
+             ++reads_done_;
+             Transfer* const mine = find(body->to, number);
+             if (mine == nullptr) return;
+             mine->busy = false;
+             if (outcome) return send(std::move(*body));
+             if (outcome.error().code() == Errc::kCorrupt) return corrupt_(outcome.error());
+             // The follower asks again.
+             if (outcome.error().code() != Errc::kOverloaded) {
+               env_.report(Severity::kWarn,
+                           fmt::format("group {}: no snapshot for node {}: {}", group_.value(),
+                                       body->to.node.value(), outcome.error().describe()));
+             }
+           });
 }
 
-void SnapshotSender::send_place(Transfer& transfer, net::SnapshotPull pull) {
-  std::erase_if(pull.known, [&](const storage::LogMark& mark) {
-    return mark.id.index > transfer.snapshot.id.index;
+void SnapshotSender::send_position(Transfer& transfer, net::SnapshotPull pull) {
+  std::erase_if(pull.known, [&](const storage::LogPosition& position) {
+    return position.id.index > transfer.snapshot.id.index;
   });
-  auto body = std::make_shared<net::SnapshotLog>();
-  auto search = std::make_shared<storage::MarkSearch>(log_.find_mark(std::move(pull.known)));
+  auto body = std::make_shared<net::SnapshotLogChunk>();
+  auto search =
+      std::make_shared<storage::PositionSearch>(log_.find_position(std::move(pull.known)));
   send_later(transfer, body, [body, search]() -> Result<void> {
     TRY_ASSIGN(found, (*search)());
-    body->after = found.value_or(storage::LogMark{});
+    body->after = found.value_or(storage::LogPosition{});
     return {};
   });
 }
 
 void SnapshotSender::send_log(Transfer& transfer, const net::SnapshotPull& pull) {
   const Index last = transfer.snapshot.id.index;
-  auto body = std::make_shared<net::SnapshotLog>();
+  auto body = std::make_shared<net::SnapshotLogChunk>();
   body->after = pull.known.front();
   if (body->after.id.index >= last) return;
-  auto read =
-      std::make_shared<storage::KeptRead>(log_.read_kept(body->after.id.index, last, piece_bytes_));
+  auto read = std::make_shared<storage::RetainedRead>(
+      log_.read_retained(body->after.id.index, last, chunk_bytes_));
   send_later(transfer, body, [body, read]() -> Result<void> {
     TRY_ASSIGN(items, (*read)());
     body->items = std::move(items);
@@ -271,20 +272,21 @@ void SnapshotSender::send_log(Transfer& transfer, const net::SnapshotPull& pull)
   });
 }
 
-void SnapshotSender::send_image(Transfer& transfer, const net::SnapshotPull& pull) {
-  auto body = std::make_shared<net::SnapshotImage>();
-  body->from_byte = pull.image_from;
-  send_later(transfer, body, [body, image = transfer.image, most = piece_bytes_]() -> Result<void> {
-    TRY_ASSIGN(bytes, image->read(body->from_byte, most));
-    body->bytes = Payload(std::move(bytes));
-    return {};
-  });
+void SnapshotSender::send_snapshot_file(Transfer& transfer, const net::SnapshotPull& pull) {
+  auto body = std::make_shared<net::SnapshotFileChunk>();
+  body->from_byte = pull.snapshot_file_from;
+  send_later(transfer, body,
+             [body, snapshot_file = transfer.snapshot_file, most = chunk_bytes_]() -> Result<void> {
+               TRY_ASSIGN(bytes, snapshot_file->read(body->from_byte, most));
+               body->bytes = Payload(std::move(bytes));
+               return {};
+             });
 }
 
 std::optional<Index> SnapshotSender::pinned() const {
   std::optional<Index> lowest;
   for (const auto& [to, transfer] : transfers_) {
-    if (!transfer.image) continue;
+    if (!transfer.snapshot_file) continue;
     const Index index = transfer.snapshot.id.index;
     lowest = lowest ? std::min(*lowest, index) : index;
   }

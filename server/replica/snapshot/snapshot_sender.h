@@ -29,12 +29,12 @@ namespace lignum::server {
 // The rate limit for the snapshots that a node sends, for all groups and followers together. It
 // leaves disk and network capacity for appends. A leaky bucket (GCRA, ITU-T I.371 annex A) with a
 // burst of a tenth of a second. May be called from any thread.
-class TransferPace {
+class TransferRateLimiter {
  public:
   static constexpr std::uint64_t kBytesPerSecond = std::uint64_t{100} << 20;
 
   // 0: unlimited.
-  explicit TransferPace(std::uint64_t bytes_per_second) : rate_(bytes_per_second) {}
+  explicit TransferRateLimiter(std::uint64_t bytes_per_second) : rate_(bytes_per_second) {}
 
   // Returns true if `bytes` may be sent now. If false, ask again later. `now_us` is the monotonic
   // time.
@@ -67,22 +67,22 @@ class SnapshotSender {
   // Interval between offers until the first pull.
   static constexpr std::uint32_t kOfferTicks = 5;
 
-  struct Parts {
+  struct Deps {
     GroupId group;
     GroupIncarnation incarnation;
-    Ports& ports;
+    Env& env;
     storage::Log& log;
     const Checkpoints& checkpoints;
-    std::size_t piece_bytes = net::kSnapshotPieceBytes;
-    TransferPace& pace;
+    std::size_t chunk_bytes = net::kSnapshotChunkBytes;
+    TransferRateLimiter& pace;
     // There is no image, or the log does not reach the newest one. Requests a new image.
-    std::function<void()> need_image;
+    std::function<void()> need_snapshot_file;
     // The transfer failed; the core asks again (Core::on_snapshot_sent).
     std::function<void(const raft::SendSnapshot&)> failed;
     // The log is damaged, so this replica must not lead any longer.
-    std::function<void(const Error&)> damaged;
+    std::function<void(const Error&)> on_corruption;
   };
-  explicit SnapshotSender(Parts parts);
+  explicit SnapshotSender(Deps deps);
 
   void want(const raft::SendSnapshot& request);
   void on_pull(net::SnapshotPull pull);
@@ -97,7 +97,7 @@ class SnapshotSender {
   // Number of snapshots that followers have installed or did not need.
   [[nodiscard]] std::uint64_t sent() const { return sent_; }
   // A read is running, perhaps for a transfer that has ended.
-  [[nodiscard]] bool reading() const { return reads_begun_ != reads_done_; }
+  [[nodiscard]] bool reading() const { return reads_started_ != reads_done_; }
   [[nodiscard]] std::uint64_t reads_done() const { return reads_done_; }
 
  private:
@@ -109,22 +109,22 @@ class SnapshotSender {
     bool pulled = false;
     // A piece is being read, or the image is being opened.
     bool busy = false;
-    std::shared_ptr<const storage::ImageSource> image;
+    std::shared_ptr<const storage::SnapshotFileSource> snapshot_file;
     raft::Snapshot snapshot;
     // A pull that waits for the rate limit. Served at a later tick.
     std::optional<net::SnapshotPull> held;
   };
 
   void open(Transfer& transfer);
-  void opened(Transfer& transfer, std::shared_ptr<const storage::ImageSource> image,
+  void opened(Transfer& transfer, std::shared_ptr<const storage::SnapshotFileSource> snapshot_file,
               const raft::Membership& membership);
   // Called every tick. Returns false if the follower is silent for too long.
-  [[nodiscard]] bool go_on(Transfer& transfer, const raft::Core& core);
+  [[nodiscard]] bool advance_transfer(Transfer& transfer, const raft::Core& core);
   void offer(const Transfer& transfer, const raft::Core& core);
-  void answer(Transfer& transfer, net::SnapshotPull pull);
-  void send_place(Transfer& transfer, net::SnapshotPull pull);
+  void serve(Transfer& transfer, net::SnapshotPull pull);
+  void send_position(Transfer& transfer, net::SnapshotPull pull);
   void send_log(Transfer& transfer, const net::SnapshotPull& pull);
-  void send_image(Transfer& transfer, const net::SnapshotPull& pull);
+  void send_snapshot_file(Transfer& transfer, const net::SnapshotPull& pull);
   // Runs `read` on the pool, then sends `body`.
   template <class Body>
   void send_later(Transfer& transfer, const std::shared_ptr<Body>& body, Work read);
@@ -134,19 +134,19 @@ class SnapshotSender {
 
   const GroupId group_;
   const GroupIncarnation incarnation_;
-  Ports& ports_;
+  Env& env_;
   storage::Log& log_;
   const Checkpoints& checkpoints_;
-  const std::size_t piece_bytes_;
-  TransferPace& pace_;
-  std::function<void()> need_image_;
+  const std::size_t chunk_bytes_;
+  TransferRateLimiter& pace_;
+  std::function<void()> need_snapshot_file_;
   std::function<void(const raft::SendSnapshot&)> failed_;
-  std::function<void(const Error&)> damaged_;
+  std::function<void(const Error&)> corrupt_;
   ReplicaId self_;
   std::map<ReplicaId, Transfer> transfers_;
   std::uint64_t last_number_ = 0;
   std::uint64_t sent_ = 0;
-  std::uint64_t reads_begun_ = 0;
+  std::uint64_t reads_started_ = 0;
   std::uint64_t reads_done_ = 0;
   Lifetime lifetime_;
 };

@@ -38,8 +38,8 @@ const net::NodeRoute* oldest_of(std::span<const net::NodeRoute> members) {
 
 }  // namespace
 
-Result<void> check_understood(std::span<const net::NodeRoute> members,
-                              std::uint32_t command_version) {
+Result<void> check_command_supported(std::span<const net::NodeRoute> members,
+                                     std::uint32_t command_version) {
   if (command_version == 0) return {};
   if (members.empty()) {
     return fail(Errc::kUnavailable, "the members of the cluster are not known here yet; retry");
@@ -51,8 +51,8 @@ Result<void> check_understood(std::span<const net::NodeRoute> members,
                           oldest->replica.node.value()));
 }
 
-Result<void> check_newcomer(std::span<const net::NodeRoute> members,
-                            std::uint32_t command_version) {
+Result<void> check_joining_node(std::span<const net::NodeRoute> members,
+                                std::uint32_t command_version) {
   const net::NodeRoute* const oldest = oldest_of(members);
   // Before the first hello, this node may have proposed everything that it understands.
   const std::uint32_t needed = oldest == nullptr ? net::kCommandVersion : oldest->command_version;
@@ -107,11 +107,12 @@ Result<void> ClusterMap::remove_node(NodeId node) {
   return {};
 }
 
-Result<void> ClusterMap::set_address(const net::NodeRoute& heard) {
-  net::NodeRoute* const node = find(heard.replica.node);
-  if (node == nullptr || node->replica != heard.replica) return no_member(heard.replica.node);
+Result<void> ClusterMap::set_address(const net::NodeRoute& hello_route) {
+  net::NodeRoute* const node = find(hello_route.replica.node);
+  if (node == nullptr || node->replica != hello_route.replica)
+    return no_member(hello_route.replica.node);
   const bool draining = node->draining;
-  *node = heard;
+  *node = hello_route;
   node->draining = draining;
   return {};
 }

@@ -25,12 +25,12 @@ namespace lignum::server {
 // Fails if a member does not understand commands of this version (net::kCommandVersion): its
 // replicas would halt. Members that never said hello do not count, because they have no replicas
 // yet. kUnsupported names the oldest member; kUnavailable: no member is known.
-[[nodiscard]] Result<void> check_understood(std::span<const net::NodeRoute> members,
-                                            std::uint32_t command_version);
+[[nodiscard]] Result<void> check_command_supported(std::span<const net::NodeRoute> members,
+                                                   std::uint32_t command_version);
 // Fails with kUnsupported if the logs may contain commands that a new member does not understand.
 // It must understand as much as the oldest member.
-[[nodiscard]] Result<void> check_newcomer(std::span<const net::NodeRoute> members,
-                                          std::uint32_t command_version);
+[[nodiscard]] Result<void> check_joining_node(std::span<const net::NodeRoute> members,
+                                              std::uint32_t command_version);
 
 class ClusterMap {
  public:
@@ -47,7 +47,7 @@ class ClusterMap {
   // The following methods return kNotFound for a node that is not a member.
   Result<void> remove_node(NodeId node);
   // Takes address, start and zone from `heard`.
-  Result<void> set_address(const net::NodeRoute& heard);
+  Result<void> set_address(const net::NodeRoute& hello_route);
   Result<void> set_draining(NodeId node, bool draining);
   // A node that gets a replica gets it with a new incarnation, made from `epoch`: it must not be
   // taken for the replica that the node may have had before. kInvalidArgument: no such group.

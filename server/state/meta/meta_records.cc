@@ -180,7 +180,7 @@ Payload encode_set_address(const net::NodeRoute& node) {
   body.set_incarnation(node.replica.incarnation.value());
   body.set_address(node.address);
   body.set_start(node.start);
-  body.set_start_mark(node.start_mark);
+  body.set_boot_id(node.boot_id);
   body.set_zone(node.zone);
   body.set_command_version(node.command_version);
   return payload_of(out);
@@ -268,7 +268,7 @@ std::string MetaState::cluster_record() const {
     out.set_incarnation(node.replica.incarnation.value());
     out.set_address(node.address);
     out.set_start(node.start);
-    out.set_start_mark(node.start_mark);
+    out.set_boot_id(node.boot_id);
     out.set_zone(node.zone);
     out.set_draining(node.draining);
     out.set_command_version(node.command_version);
@@ -285,7 +285,7 @@ std::vector<storage::StateWrite> MetaState::take_changes() {
     writes.push_back({.key = group_key(group), .value = group_record(map_.groups().at(group))});
   }
   if (moves_.take_changed()) {
-    writes.push_back({.key = std::string(MoveBook::kKey), .value = moves_.record()});
+    writes.push_back({.key = std::string(MoveTable::kKey), .value = moves_.record()});
   }
   for (const StreamId id : std::exchange(changed_streams_, {})) {
     const auto found = streams_.find(id);
@@ -302,7 +302,7 @@ void MetaState::for_each(
     const std::function<void(std::string_view, std::string_view)>& visit) const {
   visit(kClusterKey, cluster_record());
   for (const auto& [group, route] : map_.groups()) visit(group_key(group), group_record(route));
-  if (const auto moves = moves_.record()) visit(MoveBook::kKey, *moves);
+  if (const auto moves = moves_.record()) visit(MoveTable::kKey, *moves);
   for (const auto& [id, stream] : streams_) visit(stream_key(id), stream_record(stream));
   users_.for_each(visit);
 }
@@ -312,7 +312,7 @@ Result<void> MetaState::restore(std::string_view key, std::string_view value) {
   if (key.size() == kGroupKeyBytes && key[0] == 'g') {
     return restore_group(GroupId(load_be<std::uint32_t>(std::as_bytes(std::span(key)), 1)), value);
   }
-  if (key == MoveBook::kKey) return moves_.restore(value);
+  if (key == MoveTable::kKey) return moves_.restore(value);
   if (key.starts_with('u')) return users_.restore(key, value);
   if (key.size() != kStreamKeyBytes || key[0] != 't') {
     return fail(Errc::kCorrupt, "a key of group 0's state has an unknown form");
@@ -326,13 +326,13 @@ Result<void> MetaState::restore_cluster(std::string_view value) {
     return fail(Errc::kCorrupt, "the cluster's record cannot be read");
   }
   ClusterId id{};
-  const bool initialised = !record.cluster_id().empty();
+  const bool initialized = !record.cluster_id().empty();
   // It sorts first: once, and before any stream.
   if (cluster_ || !streams_.empty() || record.next_stream() == 0 || record.next_producer() < 1 ||
-      (initialised && (record.cluster_id().size() != id.size() || record.groups().empty()))) {
+      (initialized && (record.cluster_id().size() != id.size() || record.groups().empty()))) {
     return fail(Errc::kCorrupt, "the cluster's record is out of bounds");
   }
-  if (initialised) {
+  if (initialized) {
     std::memcpy(id.data(), record.cluster_id().data(), id.size());
     cluster_ = id;
   }
@@ -350,7 +350,7 @@ Result<void> MetaState::restore_cluster(std::string_view value) {
                                  .incarnation = NodeIncarnation(node.incarnation())},
                      .address = node.address(),
                      .start = node.start(),
-                     .start_mark = node.start_mark(),
+                     .boot_id = node.boot_id(),
                      .command_version = node.command_version(),
                      .zone = node.zone(),
                      .draining = node.draining()});

@@ -45,12 +45,12 @@ constexpr std::int64_t kProducersPassedOver = std::int64_t{1} << 52;
 // After a restore: clients that know the old cluster ignore tables with a lower epoch.
 constexpr std::uint64_t kEpochsPassedOver = std::uint64_t{1} << 32;
 
-net::NodeRoute node_heard(const schema::SetAddress& command) {
+net::NodeRoute node_from_command(const schema::SetAddress& command) {
   return {.replica = {.node = NodeId(command.node()),
                       .incarnation = NodeIncarnation(command.incarnation())},
           .address = command.address(),
           .start = command.start(),
-          .start_mark = command.start_mark(),
+          .boot_id = command.boot_id(),
           .command_version = command.command_version(),
           .zone = command.zone()};
 }
@@ -84,7 +84,7 @@ Result<void> MetaState::apply(const Entry& entry) {
     return fail(Errc::kCorrupt, fmt::format("entry {} of group 0 is not a command this build knows",
                                             entry.header.index.value()));
   }
-  last_outcome_ = carry_out(command, entry.header.append_time);
+  last_outcome_ = execute(command, entry.header.append_time);
   return {};
 }
 
@@ -103,7 +103,7 @@ Result<void> MetaState::note_recovery(const Entry& entry) {
   return {};
 }
 
-MetaOutcome MetaState::carry_out(const schema::MetaCommand& command, TimeUs now) {
+MetaOutcome MetaState::execute(const schema::MetaCommand& command, TimeUs now) {
   switch (command.body_case()) {
     case schema::MetaCommand::kInitCluster:
       return init_cluster(command.init_cluster());
@@ -120,7 +120,7 @@ MetaOutcome MetaState::carry_out(const schema::MetaCommand& command, TimeUs now)
     case schema::MetaCommand::kRemoveNode:
       return map_changed(map_.remove_node(NodeId(command.remove_node().node())));
     case schema::MetaCommand::kSetAddress:
-      return map_changed(map_.set_address(node_heard(command.set_address())));
+      return map_changed(map_.set_address(node_from_command(command.set_address())));
     case schema::MetaCommand::kSetDraining:
       return map_changed(map_.set_draining(NodeId(command.set_draining().node()),
                                            command.set_draining().draining()));
@@ -145,7 +145,7 @@ MetaOutcome MetaState::carry_out(const schema::MetaCommand& command, TimeUs now)
     case schema::MetaCommand::kBalanceOff: {
       const auto changed = moves_.apply(command, now, streams_, data_groups_);
       if (!changed) return changed.error();
-      if (const std::optional<StreamId>& stream = *changed) catalogue_changed(*stream);
+      if (const std::optional<StreamId>& stream = *changed) metadata_changed(*stream);
       return MapChanged{};
     }
     case schema::MetaCommand::BODY_NOT_SET:
@@ -155,7 +155,7 @@ MetaOutcome MetaState::carry_out(const schema::MetaCommand& command, TimeUs now)
 }
 
 MetaOutcome MetaState::init_cluster(const schema::InitCluster& command) {
-  if (cluster_) return ClusterInitialised{};
+  if (cluster_) return ClusterInitialized{};
   ClusterId id{};
   if (command.cluster_id().size() != id.size() || command.groups().empty()) {
     return Error(Errc::kInvalidArgument, "a cluster needs an id of 16 bytes and a data group");
@@ -177,7 +177,7 @@ MetaOutcome MetaState::init_cluster(const schema::InitCluster& command) {
   epoch_ = epoch_.next();
   cluster_changed_ = true;
   table_ = nullptr;
-  return ClusterInitialised{};
+  return ClusterInitialized{};
 }
 
 MetaOutcome MetaState::create_stream(const schema::CreateStream& command, TimeUs now) {
@@ -214,14 +214,14 @@ MetaOutcome MetaState::create_stream(const schema::CreateStream& command, TimeUs
   shards_by_creator_[command.creator()] += command.shards();
   streams_.emplace(id, *std::move(wanted));
   by_name_.emplace(command.name(), id);
-  catalogue_changed(id);
+  metadata_changed(id);
   return StreamCreated{.id = id};
 }
 
 Result<void> MetaState::check_shard_quota(const std::string& creator, std::uint32_t shards) const {
   const auto users = users_.table();
   const auto user = users->find(creator);
-  if (user == users->end() || user->second.may(Right::kAdmin, {})) return {};
+  if (user == users->end() || user->second.may(Permission::kAdmin, {})) return {};
   const auto found = shards_by_creator_.find(creator);
   const std::uint64_t held = found == shards_by_creator_.end() ? 0 : found->second;
   const std::uint32_t limit = user->second.max_shards.value_or(kDefaultMaxShards);
@@ -246,7 +246,7 @@ MetaOutcome MetaState::change_stream(const schema::ChangeStream& command) {
   auto updated = update_stream(stream, update);
   if (!updated) return updated.error();
   stream = *std::move(updated);
-  catalogue_changed(stream.id);
+  metadata_changed(stream.id);
   return StreamChanged{.id = stream.id};
 }
 
@@ -261,7 +261,7 @@ MetaOutcome MetaState::delete_stream(const std::string& name) {
   if (held == 0) shards_by_creator_.erase(stream->creator);
   by_name_.erase(name);
   streams_.erase(id);
-  catalogue_changed(id);
+  metadata_changed(id);
   return StreamDeleted{.id = id};
 }
 
@@ -349,7 +349,7 @@ const net::StreamRoute* MetaState::find(std::string_view name) const {
   return found == by_name_.end() ? nullptr : &streams_.at(found->second);
 }
 
-void MetaState::catalogue_changed(StreamId stream) {
+void MetaState::metadata_changed(StreamId stream) {
   epoch_ = epoch_.next();
   cluster_changed_ = true;
   changed_streams_.insert(stream);
@@ -385,12 +385,12 @@ void MetaState::set_sections(ShardKey shard, std::vector<net::Section> sections)
   stream.shards.at(shard.shard.value()) = sections.back().group;
   stream.moved.erase(shard.shard);
   if (sections.back().number > 0) stream.moved[shard.shard].sections = std::move(sections);
-  catalogue_changed(shard.stream);
+  metadata_changed(shard.stream);
 }
 
 void MetaState::reset() { *this = MetaState(); }
 
-void MetaState::begin_anew(const ClusterId& cluster, const net::NodeRoute& node) {
+void MetaState::rebuild_for_restore(const ClusterId& cluster, const net::NodeRoute& node) {
   cluster_ = cluster;
   map_ = ClusterMap();
   map_.begin({node}, data_groups_);

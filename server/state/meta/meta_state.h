@@ -98,11 +98,11 @@ struct ChangeStreamCommand {
 [[nodiscard]] Payload encode_remove_node(NodeId node);
 [[nodiscard]] Payload encode_set_address(const net::NodeRoute& node);
 [[nodiscard]] Payload encode_set_draining(NodeId node, bool draining);
-// Up to kPlacesAtOnceMax groups.
+// Up to kPlacementsPerCommandMax groups.
 [[nodiscard]] Payload encode_set_replicas(std::span<const GroupReplicas> groups);
 // Their numbers follow those of the groups that are there.
 [[nodiscard]] Payload encode_add_groups(std::span<const GroupReplicas> groups);
-inline constexpr std::size_t kPlacesAtOnceMax = 1000;
+inline constexpr std::size_t kPlacementsPerCommandMax = 1000;
 [[nodiscard]] Payload encode_set_token(std::string_view cluster_key);
 
 [[nodiscard]] Payload payload_of(const schema::MetaCommand& command);
@@ -110,7 +110,7 @@ inline constexpr std::size_t kPlacesAtOnceMax = 1000;
 // The lowest command version of a replica that understands the command.
 [[nodiscard]] std::uint32_t command_version_of(const Payload& command);
 
-struct ClusterInitialised {};
+struct ClusterInitialized {};
 struct StreamCreated {
   StreamId id;
   // The stream existed already, with the same settings.
@@ -135,7 +135,7 @@ struct MapChanged {};
 struct TokenSet {};
 struct UsersChanged {};
 using MetaOutcome =
-    std::variant<ClusterInitialised, StreamCreated, StreamChanged, StreamDeleted,
+    std::variant<ClusterInitialized, StreamCreated, StreamChanged, StreamDeleted,
                  ProducersAllocated, NodeAdded, MapChanged, TokenSet, UsersChanged, Error>;
 
 class MetaState final : public StateMachine {
@@ -150,7 +150,7 @@ class MetaState final : public StateMachine {
   void reset() override;
   // Turns the restored catalogue of a backup into that of a new cluster, of which `node` is the
   // only one. No id that the old cluster has given out since the backup is given out again.
-  void begin_anew(const ClusterId& cluster, const net::NodeRoute& node);
+  void rebuild_for_restore(const ClusterId& cluster, const net::NodeRoute& node);
   // Also for a restore: the shard, which must exist, has these sections. They are consecutive.
   void set_sections(ShardKey shard, std::vector<net::Section> sections);
 
@@ -163,8 +163,8 @@ class MetaState final : public StateMachine {
   [[nodiscard]] const ClusterMap& map() const { return map_; }
   // The state of the token from which this public key is derived.
   [[nodiscard]] TokenState token_state(std::string_view cluster_key) const;
-  [[nodiscard]] const UserBook& users() const { return users_; }
-  [[nodiscard]] const MoveBook& moves() const { return moves_; }
+  [[nodiscard]] const UserTable& users() const { return users_; }
+  [[nodiscard]] const MoveTable& moves() const { return moves_; }
   // All stream ids assigned so far are below this.
   [[nodiscard]] StreamId next_stream() const { return next_stream_; }
   // The newest snapshot; never null.
@@ -173,7 +173,7 @@ class MetaState final : public StateMachine {
   [[nodiscard]] ProducerId next_producer() const { return next_producer_; }
 
  private:
-  [[nodiscard]] MetaOutcome carry_out(const schema::MetaCommand& command, TimeUs now);
+  [[nodiscard]] MetaOutcome execute(const schema::MetaCommand& command, TimeUs now);
   [[nodiscard]] MetaOutcome init_cluster(const schema::InitCluster& command);
   [[nodiscard]] MetaOutcome create_stream(const schema::CreateStream& command, TimeUs now);
   // kInvalidArgument if `shards` more would exceed the --max-shards of the user `creator`.
@@ -189,7 +189,7 @@ class MetaState final : public StateMachine {
   // Stores the recovery number of a membership entry.
   Result<void> note_recovery(const Entry& entry);
   [[nodiscard]] const net::StreamRoute* find(std::string_view name) const;
-  void catalogue_changed(StreamId stream);
+  void metadata_changed(StreamId stream);
   // After a change of map_, if it succeeded.
   [[nodiscard]] MetaOutcome map_changed(const Result<void>& outcome);
   Result<void> restore_cluster(std::string_view value);
@@ -212,8 +212,8 @@ class MetaState final : public StateMachine {
   std::map<std::string, StreamId, std::less<>> by_name_;
   // The number of shards in streams_, by their creator. Without entries of 0.
   std::map<std::string, std::uint64_t> shards_by_creator_;
-  UserBook users_;
-  MoveBook moves_;
+  UserTable users_;
+  MoveTable moves_;
 
   std::optional<MetaOutcome> last_outcome_;
   // Built on demand after a change: from the previous table and the streams that changed since.

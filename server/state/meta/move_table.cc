@@ -152,14 +152,14 @@ void encode_moved(const net::StreamRoute& stream, schema::StreamRecord& record) 
 Result<void> decode_moved(const schema::StreamRecord& record, net::StreamRoute& stream) {
   for (const schema::MovedShard& each : record.moved()) {
     net::MovedShard moved;
-    bool sound = each.shard() < stream.shards.size() && !each.sections().empty();
+    bool valid = each.shard() < stream.shards.size() && !each.sections().empty();
     for (const schema::SectionRecord& section : each.sections()) {
       const bool follows =
           moved.sections.empty() || section.number() == moved.sections.back().number + 1;
-      sound = sound && follows && section.number() <= net::kSectionNumberMax;
+      valid = valid && follows && section.number() <= net::kSectionNumberMax;
       moved.sections.push_back(decode_section(section));
     }
-    if (!sound || moved.sections.back().group != stream.shards[each.shard()]) {
+    if (!valid || moved.sections.back().group != stream.shards[each.shard()]) {
       return fail(Errc::kCorrupt,
                   fmt::format("the sections of stream {} do not fit together", stream.id.value()));
     }
@@ -172,9 +172,9 @@ Result<void> decode_moved(const schema::StreamRecord& record, net::StreamRoute& 
   return {};
 }
 
-Result<std::optional<StreamId>> MoveBook::apply(const schema::MetaCommand& command, TimeUs now,
-                                                std::map<StreamId, net::StreamRoute>& streams,
-                                                std::span<const GroupId> groups) {
+Result<std::optional<StreamId>> MoveTable::apply(const schema::MetaCommand& command, TimeUs now,
+                                                 std::map<StreamId, net::StreamRoute>& streams,
+                                                 std::span<const GroupId> groups) {
   if (command.has_plan_move()) {
     TRY_ASSIGN(stream, stream_of(command.plan_move(), streams));
     TRY(plan_move(command.plan_move(), now, *stream, groups));
@@ -205,7 +205,8 @@ Result<std::optional<StreamId>> MoveBook::apply(const schema::MetaCommand& comma
   return std::nullopt;
 }
 
-bool MoveBook::note(net::StreamRoute& stream, ShardNumber shard, net::Section section, TimeUs now) {
+bool MoveTable::note(net::StreamRoute& stream, ShardNumber shard, net::Section section,
+                     TimeUs now) {
   const net::Section before = stream.newest(shard);
   if (section.number != before.number + 1 || section.number > net::kSectionNumberMax) return false;
   net::MovedShard& moved = moves_of(stream, shard);
@@ -221,12 +222,12 @@ bool MoveBook::note(net::StreamRoute& stream, ShardNumber shard, net::Section se
                     .reason = plan && plan->to == section.group
                                   ? plan->reason
                                   : "the move had begun before it was withdrawn"});
-  if (moves_.size() > kMovesKept) moves_.pop_front();
+  if (moves_.size() > kMovesRetained) moves_.pop_front();
   changed_ = true;
   return true;
 }
 
-std::optional<std::string> MoveBook::record() const {
+std::optional<std::string> MoveTable::record() const {
   if (!off_ && moves_.empty()) return std::nullopt;
   schema::BalanceRecord record;
   record.set_off(off_);
@@ -242,10 +243,10 @@ std::optional<std::string> MoveBook::record() const {
   return record.SerializeAsString();
 }
 
-Result<void> MoveBook::restore(std::string_view value) {
+Result<void> MoveTable::restore(std::string_view value) {
   schema::BalanceRecord record;
   if (!record.ParseFromArray(value.data(), static_cast<int>(value.size())) ||
-      std::cmp_greater(record.moves_size(), kMovesKept)) {
+      std::cmp_greater(record.moves_size(), kMovesRetained)) {
     return fail(Errc::kCorrupt, "the record of the balance cannot be read");
   }
   off_ = record.off();
@@ -261,6 +262,6 @@ Result<void> MoveBook::restore(std::string_view value) {
   return {};
 }
 
-bool MoveBook::take_changed() { return std::exchange(changed_, false); }
+bool MoveTable::take_changed() { return std::exchange(changed_, false); }
 
 }  // namespace lignum::server

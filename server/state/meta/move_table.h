@@ -46,10 +46,10 @@ void encode_moved(const net::StreamRoute& stream, schema::StreamRecord& record);
 //
 // Owned by MetaState. The data groups know the truth, and this only follows them. Every command
 // names its section, so one that comes late or twice has no effect. Pair: "m" -> BalanceRecord.
-class MoveBook {
+class MoveTable {
  public:
   static constexpr std::string_view kKey = "m";
-  static constexpr std::size_t kMovesKept = 100;
+  static constexpr std::size_t kMovesRetained = 100;
 
   struct Move {
     std::string stream;

@@ -80,7 +80,7 @@ struct Group {
   // that it has left. Disks that are equally full, or shared, are no obstacle.
   [[nodiscard]] bool fits(const Host* from, const Host* to) const {
     constexpr double kEqual = 0.02;
-    return to->fill(bytes) <= std::max(kDiskRoomy, from->fill(-bytes) + kEqual);
+    return to->fill(bytes) <= std::max(kDiskLow, from->fill(-bytes) + kEqual);
   }
 
   void add(Host* host) {
@@ -129,12 +129,12 @@ class Placement {
     }
   }
 
-  void improve(Evening evening) {
+  void improve(RebalanceOptions rebalance) {
     for (Group& group : groups_) repair(group);
     // Replicas that find a new place improve the balance, too. So it is looked at after them.
     const bool moved =
-        std::ranges::any_of(groups_, &Group::changed) || (evening.disks && relieve_disk());
-    if (!moved && evening.counts) spread_replicas();
+        std::ranges::any_of(groups_, &Group::changed) || (rebalance.disks && relieve_disk());
+    if (!moved && rebalance.counts) spread_replicas();
     spread_leaders();
   }
 
@@ -157,7 +157,7 @@ class Placement {
     std::tuple<bool, bool, std::size_t> least;
     for (Host* host : staying_) {
       if (group.has(host) || host->silent) continue;
-      const std::tuple cost(group.shares_zone(host, leaver), host->fill(group.bytes) > kDiskRoomy,
+      const std::tuple cost(group.shares_zone(host, leaver), host->fill(group.bytes) > kDiskLow,
                             host->replicas);
       if (best != nullptr && cost >= least) continue;
       best = host;
@@ -188,11 +188,11 @@ class Placement {
   }
 
   // The emptiest node that can take the group's replica from `from`, or null.
-  [[nodiscard]] Host* roomy_host(const Group& group, const Host* from) const {
+  [[nodiscard]] Host* host_with_space(const Group& group, const Host* from) const {
     Host* best = nullptr;
     for (Host* host : staying_) {
       const bool may = !group.has(host) && !host->silent && host->disk_bytes > 0 &&
-                       host->fill(group.bytes) <= kDiskRoomy &&
+                       host->fill(group.bytes) <= kDiskLow &&
                        (!group.shares_zone(host, from) || group.shares_zone(from));
       if (may && (best == nullptr || host->fill() < best->fill())) best = host;
     }
@@ -202,7 +202,7 @@ class Placement {
   // Moves one replica away from the fullest disk that can give one. False if there is none.
   bool relieve_disk() {
     // Aims well below the limit, so that the next move is not due at once.
-    constexpr double kAim = (kDiskHigh + kDiskRoomy) / 2;
+    constexpr double kAim = (kDiskHigh + kDiskLow) / 2;
     constexpr double kWorthAMove = 0.001;
     std::vector<Host*> full = staying_;
     std::erase_if(full, [](const Host* host) { return host->fill() <= kDiskHigh; });
@@ -217,11 +217,11 @@ class Placement {
       Group* best = nullptr;
       for (Group& group : groups_) {
         const bool helps = group.has(host) && group.bytes >= kWorthAMove * host->disk_bytes &&
-                           roomy_host(group, host) != nullptr;
+                           host_with_space(group, host) != nullptr;
         if (helps && (best == nullptr || cost(group) < cost(*best))) best = &group;
       }
       if (best == nullptr) continue;
-      best->replace(host, roomy_host(*best, host));
+      best->replace(host, host_with_space(*best, host));
       return true;
     }
     return false;
@@ -301,9 +301,10 @@ class Placement {
 }  // namespace
 
 std::vector<GroupReplicas> place_replicas(std::span<const PlacementNode> nodes,
-                                          std::span<const GroupReplicas> now, Evening evening) {
+                                          std::span<const GroupReplicas> now,
+                                          RebalanceOptions rebalance) {
   Placement placement(nodes, now);
-  placement.improve(evening);
+  placement.improve(rebalance);
   std::vector<GroupReplicas> changes;
   for (std::size_t group = 0; group < now.size(); ++group) {
     std::vector<NodeId> wanted = placement.nodes(group);

@@ -53,10 +53,10 @@ struct GroupReplicas {
 // Parts of a disk. Above the first one a node gives replicas away, to nodes that stay below the
 // second one.
 inline constexpr double kDiskHigh = 0.85;
-inline constexpr double kDiskRoomy = 0.75;
+inline constexpr double kDiskLow = 0.75;
 
 // Which moves are made only to even things out.
-struct Evening {
+struct RebalanceOptions {
   bool disks = true;
   bool counts = true;
 };
@@ -80,6 +80,6 @@ inline constexpr std::size_t kReplicasPerGroup = 3;
 // * All nodes are the preferred leader of about as many groups, by the same rule.
 [[nodiscard]] std::vector<GroupReplicas> place_replicas(std::span<const PlacementNode> nodes,
                                                         std::span<const GroupReplicas> now,
-                                                        Evening evening = {});
+                                                        RebalanceOptions rebalance = {});
 
 }  // namespace lignum::server

@@ -23,12 +23,12 @@ struct Limits {
   double low;
   double least;
 };
-constexpr Limits kToBegin{.high = 1.5, .low = 0.5, .least = kLoadLeast};
+constexpr Limits kToBegin{.high = 1.5, .low = 0.5, .least = kLoadMin};
 // Loads fall while they are spread.
-constexpr Limits kToGoOn{.high = 1.2, .low = 0.8, .least = kLoadLeast / 4};
+constexpr Limits kToGoOn{.high = 1.2, .low = 0.8, .least = kLoadMin / 4};
 // Parts of the giving group's load. A smaller shard is not worth a move. The group that takes it
 // must stay below that load by the margin, or the noise of the next measurement would move it back.
-constexpr double kShardLeast = 0.001;
+constexpr double kShardLoadMin = 0.001;
 constexpr double kMargin = 0.1;
 
 using Shards = std::vector<ShardWeight>;
@@ -38,7 +38,7 @@ Shards::iterator best_of(Shards& shards, const GroupWeight& from, const GroupWei
   const double gap = from.load - to.load;
   auto best = shards.end();
   for (auto each = shards.begin(); each != shards.end(); ++each) {
-    if (each->load < kShardLeast * from.load || each->load > gap - kMargin * from.load) continue;
+    if (each->load < kShardLoadMin * from.load || each->load > gap - kMargin * from.load) continue;
     if (best == shards.end() || std::abs(gap - 2 * each->load) < std::abs(gap - 2 * best->load)) {
       best = each;
     }
@@ -95,13 +95,13 @@ bool is_even(const std::vector<GroupWeight>& groups) {
 }
 
 std::vector<BalanceStep> plan_balance(std::vector<GroupWeight> groups,
-                                      const std::vector<ShardWeight>& movable, bool under_way,
+                                      const std::vector<ShardWeight>& movable, bool in_progress,
                                       std::size_t steps_max) {
   std::map<GroupId, Shards> shards;
   for (const ShardWeight& shard : movable) shards[shard.group].push_back(shard);
   std::vector<BalanceStep> steps;
   while (steps.size() < steps_max) {
-    auto step = next_step(groups, shards, under_way || !steps.empty() ? kToGoOn : kToBegin);
+    auto step = next_step(groups, shards, in_progress || !steps.empty() ? kToGoOn : kToBegin);
     if (!step) break;
     steps.push_back(*std::move(step));
   }

@@ -14,7 +14,7 @@ namespace lignum::server {
 // Load is appended bytes per second, plus this for each batch.
 inline constexpr double kBatchLoad = 4096;
 // The balance begins only if a group takes so much.
-inline constexpr double kLoadLeast = 1 << 20;
+inline constexpr double kLoadMin = 1 << 20;
 
 struct GroupWeight {
   GroupId group;
@@ -44,11 +44,11 @@ struct BalanceStep {
 // Returns up to `steps_max` moves of the shards `movable`, in order; none of a shard twice.
 //
 // It begins when the busiest group takes 1.5 times the average, or the idlest one less than half of
-// it. Once it is `under_way`, it goes on until all are between 0.8 and 1.2 times. Each move goes
+// it. Once it is `in_progress`, it goes on until all are between 0.8 and 1.2 times. Each move goes
 // from the busiest group to the idlest one, and makes both less busy than the first one was. A
 // group that no shard can usefully leave is set aside, and the limits apply to the others.
 [[nodiscard]] std::vector<BalanceStep> plan_balance(std::vector<GroupWeight> groups,
                                                     const std::vector<ShardWeight>& movable,
-                                                    bool under_way, std::size_t steps_max);
+                                                    bool in_progress, std::size_t steps_max);
 
 }  // namespace lignum::server

@@ -18,21 +18,21 @@
 
 namespace lignum::server {
 
-void StreamLimits::hear(const ReplicaId& from, std::span<const net::SizeReport::Shard> shards,
-                        std::int64_t now_us) {
+void StreamLimits::observe(const ReplicaId& from, std::span<const net::SizeReport::Shard> shards,
+                           std::int64_t now_us) {
   for (const net::SizeReport::Shard& shard : shards) {
     streams_[shard.key.stream].shards.insert_or_assign(
         shard.key.shard,
-        Heard{.from = from, .heard_us = now_us, .cut = shard.cut, .size = shard.size});
+        ShardReport{.from = from, .received_us = now_us, .cut = shard.cut, .size = shard.size});
   }
 }
 
-StreamLimits::Orders StreamLimits::decide(const LimitOf& limit_of, std::int64_t now_us) {
-  Orders orders;
+StreamLimits::Decisions StreamLimits::decide(const LimitOf& limit_of, std::int64_t now_us) {
+  Decisions decisions;
   for (auto at = streams_.begin(); at != streams_.end();) {
     Stream& stream = at->second;
     std::erase_if(stream.shards,
-                  [&](const auto& each) { return each.second.heard_us + kSilentUs < now_us; });
+                  [&](const auto& each) { return each.second.received_us + kSilentUs < now_us; });
     const auto limit = limit_of(at->first);
     if (!limit || stream.shards.empty()) {
       at = streams_.erase(at);
@@ -40,12 +40,12 @@ StreamLimits::Orders StreamLimits::decide(const LimitOf& limit_of, std::int64_t 
     }
     if (const auto excess = decide(at->first, stream, *limit)) {
       std::set<ReplicaId> leaders;
-      for (const auto& [number, heard] : stream.shards) leaders.insert(heard.from);
-      for (const ReplicaId& leader : leaders) orders[leader].push_back(*excess);
+      for (const auto& [number, shard_report] : stream.shards) leaders.insert(shard_report.from);
+      for (const ReplicaId& leader : leaders) decisions[leader].push_back(*excess);
     }
     ++at;
   }
-  return orders;
+  return decisions;
 }
 
 std::optional<net::StreamExcess> StreamLimits::decide(StreamId id, Stream& stream,
@@ -61,7 +61,7 @@ std::optional<net::StreamExcess> StreamLimits::decide(StreamId id, Stream& strea
     stream.pending.reset();
   }
   std::uint64_t bytes = 0;
-  for (const auto& [number, heard] : stream.shards) bytes += heard.size.bytes;
+  for (const auto& [number, shard_report] : stream.shards) bytes += shard_report.size.bytes;
   std::vector<net::ShardCut> cuts = cuts_of_older_sections(stream);
   if (cuts.empty()) {
     if (bytes <= limit) return std::nullopt;
@@ -75,10 +75,11 @@ std::vector<net::ShardCut> StreamLimits::cuts_of_older_sections(const Stream& st
   std::vector<net::ShardCut> cuts;
   // By shard, the latest cut among the newer sections.
   std::map<ShardNumber, TimeUs> latest;
-  for (const auto& [number, heard] : stream.shards | std::views::reverse) {
+  for (const auto& [number, shard_report] : stream.shards | std::views::reverse) {
     TimeUs& cut = latest[net::shard_of({.stream = {}, .shard = number}).shard];
-    if (heard.size.bytes > 0 && heard.cut < cut) cuts.push_back({.shard = number, .up_to = cut});
-    cut = std::max(cut, heard.cut);
+    if (shard_report.size.bytes > 0 && shard_report.cut < cut)
+      cuts.push_back({.shard = number, .up_to = cut});
+    cut = std::max(cut, shard_report.cut);
   }
   return cuts;
 }
@@ -86,27 +87,28 @@ std::vector<net::ShardCut> StreamLimits::cuts_of_older_sections(const Stream& st
 std::vector<net::ShardCut> StreamLimits::choose(const Stream& stream, std::uint64_t excess) {
   // Up to this time the oldest records of every shard are known.
   TimeUs known = std::numeric_limits<TimeUs>::max();
-  std::vector<std::pair<ShardNumber, net::OldPiece>> pieces;
-  for (const auto& [number, heard] : stream.shards) {
-    std::uint64_t told = 0;
-    for (const net::OldPiece& piece : heard.size.oldest) {
-      pieces.emplace_back(number, piece);
-      told += piece.bytes;
+  std::vector<std::pair<ShardNumber, net::OldChunk>> chunks;
+  for (const auto& [number, shard_report] : stream.shards) {
+    std::uint64_t covered_bytes = 0;
+    for (const net::OldChunk& chunk : shard_report.size.oldest) {
+      chunks.emplace_back(number, chunk);
+      covered_bytes += chunk.bytes;
     }
-    if (told >= heard.size.bytes) continue;
-    known = std::min(known, heard.size.oldest.empty() ? std::numeric_limits<TimeUs>::min()
-                                                      : heard.size.oldest.back().last);
+    if (covered_bytes >= shard_report.size.bytes) continue;
+    known =
+        std::min(known, shard_report.size.oldest.empty() ? std::numeric_limits<TimeUs>::min()
+                                                         : shard_report.size.oldest.back().last);
   }
-  std::ranges::sort(pieces, {},
+  std::ranges::sort(chunks, {},
                     [](const auto& each) { return std::tuple(each.second.last, each.first); });
   std::map<ShardNumber, TimeUs> cuts;
   std::uint64_t gone = 0;
-  for (const auto& [number, piece] : pieces) {
+  for (const auto& [number, chunk] : chunks) {
     // A piece that is too large is reported in smaller ones once the excess is smaller.
-    const bool fits = piece.one_batch || gone + piece.bytes <= excess;
-    if (gone >= excess || piece.last > known || !fits) break;
-    gone += piece.bytes;
-    cuts[number] = piece.last;
+    const bool fits = chunk.one_batch || gone + chunk.bytes <= excess;
+    if (gone >= excess || chunk.last > known || !fits) break;
+    gone += chunk.bytes;
+    cuts[number] = chunk.last;
   }
   std::vector<net::ShardCut> chosen;
   chosen.reserve(cuts.size());

@@ -27,24 +27,24 @@ class StreamLimits {
   // Returns the limit of a stream. Empty if it has none, or does not exist.
   using LimitOf = std::function<std::optional<std::uint64_t>(StreamId)>;
   // What each node has to know: the streams above their limit of which it leads a shard.
-  using Orders = std::map<ReplicaId, std::vector<net::StreamExcess>>;
+  using Decisions = std::map<ReplicaId, std::vector<net::StreamExcess>>;
 
-  void hear(const ReplicaId& from, std::span<const net::SizeReport::Shard> shards,
-            std::int64_t now_us);
+  void observe(const ReplicaId& from, std::span<const net::SizeReport::Shard> shards,
+               std::int64_t now_us);
   // Call this once a second.
-  [[nodiscard]] Orders decide(const LimitOf& limit_of, std::int64_t now_us);
+  [[nodiscard]] Decisions decide(const LimitOf& limit_of, std::int64_t now_us);
   // Forgets everything, because another node leads.
   void clear() { streams_.clear(); }
 
  private:
-  struct Heard {
+  struct ShardReport {
     ReplicaId from;
-    std::int64_t heard_us = 0;
+    std::int64_t received_us = 0;
     TimeUs cut = 0;
     net::ShardSize size;
   };
   struct Stream {
-    std::map<ShardNumber, Heard> shards;
+    std::map<ShardNumber, ShardReport> shards;
     // The last decision, until its cuts were carried out.
     std::optional<net::StreamExcess> pending;
   };

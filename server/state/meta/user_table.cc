@@ -53,7 +53,7 @@ void put_settings(const User& user, schema::UserSettings& out) {
   out.set_name(user.name);
   for (const Rule& rule : user.rules) {
     schema::RuleRecord& record = *out.add_rules();
-    record.set_right(static_cast<std::uint32_t>(rule.right));
+    record.set_permission(static_cast<std::uint32_t>(rule.permission));
     record.set_names(rule.names);
   }
   out.set_write_rate(user.write_rate);
@@ -73,8 +73,8 @@ User read_settings(const schema::UserSettings& settings) {
                 settings.has_max_shards() ? std::optional(settings.max_shards()) : std::nullopt};
   for (const schema::RuleRecord& rule : settings.rules()) {
     // A number that does not fit is no right, either.
-    const auto right = static_cast<Right>(std::min(rule.right(), 255U));
-    user.rules.push_back({.right = right, .names = rule.names()});
+    const auto permission = static_cast<Permission>(std::min(rule.permission(), 255U));
+    user.rules.push_back({.permission = permission, .names = rule.names()});
   }
   return user;
 }
@@ -94,11 +94,11 @@ std::string user_record(const User& user) {
 }
 
 Result<void> check_rule(const Rule& rule) {
-  if (rule.right == Right::kAdmin) {
+  if (rule.permission == Permission::kAdmin) {
     if (rule.names.empty()) return {};
     return fail(Errc::kInvalidArgument, "the right 'admin' covers everything; it takes no name");
   }
-  if (right_name(rule.right).empty()) {
+  if (permission_name(rule.permission).empty()) {
     return fail(Errc::kInvalidArgument, "a right is read, write, manage, group or admin");
   }
   std::string name = rule.names;
@@ -107,15 +107,15 @@ Result<void> check_rule(const Rule& rule) {
   if (name.contains('*')) {
     return fail(Errc::kInvalidArgument, "in a rule, '*' may only be the last character of a name");
   }
-  if (rule.right != Right::kGroup && is_internal_stream(rule.names)) {
+  if (rule.permission != Permission::kGroup && is_internal_stream(rule.names)) {
     return fail(Errc::kInvalidArgument,
                 fmt::format("'{}' is internal; only the right 'admin' covers it", rule.names));
   }
-  return check_name(rule.right == Right::kGroup ? "consumer group" : "stream", name);
+  return check_name(rule.permission == Permission::kGroup ? "consumer group" : "stream", name);
 }
 
 bool is_administrator(const User& user) {
-  return !user.keys.empty() && user.may(Right::kAdmin, {});
+  return !user.keys.empty() && user.may(Permission::kAdmin, {});
 }
 
 }  // namespace
@@ -140,7 +140,7 @@ Result<void> check_user(const User& user) {
                   user.name, bytes, kUserBytesMax));
 }
 
-Result<void> UserBook::apply(const schema::MetaCommand& command, TimeUs now) {
+Result<void> UserTable::apply(const schema::MetaCommand& command, TimeUs now) {
   if (command.has_add_user()) {
     return add(command.add_user().user(), command.add_user().key_hash(), now);
   }
@@ -158,7 +158,8 @@ Result<void> UserBook::apply(const schema::MetaCommand& command, TimeUs now) {
   return fail(Errc::kInternal, "the command is not about users");
 }
 
-Result<void> UserBook::add(const schema::UserSettings& settings, std::string_view key, TimeUs now) {
+Result<void> UserTable::add(const schema::UserSettings& settings, std::string_view key,
+                            TimeUs now) {
   User user = read_settings(settings);
   TRY(check_user(user));
   if (users_.contains(user.name)) {
@@ -183,7 +184,7 @@ Result<void> UserBook::add(const schema::UserSettings& settings, std::string_vie
   return {};
 }
 
-Result<void> UserBook::set(const schema::UserSettings& settings) {
+Result<void> UserTable::set(const schema::UserSettings& settings) {
   User user = read_settings(settings);
   TRY(check_user(user));
   TRY_ASSIGN(before, find(user.name));
@@ -194,7 +195,7 @@ Result<void> UserBook::set(const schema::UserSettings& settings) {
   return {};
 }
 
-Result<void> UserBook::remove(std::string_view name) {
+Result<void> UserTable::remove(std::string_view name) {
   TRY_ASSIGN(user, find(name));
   TRY(check_last_administrator(user, false));
   changed_.insert(user.name);
@@ -203,7 +204,7 @@ Result<void> UserBook::remove(std::string_view name) {
   return {};
 }
 
-Result<void> UserBook::add_key(std::string_view name, std::string_view key, TimeUs now) {
+Result<void> UserTable::add_key(std::string_view name, std::string_view key, TimeUs now) {
   TRY_ASSIGN(user, find(name));
   if (user.keys.size() >= kKeysPerUserMax) {
     return fail(
@@ -217,7 +218,7 @@ Result<void> UserBook::add_key(std::string_view name, std::string_view key, Time
   return {};
 }
 
-Result<void> UserBook::remove_key(std::string_view name, std::uint32_t number) {
+Result<void> UserTable::remove_key(std::string_view name, std::uint32_t number) {
   TRY_ASSIGN(user, find(name));
   if (std::erase_if(user.keys, [&](const UserKey& key) { return key.number == number; }) == 0) {
     return fail(Errc::kNotFound, fmt::format("user '{}' has no key {}", name, number));
@@ -227,7 +228,7 @@ Result<void> UserBook::remove_key(std::string_view name, std::uint32_t number) {
   return {};
 }
 
-Result<void> UserBook::note_key_use(std::string_view name, std::uint32_t number, TimeUs now) {
+Result<void> UserTable::note_key_use(std::string_view name, std::uint32_t number, TimeUs now) {
   TRY_ASSIGN(user, find(name));
   const auto key = std::ranges::find(user.keys, number, &UserKey::number);
   const TimeUs used = now - now % kKeyUseStepUs;
@@ -237,7 +238,7 @@ Result<void> UserBook::note_key_use(std::string_view name, std::uint32_t number,
   return {};
 }
 
-Result<User> UserBook::find(std::string_view name) const {
+Result<User> UserTable::find(std::string_view name) const {
   const auto found = users_.find(name);
   if (found != users_.end()) return found->second;
   // A command of an older leader may contain anything.
@@ -245,7 +246,7 @@ Result<User> UserBook::find(std::string_view name) const {
                                                         : "there is no such user");
 }
 
-Result<void> UserBook::check_last_administrator(const User& user, bool stays) const {
+Result<void> UserTable::check_last_administrator(const User& user, bool stays) const {
   const auto other = [&](const auto& each) {
     return each.first != user.name && is_administrator(each.second);
   };
@@ -256,19 +257,19 @@ Result<void> UserBook::check_last_administrator(const User& user, bool stays) co
                           user.name));
 }
 
-void UserBook::put(User user) {
+void UserTable::put(User user) {
   changed_.insert(user.name);
   std::string name = user.name;
   users_.insert_or_assign(std::move(name), std::move(user));
   table_ = nullptr;
 }
 
-std::shared_ptr<const AccessTable> UserBook::table() const {
+std::shared_ptr<const AccessTable> UserTable::table() const {
   if (table_ == nullptr) table_ = std::make_shared<const AccessTable>(users_);
   return table_;
 }
 
-void UserBook::take_changes(std::vector<storage::StateWrite>& writes) {
+void UserTable::take_changes(std::vector<storage::StateWrite>& writes) {
   for (const std::string& name : std::exchange(changed_, {})) {
     const auto found = users_.find(name);
     writes.push_back({.key = kUserKey + name,
@@ -277,31 +278,31 @@ void UserBook::take_changes(std::vector<storage::StateWrite>& writes) {
   }
 }
 
-void UserBook::for_each(
+void UserTable::for_each(
     const std::function<void(std::string_view, std::string_view)>& visit) const {
   for (const auto& [name, user] : users_) visit(kUserKey + name, user_record(user));
 }
 
-Result<void> UserBook::restore(std::string_view key, std::string_view value) {
+Result<void> UserTable::restore(std::string_view key, std::string_view value) {
   schema::UserRecord record;
   if (!record.ParseFromArray(value.data(), static_cast<int>(value.size()))) {
     return fail(Errc::kCorrupt, "the record of a user cannot be read");
   }
   User user = read_settings(record.settings());
   user.next_key = record.next_key();
-  bool sound = key.substr(1) == user.name && check_user(user) && !users_.contains(user.name) &&
+  bool valid = key.substr(1) == user.name && check_user(user) && !users_.contains(user.name) &&
                users_.size() < kUsersMax && user.next_key < kKeyNumbersMax &&
                record.keys().size() <= static_cast<int>(kKeysPerUserMax);
   for (const schema::KeyRecord& each : record.keys()) {
     const auto hash = read_hash(each.hash());
-    sound = sound && hash && each.number() < user.next_key;
-    if (!sound) break;
+    valid = valid && hash && each.number() < user.next_key;
+    if (!valid) break;
     user.keys.push_back({.number = each.number(),
                          .hash = *hash,
                          .created = each.created_us(),
                          .used = each.used_us()});
   }
-  if (!sound) return fail(Errc::kCorrupt, "the record of a user is out of bounds");
+  if (!valid) return fail(Errc::kCorrupt, "the record of a user is out of bounds");
   std::string name = user.name;
   users_.emplace(std::move(name), std::move(user));
   table_ = nullptr;

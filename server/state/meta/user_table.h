@@ -52,7 +52,7 @@ inline constexpr TimeUs kKeyUseStepUs = TimeUs{3600} * 1'000'000;
 [[nodiscard]] Payload encode_remove_key(std::string_view user, std::uint32_t number);
 [[nodiscard]] Payload encode_note_key_use(std::string_view user, std::uint32_t number);
 
-class UserBook {
+class UserTable {
  public:
   // Carries out one of the commands above; `now` is the append time of its entry. Changes nothing
   // if it fails. kInvalidArgument, kAlreadyExists, kNotFound; kOverloaded at a limit.

@@ -24,13 +24,13 @@ namespace lignum::server {
 namespace {
 
 // Without batches if there is none.
-ProducerSession applied_session(const Shard& shard, ProducerId producer, Offset kept_from) {
-  const ProducerSession* const applied = shard.producers.find(producer);
+ProducerState applied_session(const Shard& shard, ProducerId producer, Offset retained_from) {
+  const ProducerState* const applied = shard.producers.find(producer);
   if (applied == nullptr) return {};
   // A content whose records were deleted may be appended again.
-  const Offset kept = shard.start > shard.first ? shard.start : kept_from;
-  const bool deleted = is_content_id(producer) && applied->batches.back().base_offset < kept;
-  return deleted ? ProducerSession() : *applied;
+  const Offset retained = shard.start > shard.first ? shard.start : retained_from;
+  const bool deleted = is_content_id(producer) && applied->batches.back().base_offset < retained;
+  return deleted ? ProducerState() : *applied;
 }
 
 }  // namespace
@@ -47,15 +47,15 @@ void Admission::end() {
   active_ = false;
 }
 
-const Admission::Lane* Admission::lane_of(ShardKey shard) const {
+const Admission::ShardQueue* Admission::queue_of(ShardKey shard) const {
   const auto found = in_flight_.find(shard);
   // Never an empty one: applied() removes it.
   return found == in_flight_.end() ? nullptr : &found->second;
 }
 
-std::span<const Admission::Stamped> Admission::Lane::of(ProducerId producer) const {
+std::span<const Admission::ProducerInFlight> Admission::ShardQueue::of(ProducerId producer) const {
   const auto found = by_producer.find(producer);
-  return found == by_producer.end() ? std::span<const Stamped>() : found->second;
+  return found == by_producer.end() ? std::span<const ProducerInFlight>() : found->second;
 }
 
 AdmissionVerdict Admission::decide(const AdmissionRequest& request) const {
@@ -72,58 +72,61 @@ AdmissionVerdict Admission::decide(const AdmissionRequest& request) const {
   const auto seal = sealing_.find(request.shard);
   if (shard->successor || seal != sealing_.end()) {
     return Refused{.error = Error(Errc::kNotLeader, "the shard has moved to another group"),
-                   .rests_on = shard->successor ? std::nullopt : std::optional(seal->second)};
+                   .depends_on = shard->successor ? std::nullopt : std::optional(seal->second)};
   }
-  const Lane* lane = lane_of(request.shard);
-  const Offset next = lane == nullptr
-                          ? shard->next
-                          : lane->queue.back().base_offset + lane->queue.back().record_count;
+  const ShardQueue* shard_queue = queue_of(request.shard);
+  const Offset next = shard_queue == nullptr ? shard->next
+                                             : shard_queue->queue.back().base_offset +
+                                                   shard_queue->queue.back().record_count;
   // A repeated conditional append is a duplicate first: its own success moved the offset.
-  AdmissionVerdict verdict = decide_producer(*shard, lane, request, next);
+  AdmissionVerdict verdict = decide_producer(*shard, shard_queue, request, next);
   if (!std::holds_alternative<Admitted>(verdict)) return verdict;
   if (request.expected_offset && *request.expected_offset != next) {
     return Refused{
         .error = Error(Errc::kOffsetMismatch,
                        fmt::format("offset {} was expected; the shard's next offset is {}",
                                    request.expected_offset->value(), next.value())),
-        .rests_on = lane == nullptr ? std::nullopt : std::optional(lane->queue.back().id)};
+        .depends_on =
+            shard_queue == nullptr ? std::nullopt : std::optional(shard_queue->queue.back().id)};
   }
   return verdict;
 }
 
-AdmissionVerdict Admission::decide_producer(const Shard& shard, const Lane* lane,
+AdmissionVerdict Admission::decide_producer(const Shard& shard, const ShardQueue* shard_queue,
                                             const AdmissionRequest& request, Offset next) const {
   if (!request.producer) return Admitted{.base_offset = next};
   // The session as it will be once everything in flight is applied.
-  ProducerSession session = applied_session(shard, request.producer->id, request.kept_from);
-  std::optional<LogId> rests_on;
-  const std::span<const Stamped> own =
-      lane == nullptr ? std::span<const Stamped>() : lane->of(request.producer->id);
-  for (const auto& [batch, stamp] : own) {
-    const bool same = stamp == *request.producer && batch.record_count == request.record_count;
-    if (same || is_content_id(stamp.id)) {
+  ProducerState session = applied_session(shard, request.producer->id, request.retained_from);
+  std::optional<LogId> depends_on;
+  const std::span<const ProducerInFlight> own = shard_queue == nullptr
+                                                    ? std::span<const ProducerInFlight>()
+                                                    : shard_queue->of(request.producer->id);
+  for (const auto& [batch, producer_info] : own) {
+    const bool same =
+        producer_info == *request.producer && batch.record_count == request.record_count;
+    if (same || is_content_id(producer_info.id)) {
       return DuplicateInFlight{.original = batch.id};
     }
-    if (stamp.epoch != session.epoch) session.batches.clear();
-    session.epoch = stamp.epoch;
+    if (producer_info.epoch != session.epoch) session.batches.clear();
+    session.epoch = producer_info.epoch;
     session.batches.push_back(
-        {.first_sequence = stamp.base_sequence,
-         .last_sequence = sequence_after(stamp.base_sequence, batch.record_count - 1),
+        {.first_sequence = producer_info.base_sequence,
+         .last_sequence = sequence_after(producer_info.base_sequence, batch.record_count - 1),
          .base_offset = batch.base_offset,
          .append_time = 0,
          .chain = {}});
-    rests_on = batch.id;
+    depends_on = batch.id;
   }
   const ProducerVerdict verdict =
-      judge_producer(session.batches.empty() ? nullptr : &session, shard.producers.evicted(),
-                     *request.producer, request.record_count, request.comeback);
+      check_producer_batch(session.batches.empty() ? nullptr : &session, shard.producers.evicted(),
+                           *request.producer, request.record_count, request.eviction_recovery);
   if (const auto* duplicate = std::get_if<ProducerDuplicate>(&verdict)) {
     return DuplicateApplied{.original = duplicate->original};
   }
   if (const auto* error = std::get_if<Error>(&verdict)) {
-    return Refused{.error = *error, .rests_on = rests_on};
+    return Refused{.error = *error, .depends_on = depends_on};
   }
-  if (own.size() >= ProducerSession::kBatchesMax) {
+  if (own.size() >= ProducerState::kBatchesMax) {
     return Refused{
         .error = Error(Errc::kOverloaded, fmt::format("producer {} has {} unacknowledged batches "
                                                       "in this shard, which is the limit; retry",
@@ -134,13 +137,14 @@ AdmissionVerdict Admission::decide_producer(const Shard& shard, const Lane* lane
 
 void Admission::accepted(const AdmissionRequest& request, Offset base_offset, LogId id) {
   CHECK(active_);
-  Lane& lane = in_flight_[request.shard];
-  std::deque<InFlight>& queue = lane.queue;
+  ShardQueue& shard_queue = in_flight_[request.shard];
+  std::deque<InFlight>& queue = shard_queue.queue;
   CHECK(queue.empty() || queue.back().base_offset + queue.back().record_count == base_offset);
   InFlight batch{.id = id, .base_offset = base_offset, .record_count = request.record_count};
   if (request.producer) {
     batch.producer = request.producer->id;
-    lane.by_producer[request.producer->id].push_back({.batch = batch, .stamp = *request.producer});
+    shard_queue.by_producer[request.producer->id].push_back(
+        {.batch = batch, .producer_info = *request.producer});
   }
   queue.push_back(batch);
 }
@@ -167,7 +171,7 @@ void Admission::applied(const Entry& entry) {
 
 std::size_t Admission::in_flight() const {
   std::size_t count = dropping_.size() + sealing_.size();
-  for (const auto& [shard, lane] : in_flight_) count += lane.queue.size();
+  for (const auto& [shard, shard_queue] : in_flight_) count += shard_queue.queue.size();
   return count;
 }
 
@@ -175,18 +179,18 @@ void Admission::retire(const Entry& entry) {
   const auto found = in_flight_.find(entry.header.shard);
   // What a leader admits it sees applied in the same order.
   CHECK(found != in_flight_.end());
-  Lane& lane = found->second;
-  CHECK(!lane.queue.empty());
-  const InFlight& oldest = lane.queue.front();
+  ShardQueue& shard_queue = found->second;
+  CHECK(!shard_queue.queue.empty());
+  const InFlight& oldest = shard_queue.queue.front();
   CHECK(oldest.id == entry.header.id());
   if (oldest.producer) {
-    const auto own = lane.by_producer.find(*oldest.producer);
-    CHECK(own != lane.by_producer.end() && own->second.front().batch.id == oldest.id);
+    const auto own = shard_queue.by_producer.find(*oldest.producer);
+    CHECK(own != shard_queue.by_producer.end() && own->second.front().batch.id == oldest.id);
     own->second.erase(own->second.begin());
-    if (own->second.empty()) lane.by_producer.erase(own);
+    if (own->second.empty()) shard_queue.by_producer.erase(own);
   }
-  lane.queue.pop_front();
-  if (lane.queue.empty()) in_flight_.erase(found);
+  shard_queue.queue.pop_front();
+  if (shard_queue.queue.empty()) in_flight_.erase(found);
 }
 
 }  // namespace lignum::server

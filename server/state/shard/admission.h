@@ -22,11 +22,11 @@ namespace lignum::server {
 struct AdmissionRequest {
   ShardKey shard;
   std::uint32_t record_count = 0;
-  std::optional<ProducerStamp> producer;
+  std::optional<ProducerInfo> producer;
   std::optional<Offset> expected_offset;
-  Comeback comeback = Comeback::kNewId;
+  EvictionRecovery eviction_recovery = EvictionRecovery::kNewId;
   // Of a shard that has moved: the records below it are known to be deleted.
-  Offset kept_from{};
+  Offset retained_from{};
 };
 
 // Propose the batch with this base offset.
@@ -46,7 +46,7 @@ struct Refused {
   Error error;
   // Set if the refusal depends on entries that are not committed yet. Send it only after this entry
   // is applied, and only if this replica still leads.
-  std::optional<LogId> rests_on = std::nullopt;
+  std::optional<LogId> depends_on = std::nullopt;
 };
 using AdmissionVerdict = std::variant<Admitted, DuplicateApplied, DuplicateInFlight, Refused>;
 
@@ -89,28 +89,28 @@ class Admission {
     std::uint32_t record_count = 0;
     std::optional<ProducerId> producer;
   };
-  struct Stamped {
+  struct ProducerInFlight {
     InFlight batch;
-    ProducerStamp stamp;
+    ProducerInfo producer_info;
   };
   // The batches of one shard in flight. Bounded by the core's uncommitted_bytes_max.
-  struct Lane {
+  struct ShardQueue {
     std::deque<InFlight> queue;
-    // The same batches by producer, at most ProducerSession::kBatchesMax each.
-    std::map<ProducerId, std::vector<Stamped>> by_producer;
+    // The same batches by producer, at most ProducerState::kBatchesMax each.
+    std::map<ProducerId, std::vector<ProducerInFlight>> by_producer;
     // Oldest first.
-    [[nodiscard]] std::span<const Stamped> of(ProducerId producer) const;
+    [[nodiscard]] std::span<const ProducerInFlight> of(ProducerId producer) const;
   };
 
-  [[nodiscard]] AdmissionVerdict decide_producer(const Shard& shard, const Lane* lane,
+  [[nodiscard]] AdmissionVerdict decide_producer(const Shard& shard, const ShardQueue* shard_queue,
                                                  const AdmissionRequest& request,
                                                  Offset next) const;
-  [[nodiscard]] const Lane* lane_of(ShardKey shard) const;
+  [[nodiscard]] const ShardQueue* queue_of(ShardKey shard) const;
   void retire(const Entry& batch);
 
   const ShardState& state_;
   bool active_ = false;
-  std::map<ShardKey, Lane> in_flight_;
+  std::map<ShardKey, ShardQueue> in_flight_;
   // Drops and seals in flight; at most one of each for each shard of the state.
   std::map<ShardKey, LogId> dropping_;
   std::map<ShardKey, LogId> sealing_;

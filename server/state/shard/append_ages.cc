@@ -26,9 +26,10 @@ std::int64_t within_bounds(std::int64_t time) { return std::clamp(time, -kFarthe
 }  // namespace
 
 void AppendAges::add(AgeNote note) {
-  note = {.stamp = within_bounds(note.stamp), .confirmed_us = within_bounds(note.confirmed_us)};
+  note = {.append_time = within_bounds(note.append_time),
+          .confirmed_us = within_bounds(note.confirmed_us)};
   if (!notes_.empty()) {
-    if (note.stamp <= notes_.back().stamp) return;
+    if (note.append_time <= notes_.back().append_time) return;
     // A new leader may have counted less. Younger is safe.
     note.confirmed_us = std::max(note.confirmed_us, notes_.back().confirmed_us);
   }
@@ -40,12 +41,12 @@ void AppendAges::add_gap(AgeNote note) {
   // Records after the newest note may have been appended just before the gap, even if that note is
   // days old. They are taken for as young as possible, and so is what was appended between two
   // gaps.
-  const TimeUs noted = notes_.empty() ? -kFarthest : notes_.back().stamp;
+  const TimeUs noted = notes_.empty() ? -kFarthest : notes_.back().append_time;
   add(note);
   if (!gap_) gap_ = noted;
 }
 
-void AppendAges::see_wall(std::int64_t ahead_us) {
+void AppendAges::observe_wall(std::int64_t ahead_us) {
   if (wall_ahead_us_ && !gap_) wall_ahead_us_ = std::max(*wall_ahead_us_, within_bounds(ahead_us));
 }
 
@@ -55,7 +56,7 @@ void AppendAges::close_gap(std::int64_t wall_ahead_us) {
   const std::int64_t missed = std::clamp<std::int64_t>(
       wall_ahead_us - wall_ahead_us_.value_or(wall_ahead_us), 0, kFarthest);
   for (AgeNote& note : notes_) {
-    if (!gap_ || note.stamp > *gap_) break;
+    if (!gap_ || note.append_time > *gap_) break;
     note.confirmed_us = within_bounds(note.confirmed_us - missed);
   }
   gap_.reset();
@@ -64,7 +65,7 @@ void AppendAges::close_gap(std::int64_t wall_ahead_us) {
 
 std::optional<TimeUs> AppendAges::appended_by(std::int64_t confirmed_us) const {
   const auto after = std::ranges::upper_bound(notes_, confirmed_us, {}, &AgeNote::confirmed_us);
-  return after == notes_.begin() ? std::nullopt : std::optional((after - 1)->stamp);
+  return after == notes_.begin() ? std::nullopt : std::optional((after - 1)->append_time);
 }
 
 std::optional<AgeNote> AppendAges::newest() const {
@@ -92,7 +93,7 @@ std::string AppendAges::encode() const {
   schema::AgeRecord record;
   AgeNote before;
   for (const AgeNote& note : notes_) {
-    record.add_stamp_steps(note.stamp - before.stamp);
+    record.add_append_time_steps(note.append_time - before.append_time);
     record.add_confirmed_steps(note.confirmed_us - before.confirmed_us);
     before = note;
   }
@@ -106,20 +107,20 @@ Result<AppendAges> AppendAges::decode(std::string_view bytes) {
   if (!record.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
     return fail(Errc::kCorrupt, "the record of ages cannot be read");
   }
-  const int count = record.stamp_steps_size();
+  const int count = record.append_time_steps_size();
   if (count != record.confirmed_steps_size() || static_cast<std::size_t>(count) > kNotesMax) {
     return fail(Errc::kCorrupt, "the record of ages is out of bounds");
   }
   AppendAges ages;
   AgeNote note;
   for (int i = 0; i < count; ++i) {
-    const std::int64_t stamp_step = record.stamp_steps(i);
+    const std::int64_t time_step = record.append_time_steps(i);
     const std::int64_t confirmed_step = record.confirmed_steps(i);
-    const bool rises = i == 0 || (stamp_step > 0 && confirmed_step >= 0);
-    const bool small = stamp_step / 2 == within_bounds(stamp_step / 2) &&
+    const bool rises = i == 0 || (time_step > 0 && confirmed_step >= 0);
+    const bool small = time_step / 2 == within_bounds(time_step / 2) &&
                        confirmed_step / 2 == within_bounds(confirmed_step / 2);
     if (!rises || !small) return fail(Errc::kCorrupt, "the record of ages goes back in time");
-    note = {.stamp = within_bounds(note.stamp + stamp_step),
+    note = {.append_time = within_bounds(note.append_time + time_step),
             .confirmed_us = within_bounds(note.confirmed_us + confirmed_step)};
     ages.notes_.push_back(note);
   }

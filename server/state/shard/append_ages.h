@@ -14,7 +14,7 @@ namespace lignum::server {
 
 // All records with stamps up to `stamp` had been appended by the confirmed time `confirmed_us`.
 struct AgeNote {
-  TimeUs stamp = 0;
+  TimeUs append_time = 0;
   std::int64_t confirmed_us = 0;
   friend bool operator==(const AgeNote&, const AgeNote&) = default;
 };
@@ -45,7 +45,7 @@ class AppendAges {
   // Confirmed time was not counted between the records covered by `note` and the later ones.
   void add_gap(AgeNote note);
   // While confirmed time was counted, a wall clock was `ahead_us` ahead of it.
-  void see_wall(std::int64_t ahead_us);
+  void observe_wall(std::int64_t ahead_us);
   // The wall clocks are proven to be `wall_ahead_us` ahead of confirmed time. If there is an open
   // gap, this gives its length; for the next gap it is the value to compare with.
   void close_gap(std::int64_t wall_ahead_us);

@@ -27,7 +27,7 @@ namespace lignum::server {
 
 namespace {
 
-constexpr char kConsumersLetter = 't';
+constexpr char kConsumersKeyPrefix = 't';
 // What a consumer group counts by itself, without its name.
 constexpr std::size_t kConsumersBytes = 256;
 
@@ -36,7 +36,7 @@ using OffsetList = google::protobuf::RepeatedPtrField<schema::CommittedOffset>;
 // The key of the shard with another letter, and then the name.
 std::string consumers_key_text(const ConsumerKey& key) {
   std::string text = shard_key_text(key.home);
-  text.front() = kConsumersLetter;
+  text.front() = kConsumersKeyPrefix;
   return text + key.name;
 }
 
@@ -159,7 +159,7 @@ Payload encode_forget_shards(const ConsumerKey& key, const std::set<ShardKey>& s
   });
 }
 
-void ConsumerTable::apply(const schema::ConsumerCommand& command, TimeUs stamp) {
+void ConsumerTable::apply(const schema::ConsumerCommand& command, TimeUs append_time) {
   const ConsumerKey key{
       .home = {.stream = StreamId(command.stream()), .shard = ShardNumber(command.shard())},
       .name = command.name()};
@@ -168,15 +168,15 @@ void ConsumerTable::apply(const schema::ConsumerCommand& command, TimeUs stamp) 
   if (!fresh) uncount(key, stored);
   const std::string creator = stored.creator;
   if (creator.empty()) stored.creator = command.user();
-  const std::size_t room = room_for(
+  const std::size_t space = growth_limit(
       key, stored, command.shard_bytes_max() == 0 ? kShardBytesMax : command.shard_bytes_max());
   if (command.has_forget()) {
     forget_stored(command.forget(), stored);
     last_fitted_ = true;
   } else {
-    last_fitted_ = command.has_commit() ? commit(command, room, stored)
-                                        : set_members(command.members(), room, stored);
-    if (last_fitted_) stored.active = stamp;
+    last_fitted_ = command.has_commit() ? commit(command, space, stored)
+                                        : set_members(command.members(), space, stored);
+    if (last_fitted_) stored.active = append_time;
     if (!last_fitted_) stored.creator = creator;
   }
   if (has_content(stored)) {
@@ -193,8 +193,8 @@ std::size_t ConsumerTable::bytes() const {
   return sum;
 }
 
-std::size_t ConsumerTable::room_for(const ConsumerKey& key, const StoredConsumers& stored,
-                                    std::size_t shard_bytes_max) const {
+std::size_t ConsumerTable::growth_limit(const ConsumerKey& key, const StoredConsumers& stored,
+                                        std::size_t shard_bytes_max) const {
   const auto with_it = [&](const auto& sizes, const auto& owner) {
     const auto found = sizes.find(owner);
     return bytes_of_consumers(key, stored) + (found == sizes.end() ? 0 : found->second);
@@ -217,7 +217,7 @@ void ConsumerTable::uncount(const ConsumerKey& key, const StoredConsumers& store
   if (held->second == 0) creator_bytes_.erase(held);
 }
 
-bool ConsumerTable::commit(const schema::ConsumerCommand& command, std::size_t room,
+bool ConsumerTable::commit(const schema::ConsumerCommand& command, std::size_t space,
                            StoredConsumers& stored) {
   CommittedOffsets offsets = decode_offsets(command.commit().offsets());
   std::size_t bytes = stored.offset_bytes + bytes_of_offsets(offsets);
@@ -229,15 +229,15 @@ bool ConsumerTable::commit(const schema::ConsumerCommand& command, std::size_t r
       overhead += kOffsetOverheadBytes;
     }
   }
-  if (bytes > kPartBytesMax || bytes + overhead > stored.offset_bytes + room) return false;
+  if (bytes > kPartBytesMax || bytes + overhead > stored.offset_bytes + space) return false;
   for (auto& [shard, committed] : offsets) stored.offsets[shard] = std::move(committed);
   stored.offset_bytes = bytes;
   return true;
 }
 
-bool ConsumerTable::set_members(const std::string& members, std::size_t room,
+bool ConsumerTable::set_members(const std::string& members, std::size_t space,
                                 StoredConsumers& stored) {
-  if (members.size() > std::min(kPartBytesMax, stored.members.size() + room)) return false;
+  if (members.size() > std::min(kPartBytesMax, stored.members.size() + space)) return false;
   stored.members = members;
   return true;
 }
@@ -274,7 +274,7 @@ void ConsumerTable::for_each(
 }
 
 std::optional<ShardKey> ConsumerTable::home_of(std::string_view key) {
-  if (key.size() <= kShardKeyBytes || key.front() != kConsumersLetter) return std::nullopt;
+  if (key.size() <= kShardKeyBytes || key.front() != kConsumersKeyPrefix) return std::nullopt;
   const auto parsed = parse_state_key("s" + std::string(key.substr(1, kShardKeyBytes - 1)));
   return parsed ? std::optional(parsed->shard) : std::nullopt;
 }

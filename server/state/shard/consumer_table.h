@@ -102,7 +102,7 @@ class ConsumerTable {
   using Groups = std::map<ConsumerKey, StoredConsumers>;
 
   // `stamp` is the append time of the command's entry.
-  void apply(const schema::ConsumerCommand& command, TimeUs stamp);
+  void apply(const schema::ConsumerCommand& command, TimeUs append_time);
   // False if the last command would have exceeded a limit.
   [[nodiscard]] bool last_fitted() const { return last_fitted_; }
   // The shard is gone.
@@ -127,14 +127,14 @@ class ConsumerTable {
 
  private:
   // Both return false, and change nothing, if the result would be more than `room` bytes larger.
-  [[nodiscard]] static bool commit(const schema::ConsumerCommand& command, std::size_t room,
+  [[nodiscard]] static bool commit(const schema::ConsumerCommand& command, std::size_t space,
                                    StoredConsumers& stored);
-  [[nodiscard]] static bool set_members(const std::string& members, std::size_t room,
+  [[nodiscard]] static bool set_members(const std::string& members, std::size_t space,
                                         StoredConsumers& stored);
 
   // Returns by how many bytes a consumer group may grow. It must not be counted at the moment.
-  [[nodiscard]] std::size_t room_for(const ConsumerKey& key, const StoredConsumers& stored,
-                                     std::size_t shard_bytes_max) const;
+  [[nodiscard]] std::size_t growth_limit(const ConsumerKey& key, const StoredConsumers& stored,
+                                         std::size_t shard_bytes_max) const;
   // Add a consumer group to the sizes below, and remove it.
   void count(const ConsumerKey& key, const StoredConsumers& stored);
   void uncount(const ConsumerKey& key, const StoredConsumers& stored);

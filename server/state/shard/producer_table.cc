@@ -24,21 +24,22 @@ std::int32_t last_sequence_of(std::int32_t first, std::uint32_t records) {
 }
 
 // For a producer without a session.
-ProducerVerdict judge_unknown(std::optional<ProducerId> evicted, const ProducerStamp& stamp,
-                              Comeback comeback) {
-  if (comeback == Comeback::kNewEpoch && stamp.epoch > 0) evicted.reset();
-  if (stamp.base_sequence != 0) {
+ProducerVerdict check_unknown_producer(std::optional<ProducerId> evicted,
+                                       const ProducerInfo& producer_info,
+                                       EvictionRecovery eviction_recovery) {
+  if (eviction_recovery == EvictionRecovery::kNewEpoch && producer_info.epoch > 0) evicted.reset();
+  if (producer_info.base_sequence != 0) {
     return Error(Errc::kUnknownProducer,
                  fmt::format("producer {} begins at sequence {}, but this shard does not know the "
                              "producer; request a new producer id",
-                             stamp.id.value(), stamp.base_sequence));
+                             producer_info.id.value(), producer_info.base_sequence));
   }
-  if (evicted && stamp.id <= *evicted) {
+  if (evicted && producer_info.id <= *evicted) {
     return Error(
         Errc::kUnknownProducer,
         fmt::format("this shard may have forgotten producer {} (it has forgotten producers up to "
                     "{}), so the batch may be a duplicate; request a new producer id",
-                    stamp.id.value(), evicted->value()));
+                    producer_info.id.value(), evicted->value()));
   }
   return ProducerAccepts{};
 }
@@ -49,57 +50,62 @@ std::int32_t sequence_after(std::int32_t sequence, std::uint32_t records) {
   return static_cast<std::int32_t>((std::int64_t{sequence} + records) % kSequences);
 }
 
-ProducerVerdict judge_producer(const ProducerSession* session, std::optional<ProducerId> evicted,
-                               const ProducerStamp& stamp, std::uint32_t records,
-                               Comeback comeback) {
-  if (is_content_id(stamp.id)) {
+ProducerVerdict check_producer_batch(const ProducerState* session,
+                                     std::optional<ProducerId> evicted,
+                                     const ProducerInfo& producer_info, std::uint32_t records,
+                                     EvictionRecovery eviction_recovery) {
+  if (is_content_id(producer_info.id)) {
     if (session == nullptr) return ProducerAccepts{};
     return ProducerDuplicate{.original = session->batches.back()};
   }
   if (session == nullptr) {
-    return judge_unknown(evicted, stamp, comeback);
+    return check_unknown_producer(evicted, producer_info, eviction_recovery);
   }
-  if (stamp.epoch < session->epoch) {
-    return Error(Errc::kProducerFenced, fmt::format("producer {} has epoch {}; epoch {} is fenced",
-                                                    stamp.id.value(), session->epoch, stamp.epoch));
+  if (producer_info.epoch < session->epoch) {
+    return Error(Errc::kProducerFenced,
+                 fmt::format("producer {} has epoch {}; epoch {} is fenced",
+                             producer_info.id.value(), session->epoch, producer_info.epoch));
   }
-  if (stamp.epoch > session->epoch) {
-    if (stamp.base_sequence == 0) return ProducerAccepts{};
-    return Error(Errc::kOutOfSequence,
-                 fmt::format("producer {} begins epoch {} at sequence {}; it must begin at 0",
-                             stamp.id.value(), stamp.epoch, stamp.base_sequence));
+  if (producer_info.epoch > session->epoch) {
+    if (producer_info.base_sequence == 0) return ProducerAccepts{};
+    return Error(
+        Errc::kOutOfSequence,
+        fmt::format("producer {} begins epoch {} at sequence {}; it must begin at 0",
+                    producer_info.id.value(), producer_info.epoch, producer_info.base_sequence));
   }
-  const std::int32_t last = last_sequence_of(stamp.base_sequence, records);
+  const std::int32_t last = last_sequence_of(producer_info.base_sequence, records);
   for (const ProducedBatch& batch : session->batches) {
-    if (batch.first_sequence == stamp.base_sequence && batch.last_sequence == last) {
+    if (batch.first_sequence == producer_info.base_sequence && batch.last_sequence == last) {
       return ProducerDuplicate{.original = batch};
     }
   }
   const std::int32_t expected = sequence_after(session->batches.back().last_sequence, 1);
-  if (stamp.base_sequence == expected) return ProducerAccepts{};
-  return Error(Errc::kOutOfSequence, fmt::format("producer {} sent sequence {}; the next one is {}",
-                                                 stamp.id.value(), stamp.base_sequence, expected));
+  if (producer_info.base_sequence == expected) return ProducerAccepts{};
+  return Error(Errc::kOutOfSequence,
+               fmt::format("producer {} sent sequence {}; the next one is {}",
+                           producer_info.id.value(), producer_info.base_sequence, expected));
 }
 
-const ProducerSession* ProducerTable::find(ProducerId id) const {
+const ProducerState* ProducerTable::find(ProducerId id) const {
   const auto found = sessions_.find(id);
   return found == sessions_.end() ? nullptr : &found->second;
 }
 
-std::optional<ProducerId> ProducerTable::record(const ProducerStamp& stamp,
+std::optional<ProducerId> ProducerTable::record(const ProducerInfo& producer_info,
                                                 const ProducedBatch& batch, Index index) {
-  const auto [at, fresh] = sessions_.try_emplace(stamp.id);
-  ProducerSession& session = at->second;
-  Touched& others = touched(stamp.id);
+  const auto [at, fresh] = sessions_.try_emplace(producer_info.id);
+  ProducerState& session = at->second;
+  LruList& others = lru_of(producer_info.id);
   if (!fresh) others.by_offset.erase(session.batches.back().base_offset);
-  if (fresh || stamp.epoch != session.epoch || is_content_id(stamp.id)) session.batches.clear();
-  session.epoch = stamp.epoch;
+  if (fresh || producer_info.epoch != session.epoch || is_content_id(producer_info.id))
+    session.batches.clear();
+  session.epoch = producer_info.epoch;
   session.last_index = index;
-  if (session.batches.size() == ProducerSession::kBatchesMax) {
+  if (session.batches.size() == ProducerState::kBatchesMax) {
     session.batches.erase(session.batches.begin());
   }
   session.batches.push_back(batch);
-  others.by_offset.emplace(batch.base_offset, stamp.id);
+  others.by_offset.emplace(batch.base_offset, producer_info.id);
   if (others.by_offset.size() <= others.sessions_max) return std::nullopt;
   const ProducerId oldest = others.by_offset.begin()->second;
   others.by_offset.erase(others.by_offset.begin());
@@ -117,9 +123,9 @@ void ProducerTable::evict_all() {
   contents_.by_offset.clear();
 }
 
-Result<void> ProducerTable::restore(ProducerId id, ProducerSession session) {
+Result<void> ProducerTable::restore(ProducerId id, ProducerState session) {
   CHECK(!session.batches.empty());
-  Touched& others = touched(id);
+  LruList& others = lru_of(id);
   if (others.by_offset.size() >= others.sessions_max || sessions_.contains(id) ||
       others.by_offset.contains(session.batches.back().base_offset)) {
     return fail(Errc::kCorrupt, "a producer's record contradicts those before it");

@@ -31,7 +31,7 @@ struct ProducedBatch {
 [[nodiscard]] std::int32_t sequence_after(std::int32_t sequence, std::uint32_t records);
 
 // What a shard remembers of one producer.
-struct ProducerSession {
+struct ProducerState {
   // Number of batches remembered. A client has at most this many batches in flight.
   static constexpr std::size_t kBatchesMax = 5;
 
@@ -40,7 +40,7 @@ struct ProducerSession {
   Index last_index;
   // Oldest first, at least one.
   std::vector<ProducedBatch> batches;
-  friend bool operator==(const ProducerSession&, const ProducerSession&) = default;
+  friend bool operator==(const ProducerState&, const ProducerState&) = default;
 };
 
 // The verdict on a batch: append it, reply with the original's offsets, or refuse it with
@@ -52,7 +52,7 @@ struct ProducerDuplicate {
 using ProducerVerdict = std::variant<ProducerAccepts, ProducerDuplicate, Error>;
 
 // What a producer does after a shard has forgotten it.
-enum class Comeback : std::uint8_t {
+enum class EvictionRecovery : std::uint8_t {
   kNewId,
   // Kafka clients: the same id, with a higher epoch and from sequence 0. A batch is stored twice if
   // its reply is lost and the producer is forgotten before the retry.
@@ -62,10 +62,10 @@ enum class Comeback : std::uint8_t {
 // Checks a batch of `records` records against the producer's session. `session` is null if there is
 // none; then the id must be higher than `evicted`, unless `comeback` allows its epoch. A batch with
 // a content id is accepted if there is no session, else it is a duplicate.
-[[nodiscard]] ProducerVerdict judge_producer(const ProducerSession* session,
-                                             std::optional<ProducerId> evicted,
-                                             const ProducerStamp& stamp, std::uint32_t records,
-                                             Comeback comeback = Comeback::kNewId);
+[[nodiscard]] ProducerVerdict check_producer_batch(
+    const ProducerState* session, std::optional<ProducerId> evicted,
+    const ProducerInfo& producer_info, std::uint32_t records,
+    EvictionRecovery eviction_recovery = EvictionRecovery::kNewId);
 
 // The sessions of the idempotent producers of one shard.
 //
@@ -95,19 +95,19 @@ class ProducerTable {
       : producers_{.sessions_max = sessions_max},
         contents_{.sessions_max = std::min(sessions_max, kContentsMax)} {}
 
-  [[nodiscard]] const ProducerSession* find(ProducerId id) const;
+  [[nodiscard]] const ProducerState* find(ProducerId id) const;
   // Number of producers that are remembered, without content ids.
   [[nodiscard]] std::size_t size() const { return producers_.by_offset.size(); }
-  [[nodiscard]] const std::map<ProducerId, ProducerSession>& sessions() const { return sessions_; }
+  [[nodiscard]] const std::map<ProducerId, ProducerState>& sessions() const { return sessions_; }
   // The highest id of a producer that was ever evicted. Empty if none was.
   [[nodiscard]] std::optional<ProducerId> evicted() const { return evicted_; }
 
   // Records an applied batch. Returns the producer that was evicted for it, if any.
-  std::optional<ProducerId> record(const ProducerStamp& stamp, const ProducedBatch& batch,
+  std::optional<ProducerId> record(const ProducerInfo& producer_info, const ProducedBatch& batch,
                                    Index index);
   // Adds a session from a checkpoint or image. kCorrupt if the table cannot have contained it: its
   // id or its last batch is already there, or there are too many sessions.
-  Result<void> restore(ProducerId id, ProducerSession session);
+  Result<void> restore(ProducerId id, ProducerState session);
   void restore_evicted(std::optional<ProducerId> evicted) { evicted_ = evicted; }
   // Evicts every session.
   void evict_all();
@@ -116,18 +116,18 @@ class ProducerTable {
 
  private:
   // Sessions that compete for the same places, ordered by the offset of their last batch.
-  struct Touched {
+  struct LruList {
     std::size_t sessions_max;
     std::map<Offset, ProducerId> by_offset = {};
-    friend bool operator==(const Touched&, const Touched&) = default;
+    friend bool operator==(const LruList&, const LruList&) = default;
   };
-  [[nodiscard]] Touched& touched(ProducerId id) {
+  [[nodiscard]] LruList& lru_of(ProducerId id) {
     return is_content_id(id) ? contents_ : producers_;
   }
 
-  std::map<ProducerId, ProducerSession> sessions_;
-  Touched producers_;
-  Touched contents_;
+  std::map<ProducerId, ProducerState> sessions_;
+  LruList producers_;
+  LruList contents_;
   std::optional<ProducerId> evicted_;
 };
 

@@ -10,7 +10,7 @@
 
 namespace lignum::server {
 
-Offset young_start(const Shard& shard, const RetentionView& view) {
+Offset age_limit_start(const Shard& shard, const RetentionView& view) {
   if (shard.retention_ms < 0) return shard.start;
   const auto old = view.appended_before(shard.retention_ms);
   if (!old) return shard.start;
@@ -21,7 +21,7 @@ Offset young_start(const Shard& shard, const RetentionView& view) {
 
 std::optional<Offset> retention_start(const Shard& shard, const RetentionView& view) {
   if (shard.start == shard.next) return std::nullopt;
-  Offset start = young_start(shard, view);
+  Offset start = age_limit_start(shard, view);
   start = std::max(start, view.fitting);
   // Entries in flight lie at and above `next`; they are not judged yet.
   start = std::min(start, shard.next);
@@ -57,14 +57,14 @@ std::optional<Offset> end_within(std::uint64_t bytes, const SizeView& view) {
 
 }  // namespace
 
-net::ShardSize measure_shard(std::uint64_t kept, const SizeView& view) {
+net::ShardSize measure_shard(std::uint64_t retained, const SizeView& view) {
   net::ShardSize size;
   const auto bytes = view.bytes_below(view.next);
   if (!bytes) return size;
   size.bytes = *bytes;
   std::uint64_t done = 0;
-  while (size.bytes - done > kept && size.oldest.size() < net::kOldPiecesMax) {
-    const std::uint64_t part = (size.bytes - done - kept) / 8;
+  while (size.bytes - done > retained && size.oldest.size() < net::kOldChunksMax) {
+    const std::uint64_t part = (size.bytes - done - retained) / 8;
     auto end = end_above(done, view);
     const auto first = end ? view.bytes_below(*end) : std::nullopt;
     if (!first) break;

@@ -26,7 +26,7 @@ struct RetentionView {
 
 // Returns the first offset that is young enough to keep, or the shard's start if no record is too
 // old.
-[[nodiscard]] Offset young_start(const Shard& shard, const RetentionView& view);
+[[nodiscard]] Offset age_limit_start(const Shard& shard, const RetentionView& view);
 
 // Returns the new first offset of the shard, or nothing if no record must be deleted.
 [[nodiscard]] std::optional<Offset> retention_start(const Shard& shard, const RetentionView& view);
@@ -44,10 +44,10 @@ struct SizeView {
 };
 
 // Measures a part of a shard. ShardSize::oldest covers all but the newest `kept` bytes, and at most
-// one batch more, but has no more than net::kOldPiecesMax pieces. Each piece is at most an eighth
+// one batch more, but has no more than net::kOldChunksMax pieces. Each piece is at most an eighth
 // of what follows, down to single batches. So pieces can be chosen that add up to any amount that
 // must be deleted. If the log cannot tell the size, it counts as 0, so that nothing is deleted
 // because of a guess.
-[[nodiscard]] net::ShardSize measure_shard(std::uint64_t kept, const SizeView& view);
+[[nodiscard]] net::ShardSize measure_shard(std::uint64_t retained, const SizeView& view);
 
 }  // namespace lignum::server

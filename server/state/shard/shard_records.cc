@@ -109,7 +109,7 @@ Payload encode_take_shard(ShardKey shard, const Shard& before, TimeUs after) {
       *take.mutable_open());
   take.set_after_us(after);
   take.set_last_append_us(before.last_append);
-  take.set_event_lead_us(before.event_lead);
+  take.set_event_lead_us(before.event_time_lead);
   if (const auto evicted = before.producers.evicted()) take.set_evicted_producer(evicted->value());
   for (const auto& [id, session] : before.producers.sessions()) {
     schema::TakenProducer& producer = *take.add_producers();
@@ -133,7 +133,7 @@ Payload encode_compared(std::uint64_t recovery) {
 
 Payload encode_note_age(const AgeNote& note, std::int64_t wall_ahead_us) {
   schema::ShardCommand command;
-  command.mutable_note_age()->set_stamp_us(note.stamp);
+  command.mutable_note_age()->set_append_time_us(note.append_time);
   command.mutable_note_age()->set_confirmed_us(note.confirmed_us);
   command.mutable_note_age()->set_wall_ahead_us(wall_ahead_us);
   return encode(command);
@@ -141,7 +141,7 @@ Payload encode_note_age(const AgeNote& note, std::int64_t wall_ahead_us) {
 
 Payload encode_note_gap(const AgeNote& note) {
   schema::ShardCommand command;
-  command.mutable_note_age()->set_stamp_us(note.stamp);
+  command.mutable_note_age()->set_append_time_us(note.append_time);
   command.mutable_note_age()->set_confirmed_us(note.confirmed_us);
   command.mutable_note_age()->set_gap(true);
   return encode(command);
@@ -214,7 +214,7 @@ std::string encode_shard_record(const Shard& shard) {
   record.set_first(shard.first.value());
   record.set_after_us(shard.after);
   record.set_before_first_us(shard.before_first);
-  record.set_event_lead_us(shard.event_lead);
+  record.set_event_lead_us(shard.event_time_lead);
   if (shard.successor) encode_section(*shard.successor, *record.mutable_successor());
   return record.SerializeAsString();
 }
@@ -241,7 +241,7 @@ Result<void> decode_shard_record(std::string_view bytes, Shard& shard) {
   }
   shard.first = Offset(record.first());
   shard.after = record.after_us();
-  shard.event_lead = record.event_lead_us();
+  shard.event_time_lead = record.event_lead_us();
   shard.before_first = record.before_first_us();
   if (record.has_successor()) shard.successor = decode_section(record.successor());
   return {};
@@ -263,7 +263,7 @@ net::Section decode_section(const schema::SectionRecord& record) {
           .listed = record.listed_us()};
 }
 
-std::string encode_producer_record(const ProducerSession& session) {
+std::string encode_producer_record(const ProducerState& session) {
   schema::ProducerRecord record;
   record.set_epoch(session.epoch);
   record.set_last_index(session.last_index.value());
@@ -279,17 +279,17 @@ std::string encode_producer_record(const ProducerSession& session) {
   return record.SerializeAsString();
 }
 
-Result<ProducerSession> decode_producer_record(std::string_view bytes) {
+Result<ProducerState> decode_producer_record(std::string_view bytes) {
   schema::ProducerRecord record;
   if (!record.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
     return fail(Errc::kCorrupt, "a producer's record cannot be read");
   }
   const auto count = static_cast<std::size_t>(record.batches_size());
-  if (count == 0 || count > ProducerSession::kBatchesMax || record.epoch() < 0 ||
+  if (count == 0 || count > ProducerState::kBatchesMax || record.epoch() < 0 ||
       record.epoch() > std::numeric_limits<std::int16_t>::max()) {
     return fail(Errc::kCorrupt, "a producer's record is out of bounds");
   }
-  ProducerSession session;
+  ProducerState session;
   session.epoch = static_cast<std::int16_t>(record.epoch());
   session.last_index = Index(record.last_index());
   for (const schema::ProducerBatch& batch : record.batches()) {

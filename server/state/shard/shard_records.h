@@ -41,7 +41,7 @@ struct StateKey {
 void encode_section(const net::Section& section, schema::SectionRecord& record);
 [[nodiscard]] net::Section decode_section(const schema::SectionRecord& record);
 
-[[nodiscard]] std::string encode_producer_record(const ProducerSession& session);
-[[nodiscard]] Result<ProducerSession> decode_producer_record(std::string_view bytes);
+[[nodiscard]] std::string encode_producer_record(const ProducerState& session);
+[[nodiscard]] Result<ProducerState> decode_producer_record(std::string_view bytes);
 
 }  // namespace lignum::server

@@ -105,8 +105,8 @@ Result<void> ShardState::apply_batch(const Entry& entry) {
       entry.payload.bytes());
   shard.next = shard.next + header.record_count;
   shard.last_append = header.append_time;
-  shard.event_lead =
-      std::max(shard.event_lead, event_lead(header.event_time_max, header.append_time));
+  shard.event_time_lead =
+      std::max(shard.event_time_lead, event_time_lead(header.event_time_max, header.append_time));
   newest_batch_ = header.append_time;
   changed_shards_.insert(header.shard);
   const auto producer = parsed->producer();
@@ -187,12 +187,12 @@ Result<void> ShardState::apply_consumers(const schema::ConsumerCommand& command,
 }
 
 void ShardState::note_age(const schema::NoteAge& body) {
-  const AgeNote note{.stamp = body.stamp_us(), .confirmed_us = body.confirmed_us()};
+  const AgeNote note{.append_time = body.append_time_us(), .confirmed_us = body.confirmed_us()};
   if (body.gap()) {
     ages_.add_gap(note);
   } else {
     ages_.add(note);
-    if (body.has_wall_ahead_us()) ages_.see_wall(body.wall_ahead_us());
+    if (body.has_wall_ahead_us()) ages_.observe_wall(body.wall_ahead_us());
   }
   ages_changed_ = true;
 }
@@ -250,7 +250,7 @@ Result<Shard> ShardState::taken(const schema::TakeShard& body) const {
               .first = Offset(open.start()),
               .after = body.after_us(),
               .before_first = body.last_append_us(),
-              .event_lead = body.event_lead_us()};
+              .event_time_lead = body.event_lead_us()};
   const auto wrong = [] { return fail(Errc::kCorrupt, "a shard comes with a wrong producer"); };
   if (body.evicted_producer() < 0) return wrong();
   if (body.has_evicted_producer()) {
@@ -317,7 +317,7 @@ std::vector<storage::StateWrite> ShardState::take_changes() {
   }
   for (const auto& [key, producer] : std::exchange(changed_producers_, {})) {
     const Shard* shard = find(key);
-    const ProducerSession* session = shard == nullptr ? nullptr : shard->producers.find(producer);
+    const ProducerState* session = shard == nullptr ? nullptr : shard->producers.find(producer);
     writes.push_back({.key = producer_key_text(key, producer),
                       .value = session == nullptr
                                    ? std::nullopt

@@ -56,8 +56,8 @@ struct Shard {
   TimeUs after = 0;
   // Append time of the record before `first`; 0 if there is none, or it is unknown.
   TimeUs before_first = 0;
-  // The largest event_lead() of any batch so far, also in older sections.
-  TimeUs event_lead = 0;
+  // The largest event_time_lead() of any batch so far, also in older sections.
+  TimeUs event_time_lead = 0;
   // Set once it is sealed. It begins at `next`, unless a recovery has lost the records between.
   std::optional<net::Section> successor{};
   friend bool operator==(const Shard&, const Shard&) = default;
@@ -74,7 +74,7 @@ struct Shard {
 [[nodiscard]] Payload encode_take_shard(ShardKey shard, const Shard& before, TimeUs after);
 [[nodiscard]] Payload encode_forget_producers(ShardKey shard);
 [[nodiscard]] Payload encode_compared(std::uint64_t recovery);
-// See AppendAges: add() and see_wall(), add_gap(), close_gap().
+// See AppendAges: add() and observe_wall(), add_gap(), close_gap().
 [[nodiscard]] Payload encode_note_age(const AgeNote& note, std::int64_t wall_ahead_us);
 [[nodiscard]] Payload encode_note_gap(const AgeNote& note);
 [[nodiscard]] Payload encode_close_gap(std::int64_t wall_ahead_us);

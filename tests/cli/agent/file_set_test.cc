@@ -770,7 +770,7 @@ TEST_F(FollowTest, RotationsLeaveNoDescriptorsAndNoMarks) {
   EXPECT_LE(files_->tracked_files(positions()).size(), 8U);
 }
 
-TEST(SentRecords, AreFoundBehindAPlace) {
+TEST(PushBatchBuilder, AreFoundBehindAPlace) {
   FakeClient client;
   client.make("app");
   const auto append = [&](const std::string& position) {

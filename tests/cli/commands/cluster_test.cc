@@ -10,8 +10,8 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/client.h"
 #include "net/client/admin/cluster_view.h"
+#include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 

@@ -62,7 +62,7 @@ TEST(ClusterView, ANodeWithoutItsLogIsLostThoughItAnswers) {
   NodeGroupStat copying = group(0, "follower", {1, 2, 3});
   copying.learners = {NodeId(3)};
   NodeGroupStat halted = group(0, "halted", {1, 2, 3});
-  halted.damage = "a file is missing";
+  halted.corruption = "a file is missing";
   for (const NodeView& third :
        {node(3, {}), node(3, {group(0, "follower", {})}), node(3, {copying}), node(3, {halted})}) {
     EXPECT_EQ(spare_nodes(groups_of({leader, follower, third})), 0);
@@ -102,9 +102,9 @@ TEST(ClusterView, ANewGroupWithoutALeaderRefusesNothing) {
 
 TEST(ClusterView, ADrainedNodeHoldsNoGroup) {
   EXPECT_EQ(groups_held(node(2, {group(0, "follower", {1, 2, 3}), group(1, "leader", {2})})), 2U);
-  NodeGroupStat catalogue = group(0, "follower", {1, 3, 4});
-  catalogue.learners = {NodeId(2)};
-  EXPECT_EQ(groups_held(node(2, {catalogue})), 0U);
+  NodeGroupStat metadata = group(0, "follower", {1, 3, 4});
+  metadata.learners = {NodeId(2)};
+  EXPECT_EQ(groups_held(node(2, {metadata})), 0U);
   EXPECT_EQ(groups_held(silent(2)), 0U);
 }
 
@@ -138,27 +138,27 @@ TEST(ClusterView, WrongClocksAreNamed) {
   nodes[1].stat->clock_ahead = std::chrono::hours(1) - std::chrono::microseconds(700);
   nodes[2].stat->clock_ahead = std::chrono::milliseconds(-1500);
   EXPECT_EQ(
-      wrong_clocks(nodes),
+      clock_skew_warnings(nodes),
       (std::vector<std::string>{"the clock of node 2 is 1h ahead of those of the other nodes",
                                 "the clock of node 3 is 1s500ms behind those of the other nodes"}));
   // Of two nobody knows which one is wrong.
   nodes.resize(2);
   nodes[0].stat->clock_ahead = std::chrono::hours(-1);
-  EXPECT_EQ(wrong_clocks(nodes),
+  EXPECT_EQ(clock_skew_warnings(nodes),
             std::vector<std::string>{"the clocks of nodes 1 and 2 are 1h apart"});
 }
 
 TEST(ClusterView, NodesThatServeEverybodyAreNamed) {
   std::vector<NodeView> nodes = {node(1, {}), node(2, {}), node(3, {}), silent(4)};
   nodes[0].stat->connections_without_login = 7;
-  EXPECT_EQ(open_nodes(nodes), "");
+  EXPECT_EQ(insecure_nodes_warning(nodes), "");
   nodes[1].stat->insecure = true;
   nodes[1].stat->connections_without_login = 1;
-  EXPECT_EQ(open_nodes(nodes),
+  EXPECT_EQ(insecure_nodes_warning(nodes),
             "node 2 serves everybody (--insecure); 1 connection without a login");
   nodes[2].stat->insecure = true;
   nodes[2].stat->connections_without_login = 4;
-  EXPECT_EQ(open_nodes(nodes),
+  EXPECT_EQ(insecure_nodes_warning(nodes),
             "nodes 2, 3 serve everybody (--insecure); 5 connections without a login");
 }
 

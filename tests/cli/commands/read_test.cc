@@ -127,10 +127,10 @@ TEST_F(CommandTest, ACursorFileThatCannotBeKeptStopsATailBeforeItStarts) {
   EXPECT_EQ(nowhere.out, "");
   EXPECT_THAT(nowhere.outcome.error().message(), HasSubstr(*options.cursor_file));
   options.cursor_file = file("v2:1:0=");
-  const Run damaged = read(options);
-  ASSERT_FALSE(damaged.outcome);
-  EXPECT_EQ(exit_code(damaged.outcome.error().code()), ExitCode::kLocal);
-  EXPECT_EQ(damaged.out, "");
+  const Run corrupt = read(options);
+  ASSERT_FALSE(corrupt.outcome);
+  EXPECT_EQ(exit_code(corrupt.outcome.error().code()), ExitCode::kLocal);
+  EXPECT_EQ(corrupt.out, "");
 }
 
 TEST_F(CommandTest, PatternsNameStreams) {

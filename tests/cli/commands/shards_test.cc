@@ -13,7 +13,7 @@ using testing::HasSubstr;
 
 TEST_F(CommandTest, BalanceMarksAPartialPlanInEveryFormat) {
   const std::string remark = "only the next 300 moves are listed";
-  client_.balance_state.remarks = {remark};
+  client_.balance_state.warnings = {remark};
   client_.balance_state.next.resize(300);
   for (const std::string format : {"table", "json"}) {
     EXPECT_THAT(logctl({"balance", "-o", format}).out, HasSubstr(remark));

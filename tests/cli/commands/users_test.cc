@@ -40,9 +40,9 @@ TEST_F(Users, AreAddedWithALoginLineOnStandardOutput) {
   client_.address = "10.0.0.7:7400";
   const Run added = run({"add", "ada", "--admin"});
   ASSERT_TRUE(added.outcome) << added.outcome.error().message();
-  const auto line = parse_login_line(added.out);
+  const auto line = parse_connection_string(added.out);
   ASSERT_TRUE(line) << line.error().message();
-  EXPECT_EQ(added.out, print_login_line(*line) + "\n");
+  EXPECT_EQ(added.out, format_connection_string(*line) + "\n");
   EXPECT_EQ(line->user, "ada");
   EXPECT_THAT(line->endpoints, ElementsAre("10.0.0.7:7400"));
   EXPECT_THAT(added.err, HasSubstr("not shown again"));

@@ -41,7 +41,8 @@ TEST(Contexts, ReadWhatTheyWrite) {
   contexts.current = "prod";
   contexts.by_name["prod"].endpoints = {"10.0.0.1:7400", "[::1]:7400"};
   contexts.by_name["odd name\"x"].endpoints = {"localhost:1"};
-  const LoginLine login{.user = "ada", .key = kKey, .endpoints = {}, .cluster_keys = {kCluster}};
+  const ConnectionString login{
+      .user = "ada", .key = kKey, .endpoints = {}, .cluster_keys = {kCluster}};
   contexts.by_name["secure"] = {.endpoints = {"s:1", "t:2"}, .login = login};
   const auto back = parse_contexts(print_contexts(contexts));
   ASSERT_TRUE(back) << back.error().message();
@@ -202,7 +203,8 @@ TEST_F(Files, WithKeysAreOnlyForTheirOwner) {
   Contexts contexts;
   contexts.by_name["a"] = {
       .endpoints = {"a:1"},
-      .login = LoginLine{.user = "ada", .key = kKey, .endpoints = {}, .cluster_keys = {kCluster}}};
+      .login = ConnectionString{
+          .user = "ada", .key = kKey, .endpoints = {}, .cluster_keys = {kCluster}}};
   ASSERT_TRUE(store_contexts(path, contexts));
   EXPECT_FALSE(is_readable_by_others(path));
   EXPECT_EQ(load_contexts(path)->by_name.at("a").login->user, "ada");

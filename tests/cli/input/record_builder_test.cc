@@ -15,8 +15,8 @@
 
 #include "net/client/client.h"
 #include "net/client/ingest/item_reader.h"
-#include "net/client/ingest/record_parser.h"
 #include "net/client/ingest/record_builder.h"
+#include "net/client/ingest/record_parser.h"
 #include "raft/base/error.h"
 #include "storage/format/level.h"
 #include "storage/format/record_batch.h"
@@ -43,7 +43,7 @@ std::vector<std::string> fields_of(const Record& record) {
 struct Read {
   std::vector<Record> records;
   std::vector<std::size_t> numbers;
-  ingest::ItemReader::LeftOut left_out;
+  ingest::ItemReader::SkippedInput left_out;
 
   [[nodiscard]] std::vector<std::string> values() const {
     std::vector<std::string> values;
@@ -63,7 +63,7 @@ Read read_all(std::string_view text, const ingest::InputOptions& options = {},
         return count;
       },
       {.format = options.format});
-  ingest::RecordIntake intake(options, "w");
+  ingest::RecordBuilder intake(options, "w");
   Read read;
   while (true) {
     const auto item = reader.next();
@@ -131,12 +131,12 @@ TEST(Intake, UnknownLevelsAndTimesBecomeFields) {
 
 TEST(Intake, LevelNumbersOfAnUnknownScaleAreReported) {
   const ingest::InputOptions options{.format = ingest::InputFormat::kJson};
-  ingest::RecordIntake intake(options, "w");
+  ingest::RecordBuilder intake(options, "w");
   const auto taken = intake.take({.text = R"({"msg":"a","level":3})"});
   ASSERT_TRUE(taken);
   EXPECT_EQ(taken->records.front().level, std::nullopt);
   EXPECT_THAT(fields_of(taken->records.front()), ElementsAre("level_=3"));
-  EXPECT_EQ(taken->oddity, std::nullopt);
+  EXPECT_EQ(taken->warning, std::nullopt);
   ASSERT_TRUE(taken->unscaled);
   EXPECT_THAT(taken->unscaled->message(), HasSubstr("--levels pino, python, syslog or otel"));
 }

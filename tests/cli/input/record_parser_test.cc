@@ -12,9 +12,9 @@
 
 #include "net/client/client.h"
 #include "net/client/ingest/record_parser.h"
-#include "storage/parse/level_parser.h"
 #include "raft/base/error.h"
 #include "storage/format/level.h"
+#include "storage/parse/level_parser.h"
 
 namespace lignum::cli {
 namespace {

@@ -14,12 +14,12 @@
 #include "net/client/client.h"
 #include "net/client/ingest/item_reader.h"
 #include "net/client/ingest/record_parser.h"
-#include "storage/query/condition.h"
-#include "storage/text/units.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
+#include "storage/query/condition.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 namespace {

@@ -15,7 +15,7 @@
 
 namespace lignum::jepsen {
 
-ShardHistory Draft::build() const {
+ShardHistory HistoryDraft::build() const {
   ShardHistory history;
   for (const Append& append : appends) history.add(append);
   for (const DraftRead& read : reads) history.add(read.read, read.values);
@@ -25,12 +25,12 @@ ShardHistory Draft::build() const {
   for (const Watermark& mark : watermarks) history.add(mark);
   for (const Chain& chain : chains) history.add(chain);
   for (const Label& label : labels) history.add(label);
-  for (const Stamp& stamp : stamps) history.add(stamp);
+  for (const AppendTimes& stamp : append_times) history.add(stamp);
   for (const Search& search : searches) history.add(search);
   for (const auto& [replica, log] : logs) {
     history.add_log({.replica = replica, .start = log.start}, log.values);
   }
-  for (const DraftPiece& more : more_logs) history.add_log(more.piece, more.values);
+  for (const DraftChunk& more : more_logs) history.add_log(more.piece, more.values);
   return history;
 }
 
@@ -38,12 +38,12 @@ namespace {
 
 // Plays operations one after another on a log, ten moments apart, and writes down what their
 // callers would have seen.
-class Player {
+class HistoryGenerator {
  public:
-  Player(Random& random, const DraftOptions& options)
+  HistoryGenerator(Random& random, const DraftOptions& options)
       : random_(random), options_(options), sequences_(options.producers, 0) {}
 
-  Draft play() {
+  HistoryDraft play() {
     for (std::uint32_t tail = 0; tail < options_.tails; ++tail) {
       nexts_.push_back(Offset(0));
       draft_.tails.push_back({.tail = {.client = tail, .event = TailEvent::kStart}, .values = {}});
@@ -109,7 +109,7 @@ class Player {
   }
 
   void store(const Append& append) {
-    draft_.stamps.push_back(
+    draft_.append_times.push_back(
         {.who = append.value.client(), .from = end(), .count = append.count, .time = now_});
     for (std::uint32_t i = 0; i < append.count; ++i) {
       const std::uint32_t label = 1U << random_.below(4);
@@ -253,7 +253,7 @@ class Player {
 
   Random& random_;
   const DraftOptions& options_;
-  Draft draft_;
+  HistoryDraft draft_;
   Values log_;
   // Of each record of the log.
   std::vector<Record> records_;
@@ -320,14 +320,14 @@ void change_values(Random& random, Values& values) {
   }
 }
 
-void change_logs(Random& random, Draft& draft) {
+void change_logs(Random& random, HistoryDraft& draft) {
   Values changed = draft.logs[0].values;
   change_values(random, changed);
   draft.logs[0].values = changed;
   if (random.chance(3, 4)) draft.logs[1].values = std::move(changed);
 }
 
-void change(Random& random, Draft& draft) {
+void change(Random& random, HistoryDraft& draft) {
   const std::uint64_t draw = random.below(100);
   if (draw < 50 && !draft.appends.empty()) {
     return change_append(random, draft.appends[random.below(draft.appends.size())]);
@@ -355,7 +355,7 @@ struct Item {
 
 class OrderSearch {
  public:
-  explicit OrderSearch(const Draft& draft) : draft_(draft) {
+  explicit OrderSearch(const HistoryDraft& draft) : draft_(draft) {
     for (const Append& append : draft.appends) {
       if (append.outcome == Outcome::kFailed) continue;
       const bool unknown = append.outcome == Outcome::kUnknown;
@@ -452,7 +452,7 @@ class OrderSearch {
     return log_.size() == last.start.value() + last.values.size();
   }
 
-  const Draft& draft_;
+  const HistoryDraft& draft_;
   std::vector<Item> items_;
   std::vector<DraftRead> deliveries_;
   Values log_;
@@ -460,20 +460,20 @@ class OrderSearch {
 
 }  // namespace
 
-Draft good_history(Random& random, const DraftOptions& options) {
-  return Player(random, options).play();
+HistoryDraft good_history(Random& random, const DraftOptions& options) {
+  return HistoryGenerator(random, options).play();
 }
 
-Draft small_history(Random& random, bool trims) {
-  Draft draft = good_history(random, {.operations = 2 + random.below(8),
-                                      .batch_max = random.chance(1, 3) ? 2U : 1U,
-                                      .replicas = 2,
-                                      .producers = 3,
-                                      .tails = random.chance(1, 4) ? 1U : 0U,
-                                      .choosers = 0,
-                                      .conditional = random.chance(1, 3) ? 50U : 10U,
-                                      .spread = 5 + random.below(60),
-                                      .trims = trims});
+HistoryDraft small_history(Random& random, bool trims) {
+  HistoryDraft draft = good_history(random, {.operations = 2 + random.below(8),
+                                             .batch_max = random.chance(1, 3) ? 2U : 1U,
+                                             .replicas = 2,
+                                             .producers = 3,
+                                             .tails = random.chance(1, 4) ? 1U : 0U,
+                                             .choosers = 0,
+                                             .conditional = random.chance(1, 3) ? 50U : 10U,
+                                             .spread = 5 + random.below(60),
+                                             .trims = trims});
   draft.chains.clear();
   draft.watermarks.clear();
   if (random.chance(1, 2)) {
@@ -482,8 +482,8 @@ Draft small_history(Random& random, bool trims) {
   return draft;
 }
 
-Draft refused_history(Random& random) {
-  Draft draft;
+HistoryDraft refused_history(Random& random) {
+  HistoryDraft draft;
   const auto at_random = [&random](Append append, std::uint64_t length_max) {
     append.invoked = static_cast<Moment>(random.below(40));
     append.returned = append.invoked + static_cast<Moment>(random.below(length_max));
@@ -519,6 +519,6 @@ Draft refused_history(Random& random) {
   return draft;
 }
 
-bool has_linearization(const Draft& draft) { return OrderSearch(draft).run(); }
+bool has_linearization(const HistoryDraft& draft) { return OrderSearch(draft).run(); }
 
 }  // namespace lignum::jepsen

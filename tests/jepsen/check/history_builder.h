@@ -26,13 +26,13 @@ struct DraftLog {
   Values values;
 };
 // A further piece of a replica's log.
-struct DraftPiece {
-  LogPiece piece;
+struct DraftChunk {
+  LogChunk piece;
   Values values;
 };
 
 // The parts of a ShardHistory, open to mutation.
-struct Draft {
+struct HistoryDraft {
   std::vector<Append> appends;
   std::vector<DraftRead> reads;
   std::vector<Trimmed> trimmed;
@@ -41,10 +41,10 @@ struct Draft {
   std::vector<Watermark> watermarks;
   std::vector<Chain> chains;
   std::vector<Label> labels;
-  std::vector<Stamp> stamps;
+  std::vector<AppendTimes> append_times;
   std::vector<Search> searches;
   std::map<std::uint32_t, DraftLog> logs;
-  std::vector<DraftPiece> more_logs;
+  std::vector<DraftChunk> more_logs;
 
   [[nodiscard]] ShardHistory build() const;
 };
@@ -67,16 +67,16 @@ struct DraftOptions {
 };
 
 // A history that one log can have: every kind of operation, outcomes known and unknown.
-[[nodiscard]] Draft good_history(Random& random, const DraftOptions& options);
+[[nodiscard]] HistoryDraft good_history(Random& random, const DraftOptions& options);
 
 // A few operations, mostly good, often with a few changes that may or may not be noticed.
-[[nodiscard]] Draft small_history(Random& random, bool trims);
+[[nodiscard]] HistoryDraft small_history(Random& random, bool trims);
 
 // Few appends among many refused conditional ones, at random times: whether they fit is open.
-[[nodiscard]] Draft refused_history(Random& random);
+[[nodiscard]] HistoryDraft refused_history(Random& random);
 
 // Tries every order of the operations. Appends, reads, tails (as reads) and refusals; of trims only
 // that the log's start is unknown. Exponential: for some nine operations.
-[[nodiscard]] bool has_linearization(const Draft& draft);
+[[nodiscard]] bool has_linearization(const HistoryDraft& draft);
 
 }  // namespace lignum::jepsen

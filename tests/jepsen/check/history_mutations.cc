@@ -17,18 +17,18 @@
 
 namespace lignum::jepsen {
 
-Offset end_of(const Draft& draft) {
+Offset end_of(const HistoryDraft& draft) {
   const DraftLog& log = draft.logs.at(0);
   return log.start + log.values.size();
 }
 
-std::optional<std::size_t> kept(const Draft& draft, Offset offset) {
+std::optional<std::size_t> kept(const HistoryDraft& draft, Offset offset) {
   const DraftLog& log = draft.logs.at(0);
   if (offset < log.start || offset >= log.start + log.values.size()) return std::nullopt;
   return offset - log.start;
 }
 
-Append* pick_ok(Random& random, Draft& draft, std::uint32_t count_min) {
+Append* pick_ok(Random& random, HistoryDraft& draft, std::uint32_t count_min) {
   return pick(random, draft.appends, [&](const Append& append) {
     return append.outcome == Outcome::kOk && append.count >= count_min &&
            kept(draft, append.offset.value_or(Offset(0))) &&
@@ -39,12 +39,12 @@ Append* pick_ok(Random& random, Draft& draft, std::uint32_t count_min) {
 void expect_noticed(const Mutation& mutation) {
   constexpr int kWanted = 25;
   constexpr std::uint64_t kSeedsMax = 1'000;
-  int spoiled = 0;
-  for (std::uint64_t seed = 0; seed < kSeedsMax && spoiled < kWanted; ++seed) {
+  int mutated = 0;
+  for (std::uint64_t seed = 0; seed < kSeedsMax && mutated < kWanted; ++seed) {
     Random random(seed, "mutation");
-    Draft draft = good_history(random, {.operations = 600});
-    if (!mutation.spoil(random, draft)) continue;
-    ++spoiled;
+    HistoryDraft draft = good_history(random, {.operations = 600});
+    if (!mutation.mutator(random, draft)) continue;
+    ++mutated;
     const CheckReport report = check_shard(kShard, draft.build());
     std::string kept;
     for (const Violation& violation : report.violations.kept()) kept += violation.describe() + "\n";
@@ -53,10 +53,10 @@ void expect_noticed(const Mutation& mutation) {
         << "\n"
         << kept;
   }
-  EXPECT_EQ(spoiled, kWanted) << mutation.name;
+  EXPECT_EQ(mutated, kWanted) << mutation.name;
 }
 
-std::string spoil_name(const testing::TestParamInfo<Mutation>& info) {
+std::string mutation_name(const testing::TestParamInfo<Mutation>& info) {
   std::string name = info.param.name;
   for (char& letter : name) {
     if (std::isalnum(static_cast<unsigned char>(letter)) == 0) letter = '_';

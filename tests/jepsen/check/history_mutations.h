@@ -24,17 +24,17 @@ inline constexpr ShardKey kShard{.stream = StreamId(1), .shard = ShardNumber(0)}
 inline constexpr Moment kLate = 1'000'000;
 
 // False where the history has nothing to spoil in this way; another seed is tried then.
-using Spoil = std::function<bool(Random&, Draft&)>;
+using HistoryMutator = std::function<bool(Random&, HistoryDraft&)>;
 
 struct Mutation {
   const char* name;
   Rule rule;
-  Spoil spoil;
+  HistoryMutator mutator;
 };
 
-[[nodiscard]] Offset end_of(const Draft& draft);
+[[nodiscard]] Offset end_of(const HistoryDraft& draft);
 // The place in a log of the offset, where it is kept.
-[[nodiscard]] std::optional<std::size_t> kept(const Draft& draft, Offset offset);
+[[nodiscard]] std::optional<std::size_t> kept(const HistoryDraft& draft, Offset offset);
 
 template <class Item, class Wanted>
 Item* pick(Random& random, std::vector<Item>& items, const Wanted& wanted) {
@@ -46,11 +46,11 @@ Item* pick(Random& random, std::vector<Item>& items, const Wanted& wanted) {
 }
 
 // An acknowledged append of at least so many records, whose place is not trimmed.
-[[nodiscard]] Append* pick_ok(Random& random, Draft& draft, std::uint32_t count_min = 1);
+[[nodiscard]] Append* pick_ok(Random& random, HistoryDraft& draft, std::uint32_t count_min = 1);
 
 // Spoils many good histories in this way, and expects that its rule notices each.
 void expect_noticed(const Mutation& mutation);
 // Of a parameterised test.
-[[nodiscard]] std::string spoil_name(const testing::TestParamInfo<Mutation>& info);
+[[nodiscard]] std::string mutation_name(const testing::TestParamInfo<Mutation>& info);
 
 }  // namespace lignum::jepsen

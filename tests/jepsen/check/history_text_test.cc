@@ -135,9 +135,9 @@ TEST(CheckCommand, JudgesAFile) {
   const std::string path = testing::TempDir() + "check_command_history";
   const auto run = [&](const std::vector<std::string>& arguments) {
     std::ostringstream out;
-    std::ostringstream trouble;
-    const int status = check_command(arguments, out, trouble);
-    return std::to_string(status) + ":" + out.str() + trouble.str();
+    std::ostringstream error;
+    const int status = check_command(arguments, out, error);
+    return std::to_string(status) + ":" + out.str() + error.str();
   };
   const auto write = [&](const std::string& lines) {
     std::ofstream(path) << "lignum-history 1\n" << lines;

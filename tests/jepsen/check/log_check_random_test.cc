@@ -23,7 +23,7 @@ namespace {
 constexpr ShardKey kShard{.stream = StreamId(1), .shard = ShardNumber(0)};
 
 std::uint64_t wanted(std::uint64_t quick, std::uint64_t full) {
-  return full_proof() ? full : kSanitized ? quick / 10 : quick;
+  return full_stress() ? full : kSanitized ? quick / 10 : quick;
 }
 
 std::string sentences(const CheckReport& report) {
@@ -38,7 +38,7 @@ TEST(LogCheck, AgreesWithABruteForceSearchOnRandomHistories) {
   Violations all;
   for (std::uint64_t seed = 0; seed < seeds; ++seed) {
     Random random(seed, "small");
-    const Draft draft = small_history(random, false);
+    const HistoryDraft draft = small_history(random, false);
     const CheckReport report = check_shard(kShard, draft.build());
     all.merge(report.violations);
     ASSERT_EQ(report.clean(), has_linearization(draft)) << "seed " << seed << "\n"
@@ -65,7 +65,7 @@ TEST(LogCheck, AgreesWithABruteForceSearchOnRefusedConditionalAppends) {
   std::uint64_t violations = 0;
   for (std::uint64_t seed = 0; seed < seeds; ++seed) {
     Random random(seed, "refused");
-    const Draft draft = refused_history(random);
+    const HistoryDraft draft = refused_history(random);
     const CheckReport report = check_shard(kShard, draft.build());
     ASSERT_EQ(report.clean(), has_linearization(draft)) << "seed " << seed << "\n"
                                                         << sentences(report);
@@ -86,7 +86,7 @@ TEST(LogCheck, NeverAccusesATrimmedLogThatASearchAcquits) {
   std::uint64_t violations = 0;
   for (std::uint64_t seed = 0; seed < seeds; ++seed) {
     Random random(seed, "trimmed");
-    Draft draft = small_history(random, true);
+    HistoryDraft draft = small_history(random, true);
     // What a search does not know of: trims themselves.
     draft.trims = {{.start = Offset(1000)}};
     draft.trimmed.clear();
@@ -109,7 +109,7 @@ TEST(LogCheck, NeverAccusesATrimmedLogThatASearchAcquits) {
 TEST(LogCheck, FindsNothingInLongGoodHistories) {
   for (std::uint64_t seed = 0; seed < wanted(50, 2'000); ++seed) {
     Random random(seed, "good");
-    const Draft draft = good_history(random, {.operations = 2'000});
+    const HistoryDraft draft = good_history(random, {.operations = 2'000});
     const CheckReport report = check_shard(kShard, draft.build());
     ASSERT_TRUE(report.clean()) << "seed " << seed << "\n" << sentences(report);
     ASSERT_GT(report.records, 500U);

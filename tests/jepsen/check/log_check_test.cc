@@ -26,20 +26,21 @@
 namespace lignum::jepsen {
 namespace {
 
-void in_every_log(Draft& draft, const std::function<void(Values&)>& change) {
+void in_every_log(HistoryDraft& draft, const std::function<void(Values&)>& change) {
   for (auto& [replica, log] : draft.logs) change(log.values);
 }
 
-Append* pick_outcome(Random& random, Draft& draft, Outcome outcome) {
+Append* pick_outcome(Random& random, HistoryDraft& draft, Outcome outcome) {
   return pick(random, draft.appends,
               [&](const Append& append) { return append.outcome == outcome; });
 }
 
-DraftRead* pick_exact(Random& random, Draft& draft) {
+DraftRead* pick_exact(Random& random, HistoryDraft& draft) {
   return pick(random, draft.reads, [](const DraftRead& read) { return read.read.end.has_value(); });
 }
 
-bool spoil_one_record(Random& random, Draft& draft, const std::function<void(Values&)>& change) {
+bool mutate_one_record(Random& random, HistoryDraft& draft,
+                       const std::function<void(Values&)>& change) {
   const Append* const append = pick_ok(random, draft);
   if (append == nullptr) return false;
   const std::size_t at = *kept(draft, *append->offset);
@@ -57,41 +58,41 @@ bool spoil_one_record(Random& random, Draft& draft, const std::function<void(Val
 const std::vector<Mutation> kLogMutations = {
     {.name = "an acknowledged record is missing in the middle",
      .rule = Rule::kLost,
-     .spoil =
-         [](Random& random, Draft& draft) {
-           return spoil_one_record(random, draft, [](Values& tail) { tail.erase(tail.begin()); });
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
+           return mutate_one_record(random, draft, [](Values& tail) { tail.erase(tail.begin()); });
          }},
     {.name = "the acknowledged end is missing",
      .rule = Rule::kLost,
-     .spoil =
-         [](Random& random, Draft& draft) {
-           return spoil_one_record(random, draft, [](Values& tail) { tail.clear(); });
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
+           return mutate_one_record(random, draft, [](Values& tail) { tail.clear(); });
          }},
     {.name = "an acknowledged record is altered everywhere",
      .rule = Rule::kPhantom,
-     .spoil =
-         [](Random& random, Draft& draft) {
-           return spoil_one_record(random, draft,
-                                   [](Values& tail) { tail.front() = Value::unreadable(); });
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
+           return mutate_one_record(random, draft,
+                                    [](Values& tail) { tail.front() = Value::unreadable(); });
          }},
     {.name = "a record is there twice",
      .rule = Rule::kDuplicate,
-     .spoil =
-         [](Random& random, Draft& draft) {
-           return spoil_one_record(random, draft,
-                                   [](Values& tail) { tail.push_back(tail.front()); });
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
+           return mutate_one_record(random, draft,
+                                    [](Values& tail) { tail.push_back(tail.front()); });
          }},
     {.name = "a record that nobody appended",
      .rule = Rule::kPhantom,
-     .spoil =
-         [](Random&, Draft& draft) {
+     .mutator =
+         [](Random&, HistoryDraft& draft) {
            in_every_log(draft, [](Values& values) { values.emplace_back(77, 5); });
            return true;
          }},
     {.name = "two records are swapped everywhere",
      .rule = Rule::kOffset,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            const Append* const append = pick(random, draft.appends, [&](const Append& one) {
              return one.outcome == Outcome::kOk && one.count == 1 && kept(draft, *one.offset) &&
                     kept(draft, one.offset->next());
@@ -103,8 +104,8 @@ const std::vector<Mutation> kLogMutations = {
          }},
     {.name = "a batch is torn by another record",
      .rule = Rule::kAtomic,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            const Append* const append = pick_ok(random, draft, 2);
            if (append == nullptr) return false;
            const std::size_t at = *kept(draft, *append->offset) + append->count - 1;
@@ -113,8 +114,8 @@ const std::vector<Mutation> kLogMutations = {
          }},
     {.name = "a refused append is in the log",
      .rule = Rule::kAborted,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            const Append* const append = pick_outcome(random, draft, Outcome::kFailed);
            if (append == nullptr) return false;
            in_every_log(draft, [&](Values& values) {
@@ -126,8 +127,8 @@ const std::vector<Mutation> kLogMutations = {
          }},
     {.name = "one replica holds another record",
      .rule = Rule::kAgreement,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            Values& values = draft.logs.at(1).values;
            if (values.size() < 2) return false;
            values[random.below(values.size())] = Value(77, 5);
@@ -135,8 +136,8 @@ const std::vector<Mutation> kLogMutations = {
          }},
     {.name = "one replica has two records swapped",
      .rule = Rule::kAgreement,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            Values& values = draft.logs.at(2).values;
            if (values.size() < 2) return false;
            const std::size_t at = random.below(values.size() - 1);
@@ -145,8 +146,8 @@ const std::vector<Mutation> kLogMutations = {
          }},
     {.name = "one replica lacks the end",
      .rule = Rule::kAgreement,
-     .spoil =
-         [](Random&, Draft& draft) {
+     .mutator =
+         [](Random&, HistoryDraft& draft) {
            Values& values = draft.logs.at(1).values;
            if (values.empty()) return false;
            values.pop_back();
@@ -154,8 +155,8 @@ const std::vector<Mutation> kLogMutations = {
          }},
     {.name = "one replica skips an offset",
      .rule = Rule::kHole,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            DraftLog& log = draft.logs.at(1);
            if (log.values.size() < 3) return false;
            const auto cut = static_cast<std::ptrdiff_t>(1 + random.below(log.values.size() - 2));
@@ -167,8 +168,8 @@ const std::vector<Mutation> kLogMutations = {
          }},
     {.name = "more is trimmed than was allowed",
      .rule = Rule::kTrim,
-     .spoil =
-         [](Random&, Draft& draft) {
+     .mutator =
+         [](Random&, HistoryDraft& draft) {
            for (auto& [replica, log] : draft.logs) {
              if (log.values.empty()) return false;
              log.start = log.start.next();
@@ -178,8 +179,8 @@ const std::vector<Mutation> kLogMutations = {
          }},
     {.name = "no final log",
      .rule = Rule::kHistory,
-     .spoil =
-         [](Random&, Draft& draft) {
+     .mutator =
+         [](Random&, HistoryDraft& draft) {
            draft.logs.clear();
            return true;
          }},
@@ -190,8 +191,8 @@ const std::vector<Mutation> kLogMutations = {
 const std::vector<Mutation> kAppendMutations = {
     {.name = "an ack names the next offset",
      .rule = Rule::kOffset,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            Append* const append = pick_ok(random, draft);
            if (append == nullptr) return false;
            append->offset = append->offset->next();
@@ -199,8 +200,8 @@ const std::vector<Mutation> kAppendMutations = {
          }},
     {.name = "an ack names an offset beyond the log",
      .rule = Rule::kOffset,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            Append* const append = pick_ok(random, draft);
            if (append == nullptr) return false;
            append->offset = end_of(draft) + 5;
@@ -208,8 +209,8 @@ const std::vector<Mutation> kAppendMutations = {
          }},
     {.name = "an ack of what was never stored",
      .rule = Rule::kLost,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            Append* const append = pick_outcome(random, draft, Outcome::kFailed);
            const Append* const other = pick_ok(random, draft);
            if (append == nullptr || other == nullptr) return false;
@@ -219,8 +220,8 @@ const std::vector<Mutation> kAppendMutations = {
          }},
     {.name = "an unknown outcome was called a refusal",
      .rule = Rule::kAborted,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            Append* const append = pick_ok(random, draft);
            if (append == nullptr) return false;
            append->outcome = Outcome::kFailed;
@@ -229,8 +230,8 @@ const std::vector<Mutation> kAppendMutations = {
          }},
     {.name = "an append took effect before its call",
      .rule = Rule::kOrder,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            Append* const append = pick_ok(random, draft);
            if (append == nullptr || *append->offset + 200 > end_of(draft)) return false;
            append->invoked += 2'000;
@@ -239,8 +240,8 @@ const std::vector<Mutation> kAppendMutations = {
          }},
     {.name = "an append took effect after its answer",
      .rule = Rule::kOrder,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            Append* const append = pick_ok(random, draft);
            if (append == nullptr || *append->offset < Offset(200)) return false;
            append->invoked -= 2'000;
@@ -249,8 +250,8 @@ const std::vector<Mutation> kAppendMutations = {
          }},
     {.name = "a conditional append went elsewhere",
      .rule = Rule::kConditional,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            Append* const append = pick(random, draft.appends, [](const Append& one) {
              return one.outcome == Outcome::kOk && one.expected;
            });
@@ -260,8 +261,8 @@ const std::vector<Mutation> kAppendMutations = {
          }},
     {.name = "a conditional append was refused although the end was met",
      .rule = Rule::kConditional,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            // Otherwise the last one may have taken effect later than the refusal.
            const Append* const last = pick(random, draft.appends, [&](const Append& append) {
              return append.outcome == Outcome::kOk &&
@@ -277,8 +278,8 @@ const std::vector<Mutation> kAppendMutations = {
          }},
     {.name = "a refusal named an end of long ago",
      .rule = Rule::kOrder,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            const Append* const append = pick_ok(random, draft);
            if (append == nullptr) return false;
            draft.appends.push_back({.value = Value(60, 0),
@@ -291,8 +292,8 @@ const std::vector<Mutation> kAppendMutations = {
          }},
     {.name = "two appends of a producer changed places",
      .rule = Rule::kSession,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            Append* const one = pick_ok(random, draft);
            if (one == nullptr) return false;
            Append* const other = pick(random, draft.appends, [&](const Append& append) {
@@ -321,8 +322,8 @@ const std::vector<Mutation> kAppendMutations = {
          }},
     {.name = "an answer before its call",
      .rule = Rule::kHistory,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            Append* const append = pick_ok(random, draft);
            if (append == nullptr) return false;
            append->returned = append->invoked - 1;
@@ -335,8 +336,8 @@ const std::vector<Mutation> kAppendMutations = {
 const std::vector<Mutation> kReadMutations = {
     {.name = "a stale linearizable read",
      .rule = Rule::kOrder,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            const Append* const append = pick_ok(random, draft);
            if (append == nullptr) return false;
            draft.reads.push_back({.read = {.from = *append->offset,
@@ -348,8 +349,8 @@ const std::vector<Mutation> kReadMutations = {
          }},
     {.name = "a read from the future",
      .rule = Rule::kOrder,
-     .spoil =
-         [](Random&, Draft& draft) {
+     .mutator =
+         [](Random&, HistoryDraft& draft) {
            draft.reads.push_back({.read = {.from = end_of(draft),
                                            .end = end_of(draft),
                                            .invoked = -kLate,
@@ -359,8 +360,8 @@ const std::vector<Mutation> kReadMutations = {
          }},
     {.name = "a follower served what was not there yet",
      .rule = Rule::kOrder,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            const Append* const append = pick_ok(random, draft);
            if (append == nullptr) return false;
            draft.reads.push_back(
@@ -370,8 +371,8 @@ const std::vector<Mutation> kReadMutations = {
          }},
     {.name = "a read was given an altered record",
      .rule = Rule::kRead,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            DraftRead* const read =
                pick(random, draft.reads, [](const DraftRead& one) { return !one.values.empty(); });
            if (read == nullptr) return false;
@@ -380,8 +381,8 @@ const std::vector<Mutation> kReadMutations = {
          }},
     {.name = "a read was given a refused record",
      .rule = Rule::kRead,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            const Append* const append = pick_outcome(random, draft, Outcome::kFailed);
            if (append == nullptr) return false;
            draft.reads.push_back(
@@ -391,8 +392,8 @@ const std::vector<Mutation> kReadMutations = {
          }},
     {.name = "a read was given records beyond its end",
      .rule = Rule::kRead,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            DraftRead* const read = pick(random, draft.reads, [](const DraftRead& one) {
              return one.values.size() > 1 && one.read.end;
            });
@@ -402,8 +403,8 @@ const std::vector<Mutation> kReadMutations = {
          }},
     {.name = "a read saw an end beyond the log",
      .rule = Rule::kShrunk,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            DraftRead* const read = pick_exact(random, draft);
            if (read == nullptr) return false;
            read->read.end = end_of(draft).next();
@@ -411,8 +412,8 @@ const std::vector<Mutation> kReadMutations = {
          }},
     {.name = "a read saw half a batch",
      .rule = Rule::kAtomic,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            const Append* const append = pick_ok(random, draft, 2);
            if (append == nullptr) return false;
            draft.reads.push_back({.read = {.from = *append->offset,
@@ -424,8 +425,8 @@ const std::vector<Mutation> kReadMutations = {
          }},
     {.name = "a read was served what others were told is trimmed",
      .rule = Rule::kTrim,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            const Trimmed* const told =
                pick(random, draft.trimmed, [](const Trimmed&) { return true; });
            if (told == nullptr) return false;
@@ -442,8 +443,8 @@ const std::vector<Mutation> kReadMutations = {
          }},
     {.name = "a read was told of more trimming than was allowed",
      .rule = Rule::kTrim,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            Trimmed* const told = pick(random, draft.trimmed, [](const Trimmed&) { return true; });
            if (told == nullptr) return false;
            told->first_kept = end_of(draft).next();
@@ -452,7 +453,7 @@ const std::vector<Mutation> kReadMutations = {
 };
 
 // The delivery of a tail that is followed by another of the same tail.
-std::vector<DraftTail>::iterator pick_delivery(Random& random, Draft& draft) {
+std::vector<DraftTail>::iterator pick_delivery(Random& random, HistoryDraft& draft) {
   DraftTail* const tail = pick(random, draft.tails, [&](const DraftTail& one) {
     return !one.values.empty() &&
            std::any_of(std::next(draft.tails.begin(), &one - draft.tails.data() + 1),
@@ -467,8 +468,8 @@ std::vector<DraftTail>::iterator pick_delivery(Random& random, Draft& draft) {
 const std::vector<Mutation> kTailMutations = {
     {.name = "a tail skipped records",
      .rule = Rule::kTail,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            const auto tail = pick_delivery(random, draft);
            if (tail == draft.tails.end()) return false;
            draft.tails.erase(tail);
@@ -476,8 +477,8 @@ const std::vector<Mutation> kTailMutations = {
          }},
     {.name = "a tail repeated records",
      .rule = Rule::kTail,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            const auto tail = pick_delivery(random, draft);
            if (tail == draft.tails.end()) return false;
            const DraftTail& again = *tail;
@@ -486,8 +487,8 @@ const std::vector<Mutation> kTailMutations = {
          }},
     {.name = "a tail delivered an altered record",
      .rule = Rule::kRead,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            const auto tail = pick_delivery(random, draft);
            if (tail == draft.tails.end()) return false;
            tail->values.front() = Value(77, 5);
@@ -495,8 +496,8 @@ const std::vector<Mutation> kTailMutations = {
          }},
     {.name = "a tail delivered what was not there yet",
      .rule = Rule::kOrder,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            const auto tail = pick_delivery(random, draft);
            if (tail == draft.tails.end()) return false;
            tail->tail.at = -kLate;
@@ -504,15 +505,15 @@ const std::vector<Mutation> kTailMutations = {
          }},
     {.name = "a tail that was never started",
      .rule = Rule::kHistory,
-     .spoil =
-         [](Random&, Draft& draft) {
+     .mutator =
+         [](Random&, HistoryDraft& draft) {
            draft.tails.push_back({.tail = {.client = 40, .at = kLate}, .values = {}});
            return true;
          }},
     {.name = "a tail's gap goes too far",
      .rule = Rule::kTrim,
-     .spoil =
-         [](Random&, Draft& draft) {
+     .mutator =
+         [](Random&, HistoryDraft& draft) {
            draft.tails.push_back(
                {.tail = {.client = 40, .event = TailEvent::kStart, .at = kLate}, .values = {}});
            draft.tails.push_back({.tail = {.client = 40,
@@ -524,8 +525,8 @@ const std::vector<Mutation> kTailMutations = {
          }},
     {.name = "a replica's committed end went back",
      .rule = Rule::kShrunk,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            const Watermark* const mark = pick(
                random, draft.watermarks, [](const Watermark& one) { return one.end > Offset(0); });
            if (mark == nullptr) return false;
@@ -534,22 +535,22 @@ const std::vector<Mutation> kTailMutations = {
          }},
     {.name = "a replica's committed end is beyond the log",
      .rule = Rule::kShrunk,
-     .spoil =
-         [](Random&, Draft& draft) {
+     .mutator =
+         [](Random&, HistoryDraft& draft) {
            draft.watermarks.push_back({.replica = 1, .end = end_of(draft).next(), .at = kLate});
            return true;
          }},
     {.name = "a replica committed what was not there yet",
      .rule = Rule::kOrder,
-     .spoil =
-         [](Random&, Draft& draft) {
+     .mutator =
+         [](Random&, HistoryDraft& draft) {
            draft.watermarks.push_back({.replica = 9, .end = end_of(draft), .at = -kLate});
            return true;
          }},
     {.name = "a replica has another chain value",
      .rule = Rule::kChain,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            const Chain* const chain = pick(random, draft.chains, [](const Chain&) { return true; });
            if (chain == nullptr) return false;
            draft.chains.push_back({.who = 7, .end = chain->end, .hash = {.low = 1, .high = 2}});
@@ -559,14 +560,18 @@ const std::vector<Mutation> kTailMutations = {
 
 // ----------------------------------------------------------------
 
-class EveryMutation : public testing::TestWithParam<Mutation> {};
+class HistoryMutationTest : public testing::TestWithParam<Mutation> {};
 
-TEST_P(EveryMutation, IsNoticedByItsRule) { expect_noticed(GetParam()); }
+TEST_P(HistoryMutationTest, IsNoticedByItsRule) { expect_noticed(GetParam()); }
 
-INSTANTIATE_TEST_SUITE_P(Logs, EveryMutation, testing::ValuesIn(kLogMutations), spoil_name);
-INSTANTIATE_TEST_SUITE_P(Appends, EveryMutation, testing::ValuesIn(kAppendMutations), spoil_name);
-INSTANTIATE_TEST_SUITE_P(Reads, EveryMutation, testing::ValuesIn(kReadMutations), spoil_name);
-INSTANTIATE_TEST_SUITE_P(Tails, EveryMutation, testing::ValuesIn(kTailMutations), spoil_name);
+INSTANTIATE_TEST_SUITE_P(Logs, HistoryMutationTest, testing::ValuesIn(kLogMutations),
+                         mutation_name);
+INSTANTIATE_TEST_SUITE_P(Appends, HistoryMutationTest, testing::ValuesIn(kAppendMutations),
+                         mutation_name);
+INSTANTIATE_TEST_SUITE_P(Reads, HistoryMutationTest, testing::ValuesIn(kReadMutations),
+                         mutation_name);
+INSTANTIATE_TEST_SUITE_P(Tails, HistoryMutationTest, testing::ValuesIn(kTailMutations),
+                         mutation_name);
 
 // ---------------------------------------------------------------- the report
 

@@ -17,7 +17,7 @@ namespace lignum::jepsen {
 namespace {
 
 // A tail that begins at the offset, and one more event of it.
-void add_tail(Draft& draft, Offset from, const Tail& event) {
+void add_tail(HistoryDraft& draft, Offset from, const Tail& event) {
   Tail next = event;
   next.client = 40;
   next.from = from;
@@ -29,7 +29,7 @@ void add_tail(Draft& draft, Offset from, const Tail& event) {
 }
 
 // One that wants only a part of the records.
-DraftTail* pick_choice(Random& random, Draft& draft) {
+DraftTail* pick_choice(Random& random, HistoryDraft& draft) {
   return pick(random, draft.tails, [&](const DraftTail& one) {
     return one.tail.event == TailEvent::kRecords && one.tail.wanted != Wanted{} &&
            kept(draft, one.tail.from);
@@ -37,7 +37,7 @@ DraftTail* pick_choice(Random& random, Draft& draft) {
 }
 
 // A search whose answer is kept, and not the first of what was searched.
-Search* pick_search(Random& random, Draft& draft) {
+Search* pick_search(Random& random, HistoryDraft& draft) {
   return pick(random, draft.searches, [&](const Search& one) {
     return one.found && *one.found > one.start && kept(draft, *one.found);
   });
@@ -46,8 +46,8 @@ Search* pick_search(Random& random, Draft& draft) {
 const std::vector<Mutation> kChoiceMutations = {
     {.name = "a tail passed by a record that it wanted",
      .rule = Rule::kMissed,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            const Append* const append = pick_ok(random, draft);
            if (append == nullptr) return false;
            add_tail(draft, *append->offset,
@@ -56,8 +56,8 @@ const std::vector<Mutation> kChoiceMutations = {
          }},
     {.name = "a tail ended before a record that it wanted",
      .rule = Rule::kMissed,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            const Append* const append = pick_ok(random, draft);
            if (append == nullptr) return false;
            add_tail(draft, *append->offset,
@@ -66,8 +66,8 @@ const std::vector<Mutation> kChoiceMutations = {
          }},
     {.name = "a tail began behind a record that it wanted",
      .rule = Rule::kMissed,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            const Append* const append = pick_ok(random, draft);
            if (append == nullptr) return false;
            add_tail(draft, Offset(0), {.event = TailEvent::kBegin, .to = append->offset->next()});
@@ -75,8 +75,8 @@ const std::vector<Mutation> kChoiceMutations = {
          }},
     {.name = "a tail began behind what was appended after it",
      .rule = Rule::kMissed,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            const Append* const append = pick_ok(random, draft);
            if (append == nullptr) return false;
            add_tail(draft, Offset(0),
@@ -87,8 +87,8 @@ const std::vector<Mutation> kChoiceMutations = {
          }},
     {.name = "a tail was given a label that it did not want",
      .rule = Rule::kMissed,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            DraftTail* const tail = pick_choice(random, draft);
            if (tail == nullptr) return false;
            tail->tail.wanted.labels = ~tail->tail.wanted.labels;
@@ -96,8 +96,8 @@ const std::vector<Mutation> kChoiceMutations = {
          }},
     {.name = "a tail was given a record of after its end",
      .rule = Rule::kMissed,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            DraftTail* const tail = pick_choice(random, draft);
            if (tail == nullptr) return false;
            tail->tail.wanted.until = 1;
@@ -105,27 +105,28 @@ const std::vector<Mutation> kChoiceMutations = {
          }},
     {.name = "a record has two append times",
      .rule = Rule::kTime,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            const Append* const append = pick_ok(random, draft);
            if (append == nullptr) return false;
-           draft.stamps.push_back({.who = 40, .from = *append->offset, .time = kLate});
+           draft.append_times.push_back({.who = 40, .from = *append->offset, .time = kLate});
            return true;
          }},
     {.name = "a record is older than the one before it",
      .rule = Rule::kTime,
-     .spoil =
-         [](Random& random, Draft& draft) {
-           Stamp* const stamp =
-               pick(random, draft.stamps, [](const Stamp& one) { return one.from > Offset(0); });
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
+           AppendTimes* const stamp = pick(random, draft.append_times, [](const AppendTimes& one) {
+             return one.from > Offset(0);
+           });
            if (stamp == nullptr) return false;
            stamp->time = -kLate;
            return true;
          }},
     {.name = "a search found too late a record",
      .rule = Rule::kTime,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            Search* const search = pick_search(random, draft);
            if (search == nullptr) return false;
            search->found = search->found->next();
@@ -133,8 +134,8 @@ const std::vector<Mutation> kChoiceMutations = {
          }},
     {.name = "a search found too early a record",
      .rule = Rule::kTime,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            Search* const search = pick_search(random, draft);
            if (search == nullptr) return false;
            search->found = Offset(search->found->value() - 1);
@@ -142,8 +143,8 @@ const std::vector<Mutation> kChoiceMutations = {
          }},
     {.name = "a search found nothing where there is something",
      .rule = Rule::kTime,
-     .spoil =
-         [](Random& random, Draft& draft) {
+     .mutator =
+         [](Random& random, HistoryDraft& draft) {
            Search* const search = pick_search(random, draft);
            if (search == nullptr) return false;
            search->found.reset();
@@ -151,11 +152,12 @@ const std::vector<Mutation> kChoiceMutations = {
          }},
 };
 
-class EveryChoice : public testing::TestWithParam<Mutation> {};
+class ReaderMutationTest : public testing::TestWithParam<Mutation> {};
 
-TEST_P(EveryChoice, IsNoticedByItsRule) { expect_noticed(GetParam()); }
+TEST_P(ReaderMutationTest, IsNoticedByItsRule) { expect_noticed(GetParam()); }
 
-INSTANTIATE_TEST_SUITE_P(Readers, EveryChoice, testing::ValuesIn(kChoiceMutations), spoil_name);
+INSTANTIATE_TEST_SUITE_P(Readers, ReaderMutationTest, testing::ValuesIn(kChoiceMutations),
+                         mutation_name);
 
 }  // namespace
 }  // namespace lignum::jepsen

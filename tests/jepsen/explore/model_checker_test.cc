@@ -15,9 +15,9 @@
 namespace lignum::jepsen {
 namespace {
 
-bool full_proof() {
-  const char* proof = std::getenv("LIGNUM_STRESS");
-  return proof != nullptr && std::string_view(proof) == "full";
+bool full_stress() {
+  const char* stress = std::getenv("LIGNUM_STRESS");
+  return stress != nullptr && std::string_view(stress) == "full";
 }
 
 Exploration run(const Scope& scope) {
@@ -33,7 +33,7 @@ void expect_clean(const Exploration& found) {
   EXPECT_GT(found.fulfilled, 0U);
 }
 
-TEST(SmallScope, OneLeaderOneAppend) {
+TEST(ModelCheckerTest, OneLeaderOneAppend) {
   const Exploration found =
       run({.replicas = 3, .elections = 1, .appends = 1, .crashes = 0, .drops = 0});
   expect_clean(found);
@@ -43,14 +43,14 @@ TEST(SmallScope, OneLeaderOneAppend) {
 // The smallest one with a leader after a leader, or beside one: what a vote is given for matters.
 constexpr Scope kTwoLeaders{.replicas = 3, .elections = 2, .appends = 0, .crashes = 0, .drops = 0};
 
-TEST(SmallScope, ThreeReplicasTwoElections) {
+TEST(ModelCheckerTest, ThreeReplicasTwoElections) {
   const Exploration found = run(kTwoLeaders);
   expect_clean(found);
   EXPECT_GT(found.states, 50'000U);
 }
 
 #ifdef LIGNUM_MUTANTS
-TEST(SmallScope, OnlyASecondElectionShowsVotesForTooShortALog) {
+TEST(ModelCheckerTest, OnlyASecondElectionShowsVotesForTooShortALog) {
   const Mutant before = selected_mutant();
   selected_mutant() = Mutant::kVoteByDurableLog;
   expect_clean(run({.replicas = 3, .elections = 1, .appends = 1, .crashes = 0, .drops = 0}));
@@ -59,22 +59,22 @@ TEST(SmallScope, OnlyASecondElectionShowsVotesForTooShortALog) {
 }
 #endif
 
-TEST(SmallScope, TwoReplicasTwoElectionsACrashAndALostMessage) {
+TEST(ModelCheckerTest, TwoReplicasTwoElectionsACrashAndALostMessage) {
   expect_clean(run({.replicas = 2, .elections = 2, .appends = 1, .crashes = 1, .drops = 1}));
 }
 
-TEST(SmallScope, ThreeReplicasTwoAppendsACrashAndALostMessage) {
-  if (!full_proof()) GTEST_SKIP() << "minutes: LIGNUM_STRESS=full";
+TEST(ModelCheckerTest, ThreeReplicasTwoAppendsACrashAndALostMessage) {
+  if (!full_stress()) GTEST_SKIP() << "minutes: LIGNUM_STRESS=full";
   expect_clean(run({.replicas = 3, .elections = 1, .appends = 2, .crashes = 1, .drops = 1}));
 }
 
-TEST(SmallScope, ThreeReplicasTwoElectionsAndAnAppend) {
-  if (!full_proof()) GTEST_SKIP() << "half a minute and a gigabyte: LIGNUM_STRESS=full";
+TEST(ModelCheckerTest, ThreeReplicasTwoElectionsAndAnAppend) {
+  if (!full_stress()) GTEST_SKIP() << "half a minute and a gigabyte: LIGNUM_STRESS=full";
   expect_clean(run({.replicas = 3, .elections = 2, .appends = 1, .crashes = 0, .drops = 0}));
 }
 
-TEST(SmallScope, ThreeReplicasTwoElectionsAndACrash) {
-  if (!full_proof()) GTEST_SKIP() << "ten seconds: LIGNUM_STRESS=full";
+TEST(ModelCheckerTest, ThreeReplicasTwoElectionsAndACrash) {
+  if (!full_stress()) GTEST_SKIP() << "ten seconds: LIGNUM_STRESS=full";
   expect_clean(run({.replicas = 3, .elections = 2, .appends = 0, .crashes = 1, .drops = 0}));
 }
 

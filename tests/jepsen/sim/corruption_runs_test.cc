@@ -13,48 +13,50 @@
 namespace lignum::jepsen {
 namespace {
 
-RunPlan damaged_plan(std::uint64_t seed) {
+RunPlan corruption_plan(std::uint64_t seed) {
   RunPlan plan = draw_plan(seed);
   plan.nodes = 3;
   plan.node.members = 3;
   plan.node.pace = {};
-  plan.node.scrub = {.piece_every_us = 200 * net::kMillisecond, .pass_every_us = 2 * net::kSecond};
-  plan.faults = {
-      .power_cut = 2 * net::kSecond, .damage = 500 * net::kMillisecond, .lasts_most = net::kSecond};
+  plan.node.scrub = {.chunk_interval_us = 200 * net::kMillisecond,
+                     .pass_interval_us = 2 * net::kSecond};
+  plan.faults = {.power_cut = 2 * net::kSecond,
+                 .corruption = 500 * net::kMillisecond,
+                 .duration_max = net::kSecond};
   plan.workload.unreadable = true;
   plan.held_down = 0;
-  plan.weather = {};
-  plan.fire = 10 * net::kSecond;
+  plan.link_conditions = {};
+  plan.fault_duration = 10 * net::kSecond;
   return plan;
 }
 
-std::uint64_t damages(const RunReport& report) {
+std::uint64_t corruptions(const RunReport& report) {
   std::uint64_t count = 0;
-  for (const auto& [name, struck] : report.faults) {
+  for (const auto& [name, injected] : report.faults) {
     if (name == "bit rotten" || name == "write lost" || name == "write misdirected" ||
         name == "segment lost") {
-      count += struck;
+      count += injected;
     }
   }
   return count;
 }
 
-TEST(DamageRuns, WithinWhatIsPromisedEverythingComesRight) {
-  std::uint64_t struck = 0;
+TEST(CorruptionRuns, WithinWhatIsPromisedEverythingComesRight) {
+  std::uint64_t injected = 0;
   for (std::uint64_t seed = 1; seed <= 6; ++seed) {
-    const RunReport report = run_plan(damaged_plan(seed), nullptr);
+    const RunReport report = run_plan(corruption_plan(seed), nullptr);
     EXPECT_EQ(report.verdict, Verdict::kClean) << "seed " << seed << ": " << report.what;
-    struck += damages(report);
+    injected += corruptions(report);
   }
-  EXPECT_GT(struck, 20U);
+  EXPECT_GT(injected, 20U);
 }
 
-TEST(DamageRuns, BeyondItGroupsAreLostAndNobodyIsLiedTo) {
+TEST(CorruptionRuns, BeyondItGroupsAreLostAndNobodyIsLiedTo) {
   std::uint64_t lost = 0;
   for (std::uint64_t seed = 1; seed <= 12; ++seed) {
-    RunPlan plan = damaged_plan(seed);
+    RunPlan plan = corruption_plan(seed);
     plan.faults.beyond = true;
-    plan.faults.damage = 150 * net::kMillisecond;
+    plan.faults.corruption = 150 * net::kMillisecond;
     const RunReport report = run_plan(plan, nullptr);
     EXPECT_EQ(report.verdict, Verdict::kClean) << "seed " << seed << ": " << report.what;
     if (report.faults.contains("shard given up")) ++lost;
@@ -64,13 +66,13 @@ TEST(DamageRuns, BeyondItGroupsAreLostAndNobodyIsLiedTo) {
 
 // Nothing can tell it from a write that a crash tore: on all copies at once it takes with it what
 // was acknowledged.
-TEST(DamageRuns, WhatLooksLikeATornWriteIsNoticedByTheJudge) {
+TEST(CorruptionRuns, WhatLooksLikeATornWriteIsNoticedByTheJudge) {
   std::uint64_t noticed = 0;
   for (std::uint64_t seed = 1; seed <= 12; ++seed) {
-    RunPlan plan = damaged_plan(seed);
+    RunPlan plan = corruption_plan(seed);
     plan.faults.beyond = true;
     plan.faults.unproven = true;
-    plan.faults.damage = 100 * net::kMillisecond;
+    plan.faults.corruption = 100 * net::kMillisecond;
     if (run_plan(plan, nullptr).verdict == Verdict::kSafety) ++noticed;
   }
   EXPECT_GT(noticed, 0U);

@@ -58,10 +58,10 @@ TEST(Partitions, ABridgeMeetsBothSidesWhichDoNotMeet) {
 
 TEST(Partitions, OneAloneHearsAndIsHeardAsItsShapeSays) {
   Random random(1);
-  const auto deaf = make_partition(PartitionShape::kDeaf, random, 1, 3, 3);
+  const auto deaf = make_partition(PartitionShape::kInboundCut, random, 1, 3, 3);
   EXPECT_TRUE(cut(deaf, 0, 1) && cut(deaf, 2, 1));
   EXPECT_FALSE(cut(deaf, 1, 0) || cut(deaf, 1, 2) || cut(deaf, 0, 2));
-  const auto mute = make_partition(PartitionShape::kMute, random, 1, 3, 3);
+  const auto mute = make_partition(PartitionShape::kOutboundCut, random, 1, 3, 3);
   EXPECT_TRUE(cut(mute, 1, 0) && cut(mute, 1, 2));
   EXPECT_FALSE(cut(mute, 0, 1) || cut(mute, 2, 1));
   const auto clients = make_partition(PartitionShape::kClients, random, 1, 3, 5);

@@ -32,7 +32,7 @@ TEST(Reason, IsWhatWentWrongWithoutItsNumbers) {
 // another bug with the same verdict.
 struct FakeRuns {
   Verdict verdict = Verdict::kSafety;
-  std::set<StrikeId> needed{{.kind = 1, .number = 3}, {.kind = 2, .number = 6}};
+  std::set<InjectionId> needed{{.kind = 1, .number = 3}, {.kind = 2, .number = 6}};
 
   RunReport operator()(const RunPlan& plan) const {
     constexpr std::uint64_t kOfEach = 8;
@@ -40,20 +40,20 @@ struct FakeRuns {
     std::uint64_t of_needed = 0;
     for (std::size_t kind = 0; kind < 3; ++kind) {
       for (std::uint64_t number = 0; number < kOfEach; ++number) {
-        const StrikeId id{.kind = kind, .number = number};
+        const InjectionId id{.kind = kind, .number = number};
         if (plan.faults.only && !plan.faults.only->contains(id)) continue;
         of_needed += needed.contains(id) ? 1 : 0;
         // Who crashes leaves no ids.
-        report.struck.push_back({.id = verdict == Verdict::kCrash ? StrikeId{} : id,
-                                 .what = kind == 0   ? "pause"
-                                         : kind == 1 ? "power cut"
-                                                     : "partition"});
+        report.injected.push_back({.id = verdict == Verdict::kCrash ? InjectionId{} : id,
+                                   .what = kind == 0   ? "pause"
+                                           : kind == 1 ? "power cut"
+                                                       : "partition"});
       }
     }
     report.verdict = verdict;
     if (of_needed == needed.size()) {
-      report.what = "at 1.000000 s: lost: shard " + std::to_string(report.struck.size());
-    } else if (report.struck.size() >= 3) {
+      report.what = "at 1.000000 s: lost: shard " + std::to_string(report.injected.size());
+    } else if (report.injected.size() >= 3) {
       report.what = "at 1.000000 s: duplicate: shard 1";
     } else {
       report.verdict = Verdict::kClean;
@@ -66,12 +66,12 @@ TEST(Shrink, KeepsTheReasonAndNotOnlyTheVerdict) {
   for (const Verdict verdict : {Verdict::kSafety, Verdict::kLiveness, Verdict::kCrash}) {
     const FakeRuns runs{.verdict = verdict};
     const RunPlan plan = draw_plan(1);
-    const Shrunk shrunk = shrink(plan, runs(plan), runs);
+    const ShrinkResult shrunk = shrink(plan, runs(plan), runs);
     EXPECT_EQ(shrunk.report.verdict, verdict);
     EXPECT_EQ(reason_of(shrunk.report.what), "lost: shard #");
     ASSERT_TRUE(shrunk.plan.faults.only.has_value());
     EXPECT_EQ(*shrunk.plan.faults.only, runs.needed) << verdict_name(verdict);
-    EXPECT_EQ(shrunk.report.struck.size(), 2U);
+    EXPECT_EQ(shrunk.report.injected.size(), 2U);
   }
 }
 

@@ -241,7 +241,7 @@ TEST(SimDisk, NothingSavesBytesWhoseSyncFailed) {
   ASSERT_TRUE(file->write_at(0, filled(1024, 'x')));
   disk.fail({.op = DiskOp::kSync});
   EXPECT_EQ(errc_of(file->sync()), Errc::kIo);
-  EXPECT_EQ(disk.faults_struck(), 1U);
+  EXPECT_EQ(disk.faults_injected(), 1U);
   ASSERT_TRUE(file->sync()) << "the second sync says ok, as Linux does";
   EXPECT_TRUE(disk.crash(1, {.data = Survival::kNone})->contents("a").empty());
   ASSERT_TRUE(file->write_at(0, filled(512, 'y')));
@@ -330,15 +330,15 @@ TEST(SimDisk, WhatIsRemovedUnderAProcessIsNotSyncedAndNotFound) {
   const auto groups = *root->open_directory("groups");
   const auto one = *groups->open_directory("1");
   const auto file = made(*one, "a");
-  ASSERT_TRUE(file->write_at(0, filled(10, 'x')) && file->sync() && one->check_place());
+  ASSERT_TRUE(file->write_at(0, filled(10, 'x')) && file->sync() && one->check_path());
   disk.erase("groups");
   EXPECT_EQ(errc_of(file->sync()), Errc::kIo);
-  EXPECT_EQ(errc_of(one->check_place()), Errc::kNotFound);
+  EXPECT_EQ(errc_of(one->check_path()), Errc::kNotFound);
   EXPECT_EQ(errc_of(one->open("b", OpenMode::kCreate)), Errc::kNotFound);
-  EXPECT_TRUE(root->check_place());
+  EXPECT_TRUE(root->check_path());
   // Another one of that name is another one.
   ASSERT_TRUE(root->open_directory("groups"));
-  EXPECT_EQ(errc_of(groups->check_place()), Errc::kNotFound);
+  EXPECT_EQ(errc_of(groups->check_path()), Errc::kNotFound);
 }
 
 TEST(SimDisk, RefusesNamesThatClimbAndSecondLocks) {
@@ -364,7 +364,7 @@ TEST(SimDisk, TheSameSeedGivesTheSameDisk) {
     ASSERT_TRUE(made(*root, name)->write_at(100, filled(3000, 'x')));
   }
   for (std::uint64_t seed = 0; seed < 20; ++seed) {
-    const CrashImage image{.tear_last_sector = true};
+    const CrashModel image{.tear_last_sector = true};
     const auto one = disk.crash(seed, image);
     const auto two = disk.crash(seed, image);
     ASSERT_EQ(names(*one), names(*two));

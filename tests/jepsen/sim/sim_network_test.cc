@@ -19,7 +19,7 @@
 namespace lignum::jepsen {
 namespace {
 
-struct Listener final : StreamUser {
+struct Listener final : StreamHandler {
   void on_stream_opened(StreamNumber stream) override { opened.push_back(stream); }
   void on_stream_bytes(StreamNumber /*stream*/, std::vector<std::byte> bytes) override {
     for (const std::byte each : bytes) text += static_cast<char>(each);
@@ -58,7 +58,7 @@ class NetworkTest : public ::testing::Test {
 };
 
 TEST_F(NetworkTest, AStreamKeepsItsOrderThroughDelaysAndLosses) {
-  network.link(1, 0).weather = {.delay_least = 1, .delay_most = 50'000, .loss_rate = 300'000};
+  network.link(1, 0).link_conditions = {.delay_min = 1, .delay_max = 50'000, .loss_rate = 300'000};
   const StreamNumber stream = connect();
   std::string sent;
   for (int i = 0; i < 500; ++i) {
@@ -111,11 +111,11 @@ TEST_F(NetworkTest, AProcessThatDiesIsHeardOfAndRefusesConnections) {
 }
 
 TEST_F(NetworkTest, MessagesAreLostDoubledAndOvertakeOneAnother) {
-  network.link(1, 0).weather = {.delay_least = 1,
-                                .delay_most = 10'000,
-                                .loss_rate = 200'000,
-                                .duplicate_rate = 200'000,
-                                .reorder_rate = 100'000};
+  network.link(1, 0).link_conditions = {.delay_min = 1,
+                                        .delay_max = 10'000,
+                                        .loss_rate = 200'000,
+                                        .duplicate_rate = 200'000,
+                                        .reorder_rate = 100'000};
   for (int i = 0; i < 1000; ++i)
     network.send_message(1, 0, {std::byte(i % 256), std::byte(i / 256)});
   run(net::kSecond);
@@ -126,7 +126,7 @@ TEST_F(NetworkTest, MessagesAreLostDoubledAndOvertakeOneAnother) {
 }
 
 TEST_F(NetworkTest, WhatIsSeldomSentComesAgainAsOftenAsTheRest) {
-  network.link(1, 0).weather.replay_rate = 100'000;
+  network.link(1, 0).link_conditions.replay_rate = 100'000;
   network.send_message(1, 0, {std::byte{7}}, 1);
   for (int i = 0; i < 1000; ++i) network.send_message(1, 0, {std::byte{8}}, 2);
   run(net::kSecond);
@@ -136,7 +136,7 @@ TEST_F(NetworkTest, WhatIsSeldomSentComesAgainAsOftenAsTheRest) {
 }
 
 TEST_F(NetworkTest, CorruptionTurnsOneBitAndCutsLoseMessages) {
-  network.link(1, 0).weather.corrupt_rate = 1'000'000;
+  network.link(1, 0).link_conditions.corrupt_rate = 1'000'000;
   network.send_message(1, 0, std::vector<std::byte>(64));
   run(net::kSecond);
   ASSERT_EQ(server.messages.size(), 1U);

@@ -25,17 +25,17 @@ RunPlan quiet_plan(std::uint64_t seed, std::uint32_t nodes) {
   plan.node.members = nodes;
   plan.node.pace = {};
   plan.faults = {};
-  plan.weather = {};
+  plan.link_conditions = {};
   plan.workload.mix = {};
   plan.workload.kill_rate = 0;
-  plan.fire = 5 * net::kSecond;
+  plan.fault_duration = 5 * net::kSecond;
   return plan;
 }
 
 TEST(Simulator, TheSameSeedIsTheSameRun) {
   for (const std::uint64_t seed : {3U, 4U}) {
     RunPlan plan = draw_plan(seed);
-    plan.fire = 10 * net::kSecond;
+    plan.fault_duration = 10 * net::kSecond;
     const RunReport first = run_plan(plan, nullptr);
     const RunReport second = run_plan(plan, nullptr);
     EXPECT_EQ(first.trace_hash, second.trace_hash);
@@ -66,14 +66,14 @@ TEST(Simulator, ADiskThatLiesIsNoticed) {
 
 TEST(Simulator, AClusterThatDoesNotComeRightInTimeIsNoticed) {
   RunPlan plan = quiet_plan(7, 1);
-  plan.calm_max = 10;
+  plan.recovery_time_max = 10;
   const RunReport report = run_plan(plan, nullptr);
   EXPECT_EQ(report.verdict, Verdict::kLiveness);
 }
 
 TEST(Simulator, PowerCutsLoseNothingThatWasAcknowledged) {
   RunPlan plan = quiet_plan(7, 1);
-  plan.fire = 20 * net::kSecond;
+  plan.fault_duration = 20 * net::kSecond;
   plan.faults.power_cut = 2 * net::kSecond;
   plan.faults.power_cut_in_call = 2 * net::kSecond;
   const RunReport report = run_plan(plan, nullptr);
@@ -85,11 +85,11 @@ TEST(Simulator, PowerCutsLoseNothingThatWasAcknowledged) {
 RunPlan wiping_plan(std::uint64_t seed, std::uint32_t nodes) {
   RunPlan plan = quiet_plan(seed, nodes);
   plan.held_down = 0;
-  plan.fire = 20 * net::kSecond;
+  plan.fault_duration = 20 * net::kSecond;
   plan.faults.wipe = net::kSecond;
   plan.faults.members = 5 * net::kSecond;
   plan.faults.kill = 5 * net::kSecond;
-  plan.faults.lasts_most = net::kSecond;
+  plan.faults.duration_max = net::kSecond;
   return plan;
 }
 
@@ -107,7 +107,7 @@ TEST(Simulator, WhoLosesItsDiskComesBackAsAnotherMemberAndNothingIsLost) {
 TEST(Simulator, ANodeThatForgetsAndComesBackAsWhoItWasIsNoticed) {
   for (std::uint64_t seed = 1; seed <= 5; ++seed) {
     RunPlan plan = wiping_plan(seed, 3);
-    plan.faults.comeback = SimNode::Comeback::kSameMember;
+    plan.faults.rejoin_mode = SimNode::RejoinMode::kSameMember;
     const RunReport report = run_plan(plan, nullptr);
     EXPECT_EQ(report.verdict, Verdict::kSafety) << "seed " << seed << ": " << report.what;
   }
@@ -120,10 +120,10 @@ TEST(Simulator, AClusterThatGrowsPutsItsReplicasWhereItWantsThem) {
   plan.node.raft.pre_vote = true;
   plan.node.raft.check_quorum = true;
   plan.held_down = 0;
-  plan.fire = 40 * net::kSecond;
-  plan.faults.growth = net::kSecond;
+  plan.fault_duration = 40 * net::kSecond;
+  plan.faults.placement = net::kSecond;
   plan.faults.kill = 5 * net::kSecond;
-  plan.faults.lasts_most = net::kSecond;
+  plan.faults.duration_max = net::kSecond;
   const RunReport report = run_plan(plan, nullptr);
   EXPECT_EQ(report.verdict, Verdict::kClean) << report.what;
   for (const auto* const change :
@@ -138,10 +138,10 @@ TEST(Simulator, HalfOfTheVotersAreLostForEverAndNothingIsLost) {
     for (const std::uint64_t seed : {7U, 8U}) {
       RunPlan plan = quiet_plan(seed, nodes);
       plan.held_down = 0;
-      plan.fire = 20 * net::kSecond;
+      plan.fault_duration = 20 * net::kSecond;
       plan.faults.quorum = 5 * net::kSecond;
       plan.faults.kill = 5 * net::kSecond;
-      plan.faults.lasts_most = 5 * net::kSecond;
+      plan.faults.duration_max = 5 * net::kSecond;
       const RunReport report = run_plan(plan, nullptr);
       EXPECT_EQ(report.verdict, Verdict::kClean) << report.what;
       EXPECT_EQ(report.faults.at("quorum lost"), 1U);
@@ -154,23 +154,23 @@ TEST(Simulator, EveryRarePathIsTakenAndHarmsNobody) {
   std::map<std::string_view, std::uint64_t> fired;
   for (const std::uint32_t nodes : {1U, 3U}) {
     RunPlan plan = quiet_plan(11, nodes);
-    plan.fire = 30 * net::kSecond;
-    plan.workload.pause_most = 30 * net::kMillisecond;
+    plan.fault_duration = 30 * net::kSecond;
+    plan.workload.pause_max = 30 * net::kMillisecond;
     plan.workload.tails = 1;
     plan.workload.mix = {.conditional = 5, .read = 20, .trim = 5};
     plan.faults.kill = 5 * net::kSecond;
-    plan.rare.fill(50'000);
+    plan.buggify_points.fill(50'000);
     // What is asked for once or twice in a run; and limits that leave a choice.
     for (const Buggify seldom : {Buggify::kServerProducerBlock, Buggify::kStorageSmallStateFile,
-                                 Buggify::kServerFreshImage}) {
-      plan.rare.at(static_cast<std::size_t>(seldom)) = 1'000'000;
+                                 Buggify::kServerFreshSnapshotFile}) {
+      plan.buggify_points.at(static_cast<std::size_t>(seldom)) = 1'000'000;
     }
     plan.node.raft = {.inflight_messages_max = 8};
     plan.node.raft.heartbeat_ticks = 2;
     plan.node.segments.early_flush_bytes = 4096;
     const RunReport report = run_plan(plan, nullptr);
     EXPECT_EQ(report.verdict, Verdict::kClean) << report.what;
-    for (const auto& [name, count] : report.rare) fired[name] += count;
+    for (const auto& [name, count] : report.buggify_points) fired[name] += count;
   }
   for (const BuggifyPoint& point : kBuggifyPoints) {
     EXPECT_GT(fired[point.name], 0U) << point.name << ": " << point.what;

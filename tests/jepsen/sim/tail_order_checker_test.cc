@@ -24,22 +24,22 @@ namespace {
 constexpr ShardKey kFirst{.stream = StreamId(1), .shard = ShardNumber(0)};
 constexpr ShardKey kSecond{.stream = StreamId(1), .shard = ShardNumber(1)};
 
-class TailWitnessTest : public ::testing::Test {
+class TailOrderCheckerTest : public ::testing::Test {
  protected:
-  TailWitnessTest() : network(world, 1), workload(world, network, 0, {}) {}
+  TailOrderCheckerTest() : network(world, 1), workload(world, network, 0, {}) {}
 
-  [[nodiscard]] static ReaderPlaces both() {
-    ReaderPlaces places;
-    places.shards[kFirst];
-    places.shards[kSecond];
-    return places;
+  [[nodiscard]] static ReaderPositions both() {
+    ReaderPositions positions;
+    positions.shards[kFirst];
+    positions.shards[kSecond];
+    return positions;
   }
   // A record that was appended with `appended`, as a tail shows it.
-  void show(TailWitness& witness, ShardKey shard, std::uint64_t offset, TimeUs time,
+  void show(TailOrderChecker& witness, ShardKey shard, std::uint64_t offset, TimeUs time,
             Level appended = Level::kInfo, Level shown = Level::kInfo) {
     const Value value(1, next_++);
     const std::vector<std::byte> bytes = record_bytes(value, 20);
-    workload.book().note(value, {.value = bytes, .level = appended});
+    workload.registry().note(value, {.value = bytes, .level = appended});
     witness.take({.stream = "app",
                   .stream_id = shard.stream,
                   .shard = shard.shard,
@@ -48,8 +48,8 @@ class TailWitnessTest : public ::testing::Test {
                   .value = bytes,
                   .level = shown});
   }
-  [[nodiscard]] std::string breach() const {
-    return world.breach() ? world.breach()->what : std::string();
+  [[nodiscard]] std::string violation() const {
+    return world.violation() ? world.violation()->what : std::string();
   }
 
   World world{1, nullptr};
@@ -58,56 +58,56 @@ class TailWitnessTest : public ::testing::Test {
   std::uint64_t next_ = 0;
 };
 
-TEST_F(TailWitnessTest, TheOrderIsByTimeThenShardThenOffset) {
-  TailWitness witness(workload, both(), {});
+TEST_F(TailOrderCheckerTest, TheOrderIsByTimeThenShardThenOffset) {
+  TailOrderChecker witness(workload, both(), {});
   show(witness, kSecond, 0, 10);
   show(witness, kFirst, 0, 20);
   show(witness, kFirst, 1, 20);
   show(witness, kSecond, 1, 20);
-  EXPECT_EQ(breach(), "");
+  EXPECT_EQ(violation(), "");
   show(witness, kFirst, 2, 20);
-  EXPECT_TRUE(breach().contains("is out of order: 2 of shard 1/0")) << breach();
+  EXPECT_TRUE(violation().contains("is out of order: 2 of shard 1/0")) << violation();
 }
 
-TEST_F(TailWitnessTest, TheOrderHoldsAcrossACursor) {
-  TailWitness before(workload, both(), {});
+TEST_F(TailOrderCheckerTest, TheOrderHoldsAcrossACursor) {
+  TailOrderChecker before(workload, both(), {});
   show(before, kFirst, 0, 20);
-  TailWitness after(workload, before.places(), {});
-  EXPECT_EQ(breach(), "");
+  TailOrderChecker after(workload, before.positions(), {});
+  EXPECT_EQ(violation(), "");
   show(after, kSecond, 0, 10);
-  EXPECT_TRUE(breach().contains("is out of order")) << breach();
+  EXPECT_TRUE(violation().contains("is out of order")) << violation();
 }
 
-TEST_F(TailWitnessTest, ARecordWithAnotherLevelIsNoticed) {
-  TailWitness witness(workload, both(), {});
+TEST_F(TailOrderCheckerTest, ARecordWithAnotherLevelIsNoticed) {
+  TailOrderChecker witness(workload, both(), {});
   show(witness, kFirst, 0, 10, Level::kInfo, Level::kWarn);
-  EXPECT_TRUE(breach().contains("another key, level or field")) << breach();
+  EXPECT_TRUE(violation().contains("another key, level or field")) << violation();
 }
 
-TEST_F(TailWitnessTest, ARecordOfAnotherShardIsNoticed) {
-  ReaderPlaces places;
-  places.shards[kFirst];
-  TailWitness witness(workload, places, {});
+TEST_F(TailOrderCheckerTest, ARecordOfAnotherShardIsNoticed) {
+  ReaderPositions positions;
+  positions.shards[kFirst];
+  TailOrderChecker witness(workload, positions, {});
   show(witness, kSecond, 0, 10);
-  EXPECT_TRUE(breach().contains("which it does not read")) << breach();
+  EXPECT_TRUE(violation().contains("which it does not read")) << violation();
 }
 
-TEST_F(TailWitnessTest, MoreThanTheLastRecordsIsNoticed) {
-  TailWitness witness(workload, both(), {});
+TEST_F(TailOrderCheckerTest, MoreThanTheLastRecordsIsNoticed) {
+  TailOrderChecker witness(workload, both(), {});
   show(witness, kFirst, 0, 10);
   show(witness, kFirst, 1, 20);
   witness.end_last(1, {{kFirst, Offset(2)}});
-  EXPECT_TRUE(breach().contains("was to show the last 1 records, and showed 2")) << breach();
+  EXPECT_TRUE(violation().contains("was to show the last 1 records, and showed 2")) << violation();
 }
 
 // Two of the last three were trimmed after the tail had found its start.
-TEST_F(TailWitnessTest, TrimmedRecordsCountAmongTheLast) {
+TEST_F(TailOrderCheckerTest, TrimmedRecordsCountAmongTheLast) {
   workload.add({.name = "app", .id = kFirst.stream, .shards = 2});
-  TailWitness witness(workload, both(), {});
+  TailOrderChecker witness(workload, both(), {});
   witness.take(Gap{.stream = "app", .shard = kFirst.shard, .from = Offset(4), .to = Offset(6)});
   show(witness, kSecond, 7, 50);
   witness.end_last(3, {{kFirst, Offset(6)}, {kSecond, Offset(8)}});
-  EXPECT_EQ(breach(), "");
+  EXPECT_EQ(violation(), "");
   const Tail& before = workload.history().shard(kSecond).tails().back();
   EXPECT_EQ(before.event, TailEvent::kBegin);
   EXPECT_EQ(before.to, Offset(7));

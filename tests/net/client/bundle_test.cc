@@ -71,7 +71,7 @@ std::vector<std::byte> write(const std::vector<Entry>& entries) {
 
 TEST(Bundle, GivesBackItsBatches) {
   // Some are larger than a piece.
-  const std::vector<Entry> entries = make_entries(12, 2 * kPieceBytes);
+  const std::vector<Entry> entries = make_entries(12, 2 * kBundleChunkBytes);
   const auto read = read_bundle(kGroup, write(entries));
   ASSERT_TRUE(read) << read.error().message();
   EXPECT_TRUE(std::ranges::equal(*read, entries, [](const Entry& left, const Entry& right) {

@@ -36,10 +36,10 @@ constexpr seconds kAtOnce{5};
 const std::string kKey = "lgn_" + std::string(43, 'k');
 
 std::string login_to(const std::vector<std::string>& addresses, char cluster) {
-  return print_login_line({.user = "ada",
-                           .key = kKey,
-                           .endpoints = addresses,
-                           .cluster_keys = {keys_of(cluster)->public_key()}});
+  return format_connection_string({.user = "ada",
+                                   .key = kKey,
+                                   .endpoints = addresses,
+                                   .cluster_keys = {keys_of(cluster)->public_key()}});
 }
 
 Record record(std::size_t bytes) { return {.value = std::vector<std::byte>(bytes)}; }
@@ -120,7 +120,7 @@ TEST_F(ClientAccess, PlainTextStaysOnThisMachineUnlessItIsAllowed) {
 // Requests of a client that connects later end at once, too, and so do its appends.
 TEST_F(ClientAccess, RefusalsAreNotRepeatedUntilADeadline) {
   const std::string elsewhere = "0.0.0.0:" + std::to_string(node_.port());
-  node_.turn_away(Error(Errc::kUnauthenticated, "the key of user 'ada' is wrong"));
+  node_.reject_client(Error(Errc::kUnauthenticated, "the key of user 'ada' is wrong"));
   for (const auto& [options, code] :
        {std::pair{ClientOptions{.endpoints = {elsewhere}}, Errc::kPermissionDenied},
         std::pair{ClientOptions{.login = login_to({node_.address()}, 'b')},

@@ -93,7 +93,7 @@ class Wire {
     core.on_message(request.connection, request.generation, std::move(response), {}, now);
     collect();
   }
-  void answer_failure(const Sent& request, Errc code) {
+  void reply_with_failure(const Sent& request, Errc code) {
     wire::Response response;
     response.mutable_failure()->set_code(static_cast<std::uint32_t>(code));
     answer(request, std::move(response));
@@ -287,9 +287,9 @@ TEST(ClientCoreTest, ChangesWithoutAnAnswerAreUnknownAndOthersNeverHappened) {
   unsure.core.call(making_a_stream(unsure), unsure.now);
   unsure.collect();
   unsure.accept();
-  unsure.answer_failure(unsure.take(), Errc::kUnknownOutcome);
+  unsure.reply_with_failure(unsure.take(), Errc::kUnknownOutcome);
   for (int i = 0; i < 1000 && unsure.code() == "open"; ++i) {
-    while (!unsure.sent.empty()) unsure.answer_failure(unsure.take(), Errc::kOverloaded);
+    while (!unsure.sent.empty()) unsure.reply_with_failure(unsure.take(), Errc::kOverloaded);
     unsure.pass(5 * kMillisecond);
   }
   EXPECT_EQ(unsure.code(), "unknown-outcome");
@@ -332,7 +332,7 @@ TEST(ClientCoreTest, PassingRefusalsAreRetriedUntilTheDeadline) {
   for (int i = 0; i < 1000 && wire.code() == "open"; ++i) {
     while (!wire.sent.empty()) {
       ++attempts;
-      wire.answer_failure(wire.take(), Errc::kOverloaded);
+      wire.reply_with_failure(wire.take(), Errc::kOverloaded);
     }
     wire.pass(5 * kMillisecond);
   }
@@ -345,7 +345,7 @@ TEST(ClientCoreTest, FinalRefusalsAreNotRetried) {
   Wire wire;
   wire.call(Retry::kIdempotent);
   wire.accept();
-  wire.answer_failure(wire.take(), Errc::kInvalidArgument);
+  wire.reply_with_failure(wire.take(), Errc::kInvalidArgument);
   EXPECT_EQ(wire.code(), "invalid-argument");
 }
 
@@ -397,7 +397,7 @@ TEST(ClientCoreTest, WhoAnswersPingsMayTakeItsTime) {
     ASSERT_TRUE(ping.request.has_ping());
     wire.pass(kPingTimeout - 1);
     // An older node does not know what it is asked; it is there all the same.
-    i % 2 == 0 ? wire.answer_failure(ping, Errc::kUnsupported) : wire.answer(ping, {});
+    i % 2 == 0 ? wire.reply_with_failure(ping, Errc::kUnsupported) : wire.answer(ping, {});
   }
   EXPECT_EQ(wire.closed, 0);
   wire.answer(slow, stat_reply());
@@ -444,7 +444,7 @@ TEST(ClientCoreTest, ALateTickAsksOnceMore) {
 // A server reads no further request while it has as many as it takes, so no ping either.
 TEST(ClientCoreTest, SilenceBehindAFullServerIsNotJudged) {
   Wire wire;
-  for (std::size_t i = 0; i < ConnectionCore::kJudgedBelow; ++i) {
+  for (std::size_t i = 0; i < ConnectionCore::kPingOutstandingMax; ++i) {
     wire.call(Retry::kNever, 60 * kSecond);
   }
   wire.accept();
@@ -512,7 +512,7 @@ TEST(ClientCoreTest, GroupZerosLeaderStaysWhereItRefuses) {
   wire.collect();
   wire.accept();
   const auto first = wire.take();
-  wire.answer_failure(first, Errc::kUnavailable);
+  wire.reply_with_failure(first, Errc::kUnavailable);
   wire.pass(kSecond);
   ASSERT_EQ(wire.sent.size(), 1U);
   EXPECT_TRUE(wire.sent.front().request.has_create_stream());
@@ -569,7 +569,7 @@ TEST(ClientCoreTest, ANodeThatCannotServeACallForAnyNodeIsNotAskedAgainFirst) {
   Wire wire({"a:1", "b:2"});
   wire.call(Retry::kIdempotent, 10 * kSecond);
   wire.accept();
-  wire.answer_failure(wire.take(), Errc::kNotLeader);
+  wire.reply_with_failure(wire.take(), Errc::kNotLeader);
   wire.pass(kSecond / 2);
   ASSERT_EQ(wire.opened.back().second.address, "b:2");
   wire.accept();
@@ -651,7 +651,7 @@ TEST(ClientCoreTest, ShardsGoToTheirLeaderAndComeBackFromAWrongOne) {
   wire.call(Retry::kIdempotent, 10 * kSecond, shard_zero());
   ASSERT_EQ(wire.opened.back().second.address, "leader:9");
   wire.accept();
-  wire.answer_failure(wire.take(), Errc::kNotLeader);
+  wire.reply_with_failure(wire.take(), Errc::kNotLeader);
   // Asks an endpoint for the table, and the shard's request goes there too until it is known.
   ASSERT_EQ(wire.sent.size(), 1U);
   EXPECT_TRUE(wire.sent.front().request.has_routing());

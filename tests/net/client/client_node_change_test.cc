@@ -181,7 +181,7 @@ class World {
 // Long enough for a refresh of the routing, also if the one before it has failed.
 constexpr Moment kRefreshed = 2 * ClientCore::kRefreshEvery;
 
-TEST(ClientLife, AClientOutlivesAllNodesThatItBeganWith) {
+TEST(ClientNodeChange, AClientOutlivesAllNodesThatItBeganWith) {
   for (const bool refresh_fails : {false, true}) {
     SCOPED_TRACE(refresh_fails);
     World world;
@@ -202,7 +202,7 @@ TEST(ClientLife, AClientOutlivesAllNodesThatItBeganWith) {
 }
 
 // Such a table is as new as the one before it.
-TEST(ClientLife, LeadersMayChangeWithoutANewEpoch) {
+TEST(ClientNodeChange, LeadersMayChangeWithoutANewEpoch) {
   World world;
   ASSERT_FALSE(world.resolve());
   for (int i = 0; i < 5; ++i) {
@@ -216,7 +216,7 @@ TEST(ClientLife, LeadersMayChangeWithoutANewEpoch) {
 }
 
 // More addresses than the client may know, and more than it may have connections.
-TEST(ClientLife, NodesMayBeReplacedAsOftenAsOneLikes) {
+TEST(ClientNodeChange, NodesMayBeReplacedAsOftenAsOneLikes) {
   World world;
   ASSERT_FALSE(world.resolve());
   for (std::size_t i = 0; i < ClientCore::kConnectionsMax + 100; ++i) {
@@ -230,7 +230,7 @@ TEST(ClientLife, NodesMayBeReplacedAsOftenAsOneLikes) {
 }
 
 // The client does not know in which group the shard is, so it cannot note who leads it.
-TEST(ClientLife, AnUnknownShardIsFoundAlthoughEachNodeNamesItsLeader) {
+TEST(ClientNodeChange, AnUnknownShardIsFoundAlthoughEachNodeNamesItsLeader) {
   World world;
   world.names_leader = true;
   ASSERT_NO_FATAL_FAILURE(world.expect_to_append());

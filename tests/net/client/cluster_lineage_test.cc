@@ -26,7 +26,7 @@ using ::testing::HasSubstr;
 constexpr const char* kOld = "0123456789abcdef";
 constexpr const char* kOther = "fedcba9876543210";
 
-TEST(Succession, LaterRestoresReplaceEarlierOnes) {
+TEST(ClusterLineageTest, LaterRestoresReplaceEarlierOnes) {
   const std::string first = successor_id(kOld, 1'800'000'000'000'000);
   const std::string again = successor_id(kOld, 1'800'000'000'000'001);
   const std::string with_wrong_clock = successor_id(again, 5);

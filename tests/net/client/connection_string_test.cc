@@ -35,9 +35,9 @@ std::string fill(std::string text) {
   return text;
 }
 
-TEST(LoginLine, HasEverythingToLogIn) {
+TEST(ConnectionString, HasEverythingToLogIn) {
   const auto line =
-      parse_login_line(fill("lignum://ada:KEY@10.0.0.1:7400,[::1]:7401/CLUSTER,") + kOther);
+      parse_connection_string(fill("lignum://ada:KEY@10.0.0.1:7400,[::1]:7401/CLUSTER,") + kOther);
   ASSERT_TRUE(line) << line.error().message();
   EXPECT_EQ(line->user, "ada");
   EXPECT_EQ(line->key, kKey);
@@ -45,16 +45,16 @@ TEST(LoginLine, HasEverythingToLogIn) {
   EXPECT_THAT(line->cluster_keys, ElementsAre(kCluster, kOther));
 }
 
-TEST(LoginLine, NeedsNoAddresses) {
+TEST(ConnectionString, NeedsNoAddresses) {
   const std::string text = fill("lignum://ada@example.org:KEY@/CLUSTER");
-  const auto line = parse_login_line("\n " + text + "\r\n");
+  const auto line = parse_connection_string("\n " + text + "\r\n");
   ASSERT_TRUE(line) << line.error().message();
   EXPECT_EQ(line->user, "ada@example.org");
   EXPECT_THAT(line->endpoints, IsEmpty());
-  EXPECT_EQ(print_login_line(*line), text);
+  EXPECT_EQ(format_connection_string(*line), text);
 }
 
-TEST(LoginLine, IsRefusedByThePartThatIsWrongWithoutItsKey) {
+TEST(ConnectionString, IsRefusedByThePartThatIsWrongWithoutItsKey) {
   for (const auto& [form, complaint] : std::vector<std::pair<std::string, std::string>>{
            {"", "it is empty"},
            {" \n", "it is empty"},
@@ -77,7 +77,7 @@ TEST(LoginLine, IsRefusedByThePartThatIsWrongWithoutItsKey) {
            {"lignum://ada:KEY@a:1/CLUSTERlignum://ada:KEY@a:1/CLUSTER",
             "characters that do not belong"},
            {"lignum://ada:KEY@a:1\n/CLUSTER", "copy it as one line"}}) {
-    const auto line = parse_login_line(fill(form));
+    const auto line = parse_connection_string(fill(form));
     ASSERT_FALSE(line) << form;
     EXPECT_EQ(line.error().code(), Errc::kInvalidArgument);
     EXPECT_THAT(line.error().message(), HasSubstr(complaint)) << form;

@@ -42,8 +42,8 @@ Counts counts_of(std::optional<std::string> value, std::uint64_t records = 1, Ti
   return counts;
 }
 
-TEST(RecordTally, AFrequentValueThatArrivesLastIsFirstAndExact) {
-  RecordTally tally({.field = "ip"}, TimeZone::utc());
+TEST(CountTable, AFrequentValueThatArrivesLastIsFirstAndExact) {
+  CountTable tally({.field = "ip"}, TimeZone::utc());
   for (int i = 0; i < 100'000; ++i) ASSERT_TRUE(tally.add(counts_of(std::to_string(i))));
   ASSERT_TRUE(tally.add(counts_of("late", 2)));
   tally.keep_most_frequent(1);
@@ -51,9 +51,9 @@ TEST(RecordTally, AFrequentValueThatArrivesLastIsFirstAndExact) {
             "{\"value\":\"late\",\"records\":2}\n{\"others\":true,\"records\":100000}\n");
 }
 
-TEST(RecordTally, BeyondItsMemoryEveryCountIsWithinTheStatedError) {
+TEST(CountTable, BeyondItsMemoryEveryCountIsWithinTheStatedError) {
   constexpr std::uint64_t kRecords = 30'000;
-  RecordTally tally({.field = "ip"}, TimeZone::utc(), 40'000);
+  CountTable tally({.field = "ip"}, TimeZone::utc(), 40'000);
   std::map<std::string, std::uint64_t> truth;
   Random random(1);
   for (std::uint64_t i = 0; i < kRecords; ++i) {
@@ -70,7 +70,7 @@ TEST(RecordTally, BeyondItsMemoryEveryCountIsWithinTheStatedError) {
   EXPECT_LT(rows.size(), 150U);
   EXPECT_LT(tally.error_max(), kRecords / 50);
   std::uint64_t total = 0;
-  for (const RecordTally::Row& row : rows) {
+  for (const CountTable::Row& row : rows) {
     total += row.records;
     if (!row.group.value) continue;
     const std::uint64_t real = std::exchange(truth[*row.group.value], 0);
@@ -82,8 +82,8 @@ TEST(RecordTally, BeyondItsMemoryEveryCountIsWithinTheStatedError) {
   EXPECT_THAT(tally.chart(Zone::kUtc), HasSubstr(fmt::format("up to {} more", tally.error_max())));
 }
 
-TEST(RecordTally, TooManyIntervalsAreRefused) {
-  RecordTally tally({.interval = kMinute, .field = ""}, TimeZone::utc(), 10'000);
+TEST(CountTable, TooManyIntervalsAreRefused) {
+  CountTable tally({.interval = kMinute, .field = ""}, TimeZone::utc(), 10'000);
   Result<void> added;
   TimeUs rows = 0;
   for (; added && rows < 1000; ++rows)
@@ -93,11 +93,11 @@ TEST(RecordTally, TooManyIntervalsAreRefused) {
   EXPECT_THAT(added.error().message(), HasSubstr("count by a longer duration"));
 }
 
-TEST(RecordTally, RoundedNumbersAreMarked) {
+TEST(CountTable, RoundedNumbersAreMarked) {
   const auto printed = [](std::initializer_list<double> numbers) {
     Counts counts = counts_of(std::nullopt, numbers.size());
     for (const double number : numbers) query::add_number(counts.numbers[{}], number, 1);
-    RecordTally tally({.field = "", .of = "n"}, TimeZone::utc());
+    CountTable tally({.field = "", .of = "n"}, TimeZone::utc());
     EXPECT_TRUE(tally.add(counts));
     EXPECT_EQ(tally.json().contains(R"("rounded":true)"),
               tally.chart(Zone::kUtc).contains("rounded"));

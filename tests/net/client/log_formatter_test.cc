@@ -29,17 +29,18 @@ constexpr TimeMs kTime = 1'766'236'674'058;  // 2025-12-20T13:17:54.058Z
 
 std::string print_as(LogFormat format, std::string_view text, LogFields fields = {},
                      TimeMs time = kTime) {
-  PackBuffer packed;
-  pack({.time = time, .level = Level::kWarn, .text = text, .bound = {}, .fields = fields.all()},
-       packed);
-  UnpackedRecord record;
-  unpack({packed.data(), packed.size()}, record);
+  RecordBuffer encoded;
+  encode_log_record(
+      {.time = time, .level = Level::kWarn, .text = text, .bound = {}, .fields = fields.all()},
+      encoded);
+  DecodedLogRecord record;
+  decode_log_record({encoded.data(), encoded.size()}, record);
   std::string line;
   print(record, format, line);
   return line;
 }
 
-TEST(LogText, Short) {
+TEST(LogFormatterTest, Short) {
   ::setenv("TZ", "UTC", 1);
   ::tzset();
   EXPECT_EQ(print_as(LogFormat::kShort, "disk is hot", {{"host", "web 1"}, {"celsius", 71.5}}),
@@ -49,13 +50,13 @@ TEST(LogText, Short) {
             "2025-12-20 13:17:54.058 warn  oops\n\tat f\\u001b[2J\n");
 }
 
-TEST(LogText, Logfmt) {
+TEST(LogFormatterTest, Logfmt) {
   EXPECT_EQ(print_as(LogFormat::kLogfmt, "two\nlines", {{"a b", "x=\"1\""}, {"msg", ""}}),
             "time=2025-12-20T13:17:54.058Z level=warn msg=\"two\\nlines\" a_b=\"x=\\\"1\\\"\" "
             "msg_=\"\"\n");
 }
 
-TEST(LogText, JsonKeepsTypes) {
+TEST(LogFormatterTest, JsonKeepsTypes) {
   const char* const nobody = nullptr;
   EXPECT_EQ(print_as(LogFormat::kJson, "paid",
                      {{"n", -7},
@@ -71,7 +72,7 @@ TEST(LogText, JsonKeepsTypes) {
             "\"grade\":\"b\",\"user\":\"(null)\",\"level_\":\"gold\"}\n");
 }
 
-TEST(LogText, JsonIsValidWhateverIsLogged) {
+TEST(LogFormatterTest, JsonIsValidWhateverIsLogged) {
   EXPECT_THAT(print_as(LogFormat::kJson,
                        "\xff"
                        "a\xc3\xa9\x80\xed\xa0\x80\x01\"\\"),
@@ -82,26 +83,26 @@ TEST(LogText, JsonIsValidWhateverIsLogged) {
               HasSubstr("\"msg\":\"\",\"a\":[1,\"x\"],\"b\":2}"));
 }
 
-TEST(LogText, TimesBefore1970) {
+TEST(LogFormatterTest, TimesBefore1970) {
   EXPECT_THAT(print_as(LogFormat::kJson, "", {}, -1), HasSubstr("1969-12-31T23:59:59.999Z"));
 }
 
-std::size_t bytes_of(const UnpackedRecord& record) {
+std::size_t bytes_of(const DecodedLogRecord& record) {
   std::size_t bytes = record.text.size();
   for (const FieldView& field : record.fields) bytes += field.name.size() + field.value.size();
   return bytes;
 }
 
-TEST(PackedRecord, WhatIsTooLargeIsCutAndSaysSo) {
+TEST(RecordBufferTest, WhatIsTooLargeIsCutAndSaysSo) {
   // Characters of two bytes, so that a cut may fall into one.
   std::string text = "x";
   while (text.size() < 2 * kRecordBytesMax) text += "\xc3\xa9";
   const std::vector<LogField> fields(2000,
                                      {.name = "f", .value = std::string_view(text).substr(0, 999)});
-  PackBuffer packed;
-  pack({.text = text, .bound = {}, .fields = fields}, packed);
-  UnpackedRecord record;
-  unpack({packed.data(), packed.size()}, record);
+  RecordBuffer encoded;
+  encode_log_record({.text = text, .bound = {}, .fields = fields}, encoded);
+  DecodedLogRecord record;
+  decode_log_record({encoded.data(), encoded.size()}, record);
   EXPECT_LT(bytes_of(record), kRecordBytesMax);
   EXPECT_GT(bytes_of(record), kRecordBytesMax / 10 * 9);
   EXPECT_LT(record.fields.size(), kRecordHeadersMax);

@@ -25,22 +25,22 @@ constexpr std::size_t kRoom = 4 * 100;
 class LogQueueTest : public testing::Test {
  protected:
   void push(std::string_view text, milliseconds patience = milliseconds(0)) {
-    PackBuffer packed;
-    pack({.text = text, .bound = {}, .fields = {}}, packed);
-    queue_.push({packed.data(), packed.size()}, patience);
+    RecordBuffer encoded;
+    encode_log_record({.text = text, .bound = {}, .fields = {}}, encoded);
+    queue_.push({encoded.data(), encoded.size()}, patience);
   }
   // Takes everything, without settling it.
   std::vector<std::string> take() {
     std::vector<std::string> texts;
     for (const std::string& chunk : queue_.take()) {
       std::string_view rest = chunk;
-      for (auto packed = LogQueue::next_packed(rest); !packed.empty();
-           packed = LogQueue::next_packed(rest)) {
-        UnpackedRecord record;
-        unpack(packed, record);
+      for (auto encoded = LogQueue::next_encoded(rest); !encoded.empty();
+           encoded = LogQueue::next_encoded(rest)) {
+        DecodedLogRecord record;
+        decode_log_record(encoded, record);
         texts.emplace_back(record.text);
         taken_.records += 1;
-        taken_.bytes += LogQueue::bytes_of(packed);
+        taken_.bytes += LogQueue::bytes_of(encoded);
       }
     }
     return texts;

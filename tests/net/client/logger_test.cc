@@ -161,7 +161,7 @@ TEST(LoggerTest, ANodeThatIsDownIsWaitedFor) {
   Told told;
   LoggerOptions options{.stream = "app",
                         .endpoints = {"127.0.0.1:" + std::to_string(port)},
-                        .on_trouble = told.listener()};
+                        .on_error = told.listener()};
   const Logger log(options);
   log.info("early");
   EXPECT_FALSE(log.flush(milliseconds(10)));
@@ -180,7 +180,7 @@ TEST(LoggerTest, TheEndIsBoundedAndNamesTheLoss) {
     const Logger log({.stream = "app",
                       .endpoints = {"127.0.0.1:1"},
                       .flush_timeout = milliseconds(50),
-                      .on_trouble = told.listener()});
+                      .on_error = told.listener()});
     log.info("lost");
     log.fatal("lost, too");
   }
@@ -217,7 +217,7 @@ TEST(LoggerTest, WaitsForRoomIfTold) {
   ModelNode node;
   LoggerOptions options = options_for(node);
   options.buffer_bytes_max = 1000;
-  options.wait_for_room = seconds(60);
+  options.wait_for_space = seconds(60);
   const Logger log(options);
   node.hold_appends();
   std::thread caller([&] {
@@ -296,7 +296,7 @@ TEST(LoggerTest, PrintsInsteadOfAStream) {
 
 TEST(LoggerTest, AWrongOptionIsNamedAndTheRestWorks) {
   Told told;
-  const Logger log({.stream = "app", .endpoints = {}, .on_trouble = told.listener()});
+  const Logger log({.stream = "app", .endpoints = {}, .on_error = told.listener()});
   log.info("nowhere");
   EXPECT_TRUE(log.flush());
   EXPECT_THAT(told.wait_for(1), ElementsAre(HasSubstr("at least one endpoint")));
@@ -307,13 +307,13 @@ TEST(StderrOutputTest, AReaderThatHangsHoldsNobodyUp) {
   std::array<int, 2> ends{};
   ASSERT_EQ(::pipe(ends.data()), 0);
   {
-    net::StderrOutput output(
+    net::StderrSink output(
         {.fd = ends[1], .format = LogFormat::kLogfmt, .buffer_bytes_max = 100'000});
     const std::string text(1000, 'x');
-    net::PackBuffer packed;
-    net::pack({.text = text, .bound = {}, .fields = {}}, packed);
+    net::RecordBuffer encoded;
+    net::encode_log_record({.text = text, .bound = {}, .fields = {}}, encoded);
     for (int i = 0; i < 1000; ++i) {
-      output.queue().push({packed.data(), packed.size()}, milliseconds(0));
+      output.queue().push({encoded.data(), encoded.size()}, milliseconds(0));
     }
     EXPECT_GT(output.queue().counts().dropped, 0U);
     EXPECT_FALSE(output.queue().flush(net::LogQueue::Clock::now() + milliseconds(10)));

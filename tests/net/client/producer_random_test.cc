@@ -171,7 +171,7 @@ class History {
     }
   }
 
-  SimWorld world_;
+  ClientSimulation world_;
   Producer producer_;
   StreamId stream_;
   int ended_ = 0;
@@ -181,8 +181,8 @@ class History {
 };
 
 int seeds() {
-  const char* const proof = std::getenv("LIGNUM_STRESS");  // NOLINT(concurrency-mt-unsafe)
-  return proof != nullptr && std::string_view(proof) == "full" ? 20'000 : 300;
+  const char* const stress = std::getenv("LIGNUM_STRESS");  // NOLINT(concurrency-mt-unsafe)
+  return stress != nullptr && std::string_view(stress) == "full" ? 20'000 : 300;
 }
 
 TEST(ProducerHistoryTest, OutcomesTellTheTruth) {
@@ -193,7 +193,7 @@ TEST(ProducerHistoryTest, OutcomesTellTheTruth) {
                            .refuse = seed % 5 == 0 ? 300 : 50,
                            .unknown = 30,
                            .evict = seed % 4 == 0 ? 20 : 0,
-                           .repeat_answer = 50,
+                           .repeat_reply = 50,
                            .refuse_connect = 200,
                            .delay_max = seed % 3 == 0 ? 300 * kMillisecond : 10 * kMillisecond};
     History history(static_cast<std::uint64_t>(seed), faults);
@@ -220,7 +220,7 @@ TEST(ProducerHistoryTest, WithoutFaultsEverythingSucceeds) {
   }
 }
 
-TEST(ProducerStampTest, SequencesWrap) {
+TEST(ProducerInfoTest, SequencesWrap) {
   EXPECT_EQ(sequence_after(2'147'483'647, 1), 0);
   EXPECT_EQ(sequence_after(2'147'483'640, 10), 2);
 }

@@ -137,7 +137,7 @@ class Bench {
                  .payload = {}});
   }
   // No connection to the shard's node was accepted.
-  void turn_away(Errc code) {
+  void reject_client(Errc code) {
     reply(take_send(), {.error = Error(code, "another key"),
                         .maybe_processed = false,
                         .response = {},
@@ -549,14 +549,14 @@ TEST(ProducerTest, ARefusedConnectionIsNotTriedUntilTheDeadline) {
   Bench bench;
   bench.append("a");
   bench.turn();
-  bench.turn_away(Errc::kPermissionDenied);
+  bench.reject_client(Errc::kPermissionDenied);
   bench.pass(100 * kMillisecond);
   bench.serve();
   EXPECT_EQ(bench.code("a"), "ok");
   bench.append("b");
   bench.turn();
   while (bench.code("b") == "open") {
-    while (!bench.sends.empty()) bench.turn_away(Errc::kPermissionDenied);
+    while (!bench.sends.empty()) bench.reject_client(Errc::kPermissionDenied);
     bench.pass(100 * kMillisecond);
   }
   EXPECT_EQ(bench.code("b"), "permission-denied");
@@ -813,7 +813,7 @@ TEST(Producer, ARecordThatWaitedForAProducerIdNamesTheCause) {
   ASSERT_TRUE(bench.producer.take_output().init_producer);
   const Error full(Errc::kNoSpace, "the disk is full");
   bench.producer.on_setup_retry(full);
-  EXPECT_TRUE(bench.producer.trouble().has_value());
+  EXPECT_TRUE(bench.producer.error().has_value());
   bench.now += small_options().settings.append_deadline;
   bench.turn();
   EXPECT_EQ(bench.outcomes.at("a").error().code(), Errc::kNoSpace);

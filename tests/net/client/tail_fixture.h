@@ -63,9 +63,9 @@ inline const wire::OffsetsRequest& offsets_of(const wire::Request& request) {
 }
 
 // A world with two streams, and one tail at a time over it.
-class TailWorld {
+class TailFixture {
  public:
-  explicit TailWorld(std::uint64_t seed, SimFaults faults = {}) : world(seed, faults) {
+  explicit TailFixture(std::uint64_t seed, SimFaults faults = {}) : world(seed, faults) {
     app = world.cluster.create("app", 3, 3);
     web = world.cluster.create("web", 2, 3);
     world.cluster.set_wall(1'000'000'000);
@@ -161,7 +161,7 @@ class TailWorld {
     return values;
   }
 
-  SimWorld world;
+  ClientSimulation world;
   Moment request_timeout = 60 * kSecond;
   // Every group: nobody confirms an end.
   bool halted = false;

@@ -65,7 +65,7 @@ std::vector<Place> merged(const Logs& logs, const std::function<std::uint64_t(st
 }
 
 Found search(const Logs& logs, std::uint64_t count, const Passes& passes = everything) {
-  LastSearch last(count, bounds(logs, 0), kNow);
+  LastRecordsSearch last(count, bounds(logs, 0), kNow);
   Found found;
   while (true) {
     ++found.questions;
@@ -73,7 +73,8 @@ Found search(const Logs& logs, std::uint64_t count, const Passes& passes = every
       ADD_FAILURE() << "it asks for ever";
       return found;
     }
-    if (last.on_window(bounds(logs, last.window_start())) == LastSearch::Verdict::kAskAgain) {
+    if (last.on_window(bounds(logs, last.window_start())) ==
+        LastRecordsSearch::Verdict::kRequestAgain) {
       continue;
     }
     for (const Place& place :
@@ -113,7 +114,7 @@ std::vector<TimeUs> filled(TimeUs age) {
   return log;
 }
 
-TEST(LastSearch, AnIdleStreamIsNotReadAsAWhole) {
+TEST(LastRecordsSearch, AnIdleStreamIsNotReadAsAWhole) {
   for (const TimeUs age : {TimeUs{0}, kSecond, 40 * kSecond, kHour, 1000 * kHour}) {
     SCOPED_TRACE(age);
     const Logs logs = {filled(age), {}, filled(age + kSecond)};
@@ -127,7 +128,7 @@ TEST(LastSearch, AnIdleStreamIsNotReadAsAWhole) {
   }
 }
 
-TEST(LastSearch, WhereFewPassTheNextWindowHoldsFourTimesAsMany) {
+TEST(LastRecordsSearch, WhereFewPassTheNextWindowHoldsFourTimesAsMany) {
   const Logs logs = {filled(kHour), filled(kHour)};
   const Passes one_of_twenty = [](std::size_t, std::uint64_t offset) { return offset % 20 == 0; };
   const Found found = search(logs, 10, one_of_twenty);
@@ -137,14 +138,14 @@ TEST(LastSearch, WhereFewPassTheNextWindowHoldsFourTimesAsMany) {
   EXPECT_GE(found.scanned, 190U);
 }
 
-TEST(LastSearch, WhereNothingPassesEverythingIsScannedAndItEnds) {
+TEST(LastRecordsSearch, WhereNothingPassesEverythingIsScannedAndItEnds) {
   const Logs logs = {{kNow - kHour, kNow - 10}, {kNow - 2 * kHour}};
   const Found found = search(logs, 3, [](std::size_t, std::uint64_t) { return false; });
   EXPECT_EQ(found.starts, (std::vector{Offset(2), Offset(1)}));
   EXPECT_EQ(search({{}, {}}, 3).starts, (std::vector{Offset(0), Offset(0)}));
 }
 
-TEST(LastSearch, AgreesWithLookingAtAll) {
+TEST(LastRecordsSearch, AgreesWithLookingAtAll) {
   for (std::uint64_t seed = 1; seed <= 2000; ++seed) {
     SCOPED_TRACE(seed);
     Random random(seed);

@@ -54,7 +54,7 @@ TEST(TailShardTest, WhatAReadMeetsBehindUntilIsNoGap) {
     shard.begin({.offset = Offset(0)}, std::nullopt);
     std::vector<TailRequest> requests;
     shard.turn(1, requests);
-    shard.ask_close(19, 1, requests);
+    shard.request_close(19, 1, requests);
     ASSERT_EQ(requests.size(), 2U);
     // The one read ends the shard while the other is under way.
     EXPECT_EQ(shard.on_reply(requests[1].token, batches(count, 30), 2), TailShard::Effect::kNone);
@@ -62,10 +62,10 @@ TEST(TailShardTest, WhatAReadMeetsBehindUntilIsNoGap) {
     if (shard.head() != nullptr) {
       shard.finish();
     }
-    CallResult damaged;
-    damaged.error = Error(Errc::kCorrupt, "damaged");
-    damaged.response.mutable_failure()->set_readable_offset(7);
-    EXPECT_EQ(shard.on_reply(requests[0].token, damaged, 3), TailShard::Effect::kNone);
+    CallResult corrupt;
+    corrupt.error = Error(Errc::kCorrupt, "damaged");
+    corrupt.response.mutable_failure()->set_readable_offset(7);
+    EXPECT_EQ(shard.on_reply(requests[0].token, corrupt, 3), TailShard::Effect::kNone);
     EXPECT_FALSE(shard.gap());
     EXPECT_EQ(shard.resume_from().offset, Offset(0));
   }
@@ -74,7 +74,7 @@ TEST(TailShardTest, WhatAReadMeetsBehindUntilIsNoGap) {
 TEST(TailShardTest, ANodeThatLagsBehindTheEndIsAskedAgainAfterAPause) {
   const TailShard::Settings settings{};
   TailShard shard(settings, kShard, "app", 1, 1);
-  shard.begin({.offset = Offset(0)}, TailPlace{.offset = Offset(5)});
+  shard.begin({.offset = Offset(0)}, TailPosition{.offset = Offset(5)});
   std::vector<TailRequest> requests;
   shard.turn(1, requests);
   ASSERT_EQ(requests.size(), 1U);
@@ -89,7 +89,7 @@ TEST(TailShardTest, ANodeThatLagsBehindTheEndIsAskedAgainAfterAPause) {
 
 TEST(TailShardTest, APlaceAtTheEndHasTheTimeOfTheRecordBeforeTheEnd) {
   const TailShard::Settings settings{};
-  const TailPlace end{.offset = Offset(2), .after = 18};
+  const TailPosition end{.offset = Offset(2), .after = 18};
   TailShard shard(settings, kShard, "app", 1, 1);
   shard.begin({.offset = Offset(0)}, end);
   std::vector<TailRequest> requests;
@@ -99,9 +99,9 @@ TEST(TailShardTest, APlaceAtTheEndHasTheTimeOfTheRecordBeforeTheEnd) {
   EXPECT_EQ(shard.on_reply(requests[0].token, batches(4, 20), 2), TailShard::Effect::kNone);
   for (const TimeUs after : {17, 18, 18, 18}) {
     shard.pass(shard.take());
-    EXPECT_EQ(shard.place().after, after);
+    EXPECT_EQ(shard.tail_position().after, after);
   }
-  EXPECT_EQ(shard.place(), end);
+  EXPECT_EQ(shard.tail_position(), end);
 }
 
 TEST(TailGroupsTest, RangesCoverAllIdsAndKeepTheLargestGaps) {

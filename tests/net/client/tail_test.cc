@@ -38,8 +38,8 @@ using ::testing::IsEmpty;
 using tail_world::batch_of;
 using tail_world::offsets_of;
 using tail_world::reads;
+using tail_world::TailFixture;
 using tail_world::TailTest;
-using tail_world::TailWorld;
 using tail_world::Width;
 
 INSTANTIATE_TEST_SUITE_P(Widths, TailTest, ::testing::Values(Width::kNarrow, Width::kWide),
@@ -66,14 +66,14 @@ std::vector<T> tail_of(const std::vector<T>& all, std::size_t count) {
 }
 
 int seeds() {
-  const char* const proof = std::getenv("LIGNUM_STRESS");  // NOLINT(concurrency-mt-unsafe)
-  return proof != nullptr && std::string_view(proof) == "full" ? 3000 : 60;
+  const char* const stress = std::getenv("LIGNUM_STRESS");  // NOLINT(concurrency-mt-unsafe)
+  return stress != nullptr && std::string_view(stress) == "full" ? 3000 : 60;
 }
 
 SimFaults bad_network(int seed) {
   return {.lose_connection = seed % 2 == 0 ? 30 : 0,
           .refuse = seed % 3 == 0 ? 50 : 0,
-          .repeat_answer = 30,
+          .repeat_reply = 30,
           .refuse_connect = 100,
           .delay_max = seed % 5 == 0 ? 200 * kMillisecond : 3 * kMillisecond};
 }
@@ -81,7 +81,7 @@ SimFaults bad_network(int seed) {
 TEST_P(TailTest, EverythingInOneOrderWhateverTheTimings) {
   for (int seed = 1; seed <= seeds(); ++seed) {
     SCOPED_TRACE(seed);
-    TailWorld world(static_cast<std::uint64_t>(seed), bad_network(seed));
+    TailFixture world(static_cast<std::uint64_t>(seed), bad_network(seed));
     world.fill(120, 99);
     TailOptions options = from(TailStart::Kind::kEarliest);
     options.buffer_bytes_max = seed % 4 == 0 ? 1 : 1 << 20;
@@ -93,7 +93,7 @@ TEST_P(TailTest, EverythingInOneOrderWhateverTheTimings) {
 TEST_P(TailTest, FollowsLiveAppendsInOneOrder) {
   for (int seed = 1; seed <= seeds(); ++seed) {
     SCOPED_TRACE(seed);
-    TailWorld world(static_cast<std::uint64_t>(seed), bad_network(seed));
+    TailFixture world(static_cast<std::uint64_t>(seed), bad_network(seed));
     world.fill(30, static_cast<std::uint64_t>(seed));
     auto random = std::make_shared<std::mt19937_64>(static_cast<std::uint64_t>(seed));
     for (int i = 0; i < 80; ++i) {
@@ -112,7 +112,7 @@ TEST_P(TailTest, FollowsLiveAppendsInOneOrder) {
 
 TEST_P(TailTest, CursorGoesOnWhereItStopped) {
   for (int seed = 1; seed <= seeds() / 3; ++seed) {
-    TailWorld world(static_cast<std::uint64_t>(seed), bad_network(seed));
+    TailFixture world(static_cast<std::uint64_t>(seed), bad_network(seed));
     world.fill(60, 5);
     std::vector<std::string> seen;
     std::string cursor;
@@ -134,7 +134,7 @@ TEST_P(TailTest, CursorGoesOnWhereItStopped) {
 TEST_P(TailTest, LastRecordsOfTheMergedOrderAfterTheFilter) {
   for (int seed = 1; seed <= seeds() / 3; ++seed) {
     SCOPED_TRACE(seed);
-    TailWorld world(static_cast<std::uint64_t>(seed), bad_network(seed));
+    TailFixture world(static_cast<std::uint64_t>(seed), bad_network(seed));
     world.fill(100, static_cast<std::uint64_t>(seed));
     const std::uint32_t errors = level_range_mask(Level::kError, Level::kFatal);
     for (const std::uint64_t count : {0UL, 1UL, 7UL, 40UL, 100'000UL}) {
@@ -148,7 +148,7 @@ TEST_P(TailTest, LastRecordsOfTheMergedOrderAfterTheFilter) {
 }
 
 TEST_P(TailTest, LevelFilterKeepsTheOrder) {
-  TailWorld world(3);
+  TailFixture world(3);
   world.fill(100, 3);
   TailOptions options = from(TailStart::Kind::kEarliest);
   options.level_mask = level_bit(Level::kInfo) | level_bit(std::nullopt);
@@ -156,7 +156,7 @@ TEST_P(TailTest, LevelFilterKeepsTheOrder) {
 }
 
 TEST_P(TailTest, TimesCutTheMergedOrder) {
-  TailWorld world(3);
+  TailFixture world(3);
   for (int i = 0; i < 10; ++i) {
     world.world.cluster.set_wall(1'000'000'000 + i * 1000);
     world.append(i % 2 == 0 ? world.app : world.web, static_cast<std::uint32_t>(i % 2),
@@ -173,7 +173,7 @@ TEST_P(TailTest, TimesCutTheMergedOrder) {
 }
 
 TEST_P(TailTest, TheCursorOfTheLastBeforeATimeGoesOnThereInEveryShard) {
-  TailWorld world(3);
+  TailFixture world(3);
   for (int i = 0; i < 10; ++i) {
     world.world.cluster.set_wall(1'000'000'000 + i * 1000);
     world.append(i % 2 == 0 ? world.app : world.web, static_cast<std::uint32_t>(i % 2),
@@ -188,7 +188,7 @@ TEST_P(TailTest, TheCursorOfTheLastBeforeATimeGoesOnThereInEveryShard) {
 }
 
 TEST_P(TailTest, FollowUntilEndsOnIdleGroupsToo) {
-  TailWorld world(3);
+  TailFixture world(3);
   world.append(world.app, 0, "a");
   TailOptions options = from(TailStart::Kind::kEarliest);
   options.follow = true;
@@ -197,7 +197,7 @@ TEST_P(TailTest, FollowUntilEndsOnIdleGroupsToo) {
 }
 
 TEST_P(TailTest, NotFollowingEndsAtTheWatermarksSeenFirst) {
-  TailWorld world(3);
+  TailFixture world(3);
   world.append(world.app, 0, "a");
   world.open(from(TailStart::Kind::kEarliest));
   for (int i = 0; i < 1000; ++i) {
@@ -210,7 +210,7 @@ TEST_P(TailTest, NotFollowingEndsAtTheWatermarksSeenFirst) {
 
 // A new leader may not know yet all that was acknowledged.
 TEST_P(TailTest, WhereItEndsIsConfirmedByTheLeaders) {
-  TailWorld world(3);
+  TailFixture world(3);
   world.append(world.app, 0, "a");
   int confirmed = 0;
   int unconfirmed = 0;
@@ -238,7 +238,7 @@ TEST_P(TailTest, WhereItEndsIsConfirmedByTheLeaders) {
 }
 
 TEST_P(TailTest, LatestShowsOnlyWhatComes) {
-  TailWorld world(3);
+  TailFixture world(3);
   world.append(world.app, 0, "old");
   TailOptions options = from(TailStart::Kind::kLatest);
   options.follow = true;
@@ -249,7 +249,7 @@ TEST_P(TailTest, LatestShowsOnlyWhatComes) {
 }
 
 TEST_P(TailTest, IdleGroupsAreAskedToCloseTheTime) {
-  TailWorld world(3);
+  TailFixture world(3);
   TailOptions options = from(TailStart::Kind::kEarliest);
   options.follow = true;
   world.open(options);
@@ -261,7 +261,7 @@ TEST_P(TailTest, IdleGroupsAreAskedToCloseTheTime) {
 }
 
 TEST_P(TailTest, TrimmedOffsetsAreAnErrorOrAGapButNeverSilent) {
-  TailWorld world(3);
+  TailFixture world(3);
   for (int i = 0; i < 6; ++i) {
     world.append(world.app, 1, std::to_string(i));
   }
@@ -283,12 +283,12 @@ TEST_P(TailTest, TrimmedOffsetsAreAnErrorOrAGapButNeverSilent) {
 }
 
 TEST_P(TailTest, WhatANodeCannotReadIsAnErrorOrAGapButNeverSilent) {
-  TailWorld world(3);
+  TailFixture world(3);
   for (int i = 0; i < 6; ++i) {
     world.append(world.app, 1, std::to_string(i));
   }
-  world.world.cluster.shard(world.app, 1).damaged_from = Offset(2);
-  world.world.cluster.shard(world.app, 1).damaged_to = Offset(4);
+  world.world.cluster.shard(world.app, 1).corrupt_from = Offset(2);
+  world.world.cluster.shard(world.app, 1).corrupt_to = Offset(4);
   TailOptions options = from(TailStart::Kind::kEarliest);
   world.open(options);
   world.read();
@@ -307,7 +307,7 @@ TEST_P(TailTest, WhatANodeCannotReadIsAnErrorOrAGapButNeverSilent) {
 }
 
 TEST_P(TailTest, UnreadableRecordsAreReportedIfTheyMayBeAmongTheLast) {
-  TailWorld world(3);
+  TailFixture world(3);
   for (int i = 0; i < 6; ++i) {
     world.append(world.app, i == 3 ? 2 : 1, std::to_string(i));
   }
@@ -319,17 +319,17 @@ TEST_P(TailTest, UnreadableRecordsAreReportedIfTheyMayBeAmongTheLast) {
     world.read_all(options);
     return world.gaps.size();
   };
-  world.world.cluster.shard(world.app, 1).damaged_to = Offset(1);
+  world.world.cluster.shard(world.app, 1).corrupt_to = Offset(1);
   // The clock stands still, so the only record of shard 2 is among the first of the merged order.
   EXPECT_EQ(gaps_in_last(4), 0U);
   EXPECT_EQ(gaps_in_last(6), 1U);
   // No readable record of this shard is among the last.
-  world.world.cluster.shard(world.app, 2).damaged_to = Offset(1);
+  world.world.cluster.shard(world.app, 2).corrupt_to = Offset(1);
   EXPECT_EQ(gaps_in_last(3), 1U);
 }
 
 TEST_P(TailTest, HoleThatTheNodeDoesNotOwnUpToIsAnErrorNotSilence) {
-  TailWorld world(3);
+  TailFixture world(3);
   for (int i = 0; i < 6; ++i) {
     world.append(world.app, 1, std::to_string(i));
   }
@@ -343,7 +343,7 @@ TEST_P(TailTest, HoleThatTheNodeDoesNotOwnUpToIsAnErrorNotSilence) {
 }
 
 TEST_P(TailTest, DeletedStreamEndsTheTail) {
-  TailWorld world(3);
+  TailFixture world(3);
   TailOptions options = from(TailStart::Kind::kEarliest);
   options.follow = true;
   world.open(options);
@@ -360,7 +360,7 @@ TEST_P(TailTest, DeletedStreamEndsTheTail) {
 TEST_P(TailTest, SkipsADeletedStreamAtEveryStage) {
   for (int step = 0; step < 60; ++step) {
     SCOPED_TRACE(step);
-    TailWorld world(static_cast<std::uint64_t>(step), bad_network(step));
+    TailFixture world(static_cast<std::uint64_t>(step), bad_network(step));
     world.fill(40, 1);
     const std::vector<std::string> all = world.expected();
     const std::vector<std::string> kept = world.expected(0xFFFFFFFFU, {{world.app, 3}});
@@ -379,7 +379,7 @@ TEST_P(TailTest, SkipsADeletedStreamAtEveryStage) {
 }
 
 TEST_P(TailTest, IsEmptyIfAllStreamsWereDeletedAndSkipped) {
-  TailWorld world(3);
+  TailFixture world(3);
   for (TailOptions options : {from(TailStart::Kind::kEarliest), last(5)}) {
     options.streams = {"deleted"};
     options.skip_deleted = true;
@@ -388,7 +388,7 @@ TEST_P(TailTest, IsEmptyIfAllStreamsWereDeletedAndSkipped) {
 }
 
 // Batches that fill a read each, so that a tail with little memory needs many round trips.
-void fill_large(TailWorld& world, int count) {
+void fill_large(TailFixture& world, int count) {
   for (int i = 0; i < count; ++i) {
     world.append(world.app, 0, std::string(40'000, 'x') + std::to_string(i));
   }
@@ -404,7 +404,7 @@ TailOptions thrifty(TailStart::Kind kind) {
 TEST_P(TailTest, WithAnEndItFailsWhereANodeFallsSilent) {
   for (int seed = 1; seed <= seeds(); ++seed) {
     SCOPED_TRACE(seed);
-    TailWorld world(static_cast<std::uint64_t>(seed), bad_network(seed));
+    TailFixture world(static_cast<std::uint64_t>(seed), bad_network(seed));
     world.request_timeout = 2 * kSecond;
     fill_large(world, 40);
     world.open(seed % 2 == 0 ? thrifty(TailStart::Kind::kEarliest) : last(1000));
@@ -425,7 +425,7 @@ TEST_P(TailTest, WithAnEndItFailsWhereANodeFallsSilent) {
 
 // The deadline is for nothing at all: what arrives in time puts it off.
 TEST_P(TailTest, WithAnEndItReadsAsLongAsSomethingArrives) {
-  TailWorld world(7, {.delay_max = 400 * kMillisecond});
+  TailFixture world(7, {.delay_max = 400 * kMillisecond});
   world.request_timeout = kSecond;
   fill_large(world, 60);
   const Moment begun = world.world.now();
@@ -437,7 +437,7 @@ TEST_P(TailTest, WithAnEndItReadsAsLongAsSomethingArrives) {
 }
 
 TEST_P(TailTest, WithoutAnEndItWaitsForEver) {
-  TailWorld world(8);
+  TailFixture world(8);
   world.request_timeout = 2 * kSecond;
   world.append(world.app, 0, "one");
   TailOptions options = from(TailStart::Kind::kEarliest);
@@ -455,7 +455,7 @@ TEST_P(TailTest, WithoutAnEndItWaitsForEver) {
 
 // Where the reader takes no records the tail asks for none: that is not the node's silence.
 TEST_P(TailTest, AReaderMayPauseForLongerThanTheDeadline) {
-  TailWorld world(9);
+  TailFixture world(9);
   world.request_timeout = 2 * kSecond;
   fill_large(world, 40);
   world.open(thrifty(TailStart::Kind::kEarliest));
@@ -468,7 +468,7 @@ TEST_P(TailTest, AReaderMayPauseForLongerThanTheDeadline) {
 
 // So many names that they fit neither into one request nor into one answer.
 TEST_P(TailTest, NamesAreLookedUpInAsManyRequestsAsItTakes) {
-  TailWorld world(3);
+  TailFixture world(3);
   std::vector<std::string> names;
   std::vector<std::string> values;
   for (int i = 0; i < 700; ++i) {
@@ -504,7 +504,7 @@ TEST_P(TailTest, NamesAreLookedUpInAsManyRequestsAsItTakes) {
 }
 
 TEST_P(TailTest, WrongQuestionsAreRefused) {
-  TailWorld world(3);
+  TailFixture world(3);
   const auto code = [&](const TailOptions& options) {
     world.open(options);
     world.read();
@@ -568,7 +568,7 @@ TEST(TailLimits, AReadOrCountOfMoreThanAMillionShardsIsRefused) {
 }
 
 // Adds `count` streams of two shards, and returns the names of all streams.
-std::vector<std::string> add_streams(TailWorld& world, int count) {
+std::vector<std::string> add_streams(TailFixture& world, int count) {
   std::vector<std::string> names = {"app", "web"};
   for (int i = 0; i < count; ++i) {
     names.push_back("quiet-" + std::to_string(i));
@@ -579,7 +579,7 @@ std::vector<std::string> add_streams(TailWorld& world, int count) {
 
 TEST_P(TailTest, QuietShardsOfAWideTailCostNoRequests) {
   if (GetParam() == Width::kNarrow) return;
-  TailWorld world(3);
+  TailFixture world(3);
   TailOptions options = from(TailStart::Kind::kLatest);
   options.streams = add_streams(world, 2500);
   options.follow = true;
@@ -603,7 +603,7 @@ TEST_P(TailTest, QuietShardsOfAWideTailCostNoRequests) {
 TEST_P(TailTest, ShardsThatMoveAndWatchesThatResetLoseNoRecord) {
   for (int seed = 1; seed <= seeds(); ++seed) {
     SCOPED_TRACE(seed);
-    TailWorld world(static_cast<std::uint64_t>(seed), bad_network(seed));
+    TailFixture world(static_cast<std::uint64_t>(seed), bad_network(seed));
     std::mt19937_64 random(static_cast<std::uint64_t>(seed));
     for (int i = 0; i < 120; ++i) {
       world.world.at(1 + static_cast<Moment>(random() % 3'000'000), [&world, &random, i] {
@@ -629,7 +629,7 @@ TEST_P(TailTest, ShardsThatMoveAndWatchesThatResetLoseNoRecord) {
 // The shards' records lie one after the other in time, so the merge needs one shard at a time.
 TEST_P(TailTest, AWideTailDoesNotHoldABatchOfEveryShard) {
   if (GetParam() == Width::kNarrow) return;
-  TailWorld world(3);
+  TailFixture world(3);
   TailOptions options = from(TailStart::Kind::kEarliest);
   options.streams.clear();
   for (int i = 0; i < 200; ++i) {
@@ -655,7 +655,7 @@ TEST_P(TailTest, AWideTailDoesNotHoldABatchOfEveryShard) {
 }
 
 TEST_P(TailTest, TheLastRecordsAreLookedForOnlyInShardsThatMayHaveThem) {
-  TailWorld world(3);
+  TailFixture world(3);
   TailOptions options = last(3);
   options.streams = add_streams(world, 100);
   for (std::uint64_t i = 0; i < 100; ++i) {
@@ -674,7 +674,7 @@ TEST_P(TailTest, TheLastRecordsAreLookedForOnlyInShardsThatMayHaveThem) {
 TEST_P(TailTest, ATimeCursorContinuesWhereTheTailStopped) {
   for (int seed = 1; seed <= seeds(); ++seed) {
     SCOPED_TRACE(seed);
-    TailWorld world(static_cast<std::uint64_t>(seed), bad_network(seed));
+    TailFixture world(static_cast<std::uint64_t>(seed), bad_network(seed));
     std::mt19937_64 random(static_cast<std::uint64_t>(seed));
     // Without a clock that moves, the groups have equal append times.
     for (int i = 0; i < 30; ++i) world.append_random(i, random);
@@ -700,7 +700,7 @@ TEST_P(TailTest, ATimeCursorContinuesWhereTheTailStopped) {
 TEST_P(TailTest, ATimeCursorAtTheEndMissesNoRecordOfAGroupThatIsBehind) {
   for (const TailStart& start : {TailStart{.kind = TailStart::Kind::kEarliest}, last(1).start,
                                  TailStart{.kind = TailStart::Kind::kLatest}}) {
-    TailWorld world(3);
+    TailFixture world(3);
     world.append(world.app, 0, "old");
     TailOptions options = from(start.kind);
     options.start = start;
@@ -714,7 +714,7 @@ TEST_P(TailTest, ATimeCursorAtTheEndMissesNoRecordOfAGroupThatIsBehind) {
 
 // A tail of a pattern notices a new stream up to a second late, and goes on meanwhile.
 TEST_P(TailTest, ATimeCursorReadsANewerStreamFromItsBeginning) {
-  TailWorld world(3);
+  TailFixture world(3);
   const StreamId late = world.world.cluster.create("late", 2, 3);
   for (std::uint32_t i = 0; i < 4; ++i) world.append(late, i % 2, std::to_string(i));
   const std::vector<std::string> wanted = world.expected(0xFFFFFFFFU, {{late, 2}});
@@ -734,7 +734,7 @@ TEST_P(TailTest, ATimeCursorReadsANewerStreamFromItsBeginning) {
 }
 
 TEST_P(TailTest, ATimeCursorReportsRecordsThatWereTrimmedAfterIt) {
-  TailWorld world(3);
+  TailFixture world(3);
   world.append(world.app, 0, "seen");
   world.append(world.app, 1, "seen");
   TailOptions options = from(TailStart::Kind::kEarliest);
@@ -754,7 +754,7 @@ TEST_P(TailTest, ATimeCursorReportsRecordsThatWereTrimmedAfterIt) {
 // ---- The log is put back to an earlier copy while readers live on.
 
 // Drops the last batches of a shard.
-void roll_back(TailWorld& world, StreamId stream, std::uint32_t number, std::size_t keep) {
+void roll_back(TailFixture& world, StreamId stream, std::uint32_t number, std::size_t keep) {
   ModelCluster::Shard& shard = world.world.cluster.shard(stream, number);
   shard.batches.resize(keep);
   shard.next =
@@ -764,7 +764,7 @@ void roll_back(TailWorld& world, StreamId stream, std::uint32_t number, std::siz
 }
 
 // One shard of batches with three records each, "0.0", "0.1" ...
-void fill_threes(TailWorld& world, const std::string& name, int count) {
+void fill_threes(TailFixture& world, const std::string& name, int count) {
   for (int i = 0; i < count; ++i) {
     const std::string text = name + std::to_string(i) + ".";
     world.world.cluster.append(
@@ -779,7 +779,7 @@ void fill_threes(TailWorld& world, const std::string& name, int count) {
 TEST_P(TailTest, ACursorIsRefusedInAnotherHistoryForEver) {
   for (std::size_t taken = 1; taken <= 12; ++taken) {
     for (const std::uint32_t mask : {0xFFFFFFFFU, level_bit(Level::kError)}) {
-      TailWorld world(taken + 1);
+      TailFixture world(taken + 1);
       fill_threes(world, "a", 4);
       TailOptions options = from(TailStart::Kind::kEarliest);
       options.streams = {"app"};
@@ -812,7 +812,7 @@ TEST_P(TailTest, ACursorIsRefusedInAnotherHistoryForEver) {
 TEST_P(TailTest, ATailThatLivesOnIsRefusedToo) {
   for (const int grown : {0, 1, 3, 8}) {
     SCOPED_TRACE(grown);
-    TailWorld world(5);
+    TailFixture world(5);
     fill_threes(world, "a", 4);
     TailOptions options = from(TailStart::Kind::kEarliest);
     options.streams = {"app"};

@@ -127,12 +127,12 @@ TEST(RaftCodecTest, WhatANodeSaysOfItsClocksComesBack) {
   ASSERT_TRUE(received);
   EXPECT_EQ(received->confirmed_us, std::nullopt);
   EXPECT_EQ(received->wall_ahead_us, std::nullopt);
-  sent.highest_stamp = 1'700'000'000'000'000;
+  sent.max_append_time = 1'700'000'000'000'000;
   sent.confirmed_us = 7;
   sent.wall_ahead_us = -9;
   received = through(sent);
   ASSERT_TRUE(received);
-  EXPECT_EQ(received->highest_stamp, sent.highest_stamp);
+  EXPECT_EQ(received->max_append_time, sent.max_append_time);
   EXPECT_EQ(received->confirmed_us, 7);
   EXPECT_EQ(received->wall_ahead_us, -9);
 }
@@ -154,12 +154,12 @@ TEST(RaftCodecTest, VotesComeBack) {
 }
 
 TEST(RaftCodecTest, RepliesComeBack) {
-  auto reply = back<raft::AppendReply>(raft::AppendReply{
+  auto reply = back<raft::AppendEntriesReply>(raft::AppendEntriesReply{
       .term = Term(1), .session = 2, .previous = Index(3), .match = Index(4), .conflict = {}});
   EXPECT_EQ(reply.match, Index(4));
   EXPECT_FALSE(reply.conflict);
   // At the beginning of the log: all zeros is not the same as none.
-  reply = back<raft::AppendReply>(raft::AppendReply{
+  reply = back<raft::AppendEntriesReply>(raft::AppendEntriesReply{
       .term = Term(1), .session = 2, .previous = Index(3), .match = {}, .conflict = LogId{}});
   EXPECT_EQ(reply.conflict, LogId{});
   const auto beat = back<raft::Heartbeat>(
@@ -171,9 +171,10 @@ TEST(RaftCodecTest, RepliesComeBack) {
                 .session,
             2U);
   EXPECT_EQ(back<raft::TimeoutNow>(raft::TimeoutNow{.term = Term(3)}).term, Term(3));
-  EXPECT_EQ(back<raft::ReadRequest>(raft::ReadRequest{.term = Term(3), .id = 1}).id, 1U);
+  EXPECT_EQ(back<raft::ReadIndexRequest>(raft::ReadIndexRequest{.term = Term(3), .id = 1}).id, 1U);
   EXPECT_EQ(
-      back<raft::ReadReply>(raft::ReadReply{.term = Term(3), .id = 1, .index = Index(2)}).index,
+      back<raft::ReadIndexReply>(raft::ReadIndexReply{.term = Term(3), .id = 1, .index = Index(2)})
+          .index,
       Index(2));
 }
 
@@ -220,21 +221,21 @@ TEST(RaftCodecTest, WhatNobodyEncodesIsRefused) {
 
 // Nobody could campaign or recover behind the last one.
 TEST(RaftCodecTest, NewsOfANodeComeBackAndAreJudged) {
-  const NodeNews news{.from = kOne,
-                      .to = kTwo,
-                      .clock = {.wall_us = -5, .monotonic_us = 6},
-                      .addresses_hash = 7,
-                      .addresses = {{.node = NodeId(3), .address = "three:1", .start = 8}}};
-  const auto received = [](const NodeNews& sent) {
+  const NodeGossip news{.from = kOne,
+                        .to = kTwo,
+                        .clock = {.wall_us = -5, .monotonic_us = 6},
+                        .addresses_hash = 7,
+                        .addresses = {{.node = NodeId(3), .address = "three:1", .start = 8}}};
+  const auto received = [](const NodeGossip& sent) {
     const Cut bytes = cut(encode_peer_message({.group = kMetaGroup, .body = sent}));
     return decode_peer_message(bytes.header, bytes.payload);
   };
   const auto back = received(news);
   ASSERT_TRUE(back) << back.error().message();
-  EXPECT_EQ(std::get<NodeNews>(back->body).clock, news.clock);
-  EXPECT_EQ(std::get<NodeNews>(back->body).addresses, news.addresses);
+  EXPECT_EQ(std::get<NodeGossip>(back->body).clock, news.clock);
+  EXPECT_EQ(std::get<NodeGossip>(back->body).addresses, news.addresses);
   // A difference of such times would overflow.
-  NodeNews wild = news;
+  NodeGossip wild = news;
   wild.clock.wall_us = INT64_MIN;
   EXPECT_FALSE(received(wild));
 }
@@ -267,7 +268,7 @@ TEST(RaftCodecTest, NobodyElseInstallsASnapshot) {
   EXPECT_EQ(decoded.error().code(), Errc::kProtocol);
 }
 
-storage::LogMark mark(std::uint64_t index) {
+storage::LogPosition mark(std::uint64_t index) {
   return {.id = {.term = Term(3), .index = Index(index)},
           .chain = {.low = index * 7, .high = index * 11},
           .append_time = static_cast<TimeUs>(index * 13)};
@@ -292,14 +293,14 @@ TEST(RaftCodecTest, WhatMovesASnapshotComesBack) {
                                                  .recovery = 7,
                                                  .snapshot = snapshot,
                                                  .last = mark(90),
-                                                 .image_bytes = 6});
+                                                 .snapshot_file_bytes = 6});
   ASSERT_TRUE(offer);
   EXPECT_EQ(offer->recovery, 7U);
   EXPECT_EQ(offer->term, Term(4));
   EXPECT_EQ(offer->session, 5U);
   EXPECT_EQ(offer->snapshot, snapshot);
   EXPECT_EQ(offer->last, mark(90));
-  EXPECT_EQ(offer->image_bytes, 6U);
+  EXPECT_EQ(offer->snapshot_file_bytes, 6U);
   EXPECT_EQ(snapshot_back(SnapshotOffer{.term = Term(2), .snapshot = snapshot, .last = mark(90)})
                 .error()
                 .code(),
@@ -307,23 +308,23 @@ TEST(RaftCodecTest, WhatMovesASnapshotComesBack) {
       << "a snapshot of a later term than its leader's";
   const auto pull = snapshot_back(SnapshotPull{.session = 5,
                                                .snapshot = last,
-                                               .want = SnapshotPull::Want::kPlace,
+                                               .want = SnapshotPull::Want::kPosition,
                                                .known = {mark(7), mark(3)},
-                                               .image_from = 8});
+                                               .snapshot_file_from = 8});
   ASSERT_TRUE(pull);
   EXPECT_EQ(pull->snapshot, last);
-  EXPECT_EQ(pull->want, SnapshotPull::Want::kPlace);
+  EXPECT_EQ(pull->want, SnapshotPull::Want::kPosition);
   EXPECT_EQ(pull->known, (std::vector{mark(7), mark(3)}));
-  EXPECT_EQ(pull->image_from, 8U);
-  const auto image = snapshot_back(SnapshotImage{
+  EXPECT_EQ(pull->snapshot_file_from, 8U);
+  const auto snapshot_file = snapshot_back(SnapshotFileChunk{
       .session = 5, .snapshot = last, .from_byte = 9, .bytes = entry(1, 1, "abc").payload});
-  ASSERT_TRUE(image);
-  EXPECT_EQ(image->from_byte, 9U);
-  EXPECT_TRUE(std::ranges::equal(image->bytes.bytes(), std::as_bytes(std::span("abc", 3))));
+  ASSERT_TRUE(snapshot_file);
+  EXPECT_EQ(snapshot_file->from_byte, 9U);
+  EXPECT_TRUE(std::ranges::equal(snapshot_file->bytes.bytes(), std::as_bytes(std::span("abc", 3))));
 }
 
 TEST(RaftCodecTest, ItemsOfASnapshotComeBackAndAreJudged) {
-  SnapshotLog sent{.session = 5, .snapshot = mark(90).id, .after = mark(10), .items = {}};
+  SnapshotLogChunk sent{.session = 5, .snapshot = mark(90).id, .after = mark(10), .items = {}};
   sent.items.push_back({.skip_to = std::nullopt, .entry = entry(11, 3, "one")});
   sent.items.push_back({.skip_to = mark(40), .entry = {}});
   sent.items.push_back({.skip_to = std::nullopt, .entry = entry(41, 4, "two")});
@@ -335,10 +336,10 @@ TEST(RaftCodecTest, ItemsOfASnapshotComeBackAndAreJudged) {
   EXPECT_EQ(received->items[1].skip_to, mark(40));
   EXPECT_EQ(received->items[2].entry.header, sent.items[2].entry.header);
 
-  SnapshotLog backwards = sent;
+  SnapshotLogChunk backwards = sent;
   backwards.items[1].skip_to = mark(11);
   EXPECT_EQ(snapshot_back(backwards).error().code(), Errc::kProtocol);
-  SnapshotLog bad = sent;
+  SnapshotLogChunk bad = sent;
   ++bad.items[0].entry.header.payload_crc;
   EXPECT_EQ(snapshot_back(bad).error().code(), Errc::kCorrupt);
   EXPECT_EQ(snapshot_back(SnapshotPull{.want = SnapshotPull::Want::kLog}).error().code(),
@@ -359,28 +360,28 @@ TEST(RaftCodecTest, WhatRepairsALogComesBackAndIsJudged) {
   backwards.last = Index(10);
   EXPECT_EQ(snapshot_back(backwards).error().code(), Errc::kProtocol);
 
-  RepairReply answer{.number = 7,
+  RepairReply status{.number = 7,
                      .recovery = 9,
-                     .answer = RepairReply::Answer::kItems,
+                     .status = RepairReply::RepairStatus::kItems,
                      .after = mark(10),
                      .end = Index(90),
                      .items = {}};
-  answer.items.push_back({.skip_to = std::nullopt, .entry = entry(11, 3, "one")});
-  answer.items.push_back({.skip_to = mark(40), .entry = {}});
-  const auto reply = snapshot_back(answer);
+  status.items.push_back({.skip_to = std::nullopt, .entry = entry(11, 3, "one")});
+  status.items.push_back({.skip_to = mark(40), .entry = {}});
+  const auto reply = snapshot_back(status);
   ASSERT_TRUE(reply) << reply.error().message();
   EXPECT_EQ(reply->number, 7U);
   EXPECT_EQ(reply->recovery, 9U);
-  EXPECT_EQ(reply->answer, RepairReply::Answer::kItems);
+  EXPECT_EQ(reply->status, RepairReply::RepairStatus::kItems);
   EXPECT_EQ(reply->after, mark(10));
   EXPECT_EQ(reply->end, Index(90));
   ASSERT_EQ(reply->items.size(), 2U);
-  EXPECT_EQ(reply->items[0].entry.header, answer.items[0].entry.header);
+  EXPECT_EQ(reply->items[0].entry.header, status.items[0].entry.header);
   EXPECT_EQ(reply->items[1].skip_to, mark(40));
-  RepairReply bad = answer;
+  RepairReply bad = status;
   ++bad.items[0].entry.header.payload_crc;
   EXPECT_EQ(snapshot_back(bad).error().code(), Errc::kCorrupt);
-  RepairReply endless = answer;
+  RepairReply endless = status;
   endless.end = Index((UINT64_MAX / 2) + 1);
   const auto refused = snapshot_back(endless);
   ASSERT_FALSE(refused);
@@ -413,35 +414,35 @@ TEST(RaftCodecTest, SizesOfStreamsComeBackAndAreJudged) {
 }
 
 TEST(RaftCodecTest, AnImageForARepairComesBackAndIsJudged) {
-  const LogId image{.term = Term(3), .index = Index(40)};
-  const RepairImageRequest asked{
-      .number = 7, .least = Index(30), .image = image, .from_byte = 5000};
+  const LogId snapshot_file{.term = Term(3), .index = Index(40)};
+  const RepairSnapshotFileRequest asked{
+      .number = 7, .least = Index(30), .snapshot_file = snapshot_file, .from_byte = 5000};
   const auto request = snapshot_back(asked);
   ASSERT_TRUE(request) << request.error().message();
   EXPECT_EQ(request->number, 7U);
   EXPECT_EQ(request->least, Index(30));
-  EXPECT_EQ(request->image, image);
+  EXPECT_EQ(request->snapshot_file, snapshot_file);
   EXPECT_EQ(request->from_byte, 5000U);
-  EXPECT_EQ(snapshot_back(RepairImageRequest{})->image, std::nullopt);
+  EXPECT_EQ(snapshot_back(RepairSnapshotFileRequest{})->snapshot_file, std::nullopt);
 
-  RepairImage piece{.number = 7,
-                    .recovery = 9,
-                    .image = image,
-                    .image_bytes = 6000,
-                    .from_byte = 5000,
-                    .bytes = Payload(std::vector<std::byte>(1000))};
+  RepairSnapshotFile piece{.number = 7,
+                           .recovery = 9,
+                           .snapshot_file = snapshot_file,
+                           .snapshot_file_bytes = 6000,
+                           .from_byte = 5000,
+                           .bytes = Payload(std::vector<std::byte>(1000))};
   const auto back = snapshot_back(piece);
   ASSERT_TRUE(back) << back.error().message();
   EXPECT_EQ(back->number, 7U);
-  EXPECT_EQ(back->image, image);
+  EXPECT_EQ(back->snapshot_file, snapshot_file);
   EXPECT_EQ(back->recovery, 9U);
-  EXPECT_EQ(back->image_bytes, 6000U);
+  EXPECT_EQ(back->snapshot_file_bytes, 6000U);
   EXPECT_EQ(back->from_byte, 5000U);
   EXPECT_EQ(back->bytes.size(), 1000U);
   // A piece that leads behind the end of its image.
-  piece.image_bytes = 5999;
+  piece.snapshot_file_bytes = 5999;
   EXPECT_EQ(snapshot_back(piece).error().code(), Errc::kProtocol);
-  piece.image_bytes = 4000;
+  piece.snapshot_file_bytes = 4000;
   EXPECT_EQ(snapshot_back(piece).error().code(), Errc::kProtocol);
 }
 

@@ -19,68 +19,68 @@ namespace {
 using std::chrono::microseconds;
 using std::chrono::milliseconds;
 
-class LanesTest : public testing::TestWithParam<microseconds> {
+class ReactorsTest : public testing::TestWithParam<microseconds> {
  protected:
-  Lanes lanes_{LanesOptions{.count = 3, .spin = GetParam()}};
+  Reactors reactors_{ReactorsOptions{.count = 3, .spin = GetParam()}};
 };
 
-TEST_P(LanesTest, TasksOfALaneKeepTheirOrderAndItsThread) {
+TEST_P(ReactorsTest, TasksOfALaneKeepTheirOrderAndItsThread) {
   std::vector<int> order;
   std::thread::id thread;
-  lanes_.post(1, [&] { thread = std::this_thread::get_id(); });
+  reactors_.post(1, [&] { thread = std::this_thread::get_id(); });
   for (int i = 0; i < 1000; ++i) {
-    lanes_.post(1, [&, i] {
+    reactors_.post(1, [&, i] {
       EXPECT_EQ(std::this_thread::get_id(), thread);
       order.push_back(i);
     });
   }
-  lanes_.finish();
+  reactors_.finish();
   ASSERT_EQ(order.size(), 1000U);
   for (int i = 0; i < 1000; ++i) EXPECT_EQ(order[static_cast<std::size_t>(i)], i);
 }
 
-TEST_P(LanesTest, LanesAreThreadsOfTheirOwn) {
+TEST_P(ReactorsTest, LanesAreThreadsOfTheirOwn) {
   // Each task waits for the others: on one thread they would never meet.
   std::atomic<int> met{0};
-  for (std::size_t lane = 0; lane < lanes_.count(); ++lane) {
-    lanes_.post(lane, [&] {
+  for (std::size_t reactor = 0; reactor < reactors_.count(); ++reactor) {
+    reactors_.post(reactor, [&] {
       met.fetch_add(1);
       while (met.load() < 3) std::this_thread::yield();
     });
   }
-  lanes_.finish();
+  reactors_.finish();
   EXPECT_EQ(met.load(), 3);
 }
 
-TEST_P(LanesTest, FinishWaitsForTimersAndWhatTheyPost) {
+TEST_P(ReactorsTest, FinishWaitsForTimersAndWhatTheyPost) {
   const auto start = std::chrono::steady_clock::now();
   std::atomic<bool> ran{false};
-  lanes_.post_after(0, milliseconds(30), [&] { lanes_.post(2, [&] { ran = true; }); });
-  lanes_.finish();
+  reactors_.post_after(0, milliseconds(30), [&] { reactors_.post(2, [&] { ran = true; }); });
+  reactors_.finish();
   // Lane 2 may have run dry before the timer posted to it.
   EXPECT_GE(std::chrono::steady_clock::now() - start, milliseconds(30));
 }
 
-TEST_P(LanesTest, StopDestroysTheRestUnrun) {
+TEST_P(ReactorsTest, StopDestroysTheRestUnrun) {
   const auto witness = std::make_shared<int>(0);
   std::atomic<bool> ran{false};
   {
-    Lanes lanes(LanesOptions{.count = 1, .spin = GetParam()});
-    lanes.post_after(0, std::chrono::hours(1), [witness, &ran] { ran = true; });
-    lanes.stop();
-    lanes.post(0, [witness, &ran] { ran = true; });
+    Reactors reactors(ReactorsOptions{.count = 1, .spin = GetParam()});
+    reactors.post_after(0, std::chrono::hours(1), [witness, &ran] { ran = true; });
+    reactors.stop();
+    reactors.post(0, [witness, &ran] { ran = true; });
     EXPECT_EQ(witness.use_count(), 3);
   }
   EXPECT_EQ(witness.use_count(), 1);
   EXPECT_FALSE(ran.load());
 }
 
-TEST_P(LanesTest, WakesUpForAPostAfterAPause) {
+TEST_P(ReactorsTest, WakesUpForAPostAfterAPause) {
   for (int i = 0; i < 50; ++i) {
     Mutex mutex;
     ConditionVariable changed;
     bool done = false;
-    lanes_.post(0, [&] {
+    reactors_.post(0, [&] {
       const MutexLock lock(mutex);
       done = true;
       changed.notify_all();
@@ -90,7 +90,7 @@ TEST_P(LanesTest, WakesUpForAPostAfterAPause) {
   }
 }
 
-INSTANTIATE_TEST_SUITE_P(Spin, LanesTest, testing::Values(microseconds(0), microseconds(50)));
+INSTANTIATE_TEST_SUITE_P(Spin, ReactorsTest, testing::Values(microseconds(0), microseconds(50)));
 
 }  // namespace
 }  // namespace lignum::net

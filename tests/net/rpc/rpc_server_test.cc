@@ -188,14 +188,14 @@ TEST_F(RpcServerTest, RepliesComeFromAnyThreadInAnyOrder) {
       EXPECT_TRUE(client.send(parking_request(id)));
     }
   });
-  const auto answer_some = [&] {
+  const auto reply_to_some = [&] {
     for (std::uint64_t i = 0; i < kRequests / 2; ++i) {
       auto parked = handler_.take();
       if (parked) parked->reply(empty_read(), {});
     }
   };
-  std::thread one(answer_some);
-  std::thread two(answer_some);
+  std::thread one(reply_to_some);
+  std::thread two(reply_to_some);
   std::set<std::uint64_t> answered;
   while (answered.size() < kRequests) {
     const auto reply = client.receive();
@@ -227,7 +227,7 @@ TEST_F(RpcServerTest, AReplyOutlivesConnectionServerAndLanes) {
     parked = handler_.take();
     ASSERT_TRUE(parked.has_value());
     server_.reset();
-    lanes_.reset();
+    reactors_.reset();
   }
   parked->reply(empty_read(), {});
 }
@@ -241,18 +241,18 @@ TEST_F(RpcServerTest, OverTheCapANewConnectionIsClosedAtOnce) {
   EXPECT_EQ(server_->counters().connections_refused, 1U);
   clients.pop_back();
   EXPECT_TRUE(eventually([&] { return server_->counters().connections_open == 2; }));
-  EXPECT_TRUE(eventually([&] { return connect().shake_hands(); }));
+  EXPECT_TRUE(eventually([&] { return connect().handshake(); }));
 }
 
-TEST(ConnectionCensus, OneAddressCannotTakeAllConnections) {
-  using Admission = ConnectionCensus::Admission;
-  ConnectionCensus census({.connections_max = 4, .connections_per_address_max = 2});
-  EXPECT_EQ(census.admit("10.0.0.1", false), Admission::kAdmitted);
-  EXPECT_EQ(census.admit("10.0.0.1", false), Admission::kAdmitted);
-  EXPECT_EQ(census.admit("10.0.0.1", false), Admission::kOnTrial);
-  EXPECT_EQ(census.admit("10.0.0.2", false), Admission::kAdmitted);
-  EXPECT_EQ(census.admit("127.0.0.1", true), Admission::kAdmitted);
-  EXPECT_EQ(census.admit("127.0.0.1", true), Admission::kOnTrial);
+TEST(ConnectionLimiter, OneAddressCannotTakeAllConnections) {
+  using Admission = ConnectionLimiter::Admission;
+  ConnectionLimiter limiter({.connections_max = 4, .connections_per_address_max = 2});
+  EXPECT_EQ(limiter.admit("10.0.0.1", false), Admission::kAdmitted);
+  EXPECT_EQ(limiter.admit("10.0.0.1", false), Admission::kAdmitted);
+  EXPECT_EQ(limiter.admit("10.0.0.1", false), Admission::kProvisional);
+  EXPECT_EQ(limiter.admit("10.0.0.2", false), Admission::kAdmitted);
+  EXPECT_EQ(limiter.admit("127.0.0.1", true), Admission::kAdmitted);
+  EXPECT_EQ(limiter.admit("127.0.0.1", true), Admission::kProvisional);
 }
 
 TEST_F(RpcServerTest, ClientThatDoesNotLogInIsClosedAndTheOldestGoesFirst) {
@@ -279,7 +279,7 @@ TEST_F(RpcServerTest, ClientsDoNotLockOutNodes) {
   const RawClient two = connect();
   ASSERT_TRUE(eventually([&] { return server_->counters().connections_open == 2; }));
   EXPECT_TRUE(connect().wait_closed());
-  EXPECT_FALSE(connect().shake_hands());
+  EXPECT_FALSE(connect().handshake());
   const std::jthread node_itself([this] {
     auto parked = handler_.take();
     if (!parked) return;
@@ -302,7 +302,7 @@ TEST_F(RpcServerTest, APortInUseIsNamed) {
   start();
   RpcServerOptions options;
   options.port = server_->port();
-  RpcServer second(options, lanes_->contexts(), handler_);
+  RpcServer second(options, reactors_->contexts(), handler_);
   const Result<void> started = second.start();
   ASSERT_FALSE(started.has_value());
   EXPECT_EQ(started.error().code(), Errc::kUnavailable);
@@ -313,8 +313,8 @@ TEST_F(RpcServerTest, APortInUseIsNamed) {
 
 TEST_F(RpcServerTest, AnAddressThatIsNotOursIsNamed) {
   options_.host = "192.0.2.1";
-  lanes_.emplace(LanesOptions{});
-  RpcServer server(options_, lanes_->contexts(), handler_);
+  reactors_.emplace(ReactorsOptions{});
+  RpcServer server(options_, reactors_->contexts(), handler_);
   const Result<void> started = server.start();
   ASSERT_FALSE(started.has_value());
   EXPECT_THAT(started.error().message(), testing::HasSubstr("192.0.2.1"));
@@ -343,9 +343,9 @@ TEST_F(RpcServerTest, DrainingAnswersWhatIsOutstandingAndThenCloses) {
   idle.close();
   busy.close();
   EXPECT_TRUE(server_->wait_closed(seconds(20)));
-  EXPECT_FALSE(connect().shake_hands());
+  EXPECT_FALSE(connect().handshake());
   // Nothing of the server keeps the lanes from running dry.
-  lanes_->finish();
+  reactors_->finish();
 }
 
 TEST_F(RpcServerTest, StopClosesEverythingNow) {
@@ -363,7 +363,7 @@ TEST_F(RpcServerTest, StopClosesEverythingNow) {
 
 TEST_F(RpcServerTest, ConnectionsAreSpreadOverTheLanes) {
   start(2);
-  std::set<std::size_t> lanes;
+  std::set<std::size_t> reactors;
   std::vector<RawClient> clients;
   std::vector<TestHandler::Parked> parked;
   for (int i = 0; i < 4; ++i) {
@@ -371,10 +371,10 @@ TEST_F(RpcServerTest, ConnectionsAreSpreadOverTheLanes) {
     ASSERT_TRUE(clients.back().send(parking_request(2)));
     auto one = handler_.take();
     ASSERT_TRUE(one.has_value());
-    lanes.insert(one->context.lane);
+    reactors.insert(one->context.reactor);
     parked.push_back(std::move(*one));
   }
-  EXPECT_EQ(lanes.size(), 2U);
+  EXPECT_EQ(reactors.size(), 2U);
 }
 
 }  // namespace

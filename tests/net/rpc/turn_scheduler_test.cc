@@ -50,7 +50,7 @@ TEST_F(TurnSchedulerTest, ManyExpensiveConnectionsGetNoMoreTimeThanOneCheapOne) 
 
 TEST_F(TurnSchedulerTest, InternalClientsGetTheTimeOfEightUsers) {
   const Identity internal{.kind = Identity::Kind::kInternal, .name = "node"};
-  add_busy(std::string(internal.lane_account()), 8 * TurnScheduler::kQuantum);
+  add_busy(std::string(internal.reactor_account()), 8 * TurnScheduler::kQuantum);
   add_busy("b", 8 * TurnScheduler::kQuantum);
   run_rounds(80);
   EXPECT_EQ(std::ranges::count(turns, '('), 80);

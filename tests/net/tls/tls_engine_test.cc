@@ -97,7 +97,7 @@ TEST(ClusterKeys, SignCertificatesThatForeignProgramsAccept) {
 TEST(TlsEngine, CarriesBytesHoweverTheyAreCut) {
   for (const std::size_t cut : {1U, 2U, 5U, 1000U, 100000U}) {
     EnginePair pair(keys_of('a'), TlsClient(PeerKeys{keys_of('a')->public_key()}), cut);
-    ASSERT_TRUE(pair.shake_hands()) << cut;
+    ASSERT_TRUE(pair.handshake()) << cut;
     EXPECT_FALSE(pair.server->peer_has_key());
     EXPECT_TRUE(pair.client->peer_has_key());
     const std::vector<std::byte> question = pattern(40'000);
@@ -108,7 +108,7 @@ TEST(TlsEngine, CarriesBytesHoweverTheyAreCut) {
 
 TEST(TlsEngine, ShowsWhoHasTheToken) {
   EnginePair pair(keys_of('a'), TlsClient(*keys_of('a')));
-  ASSERT_TRUE(pair.shake_hands());
+  ASSERT_TRUE(pair.handshake());
   EXPECT_TRUE(pair.server->peer_has_key());
 }
 
@@ -121,8 +121,8 @@ TEST(TlsEngine, RefusesAClientWithTheTokenOfAnotherCluster) {
   EnginePair pair(TlsServer(keys_of('a')).accept(),
                   std::make_unique<TlsEngine>(context, TlsEngine::Role::kClient,
                                               PeerKeys{keys_of('a')->public_key()}));
-  EXPECT_FALSE(pair.shake_hands());
-  EXPECT_TRUE(pair.server->trouble());
+  EXPECT_FALSE(pair.handshake());
+  EXPECT_TRUE(pair.server->error());
   EXPECT_FALSE(pair.server->peer_has_key());
 }
 
@@ -133,10 +133,10 @@ TEST(TlsEngine, SendsNothingToANodeWithAnotherKey) {
     const TlsClient client =
         has_token ? TlsClient(*keys_of('a')) : TlsClient(PeerKeys{keys_of('a')->public_key()});
     EnginePair pair(keys_of('b'), client);
-    EXPECT_FALSE(pair.shake_hands());
-    ASSERT_TRUE(pair.client->trouble());
-    EXPECT_EQ(pair.client->trouble()->code(), Errc::kPermissionDenied);
-    EXPECT_THAT(pair.client->trouble()->message(), HasSubstr("Nothing was sent"));
+    EXPECT_FALSE(pair.handshake());
+    ASSERT_TRUE(pair.client->error());
+    EXPECT_EQ(pair.client->error()->code(), Errc::kPermissionDenied);
+    EXPECT_THAT(pair.client->error()->message(), HasSubstr("Nothing was sent"));
     // After its ClientHello: an alert. A certificate would take 300 bytes.
     EXPECT_LT(pair.sent_later, 50U);
     const std::array<Bytes, 1> secret = {std::as_bytes(std::span(std::string_view("secret")))};
@@ -146,9 +146,9 @@ TEST(TlsEngine, SendsNothingToANodeWithAnotherKey) {
 
 TEST(TlsEngine, AcceptsOneOfSeveralKeys) {
   const PeerKeys either = {keys_of('a')->public_key(), keys_of('b')->public_key()};
-  EXPECT_TRUE(EnginePair(keys_of('a'), TlsClient(either)).shake_hands());
-  EXPECT_TRUE(EnginePair(keys_of('b'), TlsClient(either)).shake_hands());
-  EXPECT_FALSE(EnginePair(keys_of('c'), TlsClient(either)).shake_hands());
+  EXPECT_TRUE(EnginePair(keys_of('a'), TlsClient(either)).handshake());
+  EXPECT_TRUE(EnginePair(keys_of('b'), TlsClient(either)).handshake());
+  EXPECT_FALSE(EnginePair(keys_of('c'), TlsClient(either)).handshake());
 }
 
 // Whoever stole such a certificate must not pass as a node.
@@ -167,14 +167,14 @@ TEST(TlsEngine, RefusesACertificateForForeignPrograms) {
     EnginePair pair(std::make_unique<TlsEngine>(thief, TlsEngine::Role::kServer, PeerKeys{}),
                     std::make_unique<TlsEngine>(context, TlsEngine::Role::kClient,
                                                 PeerKeys{keys_of('a')->public_key()}));
-    EXPECT_FALSE(pair.shake_hands());
-    EXPECT_TRUE(pair.client->trouble());
+    EXPECT_FALSE(pair.handshake());
+    EXPECT_TRUE(pair.client->error());
   }
 }
 
 TEST(TlsEngine, TellsAnEndFromACut) {
   EnginePair pair(keys_of('a'), TlsClient(*keys_of('a')));
-  ASSERT_TRUE(pair.shake_hands());
+  ASSERT_TRUE(pair.handshake());
   const std::vector<std::byte> last = pattern(100);
   const std::array<Bytes, 1> pieces = {Bytes(last)};
   EXPECT_EQ(pair.client->write(pieces), last.size());
@@ -190,19 +190,19 @@ TEST(TlsEngine, TellsAnEndFromACut) {
 
 TEST(TlsEngine, SaysThatAnOlderNodeSpeaksPlainText) {
   const auto client = TlsClient(PeerKeys{"key"}).dial();
-  EXPECT_FALSE(client->shake_hands());
+  EXPECT_FALSE(client->handshake());
   const std::string reply = "LGNM and more";
   std::ranges::copy(std::as_bytes(std::span(reply)), client->prepare().begin());
   client->commit(reply.size());
-  EXPECT_FALSE(client->shake_hands());
-  ASSERT_TRUE(client->trouble());
-  EXPECT_EQ(client->trouble()->code(), Errc::kUnsupported);
+  EXPECT_FALSE(client->handshake());
+  ASSERT_TRUE(client->error());
+  EXPECT_EQ(client->error()->code(), Errc::kUnsupported);
 }
 
 // A peer that takes nothing must not fill the memory.
 TEST(TlsEngine, BoundsWhatThePeerDoesNotTake) {
   EnginePair pair(keys_of('a'), TlsClient(*keys_of('a')));
-  ASSERT_TRUE(pair.shake_hands());
+  ASSERT_TRUE(pair.handshake());
   const std::vector<std::byte> much = pattern(1 << 20);
   const std::array<Bytes, 1> pieces = {Bytes(much)};
   const std::size_t taken = pair.server->write(pieces);

@@ -37,8 +37,8 @@ Buffer bytes_of(std::string_view text) {
 }
 
 // What the test sees of the inner session, also after its end.
-struct Inside {
-  std::optional<ConnectionFacts> facts;
+struct InnerSessionState {
+  std::optional<ConnectionInfo> facts;
   Buffer received;
   Buffer replies;
   bool takes_input = true;
@@ -52,7 +52,7 @@ struct Inside {
 // Says what it got, when the test wants it.
 class Recorder final : public Session {
  public:
-  explicit Recorder(Inside& inside) : inside_(inside) {}
+  explicit Recorder(InnerSessionState& inside) : inside_(inside) {}
 
   [[nodiscard]] bool wants_read() const override { return inside_.takes_input; }
   [[nodiscard]] std::span<std::byte> prepare() override { return room_; }
@@ -84,7 +84,7 @@ class Recorder final : public Session {
   void close() override { inside_.closed = true; }
 
  private:
-  Inside& inside_;
+  InnerSessionState& inside_;
   std::array<std::byte, 100> room_{};
 };
 
@@ -127,7 +127,7 @@ class TlsSessionTest : public testing::Test {
   // Passes on everything between the client and the session.
   void exchange(TlsEngine& client) {
     for (int round = 0; round < 10; ++round) {
-      static_cast<void>(client.shake_hands());
+      static_cast<void>(client.handshake());
       const Buffer out(client.output().begin(), client.output().end());
       client.sent(out.size());
       EXPECT_EQ(feed(out), out.size());
@@ -147,9 +147,9 @@ class TlsSessionTest : public testing::Test {
 
   TlsServer server_{keys_of('a')};
   const TlsClient dialler_{PeerKeys{keys_of('a')->public_key()}};
-  Inside inside_;
+  InnerSessionState inside_;
   const SessionFactory sessions_ = server_.sessions(
-      [this](const ConnectionFacts& facts, const std::move_only_function<void()>& /*wake*/) {
+      [this](const ConnectionInfo& facts, const std::move_only_function<void()>& /*wake*/) {
         inside_.facts = facts;
         return std::make_unique<Recorder>(inside_);
       });
@@ -186,7 +186,7 @@ TEST_F(TlsSessionTest, TheInnerSessionLearnsWhatWasProved) {
 TEST_F(TlsSessionTest, EndsForAnotherKeyBeforeTheInnerSessionExists) {
   const auto client = TlsClient(PeerKeys{keys_of('b')->public_key()}).dial();
   exchange(*client);
-  EXPECT_TRUE(client->trouble());
+  EXPECT_TRUE(client->error());
   EXPECT_FALSE(inside_.facts);
   EXPECT_TRUE(session_->finished());
   EXPECT_TRUE(session_->broken());
@@ -203,7 +203,7 @@ TEST_F(TlsSessionTest, RubbishEndsTheConnection) {
 
 TEST_F(TlsSessionTest, APeerThatNeverFinishesIsLate) {
   const auto client = dialler_.dial();
-  static_cast<void>(client->shake_hands());
+  static_cast<void>(client->handshake());
   const Buffer hello(client->output().begin(), client->output().end());
   for (const std::size_t sent : {std::size_t{0}, std::size_t{1}, hello.size() - 1, hello.size()}) {
     open();
@@ -219,7 +219,7 @@ TEST_F(TlsSessionTest, WithoutKeysNobodyGetsIn) {
   open();
   const auto client = dialler_.dial();
   exchange(*client);
-  EXPECT_TRUE(client->trouble());
+  EXPECT_TRUE(client->error());
   EXPECT_TRUE(session_->finished());
   server_.set_keys(keys_of('a'));
   open();
@@ -354,7 +354,7 @@ TEST_F(TlsSessionTest, ForeignProgramsGetTheirCertificate) {
   open();
   const auto client = dialler_.dial();
   exchange(*client);
-  EXPECT_FALSE(client->trouble());
+  EXPECT_FALSE(client->error());
   EXPECT_TRUE(inside_.facts);
 }
 

@@ -78,7 +78,7 @@ class ServerSessionTest : public testing::Test {
         if (session().handshaken()) {
           taken_.push_back(std::move(*incoming));
         } else {
-          session().welcome();
+          session().accept_client();
         }
       }
       if (!session().wants_read()) return;
@@ -90,7 +90,7 @@ class ServerSessionTest : public testing::Test {
     bytes.insert(bytes.end(), payload.bytes().begin(), payload.bytes().end());
     put(bytes);
   }
-  void shake_hands() {
+  void handshake() {
     put(hello());
     ASSERT_EQ(told().size(), 1U);
     ASSERT_TRUE(session().handshaken());
@@ -178,7 +178,7 @@ TEST_F(ServerSessionTest, NothingIsReadUntilSomebodyHasDecidedAboutTheHello) {
   ASSERT_TRUE(session().next_request().has_value());
   EXPECT_FALSE(session().wants_read());
   EXPECT_FALSE(session().next_request().has_value());
-  session().turn_away(Error(Errc::kUnauthenticated, "the login is wrong"));
+  session().reject_client(Error(Errc::kUnauthenticated, "the login is wrong"));
   expect_broken(Errc::kUnauthenticated);
 }
 
@@ -195,7 +195,7 @@ TEST_F(ServerSessionTest, AnotherProtocolVersionIsRefusedInWords) {
 }
 
 TEST_F(ServerSessionTest, ASecondHelloIsAnsweredNo) {
-  shake_hands();
+  handshake();
   wire::Request again = hello();
   again.set_id(9);
   put(again);
@@ -208,7 +208,7 @@ TEST_F(ServerSessionTest, ASecondHelloIsAnsweredNo) {
 }
 
 TEST_F(ServerSessionTest, APingIsAnsweredByTheSession) {
-  shake_hands();
+  handshake();
   wire::Request ping;
   ping.set_id(9);
   ping.mutable_ping();
@@ -221,7 +221,7 @@ TEST_F(ServerSessionTest, APingIsAnsweredByTheSession) {
 }
 
 TEST_F(ServerSessionTest, AnUnknownKindOfRequestIsAnsweredNo) {
-  shake_hands();
+  handshake();
   wire::Request request;
   request.set_id(3);
   put(request);
@@ -232,7 +232,7 @@ TEST_F(ServerSessionTest, AnUnknownKindOfRequestIsAnsweredNo) {
 
 // Field 1000, of a newer client, in an otherwise known request.
 TEST_F(ServerSessionTest, UnknownFieldsAreIgnored) {
-  shake_hands();
+  handshake();
   wire::Request request = stat(4);
   std::string header;
   request.SerializeToString(&header);
@@ -265,7 +265,7 @@ struct ServerSessionMemory : ServerSessionTest {
 };
 
 TEST_F(ServerSessionMemory, MessageWaitsForMemoryAndIsThenReceived) {
-  shake_hands();
+  handshake();
   Grant other = hold({.name = "other"}, 800'000);
   const Payload payload(Buffer(90'000));
   put(encode_message(stat(2), std::span(&payload, 1)));
@@ -279,7 +279,7 @@ TEST_F(ServerSessionMemory, MessageWaitsForMemoryAndIsThenReceived) {
 }
 
 TEST_F(ServerSessionMemory, WaitForMemoryHasADeadline) {
-  shake_hands();
+  handshake();
   const Grant other = hold({.name = "other"}, 800'000);
   put(stat(2), 90'000);
   EXPECT_FALSE(session().on_tick(0));
@@ -287,14 +287,14 @@ TEST_F(ServerSessionMemory, WaitForMemoryHasADeadline) {
 }
 
 TEST_F(ServerSessionMemory, MessageThatCanNeverFitIsRefusedByName) {
-  shake_hands();
+  handshake();
   put(stat(2), 300'000);
   expect_broken(Errc::kTooLarge);
   EXPECT_THAT(session().broken()->message(), testing::HasSubstr("memory pool"));
 }
 
 TEST_F(ServerSessionMemory, GrantOutlivesTheConnection) {
-  shake_hands();
+  handshake();
   put(stat(2), 80'000);
   session_.reset();
   EXPECT_GE(held(), 240'000U);
@@ -303,7 +303,7 @@ TEST_F(ServerSessionMemory, GrantOutlivesTheConnection) {
 }
 
 TEST_F(ServerSessionMemory, LargeReplyHoldsMemoryUntilItIsSentOrIsRefused) {
-  shake_hands();
+  handshake();
   put(stat(2));
   answer(2, {Payload(Buffer(90'000))});
   EXPECT_GT(held(), 90'000U);
@@ -317,7 +317,7 @@ TEST_F(ServerSessionMemory, LargeReplyHoldsMemoryUntilItIsSentOrIsRefused) {
 
 TEST_F(ServerSessionMemory, InternalConnectionRefusesOneUserAndServesTheNext) {
   options_.outstanding_max = 1;
-  shake_hands();
+  handshake();
   session().set_identity({.kind = Identity::Kind::kInternal});
   for (const std::uint64_t id : {2U, 3U, 4U}) {
     wire::Request request = stat(id);
@@ -330,7 +330,7 @@ TEST_F(ServerSessionMemory, InternalConnectionRefusesOneUserAndServesTheNext) {
 }
 
 TEST_F(ServerSessionMemory, ClientWithoutLoginMaySendOnlySmallMessages) {
-  shake_hands();
+  handshake();
   session().set_identity({.kind = Identity::Kind::kUnauthenticated});
   put(stat(2), 1000);
   EXPECT_EQ(taken_.size(), 1U);
@@ -350,7 +350,7 @@ TEST_F(ServerSessionMemory, UserBeyondItsShareOfConnectionsIsRefused) {
 
 // A header over the limit would break the connection at the client.
 TEST_F(ServerSessionTest, AnAnswerThatCannotBeSentFailsItsRequestOnly) {
-  shake_hands();
+  handshake();
   for (const std::uint64_t id : {2U, 3U}) put(stat(id));
   wire::Response large;
   large.mutable_stat()->set_version(std::string(options_.limits.header_bytes_max, 'x'));
@@ -368,7 +368,7 @@ TEST_F(ServerSessionTest, AnAnswerThatCannotBeSentFailsItsRequestOnly) {
 }
 
 TEST_F(ServerSessionTest, IdsOfOutstandingRequestsAreTaken) {
-  shake_hands();
+  handshake();
   put(stat(5));
   answer(5);
   put(stat(5));
@@ -384,7 +384,7 @@ TEST_F(ServerSessionTest, GarbageIsRefused) {
 }
 
 TEST_F(ServerSessionTest, AHeaderThatIsNoRequestIsRefused) {
-  shake_hands();
+  handshake();
   Buffer bytes = encode_message(stat(2), {});
   bytes[kPrefixBytes] = std::byte{0xFF};
   constexpr std::size_t kCrcAt = 16;
@@ -396,7 +396,7 @@ TEST_F(ServerSessionTest, AHeaderThatIsNoRequestIsRefused) {
 }
 
 TEST_F(ServerSessionTest, RepliesComeInAnyOrderAndWhole) {
-  shake_hands();
+  handshake();
   std::vector<Payload> payloads;
   for (std::uint64_t id = 1; id <= 50; ++id) put(stat(id));
   ASSERT_EQ(taken_.size(), 50U);
@@ -423,7 +423,7 @@ TEST_F(ServerSessionTest, RepliesComeInAnyOrderAndWhole) {
 
 TEST_F(ServerSessionTest, StopsReadingAtTheBoundOfOutstandingRequests) {
   options_.outstanding_max = 3;
-  shake_hands();
+  handshake();
   Buffer stream;
   for (std::uint64_t id = 1; id <= 5; ++id) {
     const Buffer bytes = encode_message(stat(id), {});
@@ -443,7 +443,7 @@ TEST_F(ServerSessionTest, StopsReadingAtTheBoundOfOutstandingRequests) {
 
 TEST_F(ServerSessionTest, StopsReadingAtTheBoundOfPayloadBytes) {
   options_.outstanding_bytes_max = 1000;
-  shake_hands();
+  handshake();
   put(stat(1), 600);
   EXPECT_TRUE(session().wants_read());
   put(stat(2), 600);
@@ -454,7 +454,7 @@ TEST_F(ServerSessionTest, StopsReadingAtTheBoundOfPayloadBytes) {
 
 TEST_F(ServerSessionTest, HeadersCountTowardsThatBound) {
   options_.outstanding_bytes_max = 1000;
-  shake_hands();
+  handshake();
   for (const std::uint64_t id : {1U, 2U}) {
     EXPECT_TRUE(session().wants_read());
     wire::Request request;
@@ -470,7 +470,7 @@ TEST_F(ServerSessionTest, HeadersCountTowardsThatBound) {
 TEST_F(ServerSessionTest, AReaderThatTakesNoRepliesIsReadNoFurtherAndThenClosed) {
   options_.output_bytes_max = 10'000;
   options_.output_bytes_hard_max = 30'000;
-  shake_hands();
+  handshake();
   for (std::uint64_t id = 1; id <= 4; ++id) put(stat(id));
   const Payload large(Buffer(10'000));
   answer(1, {large});
@@ -497,7 +497,7 @@ TEST_F(ServerSessionTest, TheHandshakeHasADeadline) {
 
 TEST_F(ServerSessionTest, AfterTheHandshakeAConnectionMayBeIdleForEver) {
   EXPECT_FALSE(session().on_tick(0));
-  shake_hands();
+  handshake();
   EXPECT_FALSE(session().on_tick(10 * kSecond));
   EXPECT_FALSE(session().on_tick(1'000'000 * kSecond));
   session().release_idle();
@@ -507,7 +507,7 @@ TEST_F(ServerSessionTest, AfterTheHandshakeAConnectionMayBeIdleForEver) {
 // One byte now and then: a slow loris after the handshake.
 TEST_F(ServerSessionTest, AMessageHasADeadline) {
   EXPECT_FALSE(session().on_tick(0));
-  shake_hands();
+  handshake();
   const Buffer bytes = encode_message(stat(1), {});
   Moment now = 0;
   for (std::size_t i = 0; i + 1 < bytes.size() && now < 80 * kSecond; ++i) {
@@ -522,7 +522,7 @@ TEST_F(ServerSessionTest, AMessageHasADeadline) {
 
 TEST_F(ServerSessionTest, TakingRepliesHasADeadline) {
   EXPECT_FALSE(session().on_tick(0));
-  shake_hands();
+  handshake();
   put(stat(1));
   answer(1, {Payload(Buffer(100'000))});
   EXPECT_FALSE(session().on_tick(10 * kSecond));
@@ -535,7 +535,7 @@ TEST_F(ServerSessionTest, TakingRepliesHasADeadline) {
 }
 
 TEST_F(ServerSessionTest, DrainingAnswersWhatIsOutstandingAndRefusesTheRest) {
-  shake_hands();
+  handshake();
   put(stat(1));
   session().drain();
   EXPECT_FALSE(session().finished());

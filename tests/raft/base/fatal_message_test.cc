@@ -15,25 +15,25 @@ void write_marked(std::string_view text) {
   std::fprintf(stderr, "<%.*s>", static_cast<int>(text.size()), text.data());
 }
 
-TEST(LastWordsDeathTest, OfABrokenInvariant) {
+TEST(FatalMessageDeathTest, OfABrokenInvariant) {
   EXPECT_EXIT(
       {
-        set_last_words_writer(write_marked);
+        set_fatal_message_writer(write_marked);
         CHECK(1 > 2);
       },
       ::testing::KilledBySignal(SIGABRT), "<CHECK failed: 1 > 2 at .*fatal_message_test.cc:.*\n>");
 }
 
-TEST(LastWordsDeathTest, OfAFailedDisk) {
+TEST(FatalMessageDeathTest, OfAFailedDisk) {
   EXPECT_EXIT(
       {
-        set_last_words_writer(write_marked);
+        set_fatal_message_writer(write_marked);
         stop_for_failed_disk("segment 7");
       },
       ::testing::ExitedWithCode(7), "<fatal: segment 7\nThe node stops .*disk-failure.md.*\n>");
 }
 
-TEST(LastWordsDeathTest, GoToStderrWhereNobodySaysBetter) {
+TEST(FatalMessageDeathTest, GoToStderrWhereNobodySaysBetter) {
   EXPECT_DEATH(CHECK(false), "^CHECK failed: false");
 }
 

@@ -106,7 +106,7 @@ class AccessLogTest : public ::testing::Test {
   std::array<int, 2> ends_ = make_pipe();
   Logging logging_{{.fd = ends_[1]}};
   AccessLog log_{logging_, [](const net::Login& login) {
-                   return AccessLog::Holder{.user = login.user, .key = 2};
+                   return AccessLog::KeyOwner{.user = login.user, .key = 2};
                  }};
 };
 

@@ -34,7 +34,7 @@ class Token : public testing::NodeTest {
     start();
     node->world.advance(100'000);
   }
-  std::optional<Answer> join() {
+  std::optional<ServiceReply> join() {
     wire::Request request;
     request.mutable_join()->set_incarnation(9);
     request.mutable_join()->set_command_version(joins_with);
@@ -46,7 +46,7 @@ class Token : public testing::NodeTest {
       meta.note_node({.replica = self,
                       .address = "here:1",
                       .start = start,
-                      .start_mark = 1,
+                      .boot_id = 1,
                       .command_version = command_version});
     });
     node->world.run();

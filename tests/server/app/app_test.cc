@@ -44,7 +44,7 @@ class AppTest : public ::testing::Test {
     settings.options.listen = "127.0.0.1:0";
     settings.options.data = directory + "/data";
     settings.options.groups = 2;
-    settings.options.lanes = 2;
+    settings.options.reactors = 2;
     settings.options.log_level = "error";
   }
   ~AppTest() override { std::filesystem::remove_all(directory); }
@@ -164,7 +164,7 @@ TEST_F(AppTest, ConnectionsThatCloseMakeRoomForOtherWatchers) {
   // Far above: a young cluster still changes its catalogue, which would answer those who wait.
   request.mutable_cluster()->set_above_epoch(known->value() + 1000);
   net::RawClient many(app->port());
-  ASSERT_TRUE(many.shake_hands());
+  ASSERT_TRUE(many.handshake());
   for (std::size_t i = 0; i <= EpochWaiters::kEpochWaitersMax; ++i) {
     request.set_id(i + 2);
     request.set_deadline_ms(300'000);
@@ -176,7 +176,7 @@ TEST_F(AppTest, ConnectionsThatCloseMakeRoomForOtherWatchers) {
   EXPECT_EQ(last->response.id(), request.id());
   EXPECT_TRUE(last->response.has_failure());
   net::RawClient other(app->port());
-  ASSERT_TRUE(other.shake_hands());
+  ASSERT_TRUE(other.handshake());
   request.set_deadline_ms(210);
   const auto refused = [&] {
     const auto answer = other.call(request);

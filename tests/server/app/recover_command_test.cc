@@ -66,7 +66,7 @@ class RecoverCommand : public ::testing::Test {
          .read_file =
              [](const std::string& file) { return read_small_file(file, "file of facts"); },
          .print = [this](const std::string& text) { out += text; },
-         .remark = [](const std::string&) {}});
+         .warn = [](const std::string&) {}});
     return done ? std::nullopt : std::optional<Error>(done.error());
   }
   std::string write(const std::string& name, const std::string& text) const {
@@ -99,7 +99,7 @@ TEST_F(RecoverCommand, OneOfThreeGoesOn) {
   EXPECT_THAT(out, HasSubstr("group 0: node 1's part is done\n"));
   EXPECT_THAT(out, HasSubstr("group 1: node 1's part is done already\n"));
 
-  std::ofstream(data + "/token") << mint_token();
+  std::ofstream(data + "/token") << generate_token();
   Settings settings;
   settings.options.listen = "127.0.0.1:0";
   settings.options.data = data;
@@ -145,8 +145,8 @@ TEST_F(RecoverCommand, AGroupThatCannotBeReadNowIsNotLeftOutInSilence) {
   make_node();
   ASSERT_EQ(run({}), std::nullopt);
   const std::string facts = write("node1.facts", out);
-  const std::string images = data + "/images/1";
-  std::filesystem::remove_all(images);
+  const std::string snapshot_files = data + "/images/1";
+  std::filesystem::remove_all(snapshot_files);
   write("data/images/1", "no directory");
   const auto refused = run({});
   ASSERT_TRUE(refused);
@@ -155,7 +155,7 @@ TEST_F(RecoverCommand, AGroupThatCannotBeReadNowIsNotLeftOutInSilence) {
   EXPECT_THAT(out, HasSubstr("survivor group=0 "));
   EXPECT_THAT(run({.survivors = {facts}, .group = 1}).value().message(), HasSubstr("try again"));
   EXPECT_EQ(run({.group = 0}), std::nullopt) << "the others are asked for alone";
-  std::filesystem::remove(images);
+  std::filesystem::remove(snapshot_files);
   EXPECT_EQ(run({}), std::nullopt);
 }
 

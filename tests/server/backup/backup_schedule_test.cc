@@ -53,7 +53,7 @@ class Schedule : public ::testing::Test {
   NodeBackupStat status() { return client_->stat()->backup.value_or(NodeBackupStat()); }
   // Plays the main thread of logd.
   bool wait_for(const std::function<bool()>& is_so) {
-    for (int i = 0; i < 3000; ++i, pause_for(std::chrono::milliseconds(20))) {
+    for (int i = 0; i < 3000; ++i, interruptible_sleep(std::chrono::milliseconds(20))) {
       app_->watch_directory();
       if (is_so()) return true;
     }
@@ -61,7 +61,7 @@ class Schedule : public ::testing::Test {
   }
   std::vector<std::string> backups() {
     storage::DirectoryStore store(place_);
-    return *net::BackupFolder(store, client_->stat()->cluster_id).backups();
+    return *net::BackupRepository(store, client_->stat()->cluster_id).backups();
   }
 
   const TemporaryDirectory home_;
@@ -75,7 +75,7 @@ TEST_F(Schedule, MakesOneBackupWhenItIsDue) {
   std::filesystem::create_directory(place_);
   start();
   append();
-  ASSERT_TRUE(wait_for([this] { return status().exists; })) << status().trouble;
+  ASSERT_TRUE(wait_for([this] { return status().exists; })) << status().error;
   const std::vector<std::string> first = backups();
   // The store remembers it, not the node.
   client_.reset();
@@ -91,11 +91,11 @@ TEST_F(Schedule, SaysWhyItCannotAndGoesOnLater) {
   settings_.options.backup_keep = std::chrono::seconds(1);
   start();
   append();
-  ASSERT_TRUE(wait_for([this] { return !status().trouble.empty(); }));
-  EXPECT_THAT(status().trouble, HasSubstr("is not a directory"));
+  ASSERT_TRUE(wait_for([this] { return !status().error.empty(); }));
+  EXPECT_THAT(status().error, HasSubstr("is not a directory"));
   EXPECT_FALSE(status().exists);
   std::filesystem::create_directory(place_);
-  ASSERT_TRUE(wait_for([this] { return status().exists && status().trouble.empty(); }));
+  ASSERT_TRUE(wait_for([this] { return status().exists && status().error.empty(); }));
   const std::string oldest = backups().back();
   EXPECT_TRUE(wait_for([&] { return backups().back() != oldest; })) << "it never expires";
 }
@@ -115,7 +115,7 @@ TEST(DirectoryStore, KeepsObjects) {
   ASSERT_TRUE(store.put("a/data/x", second));
   std::ofstream(home.path() + "/a/data/.nfs0001") << "no object";
   EXPECT_EQ(*store.get("a/data/x"), second);
-  EXPECT_THAT(*store.folders(), ElementsAre("a"));
+  EXPECT_THAT(*store.directories(), ElementsAre("a"));
   EXPECT_THAT(*store.list("a/data"), ElementsAre(Key("x")));
   EXPECT_EQ(store.find("a/data/x")->bytes, second.size());
   EXPECT_GE(store.find("a/data/x")->written, *before);

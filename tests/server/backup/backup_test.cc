@@ -42,7 +42,7 @@
 namespace lignum::server::testing {
 namespace {
 
-using net::BackupOutcome;
+using net::BackupResult;
 using StoreCall = jepsen::MemoryStore::Call;
 using Fault = jepsen::MemoryStore::Fault;
 
@@ -118,7 +118,7 @@ class BackupTest : public ClusterTest {
     }
     return result;
   }
-  static Payload join(const Answer& answer) {
+  static Payload join(const ServiceReply& answer) {
     std::vector<std::byte> all;
     for (const Payload& piece : answer.payload) {
       all.insert(all.end(), piece.bytes().begin(), piece.bytes().end());
@@ -126,23 +126,24 @@ class BackupTest : public ClusterTest {
     return Payload(std::move(all));
   }
 
-  Result<BackupOutcome> back_up() {
+  Result<BackupResult> back_up() {
     net::ClusterReader reader([this](const wire::Request& request) { return ask(request); });
     return net::make_backup(reader, store, options);
   }
   [[nodiscard]] net::BackupKeys genuine_keys() const {
     return {.clusters = {keys_of_sim_cluster().public_key()}, .encryption = options.keys};
   }
-  net::BackupCheck check() { return check(genuine_keys()); }
-  net::BackupCheck check(const net::BackupKeys& keys) {
-    const auto checked =
-        net::check_backups(store, [](const net::BackupCheck&) { return Result<void>(); }, keys);
+  net::BackupVerification check() { return check(genuine_keys()); }
+  net::BackupVerification check(const net::BackupKeys& keys) {
+    const auto checked = net::verify_backups(
+        store, [](const net::BackupVerification&) { return Result<void>(); }, keys);
     EXPECT_TRUE(checked) << checked.error().message();
-    return checked.value_or(net::BackupCheck());
+    return checked.value_or(net::BackupVerification());
   }
-  net::Expired expire(const BackupOutcome& newest, TimeUs keep) {
-    net::BackupFolder folder(store, net::cluster_name(newest.backup.cluster_id()), genuine_keys());
-    const auto expired = net::expire_backups(folder, newest.name, keep);
+  net::Expired expire(const BackupResult& newest, TimeUs keep) {
+    net::BackupRepository repository(store, net::cluster_name(newest.backup.cluster_id()),
+                                     genuine_keys());
+    const auto expired = net::expire_backups(repository, newest.name, keep);
     EXPECT_TRUE(expired) << expired.error().message();
     return expired.value_or(net::Expired());
   }
@@ -168,41 +169,43 @@ class BackupTest : public ClusterTest {
     cluster.advance(5'000'000);
     static_cast<void>(cluster.start_all());
   }
-  void expect_whole_copy(std::uint64_t start = 0) {
+  void expect_complete_copy(std::uint64_t start = 0) {
     const auto outcome = back_up();
     ASSERT_TRUE(outcome) << outcome.error().message();
     EXPECT_TRUE(outcome->complete());
-    EXPECT_THAT(outcome->remarks, ::testing::ElementsAre(::testing::HasSubstr("as a whole")));
+    EXPECT_THAT(outcome->warnings, ::testing::ElementsAre(::testing::HasSubstr("as a whole")));
     EXPECT_EQ(restored(*outcome), known(0, start));
-    expect_sound();
+    expect_intact();
   }
   // Their names in the store.
-  std::vector<std::string> bundles_of(const BackupOutcome& outcome) {
-    net::BackupFolder folder(store, net::cluster_name(outcome.backup.cluster_id()), genuine_keys());
+  std::vector<std::string> bundles_of(const BackupResult& outcome) {
+    net::BackupRepository repository(store, net::cluster_name(outcome.backup.cluster_id()),
+                                     genuine_keys());
     std::vector<std::string> names;
     for (const schema::GroupBackup& group : outcome.backup.groups()) {
-      const schema::BundleList list = folder.list(group).value_or(schema::BundleList());
+      const schema::BundleList list = repository.list(group).value_or(schema::BundleList());
       for (const schema::BundleRecord& bundle : list.bundles()) {
         if (!bundle.has_object()) continue;
-        names.push_back(folder.cluster() + "/data/" + net::BackupFolder::name_of(bundle.object()));
+        names.push_back(repository.cluster() + "/data/" +
+                        net::BackupRepository::name_of(bundle.object()));
       }
     }
     return names;
   }
-  void expect_sound() { EXPECT_THAT(check().damage, ::testing::IsEmpty()); }
+  void expect_intact() { EXPECT_THAT(check().corruption, ::testing::IsEmpty()); }
 
   // The batches that a backup has of a shard, as a restore would bring them back.
-  std::vector<std::byte> restored(const BackupOutcome& outcome, std::uint32_t shard = 0) {
-    net::BackupFolder folder(store, folder_name(), genuine_keys());
+  std::vector<std::byte> restored(const BackupResult& outcome, std::uint32_t shard = 0) {
+    net::BackupRepository repository(store, directory_name(), genuine_keys());
     std::vector<std::byte> bytes;
     for (const schema::GroupBackup& group : outcome.backup.groups()) {
       if (!group.has_list()) continue;
-      const auto list = folder.list(group);
-      const auto state = folder.state(group);
+      const auto list = repository.list(group);
+      const auto state = repository.state(group);
       EXPECT_TRUE(list && state);
       for (const schema::BundleRecord& bundle : list->bundles()) {
         if (!bundle.has_object()) continue;
-        const auto batches = folder.bundle(GroupId(group.group()), bundle);
+        const auto batches = repository.bundle(GroupId(group.group()), bundle);
         EXPECT_TRUE(batches) << batches.error().message();
         for (const Entry& batch : *batches) {
           if (batch.header.shard != key(shard)) continue;
@@ -216,10 +219,10 @@ class BackupTest : public ClusterTest {
   [[nodiscard]] ShardKey key(std::uint32_t shard) const {
     return {.stream = StreamId(stream), .shard = ShardNumber(shard)};
   }
-  std::string folder_name() { return net::BackupFolder::clusters(store)->at(0); }
-  std::string name_of(std::string_view folder) {
+  std::string directory_name() { return net::BackupRepository::clusters(store)->at(0); }
+  std::string name_of(std::string_view repository) {
     for (const auto& [name, bytes] : store.objects) {
-      if (name.find("/" + std::string(folder) + "/") != std::string::npos) return name;
+      if (name.find("/" + std::string(repository) + "/") != std::string::npos) return name;
     }
     return {};
   }
@@ -240,7 +243,7 @@ TEST_F(BackupTest, HasEveryRecordOnce) {
     EXPECT_FALSE(known(shard).empty());
     EXPECT_EQ(restored(*outcome, shard), known(shard)) << "shard " << shard;
   }
-  expect_sound();
+  expect_intact();
 }
 
 TEST_F(BackupTest, HasWhatWasAcknowledgedWhileNodesFail) {
@@ -264,7 +267,7 @@ TEST_F(BackupTest, HasWhatWasAcknowledgedWhileNodesFail) {
     meanwhile = nullptr;
     ASSERT_TRUE(outcome) << "seed " << seed << ": " << outcome.error().message();
     EXPECT_TRUE(outcome->complete()) << "seed " << seed;
-    EXPECT_THAT(outcome->remarks, ::testing::IsEmpty()) << "seed " << seed;
+    EXPECT_THAT(outcome->warnings, ::testing::IsEmpty()) << "seed " << seed;
     for (std::uint32_t shard = 0; shard < kShards; ++shard) {
       const auto copied = restored(*outcome, shard);
       const auto now = known(shard);
@@ -274,7 +277,7 @@ TEST_F(BackupTest, HasWhatWasAcknowledgedWhileNodesFail) {
       EXPECT_TRUE(std::equal(copied.begin(), copied.end(), now.begin())) << "seed " << seed;
     }
   }
-  expect_sound();
+  expect_intact();
 }
 
 TEST_F(BackupTest, CopiesOnlyWhatIsNew) {
@@ -293,7 +296,7 @@ TEST_F(BackupTest, CopiesOnlyWhatIsNew) {
   EXPECT_EQ(second->copied.records_done, 60U);
   EXPECT_LE(second->copied.bytes_done * 1000, first->copied.bytes_done * 15);
   EXPECT_EQ(restored(*second), known());
-  expect_sound();
+  expect_intact();
 }
 
 TEST_F(BackupTest, SmallBundlesAreJoined) {
@@ -302,14 +305,14 @@ TEST_F(BackupTest, SmallBundlesAreJoined) {
     ASSERT_TRUE(append(1));
     const auto outcome = back_up();
     ASSERT_TRUE(outcome);
-    net::BackupFolder folder(store, folder_name());
+    net::BackupRepository repository(store, directory_name());
     for (const schema::GroupBackup& group : outcome->backup.groups()) {
-      if (group.has_list()) most = std::max(most, folder.list(group)->bundles_size());
+      if (group.has_list()) most = std::max(most, repository.list(group)->bundles_size());
     }
     EXPECT_EQ(restored(*outcome), known());
   }
   EXPECT_LE(most, 10);
-  expect_sound();
+  expect_intact();
 }
 
 TEST_F(BackupTest, EveryChangedByteIsFound) {
@@ -320,21 +323,21 @@ TEST_F(BackupTest, EveryChangedByteIsFound) {
   for (const auto& [name, bytes] : sound) {
     for (std::size_t at = 0; at < bytes.size(); ++at) {
       store.objects[name][at] ^= std::byte{1};
-      ASSERT_THAT(check().damage, ::testing::SizeIs(1)) << name << " byte " << at;
+      ASSERT_THAT(check().corruption, ::testing::SizeIs(1)) << name << " byte " << at;
       store.objects[name] = bytes;
     }
     store.objects[name].push_back(std::byte{0});
-    EXPECT_THAT(check().damage, ::testing::SizeIs(1)) << name;
+    EXPECT_THAT(check().corruption, ::testing::SizeIs(1)) << name;
     store.objects[name] = bytes;
     store.objects[name].pop_back();
-    EXPECT_THAT(check().damage, ::testing::SizeIs(1)) << name;
+    EXPECT_THAT(check().corruption, ::testing::SizeIs(1)) << name;
     store.objects[name] = bytes;
     if (name.find("/data/") == std::string::npos) continue;
     store.objects.erase(name);
-    EXPECT_THAT(check().damage, ::testing::SizeIs(1)) << name;
+    EXPECT_THAT(check().corruption, ::testing::SizeIs(1)) << name;
     store.objects[name] = bytes;
   }
-  expect_sound();
+  expect_intact();
 }
 
 TEST_F(BackupTest, LostObjectsAreCopiedAgain) {
@@ -343,7 +346,7 @@ TEST_F(BackupTest, LostObjectsAreCopiedAgain) {
   std::erase_if(store.objects, [](const auto& object) {
     return object.first.find("/data/") != std::string::npos;
   });
-  EXPECT_THAT(check().damage, ::testing::SizeIs(1));
+  EXPECT_THAT(check().corruption, ::testing::SizeIs(1));
   ASSERT_TRUE(append(10));
   const auto outcome = back_up();
   ASSERT_TRUE(outcome) << outcome.error().message();
@@ -361,7 +364,7 @@ TEST_F(BackupTest, DeletedRecordsAreLeftOut) {
   ASSERT_TRUE(outcome) << outcome.error().message();
   EXPECT_TRUE(outcome->complete());
   EXPECT_EQ(outcome->backup.records(), 1U);
-  expect_sound();
+  expect_intact();
 }
 
 TEST_F(BackupTest, RecordsDeletedMeanwhileDoNotMatter) {
@@ -375,7 +378,7 @@ TEST_F(BackupTest, RecordsDeletedMeanwhileDoNotMatter) {
   ASSERT_TRUE(outcome) << outcome.error().message();
   EXPECT_TRUE(outcome->complete());
   EXPECT_EQ(outcome->backup.records(), 51U);
-  expect_sound();
+  expect_intact();
 }
 
 TEST_F(BackupTest, AnInterruptedOneIsContinued) {
@@ -399,7 +402,7 @@ TEST_F(BackupTest, AnInterruptedOneIsContinued) {
   store.clock += 4 * kDay;
   ASSERT_TRUE(back_up());
   EXPECT_EQ(name_of("open"), "");
-  expect_sound();
+  expect_intact();
 }
 
 TEST_F(BackupTest, AGroupThatCannotBeReadKeepsItsPart) {
@@ -418,7 +421,7 @@ TEST_F(BackupTest, AGroupThatCannotBeReadKeepsItsPart) {
   EXPECT_FALSE(outcome->complete());
   EXPECT_THAT(outcome->backup.groups(1).missing(), ::testing::HasSubstr("it is damaged"));
   EXPECT_EQ(restored(*outcome), before);
-  expect_sound();
+  expect_intact();
 }
 
 TEST_F(BackupTest, ALogThatWasPutBackIsCopiedAsAWhole) {
@@ -445,7 +448,7 @@ TEST_F(BackupTest, ALogThatWasPutBackIsCopiedAsAWhole) {
   ASSERT_TRUE(outcome);
   // It is wrong from the first record on, so the last backup is kept.
   EXPECT_FALSE(outcome->complete());
-  EXPECT_THAT(outcome->remarks, ::testing::ElementsAre(::testing::HasSubstr("as a whole")));
+  EXPECT_THAT(outcome->warnings, ::testing::ElementsAre(::testing::HasSubstr("as a whole")));
 }
 
 TEST_F(BackupTest, AnIdleClusterGetsANewMoment) {
@@ -484,9 +487,9 @@ TEST_F(BackupTest, AFailingStoreEndsTheBackup) {
     const auto outcome = back_up();
     store.fault = nullptr;
     if (outcome) {
-      EXPECT_THAT(outcome->remarks, ::testing::IsEmpty()) << "call " << calls;
+      EXPECT_THAT(outcome->warnings, ::testing::IsEmpty()) << "call " << calls;
     }
-    expect_sound();
+    expect_intact();
   }
 }
 
@@ -496,7 +499,7 @@ TEST_F(BackupTest, ObjectsMayBeListedLate) {
   ASSERT_TRUE(first) << first.error().message();
   expire(*first, 0);
   store.lists_late = false;
-  expect_sound();
+  expect_intact();
 }
 
 TEST_F(BackupTest, AnObjectThatDisappearsMeanwhileIsCopiedAgain) {
@@ -534,7 +537,7 @@ TEST_F(BackupTest, ALogThatWasPutBackAndHasGrownIsCopiedAsAWhole) {
   ASSERT_TRUE(back_up());
   put_back(std::move(before));
   ASSERT_TRUE(append(30));
-  expect_whole_copy();
+  expect_complete_copy();
 }
 
 TEST_F(BackupTest, RecordsAreCopiedThatAreBackAfterATrim) {
@@ -542,7 +545,7 @@ TEST_F(BackupTest, RecordsAreCopiedThatAreBackAfterATrim) {
   trim(0, 1);
   ASSERT_TRUE(back_up());
   put_back(std::move(before));
-  expect_whole_copy();
+  expect_complete_copy();
 }
 
 // Both histories end at the same offset, and no chain reaches there.
@@ -560,7 +563,7 @@ TEST_F(BackupTest, AnUnfinishedBackupOfAnotherHistoryIsNotTakenOver) {
   ASSERT_FALSE(back_up());
   store.fault = nullptr;
   put_back(std::move(real));
-  expect_whole_copy(1);
+  expect_complete_copy(1);
 }
 
 TEST_F(BackupTest, AStreamThatIsDeletedMeanwhileIsInItOrItIsOfALaterTime) {
@@ -585,31 +588,31 @@ TEST_F(BackupTest, AStreamThatIsDeletedMeanwhileIsInItOrItIsOfALaterTime) {
 TEST_F(BackupTest, TheLastOneIsTheNewestWhateverTheClocksSaid) {
   const auto first = back_up();
   ASSERT_TRUE(first);
-  net::BackupFolder folder(store, folder_name());
+  net::BackupRepository repository(store, directory_name());
   schema::BackupRecord future = first->backup;
   future.set_moment_us(future.moment_us() + 365 * kDay);
-  ASSERT_TRUE(folder.put_backup(future, signer_with(keys_of_sim_cluster())));
+  ASSERT_TRUE(repository.put_backup(future, signer_with(keys_of_sim_cluster())));
   for (int i = 0; i < 3; ++i) {
     const auto outcome = back_up();
     ASSERT_TRUE(outcome);
-    EXPECT_EQ(folder.backups()->front(), outcome->name);
+    EXPECT_EQ(repository.backups()->front(), outcome->name);
   }
-  expect_sound();
+  expect_intact();
 }
 
 // All hashes fit, but the records are not those of the cluster.
 TEST_F(BackupTest, AWrongChainIsFound) {
   const auto outcome = back_up();
   ASSERT_TRUE(outcome);
-  net::BackupFolder folder(store, folder_name());
+  net::BackupRepository repository(store, directory_name());
   schema::BackupRecord forged = outcome->backup;
   for (schema::GroupBackup& group : *forged.mutable_groups()) {
-    schema::GroupState state = *folder.state(group);
+    schema::GroupState state = *repository.state(group);
     for (schema::ShardEnd& shard : *state.mutable_shards()) shard.set_chain_low(1);
-    *group.mutable_state() = *folder.put_state(state);
+    *group.mutable_state() = *repository.put_state(state);
   }
-  ASSERT_TRUE(folder.put_backup(forged, signer_with(keys_of_sim_cluster())));
-  EXPECT_THAT(check().damage, ::testing::ElementsAre(::testing::HasSubstr("are not those")));
+  ASSERT_TRUE(repository.put_backup(forged, signer_with(keys_of_sim_cluster())));
+  EXPECT_THAT(check().corruption, ::testing::ElementsAre(::testing::HasSubstr("are not those")));
 }
 
 // The forger can read and write the store, and has a token of its own.
@@ -620,12 +623,12 @@ class ForgedBackup : public BackupTest {
   }
   // Stores a copy of `backup` that is an hour newer, and returns its name.
   std::string forge(schema::BackupRecord backup, const std::vector<net::BackupKey>& keys = {}) {
-    net::BackupFolder folder(store, folder_name(), {.encryption = keys});
+    net::BackupRepository repository(store, directory_name(), {.encryption = keys});
     backup.set_cluster_key(forger->public_key());
-    backup.set_key_id(folder.keys().writing_id());
+    backup.set_key_id(repository.keys().writing_id());
     backup.set_moment_us(backup.moment_us() + kDay / 24);
-    backup.set_begun_us(backup.begun_us() + kDay / 24);
-    return folder.put_backup(backup, signer_with(*forger)).value();
+    backup.set_started_us(backup.started_us() + kDay / 24);
+    return repository.put_backup(backup, signer_with(*forger)).value();
   }
   // Stops a backup after it has stored some bundles. Returns the files with their lists.
   std::vector<std::string> interrupt_backup() {
@@ -658,13 +661,13 @@ TEST_F(ForgedBackup, IsNotVerifiedReusedOrCountedAsTheNewest) {
   const std::string genuine = name_of("backups");
   forge(first->backup);
   EXPECT_THAT(check().unverified, ::testing::ElementsAre(::testing::HasSubstr("is signed with")));
-  net::BackupFolder folder(store, folder_name(), genuine_keys());
-  EXPECT_EQ(net::read_ages(folder)->newest, net::begun_at(first->backup));
+  net::BackupRepository repository(store, directory_name(), genuine_keys());
+  EXPECT_EQ(net::read_ages(repository)->newest, net::backup_start_time(first->backup));
   store.objects.erase(genuine);
   const auto second = back_up();
   ASSERT_TRUE(second);
   EXPECT_EQ(second->copied.records_done, first->copied.records_done);
-  EXPECT_THAT(second->remarks, ::testing::ElementsAre(::testing::HasSubstr("forged")));
+  EXPECT_THAT(second->warnings, ::testing::ElementsAre(::testing::HasSubstr("forged")));
 }
 
 TEST_F(ForgedBackup, UnfinishedBackupOfAnotherSignerIsNotContinued) {
@@ -675,11 +678,11 @@ TEST_F(ForgedBackup, UnfinishedBackupOfAnotherSignerIsNotContinued) {
   ASSERT_TRUE(continued);
   ASSERT_LT(continued->copied.records_done, continued->backup.records());
   store.objects = interrupted;
-  net::BackupFolder folder(store, folder_name());
+  net::BackupRepository repository(store, directory_name());
   for (const std::string& name : names) {
-    schema::OpenBackup open = folder.open_backup(name).value();
+    schema::OpenBackup open = repository.open_backup(name).value();
     open.set_cluster_key(forger->public_key());
-    ASSERT_TRUE(folder.put_open(name, open, signer_with(*forger)));
+    ASSERT_TRUE(repository.put_open(name, open, signer_with(*forger)));
   }
   const auto repeated = back_up();
   ASSERT_TRUE(repeated);
@@ -699,7 +702,7 @@ TEST_F(ForgedBackup, IsRefusedInTheFolderOfAnotherCluster) {
   ASSERT_TRUE(outcome);
   const std::string other(32, '7');
   store.objects[other + "/backups/" + outcome->name] = store.objects.at(name_of("backups"));
-  EXPECT_THAT(net::BackupFolder(store, other).backup(outcome->name).error().message(),
+  EXPECT_THAT(net::BackupRepository(store, other).backup(outcome->name).error().message(),
               ::testing::HasSubstr("signature is wrong"));
 }
 
@@ -709,9 +712,9 @@ TEST_F(ForgedBackup, BackupKeyAloneRefusesPlaintextAndOtherKeys) {
   ASSERT_TRUE(outcome);
   forge(outcome->backup);
   forge(outcome->backup, {backup_key('b')});
-  const net::BackupCheck found = check({.encryption = options.keys});
+  const net::BackupVerification found = check({.encryption = options.keys});
   EXPECT_EQ(found.backups, 3U);
-  EXPECT_THAT(found.damage, ::testing::IsEmpty());
+  EXPECT_THAT(found.corruption, ::testing::IsEmpty());
   EXPECT_THAT(found.unverified,
               ::testing::UnorderedElementsAre(::testing::HasSubstr("is not encrypted"),
                                               ::testing::HasSubstr("the key file has only")));
@@ -730,13 +733,13 @@ TEST_F(ForgedBackup, RotatedKeyIsNotNeededOnceItsBackupsHaveExpired) {
   // Without the old key, expiry cannot know which objects the old backups need.
   const net::Expired blocked = expire(*rotated, 30 * kDay);
   EXPECT_EQ(blocked.objects, 0U);
-  EXPECT_THAT(blocked.trouble, ::testing::HasSubstr(backup_key('a').id()));
-  EXPECT_THAT(check({.encryption = {backup_key('b'), backup_key('a')}}).damage,
+  EXPECT_THAT(blocked.error, ::testing::HasSubstr(backup_key('a').id()));
+  EXPECT_THAT(check({.encryption = {backup_key('b'), backup_key('a')}}).corruption,
               ::testing::IsEmpty());
   EXPECT_GT(expire(*rotated, kDay).objects, 0U);
   EXPECT_EQ(restored(*rotated), known());
   EXPECT_THAT(check().unverified, ::testing::IsEmpty());
-  expect_sound();
+  expect_intact();
 }
 
 // Two streams with other retentions share their bundles.
@@ -765,7 +768,7 @@ TEST_F(BackupTest, LittleIsWrittenAgainAfterDeletions) {
   fmt::print("{} records were deleted, {} were written again\n", deleted, again);
   EXPECT_GT(again, 0U);
   EXPECT_LE(again, 2 * deleted);
-  expect_sound();
+  expect_intact();
 }
 
 TEST_F(BackupTest, OldBackupsExpireWithWhatOnlyTheyNeed) {
@@ -778,7 +781,7 @@ TEST_F(BackupTest, OldBackupsExpireWithWhatOnlyTheyNeed) {
     ASSERT_TRUE(outcome);
     EXPECT_EQ(expire(*outcome, 4 * kDay).backups, day > 5 ? 1U : 0U) << "day " << day;
     EXPECT_EQ(check().backups, std::min<std::uint64_t>(day, 5));
-    expect_sound();
+    expect_intact();
     objects.push_back(store.objects.size());
   }
   EXPECT_EQ(objects.back(), objects[objects.size() - 3]);
@@ -795,8 +798,8 @@ TEST_F(BackupTest, NothingExpiresThatMayBeNeeded) {
   const auto sound = store.objects;
 
   // Nobody knows what a damaged backup needs.
-  store.objects[folder_name() + "/backups/" + first->name].pop_back();
-  EXPECT_THAT(expire(*second, 30 * kDay).trouble, ::testing::HasSubstr("damaged"));
+  store.objects[directory_name() + "/backups/" + first->name].pop_back();
+  EXPECT_THAT(expire(*second, 30 * kDay).error, ::testing::HasSubstr("damaged"));
   EXPECT_TRUE(store.objects.contains(bundle));
 
   // Object Lock keeps the old backup, so its records stay, too.
@@ -805,7 +808,7 @@ TEST_F(BackupTest, NothingExpiresThatMayBeNeeded) {
     return call == StoreCall::kRemove && name.contains("/backups/") ? Fault::kRefused
                                                                     : Fault::kNone;
   };
-  EXPECT_THAT(expire(*second, kDay).trouble, ::testing::HasSubstr("refuses"));
+  EXPECT_THAT(expire(*second, kDay).error, ::testing::HasSubstr("refuses"));
   EXPECT_EQ(store.objects, sound);
 
   // Another backup writes the object again, after it was listed.
@@ -836,7 +839,7 @@ TEST_F(BackupTest, ExpiryLeavesWhatARunningBackupTakesOver) {
   const auto slow = back_up();
   ASSERT_TRUE(slow);
   EXPECT_EQ(slow->backup.records(), 1U);
-  expect_sound();
+  expect_intact();
 }
 
 TEST(BackupAges, SayWhenTheNextOneIsDue) {
@@ -858,10 +861,10 @@ TEST_F(BackupTest, HasTheseKindsOfPairs) {
   ASSERT_TRUE(cluster.call(*cluster.leader(kMetaGroup), init));
   const auto outcome = back_up();
   ASSERT_TRUE(outcome);
-  net::BackupFolder folder(store, folder_name());
+  net::BackupRepository repository(store, directory_name());
   std::set<char> kinds;
   for (const schema::GroupBackup& group : outcome->backup.groups()) {
-    const auto state = folder.state(group);
+    const auto state = repository.state(group);
     ASSERT_TRUE(state);
     for (const schema::StatePair& pair : state->pairs()) {
       kinds.insert(pair.key().front());

@@ -103,12 +103,12 @@ class RestoreTest : public ClusterTest {
     return created.response.create_stream().stream().id();
   }
   std::optional<Errc> append(SimCluster& to, std::uint32_t shard, std::uint32_t records,
-                             std::optional<ProducerStamp> producer = std::nullopt) {
+                             std::optional<ProducerInfo> producer = std::nullopt) {
     const auto result =
         ask(to, append_request(stream, shard), make_batch(records, producer, "some text "));
     return result.error ? std::optional(result.error->code()) : std::nullopt;
   }
-  static ProducerStamp new_producer(SimCluster& from) {
+  static ProducerInfo new_producer(SimCluster& from) {
     wire::Request init;
     init.mutable_init_producer();
     const auto result = ask(from, init);
@@ -132,12 +132,12 @@ class RestoreTest : public ClusterTest {
     backup = outcome->backup;
   }
   Result<RestoreOutcome> restore(jepsen::SimDisk& disk) {
-    net::BackupFolder folder(store, net::BackupFolder::clusters(store)->front());
+    net::BackupRepository repository(store, net::BackupRepository::clusters(store)->front());
     storage::ClusterId id;
     id.bytes[0] = std::byte{9};
     const auto root = disk.root();
     return restore_backup(
-        *root, folder, backup,
+        *root, repository, backup,
         {.cluster = id, .incarnation = NodeIncarnation(77), .segments = kSegments});
   }
   // Returns a new cluster that begins with this disk.
@@ -214,10 +214,10 @@ TEST_F(RestoreTest, EveryRecordIsAsBefore) {
 }
 
 TEST_F(RestoreTest, NoIdIsGivenOutTwice) {
-  ProducerStamp old = new_producer(cluster);
+  ProducerInfo old = new_producer(cluster);
   ASSERT_EQ(append(cluster, 0, 1, old), std::nullopt);
   back_up();
-  const ProducerStamp later = new_producer(cluster);
+  const ProducerInfo later = new_producer(cluster);
   const std::uint64_t other = make_stream("later");
   auto disk = std::make_shared<jepsen::SimDisk>();
   ASSERT_TRUE(restore(*disk));
@@ -226,7 +226,7 @@ TEST_F(RestoreTest, NoIdIsGivenOutTwice) {
   old.base_sequence = 1;
   EXPECT_EQ(append(*restored, 0, 1, old), Errc::kUnknownProducer);
   EXPECT_EQ(append(*restored, 3, 1, old), Errc::kUnknownProducer) << "an empty shard";
-  const ProducerStamp fresh = new_producer(*restored);
+  const ProducerInfo fresh = new_producer(*restored);
   EXPECT_GT(fresh.id.value(), later.id.value() + (std::int64_t{1} << 40));
   EXPECT_EQ(append(*restored, 0, 1, fresh), std::nullopt);
   EXPECT_EQ(append(*restored, 3, 1, fresh), std::nullopt);
@@ -299,14 +299,14 @@ TEST_F(RestoreTest, ReplacesNothing) {
 TEST_F(RestoreTest, DamageIsRefused) {
   back_up();
   const auto sound = store.objects;
-  int damaged = 0;
+  int corrupt = 0;
   for (const auto& [name, bytes] : sound) {
     if (!name.contains("/data/")) continue;
-    ++damaged;
+    ++corrupt;
     const auto is_refused = [this] {
       jepsen::SimDisk disk;
       const auto restored = restore(disk);
-      return !restored && net::is_damage(restored.error());
+      return !restored && net::is_corruption(restored.error());
     };
     for (const std::size_t at : {std::size_t{0}, bytes.size() / 2, bytes.size() - 1}) {
       store.objects[name][at] ^= std::byte{1};
@@ -319,7 +319,7 @@ TEST_F(RestoreTest, DamageIsRefused) {
     EXPECT_TRUE(is_refused()) << name;
     store.objects[name] = bytes;
   }
-  EXPECT_GT(damaged, 4);
+  EXPECT_GT(corrupt, 4);
   jepsen::SimDisk disk;
   EXPECT_TRUE(restore(disk));
 }
@@ -403,7 +403,7 @@ class RestoreCommand : public RestoreTest {
                               .make_number = [&] { return ++number; },
                               .make_token = [] { return std::string(64, 'b'); },
                               .print = [this](const std::string& text) { out += text; },
-                              .remark = [](const std::string&) {}});
+                              .warn = [](const std::string&) {}});
     return done ? std::nullopt : std::optional<Error>(done.error());
   }
 

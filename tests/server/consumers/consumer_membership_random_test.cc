@@ -58,11 +58,11 @@ class ConsumersHistory {
   }
 
  private:
-  using Phase = Membership::Phase;
+  using Phase = ConsumerMembership::Phase;
   struct Consumer {
     enum class Next : std::uint8_t { kJoin, kSync, kHeartbeat, kWait, kNothing };
     Next next = Next::kJoin;
-    Claim claim;
+    MemberIdentity claim;
     // One letter for each.
     std::string protocols;
     std::vector<Generation::Peer> peers;
@@ -103,7 +103,7 @@ class ConsumersHistory {
     if (dice == 2) consumer.protocols = random_.chance(1, 2) ? "ab" : "ba";
     if (dice == 3 && !consumer.peers.empty()) consumer.next = Next::kSync;
     if (dice != 4) return;
-    Claim claim = consumer.claim;
+    MemberIdentity claim = consumer.claim;
     if (claim.instance && random_.chance(1, 2)) claim.member.clear();
     if (members_.leave(claim, now_)) ++seen_["left"];
     restart(consumer);
@@ -129,26 +129,26 @@ class ConsumersHistory {
     if (consumer.next == Next::kJoin) return join(consumer);
     if (consumer.next == Next::kSync) return sync(consumer);
     if (consumer.next != Next::kHeartbeat) return;
-    const Decision<void> beat = members_.heartbeat(consumer.claim, now_);
+    const CoordinatorResult<void> beat = members_.heartbeat(consumer.claim, now_);
     if (!beat) return deny(consumer, beat.error());
     heard_[consumer.claim.member].surely = now_;
     EXPECT_EQ(consumer.claim.generation, generation_);
   }
 
-  void deny(Consumer& consumer, Denial why) {
-    if (why == Denial::kFenced) ++seen_["fenced"];
-    if (why == Denial::kNoCommonProtocol) ++seen_["no common protocol"];
-    if (why == Denial::kUnknownMember) consumer.claim.member.clear();
-    consumer.next = why == Denial::kFenced ? Next::kNothing : Next::kJoin;
+  void deny(Consumer& consumer, CoordinatorError why) {
+    if (why == CoordinatorError::kFenced) ++seen_["fenced"];
+    if (why == CoordinatorError::kNoCommonProtocol) ++seen_["no common protocol"];
+    if (why == CoordinatorError::kUnknownMember) consumer.claim.member.clear();
+    consumer.next = why == CoordinatorError::kFenced ? Next::kNothing : Next::kJoin;
   }
 
   // `check` sees every success. `take` sees it only if the connection is still open.
   template <class T>
-  Tell<T> reply_to(Consumer& consumer, const auto& check, const auto& take) {
+  CoordinatorCallback<T> reply_to(Consumer& consumer, const auto& check, const auto& take) {
     consumer.next = Next::kWait;
     open_.insert(++serial_);
     return [=, this, &consumer, request = serial_, closed = consumer.closed,
-            member = consumer.claim.member](Decision<T> decision) {
+            member = consumer.claim.member](CoordinatorResult<T> decision) {
       EXPECT_EQ(open_.erase(request), 1U);
       heard_[member].at_most = now_;
       if (decision) check(*decision);
@@ -159,7 +159,7 @@ class ConsumersHistory {
   }
 
   void join(Consumer& consumer) {
-    JoinWish wish{.member = {}, .protocol_type = "consumer", .closed = consumer.closed};
+    JoinParams wish{.member = {}, .protocol_type = "consumer", .closed = consumer.closed};
     wish.member.set_id(consumer.claim.member);
     if (consumer.claim.instance) wish.member.set_instance(*consumer.claim.instance);
     wish.member.set_session_ms(kSessionMs);
@@ -179,7 +179,7 @@ class ConsumersHistory {
       consumer.next = Next::kSync;
       claims_.push_back(consumer.claim);
     };
-    Tell<Generation> tell = reply_to<Generation>(consumer, check, take);
+    CoordinatorCallback<Generation> tell = reply_to<Generation>(consumer, check, take);
     members_.join(std::move(wish), fmt::format("m{}", serial_), now_, std::move(tell));
   }
 
@@ -222,7 +222,7 @@ class ConsumersHistory {
                   reply_to<std::string>(consumer, check, take));
   }
 
-  void commit(const Claim& claim) {
+  void commit(const MemberIdentity& claim) {
     heard_[claim.member].at_most = now_;
     const Phase phase = members_.phase();
     const bool allowed = members_.check_commit(claim, now_).has_value();
@@ -251,7 +251,9 @@ class ConsumersHistory {
     if (!succeeds && random_.chance(1, 2)) late_ = saving_;
     if (!succeeds) ++seen_["failed save"];
     saving_.reset();
-    members_.saved(succeeds ? Decision<void>() : std::unexpected(Denial::kUnavailable), now_);
+    members_.saved(
+        succeeds ? CoordinatorResult<void>() : std::unexpected(CoordinatorError::kUnavailable),
+        now_);
   }
 
   void fail_over() {
@@ -260,7 +262,7 @@ class ConsumersHistory {
     if (late_) store(*std::exchange(late_, std::nullopt));
     if (saving_ && random_.chance(1, 2)) store(*saving_);
     saving_.reset();
-    members_ = Membership(stored_, now_);
+    members_ = ConsumerMembership(stored_, now_);
     generation_ = stored_.generation();
     leader_ = stored_.leader();
     assigned_ = true;
@@ -290,7 +292,7 @@ class ConsumersHistory {
     std::size_t bytes = 0;
     for (const schema::ConsumerMember& member : record.members()) {
       EXPECT_TRUE(!member.has_instance() || instances.insert(member.instance()).second);
-      bytes += Membership::bytes_of(member);
+      bytes += ConsumerMembership::bytes_of(member);
     }
     EXPECT_EQ(members_.bytes(), bytes);
     EXPECT_EQ(members_.phase() == Phase::kEmpty, record.members().empty());
@@ -300,7 +302,7 @@ class ConsumersHistory {
     }
     if (!members_.is_over()) return;
     EXPECT_TRUE(stored_.members().empty());
-    members_ = Membership();
+    members_ = ConsumerMembership();
     generation_ = 0;
   }
 
@@ -378,7 +380,7 @@ class ConsumersHistory {
   std::uint64_t serial_ = 0;
   std::array<Consumer, 4> consumers_;
   // All that consumers ever had.
-  std::vector<Claim> claims_ = {Claim()};
+  std::vector<MemberIdentity> claims_ = {MemberIdentity()};
   // Requests without a reply.
   std::set<std::uint64_t> open_;
   std::map<std::string, Heard> heard_;
@@ -391,13 +393,14 @@ class ConsumersHistory {
   std::optional<std::string> saving_;
   // Reported as failed, but in the log.
   std::optional<std::string> late_;
-  Membership members_;
+  ConsumerMembership members_;
 };
 
 TEST(MembershipHistory, KeepsItsRulesAndBecomesStable) {
-  const char* const proof = std::getenv("LIGNUM_STRESS");
+  const char* const stress = std::getenv("LIGNUM_STRESS");
   const char* const only = std::getenv("LIGNUM_SEED");
-  const std::uint64_t runs = proof != nullptr && std::string_view(proof) == "full" ? 100'000 : 500;
+  const std::uint64_t runs =
+      stress != nullptr && std::string_view(stress) == "full" ? 100'000 : 500;
   const std::uint64_t first = only == nullptr ? 1 : std::stoull(only);
   Seen seen;
   for (std::uint64_t seed = first; seed <= (only == nullptr ? runs : first); ++seed) {

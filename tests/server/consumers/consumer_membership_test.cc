@@ -19,8 +19,9 @@
 namespace lignum::server {
 namespace {
 
-JoinWish wish_of(const std::string& id, const std::vector<std::string>& protocols = {"range"}) {
-  JoinWish wish{.member = {}, .protocol_type = "consumer"};
+JoinParams join_request_of(const std::string& id,
+                           const std::vector<std::string>& protocols = {"range"}) {
+  JoinParams wish{.member = {}, .protocol_type = "consumer"};
   wish.member.set_id(id);
   wish.member.set_session_ms(10'000);
   wish.member.set_rebalance_ms(30'000);
@@ -30,16 +31,18 @@ JoinWish wish_of(const std::string& id, const std::vector<std::string>& protocol
 
 class MembershipTest : public ::testing::Test {
  protected:
-  void join(const std::string& name, JoinWish wish = wish_of("")) {
+  void join(const std::string& name, JoinParams wish = join_request_of("")) {
     joined.erase(name);
-    members.join(std::move(wish), name, now,
-                 [this, name](Decision<Generation> told) { joined[name] = std::move(told); });
+    members.join(std::move(wish), name, now, [this, name](CoordinatorResult<Generation> told) {
+      joined[name] = std::move(told);
+    });
   }
   void sync(const std::string& name, std::vector<Assignment> assignments = {}) {
-    members.sync(claim(name), std::move(assignments), now,
-                 [this, name](Decision<std::string> told) { synced[name] = std::move(told); });
+    members.sync(
+        claim(name), std::move(assignments), now,
+        [this, name](CoordinatorResult<std::string> told) { synced[name] = std::move(told); });
   }
-  Claim claim(const std::string& name) {
+  MemberIdentity claim(const std::string& name) {
     return {.member = name, .generation = joined.at(name).value().number};
   }
   void pass(std::int64_t microseconds) { members.on_timer(now += microseconds); }
@@ -47,24 +50,24 @@ class MembershipTest : public ::testing::Test {
   void make_stable() {
     join("a");
     join("b");
-    pass(Membership::kFirstJoinUs);
+    pass(ConsumerMembership::kFirstJoinUs);
     sync("a", {{.member = "a", .data = "0"}, {.member = "b", .data = "1"}});
     ASSERT_TRUE(stored.ParseFromString(members.take_unsaved(now).value()));
     members.saved({}, now);
   }
 
   std::int64_t now = 1;
-  std::map<std::string, Decision<Generation>> joined;
-  std::map<std::string, Decision<std::string>> synced;
+  std::map<std::string, CoordinatorResult<Generation>> joined;
+  std::map<std::string, CoordinatorResult<std::string>> synced;
   schema::ConsumerMembers stored;
-  Membership members;
+  ConsumerMembership members;
 };
 
 TEST_F(MembershipTest, MembersThatStartTogetherShareOneRebalance) {
-  join("a", wish_of("", {"range", "sticky"}));
-  pass(Membership::kFirstJoinUs - 1);
-  join("b", wish_of("", {"other", "sticky", "range"}));
-  join("c", wish_of("", {"sticky", "range"}));
+  join("a", join_request_of("", {"range", "sticky"}));
+  pass(ConsumerMembership::kFirstJoinUs - 1);
+  join("b", join_request_of("", {"other", "sticky", "range"}));
+  join("c", join_request_of("", {"sticky", "range"}));
   EXPECT_TRUE(joined.empty());
   pass(1);
   EXPECT_EQ(joined.at("a").value().peers.size(), 3U);
@@ -75,13 +78,13 @@ TEST_F(MembershipTest, MembersThatStartTogetherShareOneRebalance) {
 TEST_F(MembershipTest, AssignmentsAreToldAfterTheyAreStored) {
   join("a");
   join("b");
-  pass(Membership::kFirstJoinUs);
+  pass(ConsumerMembership::kFirstJoinUs);
   sync("b", {{.member = "b", .data = "only the leader assigns"}});
   EXPECT_FALSE(members.take_unsaved(now));
   sync("a", {{.member = "a", .data = "0"}, {.member = "b", .data = "1"}});
   EXPECT_TRUE(members.take_unsaved(now));
   EXPECT_TRUE(synced.empty());
-  EXPECT_EQ(members.check_commit(claim("b"), now), std::unexpected(Denial::kRebalancing));
+  EXPECT_EQ(members.check_commit(claim("b"), now), std::unexpected(CoordinatorError::kRebalancing));
   members.saved({}, now);
   EXPECT_EQ(synced.at("a"), "0");
   EXPECT_EQ(synced.at("b"), "1");
@@ -90,7 +93,7 @@ TEST_F(MembershipTest, AssignmentsAreToldAfterTheyAreStored) {
 TEST_F(MembershipTest, ANewCoordinatorContinuesWithoutARebalance) {
   make_stable();
   now += 3'600'000'000;
-  members = Membership(stored, now);
+  members = ConsumerMembership(stored, now);
   pass(9'999'999);
   EXPECT_TRUE(members.heartbeat(claim("a"), now));
   sync("b");
@@ -98,38 +101,39 @@ TEST_F(MembershipTest, ANewCoordinatorContinuesWithoutARebalance) {
 }
 
 TEST_F(MembershipTest, AReplacementThatWasNotStoredIsNotFencedByANewCoordinator) {
-  JoinWish first = wish_of("");
+  JoinParams first = join_request_of("");
   first.member.set_instance("pod");
   join("old", first);
-  pass(Membership::kFirstJoinUs);
+  pass(ConsumerMembership::kFirstJoinUs);
   sync("old");
   ASSERT_TRUE(stored.ParseFromString(members.take_unsaved(now).value()));
-  members = Membership(stored, now);
-  const Claim replacement{.member = "new", .instance = "pod", .generation = 2};
-  EXPECT_EQ(members.heartbeat(replacement, now), std::unexpected(Denial::kUnknownMember));
+  members = ConsumerMembership(stored, now);
+  const MemberIdentity replacement{.member = "new", .instance = "pod", .generation = 2};
+  EXPECT_EQ(members.heartbeat(replacement, now), std::unexpected(CoordinatorError::kUnknownMember));
   EXPECT_TRUE(members.heartbeat(claim("old"), now));
-  EXPECT_EQ(members.heartbeat(replacement, now), std::unexpected(Denial::kFenced));
+  EXPECT_EQ(members.heartbeat(replacement, now), std::unexpected(CoordinatorError::kFenced));
 }
 
 TEST_F(MembershipTest, ASilentMemberIsRemovedAndCannotCommit) {
   make_stable();
-  const Claim old = claim("a");
+  const MemberIdentity old = claim("a");
   pass(9'999'999);
   EXPECT_TRUE(members.heartbeat(old, now));
   pass(1);
-  EXPECT_EQ(members.heartbeat(old, now), std::unexpected(Denial::kRebalancing));
-  EXPECT_EQ(members.check_commit(claim("b"), now), std::unexpected(Denial::kUnknownMember));
+  EXPECT_EQ(members.heartbeat(old, now), std::unexpected(CoordinatorError::kRebalancing));
+  EXPECT_EQ(members.check_commit(claim("b"), now),
+            std::unexpected(CoordinatorError::kUnknownMember));
   EXPECT_TRUE(members.check_commit(old, now));
-  join("a", wish_of("a"));
+  join("a", join_request_of("a"));
   EXPECT_EQ(joined.at("a").value().peers.size(), 1U);
-  EXPECT_EQ(members.check_commit(old, now), std::unexpected(Denial::kOtherGeneration));
+  EXPECT_EQ(members.check_commit(old, now), std::unexpected(CoordinatorError::kOtherGeneration));
 }
 
 TEST_F(MembershipTest, HeartbeatsDoNotHoldUpARebalanceForEver) {
   make_stable();
-  join("a", wish_of("a"));
+  join("a", join_request_of("a"));
   for (int second = 0; second < 30; ++second) {
-    EXPECT_EQ(members.heartbeat(claim("b"), now), std::unexpected(Denial::kRebalancing));
+    EXPECT_EQ(members.heartbeat(claim("b"), now), std::unexpected(CoordinatorError::kRebalancing));
     pass(1'000'000);
   }
   EXPECT_EQ(joined.at("a").value().peers.size(), 1U);
@@ -138,63 +142,63 @@ TEST_F(MembershipTest, HeartbeatsDoNotHoldUpARebalanceForEver) {
     EXPECT_TRUE(members.heartbeat(claim("a"), now));
     pass(1'000'000);
   }
-  EXPECT_EQ(members.phase(), Membership::Phase::kEmpty);
+  EXPECT_EQ(members.phase(), ConsumerMembership::Phase::kEmpty);
 }
 
 TEST_F(MembershipTest, AStaticMemberReplacesItsFormerSelf) {
-  JoinWish wish = wish_of("");
+  JoinParams wish = join_request_of("");
   wish.member.set_instance("web1");
   join("old", wish);
-  pass(Membership::kFirstJoinUs);
+  pass(ConsumerMembership::kFirstJoinUs);
   join("new", wish);
   EXPECT_EQ(joined.at("new").value().peers.size(), 1U);
   EXPECT_EQ(members.heartbeat({.member = "old", .instance = "web1", .generation = 2}, now),
-            std::unexpected(Denial::kFenced));
+            std::unexpected(CoordinatorError::kFenced));
 }
 
 TEST_F(MembershipTest, ANewMemberWithAClosedConnectionGetsNoShards) {
-  JoinWish wish = wish_of("");
+  JoinParams wish = join_request_of("");
   wish.closed = std::make_shared<std::atomic<bool>>(true);
   join("a", wish);
   join("b");
-  pass(Membership::kFirstJoinUs);
+  pass(ConsumerMembership::kFirstJoinUs);
   EXPECT_FALSE(joined.at("a"));
   EXPECT_EQ(joined.at("b").value().peers.size(), 1U);
 }
 
 TEST_F(MembershipTest, ARefusedJoinDisturbsNobody) {
   make_stable();
-  const auto denial = [this](JoinWish wish) {
+  const auto denial = [this](JoinParams wish) {
     join("x", std::move(wish));
     return joined.at("x") ? std::nullopt : std::optional(joined.at("x").error());
   };
-  EXPECT_EQ(denial(wish_of("", {"other"})), Denial::kNoCommonProtocol);
-  EXPECT_EQ(denial(wish_of("", {})), Denial::kNoCommonProtocol);
-  EXPECT_EQ(denial(wish_of("invented")), Denial::kUnknownMember);
-  JoinWish wish = wish_of("");
+  EXPECT_EQ(denial(join_request_of("", {"other"})), CoordinatorError::kNoCommonProtocol);
+  EXPECT_EQ(denial(join_request_of("", {})), CoordinatorError::kNoCommonProtocol);
+  EXPECT_EQ(denial(join_request_of("invented")), CoordinatorError::kUnknownMember);
+  JoinParams wish = join_request_of("");
   wish.protocol_type = "connect";
-  EXPECT_EQ(denial(wish), Denial::kNoCommonProtocol);
-  wish = wish_of("");
-  wish.member.set_session_ms(Membership::kSessionLeastMs - 1);
-  EXPECT_EQ(denial(wish), Denial::kBadTimeout);
-  wish = wish_of("");
-  wish.member.mutable_protocols(0)->set_data(std::string(Membership::kBytesMax, 'x'));
-  EXPECT_EQ(denial(wish), Denial::kFull);
-  EXPECT_EQ(members.phase(), Membership::Phase::kStable);
+  EXPECT_EQ(denial(wish), CoordinatorError::kNoCommonProtocol);
+  wish = join_request_of("");
+  wish.member.set_session_ms(ConsumerMembership::kSessionMinMs - 1);
+  EXPECT_EQ(denial(wish), CoordinatorError::kBadTimeout);
+  wish = join_request_of("");
+  wish.member.mutable_protocols(0)->set_data(std::string(ConsumerMembership::kBytesMax, 'x'));
+  EXPECT_EQ(denial(wish), CoordinatorError::kFull);
+  EXPECT_EQ(members.phase(), ConsumerMembership::Phase::kStable);
 }
 
 TEST_F(MembershipTest, TheProtocolTypeIsShort) {
-  JoinWish wish = wish_of("");
+  JoinParams wish = join_request_of("");
   wish.protocol_type = std::string(30'000, 'x');
   join("a", wish);
   EXPECT_TRUE(members.is_over());
 }
 
 TEST_F(MembershipTest, TheNumberOfMembersIsLimited) {
-  for (std::size_t i = 0; i < Membership::kMembersMax; ++i) join(std::to_string(i));
+  for (std::size_t i = 0; i < ConsumerMembership::kMembersMax; ++i) join(std::to_string(i));
   EXPECT_TRUE(joined.empty());
   join("x");
-  EXPECT_EQ(joined.at("x").error(), Denial::kFull);
+  EXPECT_EQ(joined.at("x").error(), CoordinatorError::kFull);
 }
 
 }  // namespace

@@ -17,7 +17,7 @@
 namespace lignum::server {
 namespace {
 
-class CatalogueAddresses : public testing::ClusterTest {
+class MetadataAddresses : public testing::ClusterTest {
  protected:
   // Node `from` says hello to node `to`, as at its start number `start`.
   void greet(std::size_t from, std::size_t to, std::uint64_t start) {
@@ -52,7 +52,7 @@ class CatalogueAddresses : public testing::ClusterTest {
   }
 };
 
-TEST_F(CatalogueAddresses, AHelloCountsThatCameBeforeTheCatalogueWasRead) {
+TEST_F(MetadataAddresses, AHelloCountsThatCameBeforeTheCatalogueWasRead) {
   serve();
   greet_all(1);
   ASSERT_TRUE(all_recorded(1));
@@ -63,7 +63,7 @@ TEST_F(CatalogueAddresses, AHelloCountsThatCameBeforeTheCatalogueWasRead) {
   EXPECT_TRUE(all_recorded(2));
 }
 
-TEST_F(CatalogueAddresses, AHelloThatFoundNoRoomIsRecordedLater) {
+TEST_F(MetadataAddresses, AHelloThatFoundNoRoomIsRecordedLater) {
   serve();
   greet_all(1);
   ASSERT_TRUE(all_recorded(1));

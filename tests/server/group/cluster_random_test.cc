@@ -44,9 +44,10 @@ class Life {
   Life(std::uint64_t seed, Kind kind) : random_(seed, "life"), kind_(kind) {
     if (kind_ == Kind::kWhole) return;
     for (std::size_t i = 0; i < cluster_.size(); ++i) {
-      cluster_.cell(i).snapshot_piece_bytes = 1 + random_.below(40'000);
+      cluster_.cell(i).snapshot_chunk_bytes = 1 + random_.below(40'000);
     }
-    cluster_.set_weather({.lost = random_.below(30), .doubled = random_.below(100), .late = 50});
+    cluster_.set_link_conditions(
+        {.lost = random_.below(30), .doubled = random_.below(100), .late = 50});
   }
 
   // Installed by a follower.
@@ -167,7 +168,7 @@ class Life {
 
   void recover() {
     cluster_.heal();
-    cluster_.set_weather({});
+    cluster_.set_link_conditions({});
     for (std::size_t i = 0; i < cluster_.size(); ++i) {
       if (!cluster_.up(i)) ASSERT_TRUE(cluster_.start(i)) << cluster_.node(i).error;
       cluster_.node(i).world.hold_flushes(false);
@@ -204,7 +205,7 @@ class Life {
     if (!leader) return false;
     const Index commit = cluster_.status_of(*leader, group).commit;
     for (std::size_t i = 0; i < cluster_.size(); ++i) {
-      EXPECT_EQ(cluster_.status_of(i, group).damage, "");
+      EXPECT_EQ(cluster_.status_of(i, group).corruption, "");
       if (cluster_.status_of(i, group).applied != commit) return false;
     }
     return true;

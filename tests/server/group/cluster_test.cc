@@ -324,7 +324,7 @@ TEST_F(ClusterTest, TheLastVoterAnswersNoLinearizableReadBeforeItLeads) {
   cluster.on_deliver([&](const net::PeerMessage& message) {
     const auto* const sent = std::get_if<raft::Message>(&message.body);
     if (sent == nullptr || message.group != kData) return true;
-    const auto* const reply = std::get_if<raft::AppendReply>(&sent->body);
+    const auto* const reply = std::get_if<raft::AppendEntriesReply>(&sent->body);
     has_it = has_it ||
              (sent->from == cluster.cell(heir).self && reply != nullptr && reply->match >= append);
     if (sent->to != cluster.cell(heir).self) return true;
@@ -343,7 +343,7 @@ TEST_F(ClusterTest, TheLastVoterAnswersNoLinearizableReadBeforeItLeads) {
   ASSERT_TRUE((*appended)->response.has_append()) << message_of(*appended);
   wire::Request request = read_request(stream, 0, 0);
   request.mutable_read()->set_linearizable(true);
-  std::optional<Answer> answer;
+  std::optional<ServiceReply> answer;
   ASSERT_TRUE(cluster.wait([&] {
     answer = cluster.call(heir, request);
     return answer && answer->response.has_read();
@@ -428,7 +428,7 @@ TEST_F(ClusterTest, ALeaderWhoseClockStepsGivesItsGroupAway) {
   const Pending busy =
       cluster.node(old).send(append_request(stream, 0), make_batch(1, std::nullopt));
   cluster.advance(1);
-  const TimeUs stamped = leading_replica().last_stamp();
+  const TimeUs stamped = leading_replica().last_append_time();
   cluster.node(old).world.now.wall_us += 3'600'000'000;
   // Nor is time closed up to what the clock says now.
   Entry mark;
@@ -441,8 +441,8 @@ TEST_F(ClusterTest, ALeaderWhoseClockStepsGivesItsGroupAway) {
   EXPECT_TRUE(busy->has_value() && (*busy)->response.has_append());
   ASSERT_TRUE(append(1));
   // No entry has the time that it stepped to.
-  EXPECT_GT(leading_replica().last_stamp(), stamped);
-  EXPECT_LT(leading_replica().last_stamp(), stamped + 60'000'000);
+  EXPECT_GT(leading_replica().last_append_time(), stamped);
+  EXPECT_LT(leading_replica().last_append_time(), stamped + 60'000'000);
   expect_same_bytes();
 }
 

@@ -48,9 +48,9 @@ using testing::SimNode;
 constexpr std::size_t kSegment = std::size_t{128} << 10;
 constexpr std::uint64_t kNoLimit = std::uint64_t{1} << 40;
 
-class DamageTest : public ::testing::Test {
+class CorruptionTest : public ::testing::Test {
  protected:
-  DamageTest() {
+  CorruptionTest() {
     const SegmentStoreOptions options{.segment_bytes_min = kSegment, .segment_bytes_max = kSegment};
     cell.logs = {.make = make_segmented_log(options), .open = open_segmented_log(options)};
     cell.groups = 1;
@@ -70,7 +70,7 @@ class DamageTest : public ::testing::Test {
     start();
   }
   static std::string text_of(int number) { return fmt::format("{:09000}/", number); }
-  std::optional<Answer> append(int number) {
+  std::optional<ServiceReply> append(int number) {
     const Pending pending =
         node->send(append_request(stream, 0), make_batch(1, {}, text_of(number)));
     // A segment may have to be prepared first.
@@ -83,12 +83,12 @@ class DamageTest : public ::testing::Test {
       ASSERT_TRUE(answer && answer->response.has_append()) << i;
     }
   }
-  std::optional<Answer> read(std::uint64_t from) {
+  std::optional<ServiceReply> read(std::uint64_t from) {
     auto request = read_request(stream, 0, from);
     request.mutable_read()->set_bytes_max(4 << 20);
     return node->call(request);
   }
-  void hurt(int number) {
+  void corrupt_record(int number) {
     const std::string text = text_of(number);
     for (const auto& file : cell.disk->files()) {
       const std::vector<std::byte> bytes = cell.disk->contents(file.path);
@@ -125,11 +125,11 @@ class DamageTest : public ::testing::Test {
   std::uint64_t stream = 0;
 };
 
-TEST_F(DamageTest, AReadEndsBeforeItAndOneThatBeginsThereIsRefused) {
+TEST_F(CorruptionTest, AReadEndsBeforeItAndOneThatBeginsThereIsRefused) {
   fill(20);
   restart();
-  hurt(3);
-  hurt(4);
+  corrupt_record(3);
+  corrupt_record(4);
   const auto before = read(0);
   ASSERT_TRUE(before && before->response.has_read());
   EXPECT_EQ(before->response.read().batches_size(), 3);
@@ -147,13 +147,13 @@ TEST_F(DamageTest, AReadEndsBeforeItAndOneThatBeginsThereIsRefused) {
 }
 
 // Known damage, though its reader got what it asked for.
-TEST_F(DamageTest, TheGroupIsHaltedByTheReadThatMeetsItAndSaysWhatToDo) {
+TEST_F(CorruptionTest, TheGroupIsHaltedByTheReadThatMeetsItAndSaysWhatToDo) {
   fill(20);
   restart();
-  hurt(3);
+  corrupt_record(3);
   EXPECT_TRUE(append(20)->response.has_append());
   ASSERT_TRUE(read(0)->response.has_read());
-  EXPECT_THAT(state().status.damage, HasSubstr(".seg: byte "));
+  EXPECT_THAT(state().status.corruption, HasSubstr(".seg: byte "));
   const auto refused = append(21);
   ASSERT_EQ(code_of(refused), Errc::kHalted);
   EXPECT_THAT(refused->response.failure().message(),
@@ -168,7 +168,7 @@ TEST_F(DamageTest, TheGroupIsHaltedByTheReadThatMeetsItAndSaysWhatToDo) {
   EXPECT_EQ(read(4)->response.read().next_offset(), 21U);
 }
 
-TEST_F(DamageTest, AGroupThatIsDamagedAtTheStartSaysTheSame) {
+TEST_F(CorruptionTest, AGroupThatIsDamagedAtTheStartSaysTheSame) {
   fill(20);
   ASSERT_TRUE(node->stop());
   node.reset();
@@ -182,7 +182,7 @@ TEST_F(DamageTest, AGroupThatIsDamagedAtTheStartSaysTheSame) {
 }
 
 // The catalogue has the stream, so the error must not say that it was not made.
-TEST_F(DamageTest, AStreamWhoseShardsCannotBeOpenedIsReportedAsMade) {
+TEST_F(CorruptionTest, AStreamWhoseShardsCannotBeOpenedIsReportedAsMade) {
   ASSERT_TRUE(node->stop());
   node.reset();
   cell.disk->erase("groups/1/manifest");
@@ -195,26 +195,27 @@ TEST_F(DamageTest, AStreamWhoseShardsCannotBeOpenedIsReportedAsMade) {
 }
 
 TEST(HaltedReplica, OfSeveralAnotherOneMayTakeItsPlace) {
-  const HaltedReplica halted{.node = NodeId(2), .group = GroupId(3), .damage = "x", .alone = false};
+  const HaltedReplica halted{
+      .node = NodeId(2), .group = GroupId(3), .corruption = "x", .alone = false};
   EXPECT_EQ(halted_error(halted).code(), Errc::kNotLeader);
   EXPECT_TRUE(halted_error(halted).may_retry());
 }
 
-TEST_F(DamageTest, ASegmentThatCannotBeMadeIsToldBeforeItIsNeededAndHeals) {
+TEST_F(CorruptionTest, ASegmentThatCannotBeMadeIsToldBeforeItIsNeededAndHeals) {
   cell.disk->fail({.op = DiskOp::kCreate,
                    .error = Errc::kIo,
                    .span = FaultSpan::kUntilCleared,
                    .path_part = "groups/1/"});
   int taken = 0;
-  std::string trouble;
-  std::optional<Answer> answer;
+  std::string error;
+  std::optional<ServiceReply> answer;
   for (; taken < 20; ++taken) {
     answer = append(taken);
     if (!answer || !answer->response.has_append()) break;
-    if (trouble.empty()) trouble = state().status.trouble;
+    if (error.empty()) error = state().status.error;
   }
   // Known while appends still went on.
-  EXPECT_THAT(trouble, HasSubstr("injected fault"));
+  EXPECT_THAT(error, HasSubstr("injected fault"));
   ASSERT_EQ(code_of(answer), Errc::kUnavailable);
   EXPECT_THAT(answer->response.failure().message(),
               AllOf(HasSubstr("groups/1/"), HasSubstr("injected fault")));
@@ -229,14 +230,14 @@ TEST_F(DamageTest, ASegmentThatCannotBeMadeIsToldBeforeItIsNeededAndHeals) {
   cell.disk->clear_faults();
   // Without an append that asks for it.
   node->world.advance(3'000'000);
-  EXPECT_THAT(state().status.trouble, IsEmpty());
+  EXPECT_THAT(state().status.error, IsEmpty());
   EXPECT_EQ(reports_of("can be prepared again").size(), 1U);
   EXPECT_TRUE(append(taken)->response.has_append());
 }
 
-TEST_F(DamageTest, AFullDiskSaysHowMuchIsMissingAndIsNotCalledFullForLonger) {
+TEST_F(CorruptionTest, AFullDiskSaysHowMuchIsMissingAndIsNotCalledFullForLonger) {
   cell.disk->set_capacity(cell.disk->used_bytes());
-  std::optional<Answer> answer;
+  std::optional<ServiceReply> answer;
   for (int i = 0; i < 20; ++i) {
     answer = append(i);
     if (!answer || !answer->response.has_append()) break;
@@ -246,15 +247,15 @@ TEST_F(DamageTest, AFullDiskSaysHowMuchIsMissingAndIsNotCalledFullForLonger) {
               AllOf(HasSubstr("groups/1"), HasSubstr("bytes are free"),
                     HasSubstr("takes 131072 and must leave 16777216")));
   EXPECT_TRUE(state().disk_full);
-  EXPECT_THAT(state().status.trouble, HasSubstr("no-space"));
+  EXPECT_THAT(state().status.error, HasSubstr("no-space"));
   cell.disk->set_capacity(kNoLimit);
   node->world.advance(3'000'000);
   EXPECT_FALSE(state().disk_full);
-  EXPECT_THAT(state().status.trouble, IsEmpty());
+  EXPECT_THAT(state().status.error, IsEmpty());
   EXPECT_TRUE(append(100)->response.has_append());
 }
 
-TEST_F(DamageTest, NothingIsAcknowledgedInFilesThatWereTakenAway) {
+TEST_F(CorruptionTest, NothingIsAcknowledgedInFilesThatWereTakenAway) {
   for (const char* const gone : {"groups", "groups/1", "groups/1/0000000000000001.seg"}) {
     SCOPED_TRACE(gone);
     fill(1);

@@ -35,7 +35,7 @@
 namespace lignum::server {
 namespace {
 
-using jepsen::CrashImage;
+using jepsen::CrashModel;
 using jepsen::Survival;
 using testing::append_request;
 using testing::Cell;
@@ -46,9 +46,9 @@ using testing::SimNode;
 
 constexpr std::uint32_t kShards = 2;
 
-bool full_proof() {
-  const char* proof = std::getenv("LIGNUM_STRESS");  // NOLINT(concurrency-mt-unsafe): one thread
-  return proof != nullptr && std::string_view(proof) == "full";
+bool full_stress() {
+  const char* stress = std::getenv("LIGNUM_STRESS");  // NOLINT(concurrency-mt-unsafe): one thread
+  return stress != nullptr && std::string_view(stress) == "full";
 }
 
 // Checkpoints that survive exactly as far as they were durable: written at once, as LevelDB does
@@ -63,7 +63,7 @@ Cell make_cell() {
 }
 
 // What the clients know.
-struct Ledger {
+struct ClientHistory {
   // (stream, shard) -> base offset -> text of the batch that was acknowledged there.
   std::map<std::pair<std::uint64_t, std::uint32_t>, std::map<std::uint64_t, std::string>> acked;
   // Texts ever sent: nothing else may be read.
@@ -77,22 +77,23 @@ struct Ledger {
 
 class Workload {
  public:
-  Workload(SimNode& node, Ledger& ledger) : node_(node), ledger_(ledger) {}
+  Workload(SimNode& node, ClientHistory& client_history)
+      : node_(node), client_history_(client_history) {}
 
   void run() {
     create("app");
     create("doomed");
-    if (ledger_.streams.size() < 2) return;
+    if (client_history_.streams.size() < 2) return;
     for (int round = 0; round < 4 && !node_.world.dead; ++round) {
-      for (std::uint32_t i = 0; i < 6; ++i) append(ledger_.streams[0], i % kShards, 9000);
-      append(ledger_.streams[1], 0, 100);
-      trim(ledger_.streams[0], 0, 2 * static_cast<std::uint64_t>(round + 1));
+      for (std::uint32_t i = 0; i < 6; ++i) append(client_history_.streams[0], i % kShards, 9000);
+      append(client_history_.streams[1], 0, 100);
+      trim(client_history_.streams[0], 0, 2 * static_cast<std::uint64_t>(round + 1));
       // Markers, retention, checkpoints, cleaning.
       node_.world.advance(6'000'000);
     }
-    remove("doomed", ledger_.streams[1]);
+    remove("doomed", client_history_.streams[1]);
     node_.world.advance(12'000'000);
-    append(ledger_.streams[0], 1, 10);
+    append(client_history_.streams[0], 1, 10);
     static_cast<void>(node_.stop());
   }
 
@@ -100,21 +101,21 @@ class Workload {
   void create(const std::string& name) {
     const auto answer = node_.call(create_request(name));
     if (answer && answer->response.has_create_stream()) {
-      ledger_.streams.push_back(answer->response.create_stream().stream().id());
+      client_history_.streams.push_back(answer->response.create_stream().stream().id());
     }
   }
   void append(std::uint64_t stream, std::uint32_t shard, std::size_t bytes) {
-    const std::string text = fmt::format("{:0{}}/", ledger_.next++, bytes);
-    ledger_.sent[text] = 0;
+    const std::string text = fmt::format("{:0{}}/", client_history_.next++, bytes);
+    client_history_.sent[text] = 0;
     const auto pending = node_.send(append_request(stream, shard), make_batch(1, {}, text));
     node_.world.advance(2'000);
     const auto& answer = *pending;
     if (answer && answer->response.has_append()) {
-      ledger_.acked[{stream, shard}][answer->response.append().base_offset()] = text;
+      client_history_.acked[{stream, shard}][answer->response.append().base_offset()] = text;
     }
   }
   void trim(std::uint64_t stream, std::uint32_t shard, std::uint64_t before) {
-    ledger_.trimmed[{stream, shard}] = before;
+    client_history_.trimmed[{stream, shard}] = before;
     wire::Request request;
     request.mutable_trim()->set_stream(stream);
     request.mutable_trim()->set_shard(shard);
@@ -122,25 +123,25 @@ class Workload {
     static_cast<void>(node_.call(request));
   }
   void remove(const std::string& name, std::uint64_t id) {
-    ledger_.deleted = id;
+    client_history_.deleted = id;
     wire::Request request;
     request.mutable_delete_stream()->set_name(name);
     static_cast<void>(node_.call(request));
   }
 
   SimNode& node_;
-  Ledger& ledger_;
+  ClientHistory& client_history_;
 };
 
 // Everything a shard holds, by base offset.
 std::map<std::uint64_t, std::string> read_shard(SimNode& node, std::uint64_t stream,
-                                                std::uint32_t shard, std::string& trouble) {
+                                                std::uint32_t shard, std::string& error) {
   std::map<std::uint64_t, std::string> found;
   std::uint64_t from = 0;
   while (true) {
     auto answer = node.call(read_request(stream, shard, from));
     if (!answer) {
-      trouble = "no answer";
+      error = "no answer";
       return found;
     }
     if (testing::code_of(answer) == Errc::kTrimmed) {
@@ -148,7 +149,7 @@ std::map<std::uint64_t, std::string> read_shard(SimNode& node, std::uint64_t str
       continue;
     }
     if (!answer->response.has_read()) {
-      trouble = answer->response.failure().message();
+      error = answer->response.failure().message();
       return found;
     }
     const auto& read = answer->response.read();
@@ -177,38 +178,39 @@ std::string missing(const Batches& found, const Batches& acked, std::uint64_t st
 }
 
 // What is there was sent, and is there once.
-std::string stray(const Batches& found, const Ledger& ledger) {
+std::string stray(const Batches& found, const ClientHistory& client_history) {
   std::map<std::string, int> seen;
   for (const auto& [offset, batch] : found) {
     const auto sent = std::ranges::find_if(
-        ledger.sent, [&batch](const auto& each) { return batch.contains(each.first); });
-    if (sent == ledger.sent.end() || ++seen[sent->first] > 1) {
+        client_history.sent, [&batch](const auto& each) { return batch.contains(each.first); });
+    if (sent == client_history.sent.end() || ++seen[sent->first] > 1) {
       return fmt::format("what is at offset {} was never sent, or twice", offset);
     }
   }
   return "";
 }
 
-std::string check_shard(SimNode& node, const Ledger& ledger, std::uint64_t stream,
+std::string check_shard(SimNode& node, const ClientHistory& client_history, std::uint64_t stream,
                         std::uint32_t shard) {
-  std::string trouble;
-  const Batches found = read_shard(node, stream, shard, trouble);
-  if (!trouble.empty()) return trouble;
-  const auto acked = ledger.acked.find({stream, shard});
-  if (acked == ledger.acked.end()) return "";
-  const auto trimmed = ledger.trimmed.find({stream, shard});
-  trouble = missing(found, acked->second, trimmed == ledger.trimmed.end() ? 0 : trimmed->second);
-  return trouble.empty() ? stray(found, ledger) : trouble;
+  std::string error;
+  const Batches found = read_shard(node, stream, shard, error);
+  if (!error.empty()) return error;
+  const auto acked = client_history.acked.find({stream, shard});
+  if (acked == client_history.acked.end()) return "";
+  const auto trimmed = client_history.trimmed.find({stream, shard});
+  error =
+      missing(found, acked->second, trimmed == client_history.trimmed.end() ? 0 : trimmed->second);
+  return error.empty() ? stray(found, client_history) : error;
 }
 
-::testing::AssertionResult check(SimNode& node, const Ledger& ledger) {
-  for (const std::uint64_t stream : ledger.streams) {
-    if (stream == ledger.deleted) continue;
+::testing::AssertionResult check(SimNode& node, const ClientHistory& client_history) {
+  for (const std::uint64_t stream : client_history.streams) {
+    if (stream == client_history.deleted) continue;
     for (std::uint32_t shard = 0; shard < kShards; ++shard) {
-      const std::string trouble = check_shard(node, ledger, stream, shard);
-      if (!trouble.empty()) {
+      const std::string error = check_shard(node, client_history, stream, shard);
+      if (!error.empty()) {
         return ::testing::AssertionFailure()
-               << "stream " << stream << "/" << shard << ": " << trouble;
+               << "stream " << stream << "/" << shard << ": " << error;
       }
     }
   }
@@ -217,7 +219,7 @@ std::string check_shard(SimNode& node, const Ledger& ledger, std::uint64_t strea
 
 struct Outcome {
   std::uint64_t operations = 0;
-  Ledger ledger;
+  ClientHistory client_history;
 };
 
 // Runs the workload on the cell's disk until it is done or the disk has died.
@@ -225,24 +227,24 @@ Outcome live(Cell& cell, std::uint64_t seed) {
   Outcome outcome;
   {
     SimNode node(cell, seed);
-    if (node.start()) Workload(node, outcome.ledger).run();
+    if (node.start()) Workload(node, outcome.client_history).run();
   }
   outcome.operations = cell.disk->operations();
   return outcome;
 }
 
 // The node on the disk that the crash left; the state store keeps what was written to it.
-::testing::AssertionResult recover(Cell& cell, Ledger& ledger) {
+::testing::AssertionResult recover(Cell& cell, ClientHistory& client_history) {
   SimNode node(cell);
   if (!node.start()) return ::testing::AssertionFailure() << "no start: " << node.error;
   if (node.report.halted > 0) {
     return ::testing::AssertionFailure()
            << "a group was halted: " << ::testing::PrintToString(node.world.reports);
   }
-  if (auto checked = check(node, ledger); !checked) return checked;
-  if (!ledger.streams.empty()) {
-    const auto pending =
-        node.send(append_request(ledger.streams[0], 0), make_batch(1, {}, "after the crash"));
+  if (auto checked = check(node, client_history); !checked) return checked;
+  if (!client_history.streams.empty()) {
+    const auto pending = node.send(append_request(client_history.streams[0], 0),
+                                   make_batch(1, {}, "after the crash"));
     // It may have to wait for a segment.
     node.world.advance(1'000'000);
     const auto& answer = *pending;
@@ -255,7 +257,7 @@ Outcome live(Cell& cell, std::uint64_t seed) {
   return ::testing::AssertionSuccess();
 }
 
-constexpr CrashImage kImages[] = {
+constexpr CrashModel kCrashImages[] = {
     {.data = Survival::kNone, .names = Survival::kNone},
     {.data = Survival::kAll, .names = Survival::kAll},
     {.data = Survival::kRandom, .names = Survival::kRandom},
@@ -265,19 +267,19 @@ constexpr CrashImage kImages[] = {
 TEST(NodeCrash, AtEveryCallAndAgainDuringRecovery) {
   Cell whole = make_cell();
   Outcome all = live(whole, 1);
-  ASSERT_EQ(all.ledger.streams.size(), 2U);
-  ASSERT_TRUE(recover(whole, all.ledger));
+  ASSERT_EQ(all.client_history.streams.size(), 2U);
+  ASSERT_TRUE(recover(whole, all.client_history));
   const std::uint64_t calls = all.operations;
-  const std::uint64_t step = full_proof() ? 1 : std::max<std::uint64_t>(1, calls / 60);
+  const std::uint64_t step = full_stress() ? 1 : std::max<std::uint64_t>(1, calls / 60);
   std::uint64_t crashes = 0;
   for (std::uint64_t at = 1; at <= calls; at += step) {
     Cell cell = make_cell();
     cell.disk->crash_at(at);
     Outcome lived = live(cell, 1);
-    for (std::size_t i = 0; i < std::size(kImages); ++i) {
-      if (!full_proof() && (at / step + i) % 2 != 0) continue;
+    for (std::size_t i = 0; i < std::size(kCrashImages); ++i) {
+      if (!full_stress() && (at / step + i) % 2 != 0) continue;
       Cell after = cell;
-      after.disk = cell.disk->crash(at * 31 + i, kImages[i]);
+      after.disk = cell.disk->crash(at * 31 + i, kCrashImages[i]);
       after.store = std::make_shared<storage::MemoryStateStore>(*cell.store);
       // Once more, in the middle of the recovery.
       Cell twice = after;
@@ -288,11 +290,12 @@ TEST(NodeCrash, AtEveryCallAndAgainDuringRecovery) {
         SimNode dying(twice);
         static_cast<void>(dying.start());
       }
-      twice.disk = twice.disk->crash(at * 17 + i, kImages[i]);
+      twice.disk = twice.disk->crash(at * 17 + i, kCrashImages[i]);
       const auto call =
           at <= cell.disk->calls().size() ? cell.disk->calls()[at - 1].describe() : "";
-      ASSERT_TRUE(recover(after, lived.ledger)) << "call " << at << " image " << i << ": " << call;
-      ASSERT_TRUE(recover(twice, lived.ledger))
+      ASSERT_TRUE(recover(after, lived.client_history))
+          << "call " << at << " image " << i << ": " << call;
+      ASSERT_TRUE(recover(twice, lived.client_history))
           << "call " << at << " image " << i << " twice: " << call;
       crashes += 2;
     }
@@ -310,22 +313,23 @@ TEST(NodeCrash, AnAckBeforeItsFlushIsFound) {
   bool found = false;
   for (std::uint64_t at = 40; at < 400 && !found; at += 7) {
     Cell cell = make_cell();
-    Ledger ledger;
+    ClientHistory client_history;
     {
       SimNode node(cell);
       ASSERT_TRUE(node.start());
-      ledger.streams.push_back(
+      client_history.streams.push_back(
           node.call(create_request("app"))->response.create_stream().stream().id());
       // Sent, and taken for acknowledged at once.
       node.world.hold_flushes(true);
       const std::string text = fmt::format("early {}/", at);
-      ledger.sent[text] = 0;
-      ledger.acked[{ledger.streams[0], 0}][0] = text;
-      static_cast<void>(node.call(append_request(ledger.streams[0], 0), make_batch(1, {}, text)));
+      client_history.sent[text] = 0;
+      client_history.acked[{client_history.streams[0], 0}][0] = text;
+      static_cast<void>(
+          node.call(append_request(client_history.streams[0], 0), make_batch(1, {}, text)));
     }
     Cell after = cell;
     after.disk = cell.disk->crash(at, {.data = Survival::kNone, .names = Survival::kNone});
-    found = !recover(after, ledger);
+    found = !recover(after, client_history);
   }
   EXPECT_TRUE(found);
 }

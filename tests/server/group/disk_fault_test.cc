@@ -96,7 +96,7 @@ class Client {
     return false;
   }
   // The first one may still be refused, and makes the log look for space again.
-  bool append_after_trouble(std::size_t bytes) { return append(bytes) || append(bytes); }
+  bool append_after_error(std::size_t bytes) { return append(bytes) || append(bytes); }
   bool trim(std::uint64_t before) {
     if (known_.acked.empty()) return true;
     before = std::min(before, known_.acked.rbegin()->first);
@@ -185,14 +185,14 @@ Struck run_with(const DiskFault& fault, bool boot) {
     struck.refused_start = !started;
     if (!boot) cell.disk->fail(fault);
     if (started) work(node, known);
-    struck.faults = cell.disk->faults_struck();
+    struck.faults = cell.disk->faults_injected();
     struck.stopped = node.world.dead;
     if (started && !node.world.dead && known.stream != 0) {
       // It survived, so it heals.
       cell.disk->clear_faults();
       node.world.advance(30'000'000);
       Client client(node, known);
-      if (!client.append_after_trouble(9000)) struck.wrong = "no append after the fault is gone";
+      if (!client.append_after_error(9000)) struck.wrong = "no append after the fault is gone";
       if (std::string wrong = client.missing(); !wrong.empty()) struck.wrong = wrong;
     }
   }
@@ -207,8 +207,8 @@ struct Tally {
 };
 
 // Strikes one call after the other, until the node makes no more.
-void strike_everywhere(DiskFault fault, bool boot, Tally& tally) {
-  for (fault.nth = 1;; fault.nth += full_proof() ? 1 : 9) {
+void inject_everywhere(DiskFault fault, bool boot, Tally& tally) {
+  for (fault.nth = 1;; fault.nth += full_stress() ? 1 : 9) {
     const Struck struck = run_with(fault, boot);
     ASSERT_EQ(struck.wrong, "") << errc_name(fault.error) << " at call " << fault.nth
                                 << (boot ? " of the boot" : "");
@@ -223,8 +223,8 @@ TEST(DiskFaults, AtEveryCallNothingAcknowledgedIsLost) {
   Tally tally;
   for (const Errc error : {Errc::kIo, Errc::kNoSpace}) {
     for (const FaultSpan span : {FaultSpan::kOnce, FaultSpan::kUntilCleared}) {
-      strike_everywhere({.error = error, .span = span}, true, tally);
-      strike_everywhere({.error = error, .span = span}, false, tally);
+      inject_everywhere({.error = error, .span = span}, true, tally);
+      inject_everywhere({.error = error, .span = span}, false, tally);
     }
   }
   const std::uint64_t survived = tally.calls - tally.stops - tally.refused_starts;
@@ -272,7 +272,7 @@ TEST(DiskFaults, AGroupThatCouldNotBeReadAtTheStartServesAMomentLater) {
   cell.disk->clear_faults();
   node.world.advance(30'000'000);
   Client client(node, known);
-  EXPECT_TRUE(client.append_after_trouble(100));
+  EXPECT_TRUE(client.append_after_error(100));
   EXPECT_EQ(client.missing(), "");
 }
 
@@ -303,7 +303,7 @@ class FullDisk : public ::testing::Test {
   void expect_heals() {
     cell.disk->set_capacity(kNoLimit);
     node->world.advance(10'000'000);
-    EXPECT_TRUE(client->append_after_trouble(5000));
+    EXPECT_TRUE(client->append_after_error(5000));
     EXPECT_EQ(client->missing(), "");
     EXPECT_EQ(after_power_cut(cell, known), "");
   }
@@ -315,7 +315,7 @@ class FullDisk : public ::testing::Test {
 };
 
 TEST_F(FullDisk, RefusesLargeAppendsOnlyAndHeals) {
-  for (std::uint64_t free = 0; free <= 40 * kBlock; free += (full_proof() ? 1 : 5) * kBlock) {
+  for (std::uint64_t free = 0; free <= 40 * kBlock; free += (full_stress() ? 1 : 5) * kBlock) {
     SCOPED_TRACE(free);
     cell = make_cell();
     known = {};
@@ -328,7 +328,7 @@ TEST_F(FullDisk, RefusesLargeAppendsOnlyAndHeals) {
 
 // Small records fill a segment to its very end.
 TEST_F(FullDisk, RefusesSmallAppendsOnlyAndHeals) {
-  for (std::uint64_t free = 0; free <= 40 * kBlock; free += (full_proof() ? 1 : 10) * kBlock) {
+  for (std::uint64_t free = 0; free <= 40 * kBlock; free += (full_stress() ? 1 : 10) * kBlock) {
     SCOPED_TRACE(free);
     cell = make_cell();
     known = {};

@@ -93,10 +93,10 @@ TEST_F(ClusterTest, ATruncationWithoutRoomWaitsUntilThereIsSome) {
   expect_same_bytes();
 }
 
-TEST(FullDiskImages, AnImageThatFoundNoRoomTakesNone) {
+TEST(FullDiskSnapshotFiles, AnImageThatFoundNoRoomTakesNone) {
   jepsen::SimDisk disk({.capacity_bytes = std::uint64_t{64} << 10U});
   const auto root = disk.root();
-  auto writer = storage::ImageWriter::create(*root, {.applied = {.index = Index(7)}});
+  auto writer = storage::SnapshotFileWriter::create(*root, {.applied = {.index = Index(7)}});
   ASSERT_TRUE(writer);
   const auto added = (*writer)->add("key", std::string(std::size_t{1} << 20U, 'v'));
   ASSERT_FALSE(added);

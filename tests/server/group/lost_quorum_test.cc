@@ -51,7 +51,7 @@ using testing::SimCluster;
 constexpr GroupId kData{1};
 const SegmentStoreOptions kSegments{.segment_bytes_min = 64 << 10, .segment_bytes_max = 256 << 10};
 
-using Facts = std::map<GroupId, std::vector<raft::Survivor>>;
+using SurvivorsByGroup = std::map<GroupId, std::vector<raft::Survivor>>;
 
 // A data directory that nobody serves.
 class Opened {
@@ -125,8 +125,8 @@ class LostQuorum {
   }
 
   // What the nodes that are left say, as it arrives after a way as text.
-  Facts facts_of(const std::vector<std::size_t>& left) {
-    Facts facts;
+  SurvivorsByGroup facts_of(const std::vector<std::size_t>& left) {
+    SurvivorsByGroup facts;
     for (const std::size_t i : left) {
       const Opened opened(*cluster.cell(i).disk, *cluster.cell(i).store);
       EXPECT_TRUE(opened.node) << opened.error;
@@ -140,11 +140,11 @@ class LostQuorum {
     return facts;
   }
   // One node's part, in every group. False: it was done before.
-  Result<bool> recover_on(std::size_t i, const Facts& facts) {
+  Result<bool> recover_on(std::size_t i, const SurvivorsByGroup& facts) {
     return recover(*cluster.cell(i).disk, *cluster.cell(i).store, i, facts);
   }
   static Result<bool> recover(jepsen::SimDisk& disk, storage::MemoryStateStore& store,
-                              std::size_t i, const Facts& facts) {
+                              std::size_t i, const SurvivorsByGroup& facts) {
     const Opened opened(disk, store);
     if (!opened.node) return fail(Errc::kIo, opened.error);
     bool anything = false;
@@ -183,7 +183,7 @@ class LostQuorum {
 // The third node hears nothing of one group while shard 0 moves, and is the only one that is left.
 class ForgottenMove : public ::testing::Test {
  protected:
-  void play(bool old_group_forgets, bool catalogue_forgets) {
+  void play(bool old_group_forgets, bool metadata_forgets) {
     SimCluster& cluster = trial.cluster;
     for (std::size_t i = 0; i < 3; ++i) cluster.cell(i).groups = 2;
     ASSERT_TRUE(cluster.start_all());
@@ -198,7 +198,7 @@ class ForgottenMove : public ::testing::Test {
     cluster.on_deliver(
         [=, forgets = old_group_forgets ? from : to](const net::PeerMessage& message) {
           const bool hidden =
-              message.group == forgets || (catalogue_forgets && message.group == kMetaGroup);
+              message.group == forgets || (metadata_forgets && message.group == kMetaGroup);
           return !hidden || (message.to().node != NodeId(3) && message.from().node != NodeId(3));
         });
     advance(5);
@@ -228,7 +228,7 @@ class ForgottenMove : public ::testing::Test {
   }
 
   LostQuorum trial{3};
-  std::optional<testing::InnerClients> clients;
+  std::optional<testing::InternalClients> clients;
 };
 
 TEST_F(ForgottenMove, AGroupThatHasForgottenItsSealTakesNoAppend) {
@@ -281,7 +281,7 @@ TEST(LostQuorum, ThreeReplicasLoseTwoAndOneGoesOn) {
   EXPECT_FALSE(cluster.leader(kData));
   cluster.kill(0);
 
-  const Facts facts = trial.facts_of({0});
+  const SurvivorsByGroup facts = trial.facts_of({0});
   ASSERT_EQ(facts.size(), 2U);
   const auto done = trial.recover_on(0, facts);
   ASSERT_TRUE(done) << done.error().message();
@@ -303,7 +303,7 @@ TEST(LostQuorum, ThreeReplicasLoseTwoAndOneGoesOn) {
   for (const std::size_t old : {1U, 2U}) {
     const ReplicaStatus status = cluster.status_of(old, kData);
     EXPECT_EQ(status.role, raft::Role::kFollower);
-    EXPECT_THAT(status.trouble, HasSubstr("lost quorum"));
+    EXPECT_THAT(status.error, HasSubstr("lost quorum"));
     const auto refused =
         cluster.call(old, append_request(trial.stream, 0), make_batch(1, std::nullopt));
     EXPECT_TRUE(refused && refused->response.has_failure());
@@ -334,7 +334,7 @@ TEST(LostQuorum, FiveReplicasLoseThreeAndTwoGoOnWithTheLongerLog) {
   trial.kill_all();
   cluster.heal();
 
-  const Facts facts = trial.facts_of({seed, other});
+  const SurvivorsByGroup facts = trial.facts_of({seed, other});
   const auto plan = raft::plan_recovery(facts.at(kData));
   ASSERT_TRUE(plan) << plan.error().message();
   EXPECT_EQ(plan->seed, cluster.cell(seed).self);
@@ -361,7 +361,7 @@ TEST(LostQuorum, FiveReplicasLoseThreeAndTwoGoOnWithTheLongerLog) {
   for (std::size_t old = 0; old < 5; ++old) {
     if (old == seed || old == other) continue;
     EXPECT_NE(cluster.status_of(old, kData).role, raft::Role::kLeader);
-    EXPECT_THAT(cluster.status_of(old, kData).trouble, HasSubstr("lost quorum"));
+    EXPECT_THAT(cluster.status_of(old, kData).error, HasSubstr("lost quorum"));
   }
   ASSERT_TRUE(trial.append(1));
   EXPECT_EQ(trial.bytes_of(seed), trial.bytes_of(other));
@@ -374,7 +374,7 @@ TEST(LostQuorum, ASurvivorHelpsNoMajorityOfThePast) {
   trial.serve();
   ASSERT_TRUE(trial.same_applied());
   trial.kill_all();
-  const Facts facts = trial.facts_of({0, 1});
+  const SurvivorsByGroup facts = trial.facts_of({0, 1});
   const std::size_t seed = raft::plan_recovery(facts.at(kData))->seed.node.value() - 1;
   const std::size_t other = 1 - seed;
   ASSERT_TRUE(trial.recover_on(seed, facts));
@@ -396,7 +396,7 @@ TEST(LostQuorum, ARecoveryThatWasBrokenOffSilencesNobodyElse) {
   trial.serve();
   ASSERT_TRUE(trial.same_applied());
   trial.kill_all();
-  const Facts facts = trial.facts_of({0, 1});
+  const SurvivorsByGroup facts = trial.facts_of({0, 1});
   const std::size_t seed = raft::plan_recovery(facts.at(kData))->seed.node.value() - 1;
   const std::size_t other = 1 - seed;
   ASSERT_TRUE(trial.recover_on(other, facts));
@@ -407,12 +407,12 @@ TEST(LostQuorum, ARecoveryThatWasBrokenOffSilencesNobodyElse) {
   for (std::size_t i = 0; i < 5; ++i) {
     const ReplicaStatus status = cluster.status_of(i, kData);
     if (i != other) {
-      EXPECT_EQ(status.trouble, "") << "node " << i + 1;
+      EXPECT_EQ(status.error, "") << "node " << i + 1;
       continue;
     }
     EXPECT_EQ(status.role, raft::Role::kFollower);
-    EXPECT_THAT(status.trouble, HasSubstr("may have been broken off"));
-    EXPECT_THAT(status.trouble, Not(HasSubstr("wiped")));
+    EXPECT_THAT(status.error, HasSubstr("may have been broken off"));
+    EXPECT_THAT(status.error, Not(HasSubstr("wiped")));
   }
 }
 
@@ -422,7 +422,7 @@ TEST(LostQuorum, FactsThatAreOldAreRefused) {
   ASSERT_TRUE(trial.same_applied());
   const std::size_t follower = (*trial.cluster.leader(kData) + 1) % 3;
   trial.cluster.kill(follower);
-  const Facts facts = trial.facts_of({follower});
+  const SurvivorsByGroup facts = trial.facts_of({follower});
   ASSERT_TRUE(trial.cluster.start(follower));
   ASSERT_TRUE(trial.append(4));
   ASSERT_TRUE(trial.same_applied());
@@ -442,7 +442,7 @@ TEST(LostQuorum, ADamagedSurvivorTakesNoWordOfALeaderOfThePast) {
   trial.serve();
   ASSERT_TRUE(trial.same_applied());
   trial.kill_all();
-  const Facts facts = trial.facts_of({0, 1, 2});
+  const SurvivorsByGroup facts = trial.facts_of({0, 1, 2});
   for (std::size_t i = 0; i < 3; ++i) ASSERT_TRUE(trial.recover_on(i, facts));
   for (std::size_t i = 0; i < 3; ++i) ASSERT_TRUE(cluster.start(i));
   ASSERT_TRUE(trial.append(2));
@@ -478,7 +478,7 @@ TEST(LostQuorum, ACrashLeavesTheOldStateOrTheNewOne) {
   trial.serve();
   ASSERT_TRUE(trial.same_applied());
   trial.kill_all();
-  const Facts facts = trial.facts_of({0});
+  const SurvivorsByGroup facts = trial.facts_of({0});
   const Cell& cell = trial.cluster.cell(0);
   std::size_t old_states = 0;
   std::size_t new_states = 0;
@@ -523,7 +523,7 @@ TEST(LostQuorum, NoDataDirectoryIsMade) {
   EXPECT_EQ(disk.operations(), 0U);
 }
 
-TEST(SurvivorFacts, ALineThatWasChangedIsRefused) {
+TEST(RecoveryReportTest, ALineThatWasChangedIsRefused) {
   const raft::Survivor survivor{
       .self = {.node = NodeId(3), .incarnation = NodeIncarnation(0xABC)},
       .group = GroupIncarnation(0xDEF),

@@ -31,7 +31,7 @@ std::vector<raft::MemberChange> next(const raft::Membership& now,
   return next_member_changes(now, {.voters = wanted, .learners = {}}, peers, kLast, kLagMax);
 }
 
-TEST(MemberKeeper, NewNodesBeginAsLearners) {
+TEST(MembershipReconciler, NewNodesBeginAsLearners) {
   const raft::Membership one{.voters = {replica(1)}};
   const auto changes = next(one, {replica(1), replica(2), replica(3)}, {});
   ASSERT_EQ(changes.size(), 2U);
@@ -39,21 +39,21 @@ TEST(MemberKeeper, NewNodesBeginAsLearners) {
 }
 
 // It was moved away from node 3 and back, before the group had followed.
-TEST(MemberKeeper, AReplicaThatIsAMemberIsAsGoodAsANewOneOnTheSameNode) {
-  const ReplicaId anew{.node = NodeId(3), .incarnation = NodeIncarnation(77)};
-  const WantedMembers wanted{.voters = {replica(1), replica(2), anew}, .learners = {}};
+TEST(MembershipReconciler, AReplicaThatIsAMemberIsAsGoodAsANewOneOnTheSameNode) {
+  const ReplicaId recreated{.node = NodeId(3), .incarnation = NodeIncarnation(77)};
+  const DesiredMembers wanted{.voters = {replica(1), replica(2), recreated}, .learners = {}};
   const raft::Membership before{.voters = {replica(1), replica(2), replica(3)}};
   EXPECT_EQ(keep_members(wanted, before, {}).voters.back(), replica(3));
   const raft::Membership after{.voters = {replica(1), replica(2), replica(4)}};
-  EXPECT_EQ(keep_members(wanted, after, {}).voters.back(), anew);
+  EXPECT_EQ(keep_members(wanted, after, {}).voters.back(), recreated);
 }
 
-TEST(MemberKeeper, OfTwoNodesOneVotes) {
+TEST(MembershipReconciler, OfTwoNodesOneVotes) {
   const raft::Membership two{.voters = {replica(1)}, .learners = {replica(2)}};
   EXPECT_TRUE(next(two, {replica(1), replica(2)}, {peer(2, 1000)}).empty());
 }
 
-TEST(MemberKeeper, OneGrowsToThreeVotersAtOnceWhenBothHaveCaughtUp) {
+TEST(MembershipReconciler, OneGrowsToThreeVotersAtOnceWhenBothHaveCaughtUp) {
   const raft::Membership now{.voters = {replica(1)}, .learners = {replica(2), replica(3)}};
   const std::vector<ReplicaId> wanted = {replica(1), replica(2), replica(3)};
   EXPECT_TRUE(next(now, wanted, {peer(2, 1000), peer(3, 800)}).empty());
@@ -64,14 +64,14 @@ TEST(MemberKeeper, OneGrowsToThreeVotersAtOnceWhenBothHaveCaughtUp) {
 }
 
 // The group has so few entries that nobody lacks too many.
-TEST(MemberKeeper, WhoNeverRepliedGetsNoVote) {
+TEST(MembershipReconciler, WhoNeverRepliedGetsNoVote) {
   const raft::Membership now{.voters = {replica(1)}, .learners = {replica(2), replica(3)}};
   const std::vector<raft::PeerStatus> peers = {peer(2, 10), peer(3, 0)};
-  const WantedMembers wanted{.voters = {replica(1), replica(2), replica(3)}, .learners = {}};
+  const DesiredMembers wanted{.voters = {replica(1), replica(2), replica(3)}, .learners = {}};
   EXPECT_TRUE(next_member_changes(now, wanted, peers, Index(10), kLagMax).empty());
 }
 
-TEST(MemberKeeper, ALostVoterKeepsItsSeatUntilItsSuccessorVotes) {
+TEST(MembershipReconciler, ALostVoterKeepsItsSeatUntilItsSuccessorVotes) {
   const std::vector<ReplicaId> wanted = {replica(1), replica(2), replica(4)};
   const raft::Membership before{.voters = {replica(1), replica(2), replica(3)}};
   const auto first = next(before, wanted, {peer(2, 1000), peer(3, 0, false)});
@@ -90,7 +90,7 @@ TEST(MemberKeeper, ALostVoterKeepsItsSeatUntilItsSuccessorVotes) {
   EXPECT_EQ(last[1].role, raft::MemberRole::kNone);
 }
 
-TEST(MemberKeeper, AReplicaStaysIfItsNodeIsChosenAgainBeforeItHasLeft) {
+TEST(MembershipReconciler, AReplicaStaysIfItsNodeIsChosenAgainBeforeItHasLeft) {
   const raft::Membership now{.voters = {replica(1), replica(2), replica(3)}};
   const ReplicaId again{.node = NodeId(3), .incarnation = NodeIncarnation(30)};
   EXPECT_TRUE(next(now, {replica(1), replica(2), again}, {peer(2, 1000), peer(3, 1000)}).empty());
@@ -106,7 +106,7 @@ TEST(MemberKeeper, AReplicaStaysIfItsNodeIsChosenAgainBeforeItHasLeft) {
   EXPECT_EQ(changes[0].replica, again);
 }
 
-TEST(MemberKeeper, NobodyGoesWhileTheCatalogueNamesFewerThanThree) {
+TEST(MembershipReconciler, NobodyGoesWhileTheCatalogueNamesFewerThanThree) {
   const raft::Membership now{.voters = {replica(1), replica(2), replica(3)}};
   EXPECT_TRUE(next(now, {replica(1), replica(2)}, {peer(2, 1000)}).empty());
 }

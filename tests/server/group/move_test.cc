@@ -52,7 +52,7 @@ class Moves : public ::testing::Test {
     other = GroupId(3 - first.value());
     clients.emplace(cluster);
   }
-  testing::InnerClients& inner() {
+  testing::InternalClients& inner() {
     return clients.value();
   }  // NOLINT(bugprone-unchecked-optional-access)
   std::size_t leader(GroupId of) { return cluster.leader(of).value_or(0); }
@@ -60,19 +60,22 @@ class Moves : public ::testing::Test {
     return *cluster.node(leader(kMetaGroup)).host().router().table()->find("app");
   }
   GroupId group(std::uint32_t shard = 0) { return route().shards.at(shard); }
-  Answer ask(wire::Request request) { return inner().call(leader(kMetaGroup), std::move(request)); }
-  Answer move(GroupId to) { return ask(testing::move_request("app", 0, to)); }
+  ServiceReply ask(wire::Request request) {
+    return inner().call(leader(kMetaGroup), std::move(request));
+  }
+  ServiceReply move(GroupId to) { return ask(testing::move_request("app", 0, to)); }
   void bounce() {
-    const Answer answer = move(GroupId(3 - group().value()));
+    const ServiceReply answer = move(GroupId(3 - group().value()));
     ASSERT_TRUE(answer.response.shards().move().moved()) << answer.response.failure().message();
     inner().advance(kSecond / 10);
   }
-  Answer append_in(GroupId to, std::uint32_t records, std::optional<ProducerStamp> producer = {}) {
+  ServiceReply append_in(GroupId to, std::uint32_t records,
+                         std::optional<ProducerInfo> producer = {}) {
     return inner().call(leader(to), testing::append_request(stream, 0),
                         testing::make_batch(records, producer));
   }
-  wire::AppendReply append(std::uint32_t records, std::optional<ProducerStamp> producer = {}) {
-    const Answer answer = append_in(group(), records, producer);
+  wire::AppendReply append(std::uint32_t records, std::optional<ProducerInfo> producer = {}) {
+    const ServiceReply answer = append_in(group(), records, producer);
     EXPECT_TRUE(answer.response.has_append()) << answer.response.failure().message();
     return answer.response.append();
   }
@@ -82,7 +85,7 @@ class Moves : public ::testing::Test {
     wire::Request request = testing::read_request(stream, 0, from);
     request.mutable_read()->set_linearizable(true);
     while (true) {
-      const Answer answer = inner().call(node, request);
+      const ServiceReply answer = inner().call(node, request);
       const wire::ReadReply& reply = answer.response.read();
       EXPECT_FALSE(answer.response.has_failure()) << answer.response.failure().message();
       for (const wire::BatchInfo& batch : reply.batches()) found.push_back(batch.base_offset());
@@ -96,11 +99,11 @@ class Moves : public ::testing::Test {
     request.mutable_offsets()->set_stream(stream);
     request.mutable_offsets()->set_linearizable(true);
     if (at) request.mutable_offsets()->set_at_us(*at);
-    const Answer answer = ask(request);
+    const ServiceReply answer = ask(request);
     EXPECT_FALSE(answer.response.has_failure()) << answer.response.failure().message();
     return answer.response.offsets();
   }
-  Answer trim(std::uint64_t before) {
+  ServiceReply trim(std::uint64_t before) {
     wire::Request request;
     request.mutable_trim()->set_stream(stream);
     request.mutable_trim()->set_before_offset(before);
@@ -108,7 +111,7 @@ class Moves : public ::testing::Test {
   }
 
   testing::SimCluster cluster;
-  std::optional<testing::InnerClients> clients;
+  std::optional<testing::InternalClients> clients;
   std::uint64_t stream = 0;
   GroupId first, other;
 };
@@ -116,7 +119,7 @@ class Moves : public ::testing::Test {
 TEST_F(Moves, AShardContinuesElsewhereAndBackAndIsReadAsOne) {
   ASSERT_NO_FATAL_FAILURE(serve());
   const TimeUs early = append(3).append_time_us();
-  const wire::MoveDone done = move(other).response.shards().move();
+  const wire::MoveShardReply done = move(other).response.shards().move();
   EXPECT_TRUE(done.moved());
   EXPECT_EQ(done.first_offset(), 3U);
   EXPECT_EQ(group(), other);
@@ -163,18 +166,17 @@ TEST_F(Moves, ARepeatedBatchIsKnownInTheNewGroup) {
   request.mutable_init_producer();
   const ProducerId id(ask(request).response.init_producer().producer_id());
   inner().advance(kSecond / 10);
-  const ProducerStamp content{.id = kContentIds, .epoch = 0, .base_sequence = 0};
+  const ProducerInfo content{.id = kContentIds, .epoch = 0, .base_sequence = 0};
   const wire::AppendReply original =
-      append(3, ProducerStamp{.id = id, .epoch = 0, .base_sequence = 0});
+      append(3, ProducerInfo{.id = id, .epoch = 0, .base_sequence = 0});
   append(1, content);
   ASSERT_NO_FATAL_FAILURE(bounce());
 
-  const wire::AppendReply again =
-      append(3, ProducerStamp{.id = id, .epoch = 0, .base_sequence = 0});
+  const wire::AppendReply again = append(3, ProducerInfo{.id = id, .epoch = 0, .base_sequence = 0});
   EXPECT_TRUE(again.duplicate());
   EXPECT_EQ(again.append_time_us(), original.append_time_us());
   EXPECT_TRUE(append(1, content).duplicate());
-  EXPECT_EQ(append(1, ProducerStamp{.id = id, .epoch = 0, .base_sequence = 3}).base_offset(), 4U);
+  EXPECT_EQ(append(1, ProducerInfo{.id = id, .epoch = 0, .base_sequence = 3}).base_offset(), 4U);
 }
 
 TEST_F(Moves, TheSealWakesAWaitingReader) {
@@ -183,7 +185,7 @@ TEST_F(Moves, TheSealWakesAWaitingReader) {
   request.mutable_read()->set_wait_ms(20'000);
   const testing::Pending waiting = cluster.node(leader(first)).send(request);
   ASSERT_NO_FATAL_FAILURE(bounce());
-  EXPECT_EQ(waiting->value_or(Answer()).response.failure().group(), other.value());
+  EXPECT_EQ(waiting->value_or(ServiceReply()).response.failure().group(), other.value());
 }
 
 TEST_F(Moves, AppendsContinueBeforeTheCatalogueKnows) {
@@ -264,7 +266,7 @@ class Balance : public Moves {
   }
   wire::BalanceState state(std::optional<bool> on = {}) {
     wire::Request request;
-    wire::BalanceWish& wish = *request.mutable_shards()->mutable_balance();
+    wire::BalancerRequest& wish = *request.mutable_shards()->mutable_balance();
     if (on) wish.set_on(*on);
     return ask(request).response.shards().balance();
   }
@@ -276,7 +278,7 @@ TEST_F(Balance, SaysWhatItWouldDoThenDoesItAndStops) {
   ASSERT_NO_FATAL_FAILURE(serve(32));
   load_for(30);
   ASSERT_EQ(busy.size(), 4U);
-  EXPECT_THAT(state().remarks(), Contains(HasSubstr("has measured the load for 30s of 2m")));
+  EXPECT_THAT(state().warnings(), Contains(HasSubstr("has measured the load for 30s of 2m")));
   wire::Request list;
   list.mutable_shards()->mutable_load();
   const wire::ShardsReply listed = ask(list).response.shards();
@@ -297,7 +299,7 @@ TEST_F(Balance, SaysWhatItWouldDoThenDoesItAndStops) {
 
   cluster.node(0).disk_use = {81, 100};
   load_for(11);
-  EXPECT_THAT(state(true).remarks(), Contains(HasSubstr("node 1 is 81 % full")));
+  EXPECT_THAT(state(true).warnings(), Contains(HasSubstr("node 1 is 81 % full")));
   EXPECT_EQ(state().next_size(), 0);
 
   cluster.node(0).disk_use = {};
@@ -305,7 +307,7 @@ TEST_F(Balance, SaysWhatItWouldDoThenDoesItAndStops) {
   const wire::BalanceState after = state();
   ASSERT_EQ(after.done_size(), 2);
   EXPECT_THAT(after.done(0).reason(), HasSubstr("takes 2.0 times the average load"));
-  EXPECT_THAT(after.remarks(), ElementsAre(HasSubstr("nothing needs to move")));
+  EXPECT_THAT(after.warnings(), ElementsAre(HasSubstr("nothing needs to move")));
   EXPECT_EQ(
       std::ranges::count_if(busy, [this](std::uint32_t shard) { return group(shard) == other; }),
       2);
@@ -318,7 +320,7 @@ TEST_F(Balance, APlanOfMoreThan300MovesIsMarkedAsPartial) {
   for (const char* const name : {"a", "b", "c"}) {
     wire::Request create = testing::create_request(name);
     create.mutable_create_stream()->set_shards(1024);
-    const Answer answer = ask(create);
+    const ServiceReply answer = ask(create);
     ASSERT_TRUE(answer.response.has_create_stream()) << answer.response.failure().message();
     const wire::StreamInfo& created = answer.response.create_stream().stream();
     for (const wire::ShardPlacement& shard : created.shards()) {
@@ -346,12 +348,12 @@ TEST_F(Balance, APlanOfMoreThan300MovesIsMarkedAsPartial) {
   const wire::BalanceState within = plan_after_load(1);
   EXPECT_GT(within.next_size(), 200);
   EXPECT_LT(within.next_size(), 300);
-  EXPECT_THAT(within.remarks(), ::testing::Not(Contains(remark)));
+  EXPECT_THAT(within.warnings(), ::testing::Not(Contains(remark)));
 
   // Six groups give away 55 shards each.
   const wire::BalanceState beyond = plan_after_load(4);
   EXPECT_EQ(beyond.next_size(), 300);
-  EXPECT_THAT(beyond.remarks(), Contains(remark));
+  EXPECT_THAT(beyond.warnings(), Contains(remark));
 }
 
 TEST_F(Balance, WithdrawsAMoveThatDoesNotHappen) {

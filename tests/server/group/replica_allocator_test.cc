@@ -1,5 +1,5 @@
 // When the replicas of a silent node are replaced. One node at a time, and only after it was silent
-// for a whole GroupHostParts::replace_after_us. Also drains, and shrinking to one node.
+// for a whole GroupHostDeps::replace_after_us. Also drains, and shrinking to one node.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -42,9 +42,9 @@ using testing::kData;
 constexpr std::int64_t kSecond = 1'000'000;
 constexpr std::int64_t kReplaceAfter = 20 * kSecond;
 
-class PlacerTest : public ClusterTest {
+class ReplicaAllocatorTest : public ClusterTest {
  protected:
-  explicit PlacerTest(std::size_t nodes = 6) : ClusterTest(nodes) {
+  explicit ReplicaAllocatorTest(std::size_t nodes = 6) : ClusterTest(nodes) {
     for (std::size_t i = 0; i < cluster.size(); ++i) {
       cluster.cell(i).replace_after_us = kReplaceAfter;
     }
@@ -152,7 +152,7 @@ class PlacerTest : public ClusterTest {
   }
 };
 
-TEST_F(PlacerTest, ANodeThatIsAwayNowAndThenKeepsItsReplicas) {
+TEST_F(ReplicaAllocatorTest, ANodeThatIsAwayNowAndThenKeepsItsReplicas) {
   ASSERT_NO_FATAL_FAILURE(begin());
   const std::vector<std::size_t> before = replicas();
   const std::size_t away = victim();
@@ -172,7 +172,7 @@ TEST_F(PlacerTest, ANodeThatIsAwayNowAndThenKeepsItsReplicas) {
 }
 
 // Or the cluster could help itself only once.
-TEST_F(PlacerTest, ANodeThatWasReplacedDoesNotKeepTheNextOneFromIt) {
+TEST_F(ReplicaAllocatorTest, ANodeThatWasReplacedDoesNotKeepTheNextOneFromIt) {
   ASSERT_NO_FATAL_FAILURE(begin());
   const std::size_t first = victim();
   cluster.cut_off(first);
@@ -186,9 +186,9 @@ TEST_F(PlacerTest, ANodeThatWasReplacedDoesNotKeepTheNextOneFromIt) {
 }
 
 // Silent nodes are not replaced within these tests.
-class DrainTest : public PlacerTest {
+class DrainTest : public ReplicaAllocatorTest {
  protected:
-  explicit DrainTest(std::size_t nodes = 6) : PlacerTest(nodes) {
+  explicit DrainTest(std::size_t nodes = 6) : ReplicaAllocatorTest(nodes) {
     for (std::size_t i = 0; i < cluster.size(); ++i)
       cluster.cell(i).replace_after_us = 3600 * kSecond;
   }
@@ -201,7 +201,7 @@ TEST_F(DrainTest, AReplicaWhoseTargetDiesGoesToAnotherNode) {
   ASSERT_EQ(drain(drained), "ok");
   const std::size_t target = newcomer(before);
   cluster.kill(target);
-  cluster.advance(Placer::kRetargetAfterUs / 2);
+  cluster.advance(ReplicaAllocator::kRetargetAfterUs / 2);
   EXPECT_TRUE(has_replica(target)) << "a restart does not discard the copy";
   ASSERT_TRUE(cluster.wait([&] { return replica_of(drained) == nullptr; }));
   const std::vector<std::size_t> after = replicas();
@@ -215,7 +215,7 @@ TEST_F(DrainTest, ASilentVoterKeepsItsReplicaDuringADrain) {
   ASSERT_NO_FATAL_FAILURE(begin());
   const std::vector<std::size_t> before = replicas();
   cluster.kill(before[0]);
-  cluster.advance(2 * Placer::kRetargetAfterUs);
+  cluster.advance(2 * ReplicaAllocator::kRetargetAfterUs);
   ASSERT_EQ(drain(before[1]), "ok");
   ASSERT_TRUE(cluster.wait([&] { return replica_of(before[1]) == nullptr; }));
   EXPECT_TRUE(has_replica(before[0]));
@@ -290,7 +290,7 @@ TEST_P(ShrinkTest, ThreeNodesBecomeOneAndKeepEveryAcknowledgedRecord) {
   ASSERT_EQ(drain(second), "ok");
   EXPECT_THAT(drain(last), HasSubstr("cannot be drained"));
 
-  cluster.set_weather({.lost = 30, .doubled = 30, .late = 100});
+  cluster.set_link_conditions({.lost = 30, .doubled = 30, .late = 100});
   for (std::size_t step = 0; step < GetParam(); ++step) {
     try_append();
     cluster.advance(kSecond / 8);

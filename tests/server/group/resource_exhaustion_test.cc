@@ -31,7 +31,7 @@ using testing::SimNode;
 constexpr std::size_t kSegment = std::size_t{64} << 10;
 constexpr std::int64_t kSecondUs = 1'000'000;
 
-class ShortageTest : public ::testing::Test {
+class ResourceExhaustionTest : public ::testing::Test {
  protected:
   void SetUp() override {
     const SegmentStoreOptions options{.segment_bytes_min = kSegment, .segment_bytes_max = kSegment};
@@ -99,7 +99,7 @@ class ShortageTest : public ::testing::Test {
 };
 
 // Beside a program that takes every byte as soon as it is free.
-TEST_F(ShortageTest, AKilledNodeStartsOnAFullDiskAndATrimGivesSpaceBackEveryTime) {
+TEST_F(ResourceExhaustionTest, AKilledNodeStartsOnAFullDiskAndATrimGivesSpaceBackEveryTime) {
   std::uint64_t first = 0;
   for (int round = 0; round < 8; ++round) {
     SCOPED_TRACE(round);
@@ -125,7 +125,7 @@ TEST_F(ShortageTest, AKilledNodeStartsOnAFullDiskAndATrimGivesSpaceBackEveryTime
   }
 }
 
-TEST_F(ShortageTest, WithoutDescriptorsAppendsAreRefusedUntilThereAreSome) {
+TEST_F(ResourceExhaustionTest, WithoutDescriptorsAppendsAreRefusedUntilThereAreSome) {
   for (int round = 0; round < 3; ++round) {
     SCOPED_TRACE(round);
     for (int i = 0; i < 30; ++i) ASSERT_EQ(append(), std::nullopt);

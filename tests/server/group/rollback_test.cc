@@ -80,16 +80,16 @@ class RollbackTest : public ::testing::Test {
     EXPECT_TRUE(answer && answer->response.has_init_producer());
     return ProducerId(answer ? answer->response.init_producer().producer_id() : 0);
   }
-  std::optional<Answer> append(std::uint64_t stream, std::uint32_t records,
-                               std::optional<ProducerStamp> producer = {},
-                               const std::string& text = "record ") {
+  std::optional<ServiceReply> append(std::uint64_t stream, std::uint32_t records,
+                                     std::optional<ProducerInfo> producer = {},
+                                     const std::string& text = "record ") {
     const auto pending = node->send(append_request(stream, 0), make_batch(records, producer, text));
     // A segment may have to be prepared first.
     for (int i = 0; i < 40 && !*pending; ++i) node->world.advance(10'000);
     return *pending;
   }
-  std::optional<Answer> read(std::uint64_t stream, std::uint64_t from,
-                             std::optional<TimeUs> after = {}) {
+  std::optional<ServiceReply> read(std::uint64_t stream, std::uint64_t from,
+                                   std::optional<TimeUs> after = {}) {
     auto request = read_request(stream, 0, from);
     if (after) request.mutable_read()->set_after_us(*after);
     return node->call(request);
@@ -128,7 +128,7 @@ TEST_F(RollbackTest, AProducerOfALostHistoryIsRefused) {
   const std::uint64_t stream = create("app");
   copy();
   const auto batch = [&](ProducerId id, std::int32_t sequence) {
-    return append(stream, 1, ProducerStamp{.id = id, .epoch = 0, .base_sequence = sequence});
+    return append(stream, 1, ProducerInfo{.id = id, .epoch = 0, .base_sequence = sequence});
   };
   const ProducerId lost = new_producer();
   for (int i = 0; i < 3; ++i) ASSERT_TRUE(batch(lost, i)->response.has_append());

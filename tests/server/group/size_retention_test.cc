@@ -45,12 +45,12 @@ class Model {
     now_ += kSecond;
     for (std::size_t i = 0; i < shards_.size(); ++i) retain(i, limit);
     for (std::size_t node = 0; node < nodes_.size(); ++node) {
-      const auto news = nodes_.at(node).take_news(now_);
-      if (!lose(lost)) limits_.hear(id_of(node), news, now_);
+      const auto news = nodes_.at(node).take_updates(now_);
+      if (!lose(lost)) limits_.observe(id_of(node), news, now_);
     }
     const auto orders = limits_.decide([&](StreamId) { return std::optional(limit); }, now_);
     for (const auto& [node, streams] : orders) {
-      if (!lose(lost)) nodes_.at(node.node.value()).obey(streams, now_);
+      if (!lose(lost)) nodes_.at(node.node.value()).apply_decisions(streams, now_);
     }
   }
   void settle(std::uint64_t limit) {
@@ -61,7 +61,7 @@ class Model {
   // Another node leads group 0.
   void forget() {
     limits_.clear();
-    for (StreamSizes& node : nodes_) node.repeat_all();
+    for (StreamSizes& node : nodes_) node.resend_all();
   }
   void append(std::size_t shard, Batch batch) { shards_.at(shard).push_back(batch); }
 
@@ -113,7 +113,7 @@ class Model {
                         .time_at = [&](Offset offset) -> std::optional<TimeUs> {
                           return batches.at(offset.value() / 3).time;
                         }};
-    sizes.report({.key = key, .cut = cut, .size = measure_shard(sizes.kept(key, limit), view)},
+    sizes.report({.key = key, .cut = cut, .size = measure_shard(sizes.retained(key, limit), view)},
                  limit, now_);
   }
 
@@ -187,7 +187,7 @@ TEST(StreamSize, NoMoreGoesThanHasTo) {
 
 constexpr ReplicaId kOne{.node = NodeId(1), .incarnation = NodeIncarnation(1)};
 
-net::SizeReport::Shard shard_of(std::uint32_t number, std::uint64_t bytes, net::OldPiece oldest) {
+net::SizeReport::Shard shard_of(std::uint32_t number, std::uint64_t bytes, net::OldChunk oldest) {
   return {.key = {.stream = kStream, .shard = ShardNumber(number)},
           .size = {.bytes = bytes, .oldest = {oldest}}};
 }
@@ -196,10 +196,10 @@ net::SizeReport::Shard shard_of(std::uint32_t number, std::uint64_t bytes, net::
 TEST(StreamSize, ASilentShardTakesNothingFromTheOthers) {
   StreamLimits limits;
   const auto limit = [](StreamId) { return std::optional<std::uint64_t>(100); };
-  const net::OldPiece all{.last = 5, .bytes = 90, .one_batch = true};
-  limits.hear(kOne, std::vector{shard_of(0, 90, all), shard_of(1, 90, all)}, 0);
+  const net::OldChunk all{.last = 5, .bytes = 90, .one_batch = true};
+  limits.observe(kOne, std::vector{shard_of(0, 90, all), shard_of(1, 90, all)}, 0);
   EXPECT_EQ(limits.decide(limit, 0).size(), 1U);
-  limits.hear(kOne, std::vector{shard_of(1, 90, all)}, StreamLimits::kSilentUs);
+  limits.observe(kOne, std::vector{shard_of(1, 90, all)}, StreamLimits::kSilentUs);
   EXPECT_TRUE(limits.decide(limit, StreamLimits::kSilentUs + 1).empty());
 }
 
@@ -209,20 +209,20 @@ TEST(StreamSize, ADecisionStandsUntilItWasCarriedOut) {
   StreamLimits limits;
   const auto cuts = [&] {
     const auto limit = [](StreamId) { return std::optional<std::uint64_t>(100); };
-    const StreamLimits::Orders orders = limits.decide(limit, 0);
+    const StreamLimits::Decisions orders = limits.decide(limit, 0);
     return orders.empty() ? std::vector<net::ShardCut>() : orders.at(kOne).at(0).cuts;
   };
-  limits.hear(kOne,
-              std::vector{shard_of(0, 75, {.last = 50, .bytes = 40}),
-                          shard_of(1, 75, {.last = 90, .bytes = 60})},
-              0);
+  limits.observe(kOne,
+                 std::vector{shard_of(0, 75, {.last = 50, .bytes = 40}),
+                             shard_of(1, 75, {.last = 90, .bytes = 60})},
+                 0);
   const std::vector<net::ShardCut> first{{.shard = ShardNumber(0), .up_to = 50}};
   EXPECT_EQ(cuts(), first);
-  limits.hear(kOne, std::vector{shard_of(1, 75, {.last = 30, .bytes = 45})}, 0);
+  limits.observe(kOne, std::vector{shard_of(1, 75, {.last = 30, .bytes = 45})}, 0);
   EXPECT_EQ(cuts(), first);
   net::SizeReport::Shard done = shard_of(0, 35, {.last = 60, .bytes = 5});
   done.cut = 50;
-  limits.hear(kOne, std::vector{done}, 0);
+  limits.observe(kOne, std::vector{done}, 0);
   EXPECT_TRUE(cuts().empty());
 }
 
@@ -233,12 +233,12 @@ TEST(StreamSize, AnOlderSectionThatReportsLateIsCutToo) {
   net::SizeReport::Shard newer = shard_of(10'000, 80, {.last = 90, .bytes = 80});
   newer.cut = 50;
   net::SizeReport::Shard older = shard_of(0, 5, {.last = 10, .bytes = 5});
-  limits.hear(kOne, std::vector{newer, older, shard_of(1, 5, {.last = 10, .bytes = 5})}, 0);
+  limits.observe(kOne, std::vector{newer, older, shard_of(1, 5, {.last = 10, .bytes = 5})}, 0);
   const std::vector<net::ShardCut> wanted{{.shard = ShardNumber(0), .up_to = 50}};
   EXPECT_EQ(limits.decide(limit, 0).at(kOne).at(0).cuts, wanted);
   older.cut = 50;
   older.size = {};
-  limits.hear(kOne, std::vector{older}, 0);
+  limits.observe(kOne, std::vector{older}, 0);
   EXPECT_TRUE(limits.decide(limit, 0).empty());
 }
 

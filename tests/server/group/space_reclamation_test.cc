@@ -152,15 +152,15 @@ TEST_F(SpaceTest, ByRetentionOfBytes) {
   EXPECT_GT(read->response.read().start_offset(), 40U);
 }
 
-TEST(RetentionNews, TheFirstLineSaysThatItMayNotBeTheLastOne) {
+TEST(RetentionLog, TheFirstLineSaysThatItMayNotBeTheLastOne) {
   testing::ManualWorld world;
-  const auto ports = world.make_ports();
-  RetentionNews news(GroupId(1), *ports, [](StreamId) { return "app"; });
+  const auto env = world.make_env();
+  RetentionLog news(GroupId(1), *env, [](StreamId) { return "app"; });
   const auto cut = [&](std::uint64_t from, std::uint64_t to) {
-    news.on_cut({.shard = {.stream = StreamId(1), .shard = ShardNumber(2)},
-                 .from = Offset(from),
-                 .to = Offset(to),
-                 .reason = RetentionReason::kSize});
+    news.on_trim({.shard = {.stream = StreamId(1), .shard = ShardNumber(2)},
+                  .from = Offset(from),
+                  .to = Offset(to),
+                  .reason = RetentionReason::kSize});
     news.on_tick(world.now);
   };
   cut(0, 10);
@@ -171,7 +171,7 @@ TEST(RetentionNews, TheFirstLineSaysThatItMayNotBeTheLastOne) {
   cut(10, 20);
   cut(20, 500);
   EXPECT_TRUE(world.reports.empty());
-  world.now.monotonic_us += RetentionNews::kEveryUs;
+  world.now.monotonic_us += RetentionLog::kIntervalUs;
   news.on_tick(world.now);
   EXPECT_EQ(world.reports,
             std::vector<std::string>({"retention deleted offsets 10 to 499 of app/2 since the last "

@@ -35,7 +35,7 @@ using testing::SimNode;
 
 const std::string kActive = "groups/1/0000000000000001.seg";
 
-class EvidenceTest : public ::testing::Test {
+class TruncatedLogTest : public ::testing::Test {
  protected:
   void SetUp() override {
     cell.logs = {.make = make_segmented_log({}), .open = open_segmented_log({})};
@@ -92,19 +92,19 @@ class EvidenceTest : public ::testing::Test {
   std::size_t torn_at = 0;
 };
 
-TEST_F(EvidenceTest, ACheckpointAboveTheEndOfTheLogHaltsTheGroup) {
+TEST_F(TruncatedLogTest, ACheckpointAboveTheEndOfTheLogHaltsTheGroup) {
   tear_the_last_entry();
   expect_halted("the checkpoint proves that entry");
 }
 
-TEST_F(EvidenceTest, SoDoesAnImageWithoutACheckpoint) {
+TEST_F(TruncatedLogTest, SoDoesAnImageWithoutACheckpoint) {
   *cell.store = storage::MemoryStateStore();
   tear_the_last_entry();
   expect_halted("the image");
 }
 
 // It may well be whole: by the time the disk reads it again, the tail would have been cut.
-TEST_F(EvidenceTest, AnImageThatTheDiskRefusesProvesItByItsName) {
+TEST_F(TruncatedLogTest, AnImageThatTheDiskRefusesProvesItByItsName) {
   *cell.store = storage::MemoryStateStore();
   tear_the_last_entry();
   for (const auto& file : cell.disk->files()) {
@@ -116,7 +116,7 @@ TEST_F(EvidenceTest, AnImageThatTheDiskRefusesProvesItByItsName) {
 }
 
 // The same bytes without a witness are a torn write.
-TEST_F(EvidenceTest, WithoutEitherTheTailIsCutAndTold) {
+TEST_F(TruncatedLogTest, WithoutEitherTheTailIsCutAndTold) {
   *cell.store = storage::MemoryStateStore();
   for (const auto& file : cell.disk->files()) {
     if (file.path.starts_with("images/1/")) cell.disk->put(file.path, {});

@@ -60,8 +60,8 @@ class HttpAccessTest : public HttpServiceTest {
 };
 
 TEST_F(HttpAccessTest, MetricsShowTheLagOfConsumerGroupsWithTheRight) {
-  const std::string ada = add("ada", {{.right = "admin"}});
-  const std::string shop = add("shop", {{.right = "group", .names = "shop-*"}});
+  const std::string ada = add("ada", {{.permission = "admin"}});
+  const std::string shop = add("shop", {{.permission = "group", .names = "shop-*"}});
   EXPECT_THAT(call("GET", "/metrics", {}, ada).body, Not(HasSubstr("\nlignum_consumer")));
   ASSERT_TRUE(admin->create_stream("app", {.shards = 1}));
   for (int i = 0; i < 5; ++i) ASSERT_TRUE(admin->append_wait("app", Record()));
@@ -93,7 +93,7 @@ std::string address_of(const Route& route, std::string_view stream) {
   if (const std::size_t star = path.find('*'); star != std::string::npos) {
     path.replace(star, 1, path.starts_with("/loki") ? "stream" : stream);
   }
-  const bool selects = path.starts_with("/loki") && route.right != Right::kWrite;
+  const bool selects = path.starts_with("/loki") && route.permission != Permission::kWrite;
   return selects ? path + "?" + std::string(kSelector) : path;
 }
 
@@ -111,10 +111,10 @@ std::string_view body_of(const Route& route) {
 
 TEST_F(HttpAccessTest, NoAddressShowsOrChangesForeignStreams) {
   ASSERT_EQ(call("POST", kRecords, std::string(kSecret) + "\n").status, 200);
-  const std::string owner = add("ada", {{.right = "admin"}});
-  const std::string stranger = add("eve", {{.right = "manage", .names = "web*"},
-                                           {.right = "read", .names = "web*"},
-                                           {.right = "write", .names = "web*"}});
+  const std::string owner = add("ada", {{.permission = "admin"}});
+  const std::string stranger = add("eve", {{.permission = "manage", .names = "web*"},
+                                           {.permission = "read", .names = "web*"},
+                                           {.permission = "write", .names = "web*"}});
   ASSERT_EQ(call("POST", "/v1/streams/web/records", "hello\n", stranger).status, 200);
   for (const Route& route : routes()) {
     // It is a WebSocket, which is tested below.
@@ -124,7 +124,7 @@ TEST_F(HttpAccessTest, NoAddressShowsOrChangesForeignStreams) {
     const std::string head =
         route.path.ends_with("/v1/logs") || route.path.ends_with("push") ? std::string(kJson) : "";
     const HttpReply nobody = call(route.method, address, body_of(route), head);
-    EXPECT_EQ(nobody.status, route.right == Right::kNothing ? 200 : 401) << nobody.body;
+    EXPECT_EQ(nobody.status, route.permission == Permission::kNothing ? 200 : 401) << nobody.body;
     const HttpReply foreign = call(route.method, address, body_of(route), head + stranger);
     EXPECT_THAT(foreign.body, AllOf(Not(HasSubstr(kSecret)), Not(HasSubstr("\"app\""))));
     if (route.path.starts_with("/v1/streams/") || !body_of(route).empty()) {
@@ -150,9 +150,9 @@ TEST_F(HttpAccessTest, NoAddressShowsOrChangesForeignStreams) {
 }
 
 TEST_F(HttpAccessTest, ReadersReadAndWritersWrite) {
-  const std::string owner = add("ada", {{.right = "admin"}});
-  const std::string reader = add("reader", {{.right = "read", .names = "app"}});
-  const std::string writer = add("writer", {{.right = "write", .names = "app"}});
+  const std::string owner = add("ada", {{.permission = "admin"}});
+  const std::string reader = add("reader", {{.permission = "read", .names = "app"}});
+  const std::string writer = add("writer", {{.permission = "write", .names = "app"}});
   EXPECT_EQ(call("POST", kRecords, "a\n", reader).status, 403);
   EXPECT_EQ(call("POST", kRecords, "a\n", writer).status, 200);
   // The node knows the stream now, for all users.
@@ -162,8 +162,8 @@ TEST_F(HttpAccessTest, ReadersReadAndWritersWrite) {
   EXPECT_EQ(call("GET", kRecords, "", writer).status, 403);
   EXPECT_EQ(call("PUT", "/v1/streams/app", R"({"shards":2})", writer).status, 403);
   // Who may read one stream and write to another sees the first one among all.
-  const std::string both =
-      add("both", {{.right = "write", .names = "app"}, {.right = "read", .names = "web"}});
+  const std::string both = add(
+      "both", {{.permission = "write", .names = "app"}, {.permission = "read", .names = "web"}});
   EXPECT_EQ(call("POST", "/v1/streams/web/records", "hello\n", owner).status, 200);
   EXPECT_EQ(count(call("GET", "/v1/streams/*/records", "", both).body, "\n"), 1U);
   EXPECT_THAT(call("GET", "/v1/streams", "", both).body, HasSubstr("\"app\""));
@@ -174,9 +174,9 @@ TEST_F(HttpAccessTest, ReadersReadAndWritersWrite) {
 
 TEST_F(HttpAccessTest, AReaderWhoseRightOrKeyIsTakenAwayGetsNothingMore) {
   ASSERT_EQ(call("POST", kRecords, "a\n").status, 200);
-  const std::string owner = add("ada", {{.right = "admin"}});
-  const std::string reader = add("reader", {{.right = "read", .names = "app"}});
-  const std::string other = add("other", {{.right = "read", .names = "app"}});
+  const std::string owner = add("ada", {{.permission = "admin"}});
+  const std::string reader = add("reader", {{.permission = "read", .names = "app"}});
+  const std::string other = add("other", {{.permission = "read", .names = "app"}});
   const auto follow = [&](HttpClient& client, const std::string& login) {
     client.send(fmt::format("GET {}?last=1 HTTP/1.1\r\nHost: localhost\r\n{}{}\r\n", kRecords,
                             kEvents, login));
@@ -209,14 +209,14 @@ TEST_F(HttpAccessTest, ClientsWithoutALoginAreCounted) {
   EXPECT_TRUE(counted(1));
   EXPECT_EQ(call("GET", "/v1/streams").status, 200);
   EXPECT_TRUE(counted(2));
-  const std::string owner = add("ada", {{.right = "admin"}});
+  const std::string owner = add("ada", {{.permission = "admin"}});
   app->watch_directory();
   EXPECT_EQ(call("GET", "/v1/streams", "", owner).status, 200);
   EXPECT_TRUE(counted(1));
 }
 
 TEST_F(HttpAccessTest, NoBodyIsReadBeforeTheLogin) {
-  const std::string owner = add("ada", {{.right = "admin"}});
+  const std::string owner = add("ada", {{.permission = "admin"}});
   HttpClient stranger(app->http_port());
   // The body never comes.
   stranger.send(

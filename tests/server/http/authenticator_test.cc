@@ -35,13 +35,13 @@ constexpr std::string_view kAda = "Basic YWRhOnNlY3JldA==";
 constexpr std::string_view kEve = "Basic ZXZlOnNlY3JldA==";
 constexpr std::string_view kOldKey = "basic YWRhOm90aGVy";
 
-class GateTest : public ::testing::Test {
+class AuthenticatorTest : public ::testing::Test {
  protected:
-  GateTest() { router.note_users_known(0); }
+  AuthenticatorTest() { router.note_users_known(0); }
   void add_ada() {
-    User ada{
-        .name = "ada",
-        .rules = {{.right = Right::kWrite, .names = "*"}, {.right = Right::kRead, .names = "*"}}};
+    User ada{.name = "ada",
+             .rules = {{.permission = Permission::kWrite, .names = "*"},
+                       {.permission = Permission::kRead, .names = "*"}}};
     ada.keys.push_back({.number = 1, .hash = net::hash_key("secret")});
     router.set_users(std::make_shared<const AccessTable>(AccessTable{{"ada", ada}}));
   }
@@ -52,20 +52,21 @@ class GateTest : public ::testing::Test {
     if (!authorization.empty()) request.headers.emplace_back("authorization", authorization);
     if (!header.empty()) request.headers.emplace_back(header, value);
     Exchange exchange(-1, std::move(request), {.caller = {.local = true}}, stopping);
-    const Result<void> admitted = gate.admit(exchange, right_for(exchange.request()));
-    user = gate.user_of(exchange.caller());
+    const Result<void> admitted =
+        authenticator.admit(exchange, required_permission(exchange.request()));
+    user = authenticator.user_of(exchange.caller());
     return admitted;
   }
 
   Router router;
-  ServiceContext node{.router = router, .facts = {}, .address_of = {}};
-  const Gate gate{node};
+  ServiceContext node{.router = router, .info = {}, .address_of = {}};
+  const Authenticator authenticator{node};
   const std::atomic<bool> stopping = false;
   // Of the last request.
   std::string user;
 };
 
-TEST_F(GateTest, WithUsersEveryAddressButThreeNeedsALogin) {
+TEST_F(AuthenticatorTest, WithUsersEveryAddressButThreeNeedsALogin) {
   add_ada();
   int open = 0;
   for (const Route& route : routes()) {
@@ -96,7 +97,7 @@ TEST_F(GateTest, WithUsersEveryAddressButThreeNeedsALogin) {
   EXPECT_THAT(reply_to(admit(routes()[1], "").error()).headers.front().first, "WWW-Authenticate");
 }
 
-TEST_F(GateTest, WithoutUsersAProxyIsRefused) {
+TEST_F(AuthenticatorTest, WithoutUsersAProxyIsRefused) {
   const Route& append = routes()[1];
   EXPECT_TRUE(admit(append, ""));
   for (const std::string_view header : {"via", "forwarded", "x-forwarded-for"}) {
@@ -111,7 +112,7 @@ TEST_F(GateTest, WithoutUsersAProxyIsRefused) {
   EXPECT_TRUE(admit(append, kAda, "via"));
 }
 
-TEST_F(GateTest, WhereOtherMachinesConnectNobodyIsLetInWithoutUsers) {
+TEST_F(AuthenticatorTest, WhereOtherMachinesConnectNobodyIsLetInWithoutUsers) {
   node.access.reachable = true;
   EXPECT_FALSE(admit(routes()[1], ""));
   node.access.insecure = true;

@@ -25,13 +25,13 @@ using ::testing::IsEmpty;
 
 constexpr TimeMs kNow = 1'796'119'200'000;
 
-class CertificateKeeperTest : public ::testing::Test {
+class CertificateManagerTest : public ::testing::Test {
  protected:
-  CertificateKeeperTest() {
+  CertificateManagerTest() {
     std::string pattern = (std::filesystem::temp_directory_path() / "lignum-tls-XXXXXX").string();
     directory = ::mkdtemp(pattern.data());
   }
-  ~CertificateKeeperTest() override { std::filesystem::remove_all(directory); }
+  ~CertificateManagerTest() override { std::filesystem::remove_all(directory); }
   void write(const std::string& name, const std::string& text) const {
     std::ofstream(directory + "/" + name) << text;
   }
@@ -43,7 +43,7 @@ class CertificateKeeperTest : public ::testing::Test {
   std::vector<std::string> reports;
 };
 
-TEST_F(CertificateKeeperTest, ReadsFilesAgainAndKeepsTheOldOnesWhileTheNewAreWrong) {
+TEST_F(CertificateManagerTest, ReadsFilesAgainAndKeepsTheOldOnesWhileTheNewAreWrong) {
   const auto old = keys->sign_certificate({"old.example"}, kNow).value();
   const auto fresh = keys->sign_certificate({"new.example"}, kNow).value();
   write("chain", old.chain);
@@ -51,28 +51,28 @@ TEST_F(CertificateKeeperTest, ReadsFilesAgainAndKeepsTheOldOnesWhileTheNewAreWro
   Options options;
   options.tls_certificate = directory + "/chain";
   options.tls_key = directory + "/key";
-  CertificateKeeper keeper(options, server,
-                           [this](const std::string& text) { reports.push_back(text); });
-  ASSERT_TRUE(keeper.start(nullptr, kNow));
+  CertificateManager manager(options, server,
+                             [this](const std::string& text) { reports.push_back(text); });
+  ASSERT_TRUE(manager.start(nullptr, kNow));
   write("chain", fresh.chain);
   // The key may be written a moment later.
-  keeper.on_tick(nullptr, kNow);
+  manager.on_tick(nullptr, kNow);
   EXPECT_THAT(reports, IsEmpty());
-  keeper.on_tick(nullptr, kNow);
-  keeper.on_tick(nullptr, kNow);
+  manager.on_tick(nullptr, kNow);
+  manager.on_tick(nullptr, kNow);
   EXPECT_THAT(reports, ElementsAre(HasSubstr("the key does not belong to the certificate")));
-  EXPECT_THAT(keeper.status().value().trouble(), HasSubstr("the key does not belong"));
+  EXPECT_THAT(manager.status().value().error(), HasSubstr("the key does not belong"));
   write("key", fresh.key);
-  keeper.on_tick(nullptr, kNow);
-  keeper.on_tick(nullptr, kNow);
+  manager.on_tick(nullptr, kNow);
+  manager.on_tick(nullptr, kNow);
   EXPECT_EQ(reports.size(), 1U);
-  EXPECT_EQ(keeper.status().value().trouble(), "");
-  CertificateKeeper other(options, server, {});
+  EXPECT_EQ(manager.status().value().error(), "");
+  CertificateManager other(options, server, {});
   write("key", "nothing");
   EXPECT_FALSE(other.start(nullptr, kNow));
 }
 
-TEST_F(CertificateKeeperTest, WarnsFourteenDaysBeforeExpiryAndThenDaily) {
+TEST_F(CertificateManagerTest, WarnsFourteenDaysBeforeExpiryAndThenDaily) {
   constexpr TimeMs kDay = TimeMs{24} * 3600 * 1000;
   constexpr TimeMs kEnd = kNow + (net::ClusterKeys::kValidDays - 1) * kDay;
   const auto certificate = keys->sign_certificate({"logs.example"}, kNow).value();
@@ -81,39 +81,39 @@ TEST_F(CertificateKeeperTest, WarnsFourteenDaysBeforeExpiryAndThenDaily) {
   Options options;
   options.tls_certificate = directory + "/chain";
   options.tls_key = directory + "/key";
-  CertificateKeeper keeper(options, server,
-                           [this](const std::string& text) { reports.push_back(text); });
-  ASSERT_TRUE(keeper.start(nullptr, kEnd - 14 * kDay - 1));
+  CertificateManager manager(options, server,
+                             [this](const std::string& text) { reports.push_back(text); });
+  ASSERT_TRUE(manager.start(nullptr, kEnd - 14 * kDay - 1));
   EXPECT_THAT(reports, IsEmpty());
   for (const TimeMs now : {kEnd - 14 * kDay, kEnd - 13 * kDay - 1, kEnd - 13 * kDay}) {
-    keeper.on_tick(nullptr, now);
-    EXPECT_EQ(keeper.status().value().remaining_ms(), kEnd - now);
-    EXPECT_TRUE(keeper.status().value().valid());
+    manager.on_tick(nullptr, now);
+    EXPECT_EQ(manager.status().value().remaining_ms(), kEnd - now);
+    EXPECT_TRUE(manager.status().value().valid());
   }
   EXPECT_THAT(reports, ElementsAre(HasSubstr("expires at"), HasSubstr("expires at")));
-  keeper.on_tick(nullptr, kEnd + 1);
+  manager.on_tick(nullptr, kEnd + 1);
   EXPECT_THAT(reports.back(), HasSubstr("expired at"));
-  EXPECT_FALSE(keeper.status().value().valid());
+  EXPECT_FALSE(manager.status().value().valid());
 }
 
-TEST_F(CertificateKeeperTest, CertificateOfTheClusterStaysValidWhenTheClockJumps) {
+TEST_F(CertificateManagerTest, CertificateOfTheClusterStaysValidWhenTheClockJumps) {
   constexpr TimeMs kYear = TimeMs{365} * 24 * 3600 * 1000;
-  CertificateKeeper keeper(Options(), server,
-                           [this](const std::string& text) { reports.push_back(text); });
-  ASSERT_TRUE(keeper.start(keys.get(), kNow));
+  CertificateManager manager(Options(), server,
+                             [this](const std::string& text) { reports.push_back(text); });
+  ASSERT_TRUE(manager.start(keys.get(), kNow));
   for (const TimeMs now : {kNow + 5 * kYear, kNow - kYear}) {
-    keeper.on_tick(keys.get(), now);
-    EXPECT_TRUE(keeper.status().value().valid());
-    EXPECT_GT(keeper.status().value().remaining_ms(), kYear);
+    manager.on_tick(keys.get(), now);
+    EXPECT_TRUE(manager.status().value().valid());
+    EXPECT_GT(manager.status().value().remaining_ms(), kYear);
   }
   EXPECT_THAT(reports, IsEmpty());
 }
 
-TEST_F(CertificateKeeperTest, RefusesANameThatNoMachineHas) {
+TEST_F(CertificateManagerTest, RefusesANameThatNoMachineHas) {
   Options options;
   options.tls_names = "logs.example,two words";
-  CertificateKeeper keeper(options, server, {});
-  const auto started = keeper.start(keys.get(), kNow);
+  CertificateManager manager(options, server, {});
+  const auto started = manager.start(keys.get(), kNow);
   ASSERT_FALSE(started);
   EXPECT_THAT(started.error().message(), HasSubstr("'two words'"));
 }

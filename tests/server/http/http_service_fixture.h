@@ -45,7 +45,7 @@ class HttpServiceTest : public ::testing::Test {
     settings.options.http = "127.0.0.1:0";
     settings.options.data = directory + "/data";
     settings.options.groups = 2;
-    settings.options.lanes = 2;
+    settings.options.reactors = 2;
     settings.options.log_level = log_level;
     app = std::make_unique<App>(settings);
     const auto started = app->start();

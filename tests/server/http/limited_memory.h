@@ -16,9 +16,9 @@ struct LimitedMemory {
       : pool({.name = "memory", .units = bytes, .bytes = true, .setting = "limits.memory"}) {}
 
   // True if the buffers of the records take at most twice what was charged.
-  [[nodiscard]] bool covers(const SentBatch& batch) const {
-    std::size_t bytes = batch.records.capacity() * sizeof(SentRecord);
-    for (const SentRecord& sent : batch.records) {
+  [[nodiscard]] bool covers(const PushBatch& batch) const {
+    std::size_t bytes = batch.records.capacity() * sizeof(PushRecord);
+    for (const PushRecord& sent : batch.records) {
       bytes += sent.record.value.capacity() + sent.record.fields.capacity() * sizeof(Field);
       for (const Field& field : sent.record.fields) bytes += field.name.size() + field.value.size();
     }

@@ -222,7 +222,7 @@ TEST_F(LogqlMetric, AQueryBeyondALimitIsRefusedNotTruncated) {
   }
 
   // Series, points and the numbers of a quantile each count as memory.
-  const auto limited_answer = [this](std::string_view logql) {
+  const auto limited_reply = [this](std::string_view logql) {
     LimitedMemory memory(std::size_t{1} << 20);
     limits_ = {.memory = &memory.meter};
     return answer(logql);
@@ -232,11 +232,11 @@ TEST_F(LogqlMetric, AQueryBeyondALimitIsRefusedNotTruncated) {
     sent_.push_back(
         {.time = 1000, .host = std::to_string(i % 500), .text = fmt::format("n={}", i)});
   }
-  EXPECT_EQ(limited_answer("count(sum by (host) (rate({}[1s])))"), "{} 500@1");
+  EXPECT_EQ(limited_reply("count(sum by (host) (rate({}[1s])))"), "{} 500@1");
   for (const std::string_view logql :
        {"sum by (n) (rate({} | logfmt [1s]))", "sum by (host) (rate({}[1h]))",
         "quantile_over_time(0.5, {} | logfmt | unwrap n [1s]) by ()"}) {
-    EXPECT_THAT(limited_answer(logql), HasSubstr("limits.memory")) << logql;
+    EXPECT_THAT(limited_reply(logql), HasSubstr("limits.memory")) << logql;
   }
 }
 

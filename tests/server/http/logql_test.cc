@@ -373,7 +373,7 @@ TEST(Logql, AStreamThatDoesNotExistIsAField) {
   // Whether a line is selected: one of stderr, one of stdout, one without the field.
   const auto selected = [&](std::string_view logql) {
     LokiQuery query = read(logql);
-    query.look_into_fields(existing);
+    query.fall_back_to_fields(existing);
     std::string out;
     for (const std::string_view output : {"stderr", "stdout", ""}) {
       LokiRow row;
@@ -396,7 +396,7 @@ TEST(Logql, AStreamThatDoesNotExistIsAField) {
   EXPECT_EQ(selected(R"({stream=~".+"})"), "111");
   // The stream may be created while its records are followed.
   LokiQuery query = read(R"({stream="new"})");
-  query.look_into_fields(existing);
+  query.fall_back_to_fields(existing);
   LokiRow row;
   row.labels.set("stream", "new");
   EXPECT_TRUE(query.selects("new") && query.streams.empty() && query.run_stages(row));

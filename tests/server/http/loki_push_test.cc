@@ -22,11 +22,11 @@
 namespace lignum::server::http {
 namespace {
 
-std::vector<SentRecord> read(std::string_view body, Encoding encoding,
+std::vector<PushRecord> read(std::string_view body, Encoding encoding,
                              std::optional<std::string_view> stream = std::nullopt) {
   auto records = read_loki_push(body, encoding, stream);
   EXPECT_TRUE(records) << records.error().describe();
-  return records ? std::move(records->records) : std::vector<SentRecord>();
+  return records ? std::move(records->records) : std::vector<PushRecord>();
 }
 
 std::string snappy(std::string_view message) {

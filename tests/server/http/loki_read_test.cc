@@ -28,9 +28,9 @@ std::string escaped(std::string_view text) {
   return out;
 }
 
-class LokiReadingTest : public HttpServiceTest {
+class LokiReadTest : public HttpServiceTest {
  protected:
-  LokiReadingTest() {
+  LokiReadTest() {
     const HttpReply pushed = call("POST", "/loki/api/v1/push", R"({"streams":[
       {"stream":{"app":"shop","host":"a"},"values":[
         ["1797912751000000001","level=error status=500 took=1.5s path=/pay"],
@@ -79,7 +79,7 @@ class LokiReadingTest : public HttpServiceTest {
   }
 };
 
-TEST_F(LokiReadingTest, NumbersInTheLineAreCompared) {
+TEST_F(LokiReadTest, NumbersInTheLineAreCompared) {
   using ::testing::SizeIs;
   EXPECT_THAT(lines(R"({app="shop"} | logfmt | status>=500)"), SizeIs(2));
   EXPECT_THAT(lines(R"({app="shop"} | logfmt | status="500")"), SizeIs(1));
@@ -89,7 +89,7 @@ TEST_F(LokiReadingTest, NumbersInTheLineAreCompared) {
               ::testing::ElementsAre("/pay", "/pay"));
 }
 
-TEST_F(LokiReadingTest, LabelsInTheLineMakeSeries) {
+TEST_F(LokiReadTest, LabelsInTheLineMakeSeries) {
   EXPECT_EQ(numbers(R"(sum by (path) (count_over_time({app="shop"} | logfmt [10m])))"),
             "{\"path\":\"/cart\"} 1\n{\"path\":\"/pay\"} 2\n");
   EXPECT_EQ(numbers(R"(sum by (path) (count_over_time({app="json"} | json [10m])))"),
@@ -105,7 +105,7 @@ TEST_F(LokiReadingTest, LabelsInTheLineMakeSeries) {
             "{\"app\":\"json\"} 57\n");
 }
 
-TEST_F(LokiReadingTest, NumbersInTheLineAreAdded) {
+TEST_F(LokiReadTest, NumbersInTheLineAreAdded) {
   constexpr std::string_view kTook = R"({app="shop"} | logfmt | unwrap duration(took) [10m])";
   const auto of = [&](std::string_view function) {
     return numbers(fmt::format("{}({}) by (path)", function, kTook));
@@ -118,7 +118,7 @@ TEST_F(LokiReadingTest, NumbersInTheLineAreAdded) {
             "{} 502\n");
 }
 
-TEST_F(LokiReadingTest, ListsLabelsAndTheirValues) {
+TEST_F(LokiReadTest, ListsLabelsAndTheirValues) {
   EXPECT_EQ(list("labels"), R"(["app","host","level","stream"])");
   EXPECT_EQ(list("labels", R"({app="json"})"), R"(["app","stream"])");
   EXPECT_EQ(list("label/app/values"), R"(["json","shop"])");
@@ -135,7 +135,7 @@ TEST_F(LokiReadingTest, ListsLabelsAndTheirValues) {
             R"({"app":"shop","host":"b","level":"info","stream":"shop"}])");
 }
 
-TEST_F(LokiReadingTest, DetectsFieldsInTheLine) {
+TEST_F(LokiReadTest, DetectsFieldsInTheLine) {
   const std::string parameter = "query=" + escaped(R"({app="shop"})");
   const std::string fields = json::serialize(ask("detected_fields", parameter));
   EXPECT_THAT(fields,
@@ -155,7 +155,7 @@ TEST_F(LokiReadingTest, DetectsFieldsInTheLine) {
 }
 
 // The label that agents of Kubernetes send for stdout and stderr.
-TEST_F(LokiReadingTest, TheLabelStreamMayBeAField) {
+TEST_F(LokiReadTest, TheLabelStreamMayBeAField) {
   using ::testing::ElementsAre;
   ASSERT_EQ(call("POST", "/loki/api/v1/push", R"({"streams":[
       {"stream":{"app":"pod","stream":"stderr"},"values":[["1797912751000000000","bad"]]},
@@ -169,7 +169,7 @@ TEST_F(LokiReadingTest, TheLabelStreamMayBeAField) {
   EXPECT_EQ(numbers(R"(sum(count_over_time({app="pod",stream="stderr"}[10m])))"), "{} 1\n");
 }
 
-TEST_F(LokiReadingTest, RefusesWhatItCannotAnswer) {
+TEST_F(LokiReadTest, RefusesWhatItCannotAnswer) {
   const HttpReply reply = call("GET", "/loki/api/v1/query?query=" + escaped("abs(rate({}[1m]))"));
   EXPECT_EQ(reply.status, 400);
   EXPECT_THAT(reply.body, ::testing::HasSubstr("'abs' is not supported"));

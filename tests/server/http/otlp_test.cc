@@ -21,11 +21,11 @@
 namespace lignum::server::http {
 namespace {
 
-std::vector<SentRecord> read(std::string_view body, Encoding encoding,
+std::vector<PushRecord> read(std::string_view body, Encoding encoding,
                              std::optional<std::string_view> stream = std::nullopt) {
   auto records = read_otlp_logs(body, encoding, stream);
   EXPECT_TRUE(records) << records.error().describe();
-  return records ? std::move(records->records) : std::vector<SentRecord>();
+  return records ? std::move(records->records) : std::vector<PushRecord>();
 }
 
 // ---------------------------------------------------------------- protobuf
@@ -108,9 +108,9 @@ TEST(OtlpLogs, KeepsAttributesWithTheSameName) {
 }
 
 // Each record with its stream: shop: text; name=value ...
-std::string shown(const std::vector<SentRecord>& records) {
+std::string shown(const std::vector<PushRecord>& records) {
   std::string out;
-  for (const SentRecord& sent : records) {
+  for (const PushRecord& sent : records) {
     out += sent.stream + ": " + value_of(sent.record) + "; " + fields_of(sent.record) + '\n';
   }
   return out;
@@ -329,7 +329,7 @@ TEST(OtlpLogs, IgnoresUnknownMembersOutsideOfLogRecords) {
                                     Encoding::kJson, std::nullopt);
   ASSERT_TRUE(batch) << batch.error().message();
   EXPECT_EQ(shown(batch->records), "otel: a; \n");
-  EXPECT_EQ(batch->trouble, "");
+  EXPECT_EQ(batch->error_message, "");
 }
 
 TEST(OtlpLogs, WarnsOfAResourceThatIsNone) {
@@ -339,7 +339,7 @@ TEST(OtlpLogs, WarnsOfAResourceThatIsNone) {
   ASSERT_TRUE(batch) << batch.error().message();
   EXPECT_EQ(batch->records.size(), 1U);
   EXPECT_EQ(batch->refused, 0U);
-  EXPECT_EQ(batch->trouble, "'resource' is not an object, and is left out");
+  EXPECT_EQ(batch->error_message, "'resource' is not an object, and is left out");
 }
 
 TEST(OtlpLogs, TakesJsonWithTheNamesOfTheSchema) {
@@ -411,7 +411,7 @@ TEST(OtlpLogs, KeepsWhatItUnderstandsAndCountsTheRest) {
   EXPECT_EQ(batch->records[3].record.time, 1'797'847'200'000);
   EXPECT_EQ(batch->records[4].record.time, 1'797'847'200'000);
   EXPECT_EQ(batch->refused, 3U);
-  EXPECT_EQ(batch->trouble,
+  EXPECT_EQ(batch->error_message,
             "'logs' in 'resourceLogs' is unknown; records are expected in 'scopeLogs'");
 }
 

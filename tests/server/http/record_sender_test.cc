@@ -34,9 +34,9 @@ constexpr std::uint64_t kEnd = 12;
 constexpr std::array<std::pair<std::uint64_t, std::uint64_t>, 3> kGaps = {{{2, 5}, {7, 8}, {8, 9}}};
 
 // A shard with these gaps. After some records nothing arrives for a moment.
-class GappyTail final : public Tail {
+class TailWithGaps final : public Tail {
  public:
-  GappyTail(std::uint64_t next, unsigned pauses) : next_(next), pauses_(pauses) {}
+  TailWithGaps(std::uint64_t next, unsigned pauses) : next_(next), pauses_(pauses) {}
 
   Result<Item> next(std::chrono::milliseconds /*wait*/) override {
     if (next_ == kEnd) return Item(End{});
@@ -86,7 +86,7 @@ std::vector<Event> events_from(std::uint64_t next, unsigned pauses) {
   EXPECT_EQ(::socketpair(AF_UNIX, SOCK_STREAM, 0, sockets.data()), 0);
   const std::atomic<bool> stopping = false;
   Exchange exchange(sockets[0], Request(), {.chunks = false}, stopping);
-  GappyTail tail(next, pauses);
+  TailWithGaps tail(next, pauses);
   RecordSender(exchange, tail, {.events = true}).run();
   ::close(sockets[0]);
   std::string text;

@@ -161,8 +161,8 @@ std::vector<Attack> pushes() {
     return field(1, field(1, field(1, "k") + field(2, value)));
   };
   const auto logs = [](const std::string& records) { return field(1, field(2, records)); };
-  std::string damaged = field(1, std::string(100 * kKiB, '\1'));
-  for (int i = 0; i < 30; ++i) damaged = field(5, field(1, damaged) + "\xFF");
+  std::string corrupt = field(1, std::string(100 * kKiB, '\1'));
+  for (int i = 0; i < 30; ++i) corrupt = field(5, field(1, corrupt) + "\xFF");
   const std::string stream = R"({"streams":[{"stream":{"app":"sink",)";
   return {
       {"a resource in every record", "/v1/logs", 413,
@@ -172,7 +172,7 @@ std::vector<Attack> pushes() {
       {"empty log records", "/v1/logs", 200, logs(repeated(field(2, ""), 50'000)), protobuf},
       {"empty attributes", "/otlp/v1/logs", 413, logs(field(2, repeated(field(6, ""), kMiB))),
        protobuf},
-      {"nested damaged values", "/v1/logs", 200, logs(field(2, field(5, damaged))), protobuf},
+      {"nested damaged values", "/v1/logs", 200, logs(field(2, field(5, corrupt))), protobuf},
       {"a JSON list", "/v1/logs", 413, R"({"a":[)" + repeated("0,", 2 * kMiB) + "0]}", json},
       {"many names", "/v1/logs", 400, "{" + numbered(R"("{0}":0,)", 100'000) + R"("":0})", json},
       {"a label in every line", loki, 413,
@@ -266,7 +266,7 @@ class RequestMemory : public ::testing::Test {
     settings.options.http = "127.0.0.1:0";
     settings.options.data = directory_ + "/data";
     settings.options.groups = 2;
-    settings.options.lanes = 2;
+    settings.options.reactors = 2;
     settings.options.log_level = "error";
     settings.options.memory_max = 160 * kMiB;
     app_ = std::make_unique<App>(settings);
@@ -353,7 +353,8 @@ TEST(RequestMemoryTable, CoversEveryPathThatNeedsALogin) {
     }
   }
   for (const Route& route : routes()) {
-    EXPECT_TRUE(route.right == Right::kNothing || covered.contains(std::string(route.path)))
+    EXPECT_TRUE(route.permission == Permission::kNothing ||
+                covered.contains(std::string(route.path)))
         << route.path;
   }
 }

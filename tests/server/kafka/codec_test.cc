@@ -327,7 +327,7 @@ TEST(KafkaCodec, ManagingTopics) {
                    .placements = {{.partition = i32("Partition"), .nodes = {i32("Replicas")}}},
                    .settings = {{.name = "Name", .value = "Value"}}}},
        .timeout_ms = i32("TimeoutMillis"),
-       .only_check = true},
+       .validate_only = true},
       {.throttle_ms = throttle(),
        .topics = {{.name = "Topic", .error = error_code(), .message = "ErrorMessage"}}});
   expect_recorded<DeleteTopics>(
@@ -339,7 +339,7 @@ TEST(KafkaCodec, ManagingTopics) {
                    .partitions = i32("Count"),
                    .placements = std::vector{placement}}},
        .timeout_ms = i32("TimeoutMillis"),
-       .only_check = true},
+       .validate_only = true},
       {.throttle_ms = throttle(),
        .topics = {{.name = "Topic", .error = error_code(), .message = "ErrorMessage"}}});
 }
@@ -376,13 +376,13 @@ TEST(KafkaCodec, Settings) {
   expect_recorded<AlterConfigs>({.resources = {{.type = type,
                                                 .name = "ResourceName",
                                                 .settings = {{.name = "Name", .value = "Value"}}}},
-                                 .only_check = true},
+                                 .validate_only = true},
                                 altered);
   expect_recorded<IncrementalAlterConfigs>(
       {.resources = {{.type = type,
                       .name = "ResourceName",
                       .changes = {{.name = "Name", .operation = i8("Op"), .value = "Value"}}}},
-       .only_check = true},
+       .validate_only = true},
       altered);
 }
 

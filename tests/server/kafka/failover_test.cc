@@ -81,7 +81,7 @@ TEST_F(KafkaFailover, AFollowerServesOnlyReaders) {
   EXPECT_TRUE(call(follower, ListGroups()).groups.empty());
   EXPECT_EQ(first_of(call(follower, produce_of(testing::make_batch(1, std::nullopt)))).error,
             Code::kNotLeaderOrFollower);
-  EXPECT_EQ(first_of(call(follower, fetch_of({0}))).records.pieces.size(), 1U);
+  EXPECT_EQ(first_of(call(follower, fetch_of({0}))).records.buffers.size(), 1U);
 }
 
 // In these tests the node still takes itself for the leader when it gets the request.

@@ -45,7 +45,7 @@ inline testing::Cell cell_in_memory() {
   cell.logs.open = [](storage::Directory&, const OpenLogRequest&) -> Result<OpenedLog> {
     return OpenedLog{
         .log = std::make_unique<testing::MemoryLog>(std::make_shared<testing::MemoryDisk>()),
-        .remarks = {}};
+        .warnings = {}};
   };
   return cell;
 }
@@ -58,7 +58,7 @@ class MemoryBroker final : net::RequestHandler {
                const net::ServerSession::Options& options = {})
       : pass_time(std::move(pass)),
         context{.router = node.host().router(),
-                .facts = {},
+                .info = {},
                 .address_of = [](NodeId /*node*/) { return "sim:7400"; }},
         shared(std::make_shared<net::RpcSession::Shared>(
             options, static_cast<net::RequestHandler&>(*this))) {}
@@ -72,7 +72,7 @@ class MemoryBroker final : net::RequestHandler {
       .node = context,
       .is_open = [] { return true; },
       .serve = std::bind_front(dispatch, std::cref(context)),
-      .ask_cluster = [this](net::Call call, net::Moment /*time_limit*/) { ask(std::move(call)); },
+      .call_cluster = [this](net::Call call, net::Moment /*time_limit*/) { ask(std::move(call)); },
       .is_alive = [](NodeId /*node*/) { return true; },
       .note = [](const auto& /*caller*/, const auto& /*event*/) {},
       .warn = [](const std::string& /*text*/) {},
@@ -84,7 +84,7 @@ class MemoryBroker final : net::RequestHandler {
     Caller caller = Caller::node();
     caller.acts_for = call.request.acts_for();
     dispatch(context, {.request = std::move(call.request), .payload = {}, .caller = caller},
-             [done = std::move(call.done)](const Answer& answer) {
+             [done = std::move(call.done)](const ServiceReply& answer) {
                done({.error = net::failure_of(answer.response),
                      .response = answer.response,
                      .payload = {}});
@@ -128,9 +128,9 @@ class MemoryClient final : public TestClient {
   // Returns what the session has to send now, or a part of it.
   std::string take(std::size_t bytes_max = std::size_t{1} << 20) {
     run();
-    std::array<Bytes, 8> pieces;
+    std::array<Bytes, 8> buffers;
     std::string bytes;
-    for (const Bytes piece : std::span(pieces).first(session_.output(pieces))) {
+    for (const Bytes piece : std::span(buffers).first(session_.output(buffers))) {
       CHECK(!piece.empty());
       bytes.append(reinterpret_cast<const char*>(piece.data()),
                    std::min(piece.size(), bytes_max - bytes.size()));

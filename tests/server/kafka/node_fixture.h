@@ -60,7 +60,7 @@ class KafkaNode : public ::testing::Test {
     settings.options.http = "127.0.0.1:0";
     settings.options.data = directory + "/data";
     settings.options.groups = 2;
-    settings.options.lanes = 2;
+    settings.options.reactors = 2;
     settings.options.log_level = "error";
     app = std::make_unique<App>(settings);
     const auto started = app->start();

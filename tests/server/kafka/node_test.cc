@@ -62,8 +62,8 @@ TEST_F(KafkaNode, ALoginWithoutEncryptionStopsBeforeTheKey) {
 }
 
 TEST_F(KafkaNode, WithUsersAStrangerIsRefused) {
-  ASSERT_TRUE(
-      native->add_user({.name = "ada", .rules = {{.right = "admin", .names = {}}}, .keys = {}}));
+  ASSERT_TRUE(native->add_user(
+      {.name = "ada", .rules = {{.permission = "admin", .names = {}}}, .keys = {}}));
   EXPECT_EQ(first_of(client->call(fetch_of({0}))).error, Code::kTopicAuthorizationFailed);
   EXPECT_EQ(client->call(join_of()).error, Code::kGroupAuthorizationFailed);
 }
@@ -103,7 +103,7 @@ TEST_F(KafkaNode, TopicsThatCannotBeAreRefused) {
     EXPECT_THAT(refused.message.value_or(""), HasSubstr(name));
   }
   CreateTopics check = creation_of("b", 1);
-  check.only_check = true;
+  check.validate_only = true;
   EXPECT_EQ(create(check).error, Code::kNone);
   EXPECT_EQ(native->list_streams().value().size(), 1U);
   const CreatePartitions more{.topics = {{.name = kTopic, .partitions = 3, .placements = {}}}};

@@ -68,19 +68,19 @@ class KafkaOrder : public ::testing::Test {
     std::uint64_t appends = 0;
     for (const GroupId group : {GroupId(1), GroupId(2)}) {
       EXPECT_TRUE(node->host().router().on_group(
-          group, [&appends](DataGroup& data) { appends += data.open_work().appends_queued; }));
+          group, [&appends](DataGroup& data) { appends += data.pending_counts().appends_queued; }));
     }
     node->world.run();
     return appends;
   }
   // The requests of the node to its own groups, and their replies, wait in `steps`.
   void delay_inner_requests() {
-    node->host().router().set_inner_client([this](net::Call call, std::int64_t /*limit_us*/) {
+    node->host().router().set_internal_client([this](net::Call call, std::int64_t /*limit_us*/) {
       steps.emplace_back([this, call = std::move(call)] {
         dispatch(
             broker->context,
             {.request = call.request, .payload = call.payload, .caller = Caller::node()},
-            [this, done = call.done](const Answer& answer) {
+            [this, done = call.done](const ServiceReply& answer) {
               steps.emplace_back([done, response = answer.response] {
                 done({.error = net::failure_of(response), .response = response, .payload = {}});
               });
@@ -201,7 +201,7 @@ TEST_F(KafkaOrder, MovedShardKeepsTheOrderAtEveryStep) {
   const auto table = node->host().router().table();
   const GroupId target(3 - table->find(kTopic)->shards.at(0).value());
   wire::Request request;
-  wire::MoveWish& move = *request.mutable_shards()->mutable_move();
+  wire::MoveShardRequest& move = *request.mutable_shards()->mutable_move();
   move.set_stream(kTopic);
   move.set_group(target.value());
   node->send(request);

@@ -66,7 +66,7 @@ Batch patched(Batch batch, std::size_t at, Number value) {
 
 // The first offsets of the batches in a reply.
 std::vector<std::int64_t> bases_in(const Fetch::Response::Partition& fetched) {
-  const std::string all = joined(fetched.records.pieces);
+  const std::string all = joined(fetched.records.buffers);
   std::vector<std::int64_t> bases;
   for (Bytes rest = bytes_in(all); !rest.empty();
        rest = rest.subspan(12 + load_be<std::uint32_t>(rest, 8))) {
@@ -87,7 +87,7 @@ class KafkaRecords : public KafkaNode {
     return first_of(client->call(produce_of(std::move(batch), partition)));
   }
   std::int64_t end() { return first_of(client->call(offset_at(ListOffsets::kLatest))).offset; }
-  ProducerStamp new_producer() {
+  ProducerInfo new_producer() {
     const auto made = client->call(InitProducerId());
     EXPECT_EQ(made.error, Code::kNone);
     return {.id = ProducerId(made.producer), .epoch = made.epoch};
@@ -142,7 +142,7 @@ TEST_F(KafkaRecords, KafkaClientsReadWhatNativeClientsWrite) {
     const auto fetched = first_of(client->call(fetch_of({0}), version));
     EXPECT_EQ(fetched.watermark, 1);
     EXPECT_EQ(fetched.stable_offset, 1);
-    BatchReader reader = BatchReader::open(fetched.records.pieces.at(0).bytes()).value();
+    BatchReader reader = BatchReader::open(fetched.records.buffers.at(0).bytes()).value();
     const RecordView& read = *reader.next().value();
     EXPECT_EQ(read.timestamp, 77);
     EXPECT_EQ(read.level(), Level::kError);
@@ -165,7 +165,8 @@ TEST_F(KafkaRecords, AMovedPartitionIsReadFromItsBeginning) {
     fetch.wait_ms = 50'000;
     const auto fetched = first_of(client->call(fetch));
     EXPECT_EQ(fetched.watermark, 3);
-    EXPECT_EQ(parse_batch_header(fetched.records.pieces.at(0).bytes()).value().base_offset, offset);
+    EXPECT_EQ(parse_batch_header(fetched.records.buffers.at(0).bytes()).value().base_offset,
+              offset);
   }
   ASSERT_TRUE(native->trim(kTopic, ShardNumber(0), Offset(1)));
   EXPECT_EQ(first_of(client->call(fetch_of({0}))).error, Code::kOffsetOutOfRange);
@@ -189,7 +190,7 @@ TEST_F(KafkaRecords, CompressedBatchesAreFetchedAsSent) {
   for (const Codec codec : {Codec::kGzip, Codec::kSnappy, Codec::kLz4, Codec::kZstd}) {
     const Batch batch = batch_of_size(1000, codec);
     ASSERT_EQ(produce(batch).base_offset, offset);
-    EXPECT_EQ(joined(first_of(client->call(fetch_of({offset}))).records.pieces),
+    EXPECT_EQ(joined(first_of(client->call(fetch_of({offset}))).records.buffers),
               joined({Payload(patched(batch, 0, offset))}));
     ++offset;
   }
@@ -237,7 +238,7 @@ TEST_F(KafkaRecords, WithoutAcksAnErrorEndsTheConnection) {
 }
 
 TEST_F(KafkaRecords, ARepeatedBatchIsStoredOnce) {
-  ProducerStamp stamp = new_producer();
+  ProducerInfo stamp = new_producer();
   const Batch first = make_batch(3, stamp);
   ASSERT_EQ(produce(first).base_offset, 0);
   stamp.base_sequence = 3;
@@ -253,7 +254,7 @@ TEST_F(KafkaRecords, ProducersLearnWhatIsWrongWithTheirSequence) {
   const ProducerId id = new_producer().id;
   const auto send = [&](std::int16_t epoch, std::int32_t sequence) {
     return produce(
-        make_batch(1, ProducerStamp{.id = id, .epoch = epoch, .base_sequence = sequence}));
+        make_batch(1, ProducerInfo{.id = id, .epoch = epoch, .base_sequence = sequence}));
   };
   const auto unknown = send(0, 7);
   EXPECT_EQ(unknown.error, Code::kUnknownProducerId);
@@ -265,13 +266,13 @@ TEST_F(KafkaRecords, ProducersLearnWhatIsWrongWithTheirSequence) {
 }
 
 TEST_F(KafkaRecords, BatchesAfterARefusedOneAreNotOutOfSequence) {
-  ProducerStamp stamp = new_producer();
+  ProducerInfo stamp = new_producer();
   std::vector<Batch> batches;
   for (; stamp.base_sequence < 6; ++stamp.base_sequence) batches.push_back(make_batch(1, stamp));
   ASSERT_EQ(produce(batches[0]).error, Code::kNone);
-  Batch damaged = batches[1];
-  damaged.back() ^= std::byte{1};
-  EXPECT_EQ(produce(damaged).error, Code::kCorruptMessage);
+  Batch corrupt = batches[1];
+  corrupt.back() ^= std::byte{1};
+  EXPECT_EQ(produce(corrupt).error, Code::kCorruptMessage);
   EXPECT_EQ(produce(batches[2]).error, Code::kCorruptMessage);
   EXPECT_EQ(produce(batches[1]).base_offset, 1);
   EXPECT_EQ(produce(batches[2]).base_offset, 2);

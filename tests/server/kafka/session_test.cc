@@ -51,14 +51,14 @@ class KafkaSessions : public ::testing::Test {
     ASSERT_EQ(client->call(FindCoordinator{.group = kGroup}).error, Code::kNone);
   }
   std::unique_ptr<MemoryClient> connect() { return std::make_unique<MemoryClient>(*broker); }
-  Code produce(std::uint32_t records, std::optional<ProducerStamp> stamp = std::nullopt) {
+  Code produce(std::uint32_t records, std::optional<ProducerInfo> stamp = std::nullopt) {
     return first_of(client->call(produce_of(testing::make_batch(records, stamp)))).error;
   }
   std::uint64_t parked() {
     std::uint64_t reads = 0;
     for (const GroupId group : {GroupId(1), GroupId(2)}) {
       EXPECT_TRUE(node->host().router().on_group(
-          group, [&reads](DataGroup& data) { reads += data.open_work().reads_parked; }));
+          group, [&reads](DataGroup& data) { reads += data.pending_counts().reads_parked; }));
     }
     node->world.run();
     return reads;
@@ -93,7 +93,7 @@ TEST_F(KafkaSessions, TheFirstRecordEndsAWaitAndFreesAllItsReads) {
   const auto reader = wait_for(1, connect());
   const std::int64_t before = now();
   ASSERT_EQ(produce(1), Code::kNone);
-  EXPECT_EQ(first_of(reader->receive<Fetch>()).records.pieces.size(), 1U);
+  EXPECT_EQ(first_of(reader->receive<Fetch>()).records.buffers.size(), 1U);
   EXPECT_EQ(now(), before);
   EXPECT_EQ(parked(), 0U);
 }
@@ -117,7 +117,7 @@ TEST_F(KafkaSessions, ADeletedTopicEndsAWait) {
   const auto reader = wait_for(1, connect());
   const std::int64_t before = now();
   ASSERT_EQ(client->call(DeleteTopics{.topics = {kTopic}}).topics.at(0).error, Code::kNone);
-  EXPECT_TRUE(first_of(reader->receive<Fetch>()).records.pieces.empty());
+  EXPECT_TRUE(first_of(reader->receive<Fetch>()).records.buffers.empty());
   EXPECT_LT(now(), before + 5 * net::kSecond);
 }
 
@@ -128,13 +128,13 @@ TEST_F(KafkaSessions, AFetchWaitsForItsLeastBytes) {
   ASSERT_EQ(produce(1), Code::kNone);
   EXPECT_EQ(two->take(), "");
   ASSERT_EQ(produce(1), Code::kNone);
-  EXPECT_EQ(joined(first_of(two->receive<Fetch>()).records.pieces).size(), 2 * size);
+  EXPECT_EQ(joined(first_of(two->receive<Fetch>()).records.buffers).size(), 2 * size);
   EXPECT_EQ(now(), before);
 
   Fetch more = fetch_of({0});
   more.wait_ms = 1000;
   more.bytes_min = 100'000;
-  EXPECT_EQ(joined(first_of(two->call(more)).records.pieces).size(), 2 * size);
+  EXPECT_EQ(joined(first_of(two->call(more)).records.buffers).size(), 2 * size);
   EXPECT_GE(now(), before + 900 * net::kMillisecond);
   EXPECT_LE(now(), before + 1100 * net::kMillisecond);
 }
@@ -151,7 +151,7 @@ TEST_F(KafkaSessions, AClientThatTakesNoRepliesHoldsLittleAndIsDropped) {
 }
 
 TEST_F(KafkaSessions, AForgottenProducerContinuesWithItsNextEpoch) {
-  std::vector<ProducerStamp> stamps;
+  std::vector<ProducerInfo> stamps;
   for (int i = 0; i < 3; ++i) {
     stamps.push_back({.id = ProducerId(client->call(InitProducerId()).producer)});
     ASSERT_EQ(produce(1, stamps.back()), Code::kNone);
@@ -162,7 +162,7 @@ TEST_F(KafkaSessions, AForgottenProducerContinuesWithItsNextEpoch) {
 }
 
 TEST_F(KafkaSessions, MembersThatJoinAgainCannotGrowWithoutLimit) {
-  constexpr std::size_t kLarge = Membership::kBytesMax - 4096;
+  constexpr std::size_t kLarge = ConsumerMembership::kBytesMax - 4096;
   // More than fit into the two data groups.
   std::vector<JoinGroup> joins(4 * ConsumerLimits().member_bytes / kLarge + 2, join_of());
   for (std::size_t i = 0; i < joins.size(); ++i) {
@@ -341,7 +341,7 @@ TEST_F(KafkaGroups, ShardsWithoutACommitStayListedAfterTheLastMember) {
   EXPECT_EQ(native_shards(), "unread/0=- ");
 }
 
-class KafkaRights : public KafkaSessions {
+class KafkaPermissions : public KafkaSessions {
  protected:
   using Rules = std::vector<std::pair<std::string, std::string>>;
   // The error of a valid request of each kind, by key.
@@ -362,7 +362,7 @@ class KafkaRights : public KafkaSessions {
     user.set_write_rate(write_rate);
     for (const auto& [right, names] : rules) {
       wire::Rule& rule = *user.add_rules();
-      rule.set_right(right);
+      rule.set_permission(right);
       rule.set_names(names);
     }
     return token_of(name, node->call(request).value().response.users().key());
@@ -437,7 +437,7 @@ class KafkaRights : public KafkaSessions {
   }
 };
 
-TEST_F(KafkaRights, EveryRequestRefusesAStranger) {
+TEST_F(KafkaPermissions, EveryRequestRefusesAStranger) {
   const auto stranger = connect();
   EXPECT_EQ(allowed(*stranger), "");
   for (const auto& topic : stranger->call(Metadata()).topics) EXPECT_NE(topic.name, kTopic);
@@ -447,7 +447,7 @@ TEST_F(KafkaRights, EveryRequestRefusesAStranger) {
   EXPECT_TRUE(stranger->ended());
 }
 
-TEST_F(KafkaRights, RightsOnOtherNamesShowNothing) {
+TEST_F(KafkaPermissions, RightsOnOtherNamesShowNothing) {
   const auto eve =
       log_in("eve", {{"read", "web*"}, {"write", "web*"}, {"manage", "web*"}, {"group", "web*"}});
   EXPECT_EQ(allowed(*eve), "ListGroups InitProducerId DescribeLogDirs");
@@ -459,7 +459,7 @@ TEST_F(KafkaRights, RightsOnOtherNamesShowNothing) {
   EXPECT_TRUE(member->call(OffsetFetch{.group = kGroup, .topics = {}}).topics.empty());
 }
 
-TEST_F(KafkaRights, EachRightAllowsItsRequests) {
+TEST_F(KafkaPermissions, EachRightAllowsItsRequests) {
   EXPECT_EQ(allowed(*log_in("w", {{"write", "app*"}})),
             "Produce Metadata ListGroups InitProducerId DescribeConfigs DescribeLogDirs");
   EXPECT_EQ(allowed(*log_in("r", {{"read", "app*"}})),
@@ -473,21 +473,21 @@ TEST_F(KafkaRights, EachRightAllowsItsRequests) {
       "DescribeConfigs AlterConfigs DescribeLogDirs CreatePartitions IncrementalAlterConfigs");
 }
 
-TEST_F(KafkaRights, OffsetDeleteNeedsTheRightToReadTheTopic) {
+TEST_F(KafkaPermissions, OffsetDeleteNeedsTheRightToReadTheTopic) {
   const OffsetDelete request{.group = kGroup, .topics = in_topic<std::int32_t>({0})};
   EXPECT_EQ(first_of(log_in("g", {{"group", kGroup}})->call(request)).error,
             Code::kTopicAuthorizationFailed);
   EXPECT_EQ(committed(), 5);
 }
 
-TEST_F(KafkaRights, OnlyAWriterCreatesAMissingTopic) {
+TEST_F(KafkaPermissions, OnlyAWriterCreatesAMissingTopic) {
   const Metadata request{.topics = std::vector<std::string>{"new"}};
   EXPECT_EQ(log_in("r", {{"read", "*"}})->call(request).topics.at(0).error,
             Code::kUnknownTopicOrPartition);
   EXPECT_EQ(log_in("w", {{"write", "*"}})->call(request).topics.at(0).error, Code::kNone);
 }
 
-TEST_F(KafkaRights, AWrongKeyEndsTheConnection) {
+TEST_F(KafkaPermissions, AWrongKeyEndsTheConnection) {
   const std::string right = add_user("ben", {{"read", "*"}});
   for (const std::string& token :
        {token_of("ben", "wrong"), token_of("ben", ""), "ada" + right, std::string("ben")}) {
@@ -500,7 +500,7 @@ TEST_F(KafkaRights, AWrongKeyEndsTheConnection) {
   }
 }
 
-TEST_F(KafkaRights, OldClientsSendTheirTokenWithoutAHeader) {
+TEST_F(KafkaPermissions, OldClientsSendTheirTokenWithoutAHeader) {
   const auto user = connect();
   ASSERT_EQ(user->call(SaslHandshake{.mechanism = "PLAIN"}, 0).error, Code::kNone);
   user->write(encoded(Blob{add_user("ben", {{"read", "*"}})}, 0));
@@ -508,7 +508,7 @@ TEST_F(KafkaRights, OldClientsSendTheirTokenWithoutAHeader) {
   EXPECT_EQ(first_of(user->call(fetch_of({0}))).error, Code::kNone);
 }
 
-TEST_F(KafkaRights, AUserThatIsRemovedWhileItWaitsGetsNoRecords) {
+TEST_F(KafkaPermissions, AUserThatIsRemovedWhileItWaitsGetsNoRecords) {
   const auto reader = wait_for(1, log_in("ben", {{"read", "*"}}));
   wire::Request removal;
   removal.mutable_users()->set_remove("ben");
@@ -516,10 +516,10 @@ TEST_F(KafkaRights, AUserThatIsRemovedWhileItWaitsGetsNoRecords) {
   ASSERT_EQ(produce(1), Code::kNone);
   const auto fetched = first_of(reader->receive<Fetch>());
   EXPECT_EQ(fetched.error, Code::kTopicAuthorizationFailed);
-  EXPECT_TRUE(fetched.records.pieces.empty());
+  EXPECT_TRUE(fetched.records.buffers.empty());
 }
 
-TEST_F(KafkaRights, AUserAboveItsRateIsDelayedAndNotRefused) {
+TEST_F(KafkaPermissions, AUserAboveItsRateIsDelayedAndNotRefused) {
   const std::size_t size = testing::make_batch(5000, std::nullopt).size();
   client = log_in("ben", {{"write", "*"}}, size);
   const std::int64_t before = now();

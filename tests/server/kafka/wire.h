@@ -61,9 +61,9 @@ inline Payload payload_of(std::string_view bytes) {
   return Payload::copy_of(std::as_bytes(std::span(bytes)));
 }
 
-inline std::string joined(const std::vector<Payload>& pieces) {
+inline std::string joined(const std::vector<Payload>& buffers) {
   std::string bytes;
-  for (const Payload& piece : pieces) {
+  for (const Payload& piece : buffers) {
     bytes.append(reinterpret_cast<const char*>(piece.bytes().data()), piece.size());
   }
   return bytes;

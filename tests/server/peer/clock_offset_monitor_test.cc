@@ -26,7 +26,7 @@ class Clocks : public testing::Test {
   void make(const std::vector<std::int64_t>& ahead_us) {
     ahead_us_ = ahead_us;
     for (std::uint32_t i = 1; i <= ahead_us.size(); ++i) {
-      watches_.push_back(std::make_unique<ClockWatch>(NodeId(i)));
+      watches_.push_back(std::make_unique<ClockOffsetMonitor>(NodeId(i)));
     }
   }
   [[nodiscard]] Now now(std::size_t i) const {
@@ -41,7 +41,7 @@ class Clocks : public testing::Test {
         if (from == to) continue;
         const auto reading = watches_[from]->reading_for(id(to), now(from));
         true_us_ += delay_us;
-        watches_[to]->hear(id(from), reading, now(to));
+        watches_[to]->observe(id(from), reading, now(to));
       }
     }
   }
@@ -58,7 +58,7 @@ class Clocks : public testing::Test {
 
   std::vector<std::int64_t> ahead_us_;
   std::int64_t true_us_ = 1'700'000'000 * kSecond;
-  std::vector<std::unique_ptr<ClockWatch>> watches_;
+  std::vector<std::unique_ptr<ClockOffsetMonitor>> watches_;
 };
 
 TEST_F(Clocks, TheOneThatIsWrongIsNamedByAll) {
@@ -117,7 +117,7 @@ TEST_F(Clocks, ANodeThatIsSilentSaysNothingAboutTheTime) {
   exchange();
   exchange();
   ASSERT_TRUE(watches_[0]->own(now(0)));
-  true_us_ += ClockWatch::kFreshUs + kSecond;
+  true_us_ += ClockOffsetMonitor::kFreshUs + kSecond;
   EXPECT_FALSE(watches_[0]->own(now(0)));
   EXPECT_EQ(lines(0), "");
 }

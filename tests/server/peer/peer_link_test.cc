@@ -41,9 +41,9 @@ using ::testing::HasSubstr;
 constexpr NodeId kOther(2);
 
 // Reads a node's hello, and says nothing or only `reply`.
-class Silent final : public net::Session {
+class SilentSession final : public net::Session {
  public:
-  explicit Silent(std::vector<std::byte> reply) : reply_(std::move(reply)) {}
+  explicit SilentSession(std::vector<std::byte> reply) : reply_(std::move(reply)) {}
   [[nodiscard]] bool wants_read() const override { return true; }
   [[nodiscard]] std::span<std::byte> prepare() override { return room_; }
   void commit(std::size_t /*bytes*/) override {}
@@ -80,7 +80,7 @@ class PeerLinkTest : public testing::Test {
   ~PeerLinkTest() override {
     if (peers_) peers_->stop();
     server_->stop();
-    lanes_.finish();
+    reactors_.finish();
   }
 
   // Greets a node of the cluster with the token `cluster`.
@@ -88,14 +88,14 @@ class PeerLinkTest : public testing::Test {
     net::RpcServerOptions options;
     options.port = 0;
     options.tls = std::make_shared<const net::TlsServer>(keys_of(cluster));
-    options.for_nodes = [this](const net::ConnectionFacts& facts,
+    options.for_nodes = [this](const net::ConnectionInfo& facts,
                                const std::move_only_function<void()>& /*wake*/) {
       const MutexLock lock(mutex_);
       guest_ = facts;
       const bool refuse = wants_proof_ && !facts.encrypted;
-      return std::make_unique<Silent>(refuse ? refusal() : std::vector<std::byte>());
+      return std::make_unique<SilentSession>(refuse ? refusal() : std::vector<std::byte>());
     };
-    server_.emplace(options, lanes_.contexts(), handler_);
+    server_.emplace(options, reactors_.contexts(), handler_);
     ASSERT_TRUE(server_->start());
     peers_.emplace(
         Peers::Options{.hello =
@@ -106,7 +106,7 @@ class PeerLinkTest : public testing::Test {
                              hello.mutable_hello()->mutable_node()->set_node(1);
                              return hello;
                            },
-                       .places_of =
+                       .addresses_of =
                            [this](NodeId) {
                              return std::vector{"127.0.0.1:" + std::to_string(server_->port())};
                            },
@@ -118,10 +118,10 @@ class PeerLinkTest : public testing::Test {
                              const MutexLock lock(mutex_);
                              report_ = text;
                            }},
-        lanes_.contexts());
+        reactors_.contexts());
     peers_->greet(kOther);
   }
-  std::optional<net::ConnectionFacts> guest() {
+  std::optional<net::ConnectionInfo> guest() {
     const MutexLock lock(mutex_);
     return guest_;
   }
@@ -130,19 +130,19 @@ class PeerLinkTest : public testing::Test {
     return report_;
   }
 
-  net::Lanes lanes_{{.count = 1}};
+  net::Reactors reactors_{{.count = 1}};
   net::TestHandler handler_;
   std::optional<net::RpcServer> server_;
   std::optional<Peers> peers_;
   Mutex mutex_;
-  std::optional<net::ConnectionFacts> guest_ GUARDED_BY(mutex_);
+  std::optional<net::ConnectionInfo> guest_ GUARDED_BY(mutex_);
   std::string report_ GUARDED_BY(mutex_);
   // Set before greet().
   bool wants_proof_ = false;
 };
 
 TEST_F(PeerLinkTest, TheHelloIsEncryptedAndTheTokenProved) {
-  greet('a', [](const DialledNode& to) {
+  greet('a', [](const DialedNode& to) {
     EXPECT_EQ(to.node, kOther);
     EXPECT_TRUE(to.loopback);
     EXPECT_FALSE(to.had_other_key);
@@ -155,14 +155,14 @@ TEST_F(PeerLinkTest, TheHelloIsEncryptedAndTheTokenProved) {
 
 TEST_F(PeerLinkTest, ANodeOfAnotherClusterGetsNoHello) {
   greet('b',
-        [](const DialledNode&) { return std::make_shared<const net::TlsClient>(*keys_of('a')); });
+        [](const DialedNode&) { return std::make_shared<const net::TlsClient>(*keys_of('a')); });
   ASSERT_TRUE(eventually([this] { return !report().empty(); }));
   EXPECT_THAT(report(), HasSubstr("another token"));
   EXPECT_FALSE(guest());
 }
 
 TEST_F(PeerLinkTest, TheAttemptAfterAnotherKeyIsToldSo) {
-  greet('b', [](const DialledNode& to) -> std::shared_ptr<const net::TlsClient> {
+  greet('b', [](const DialedNode& to) -> std::shared_ptr<const net::TlsClient> {
     if (to.had_other_key) return nullptr;
     return std::make_shared<const net::TlsClient>(*keys_of('a'));
   });
@@ -173,7 +173,7 @@ TEST_F(PeerLinkTest, TheAttemptAfterAnotherKeyIsToldSo) {
 // One of them may not know yet that the cluster has users.
 TEST_F(PeerLinkTest, ANodeThatRefusesPlainTextGetsProof) {
   wants_proof_ = true;
-  greet('a', [](const DialledNode& to) -> std::shared_ptr<const net::TlsClient> {
+  greet('a', [](const DialedNode& to) -> std::shared_ptr<const net::TlsClient> {
     if (!to.wants_proof) return nullptr;
     return std::make_shared<const net::TlsClient>(*keys_of('a'));
   });
@@ -183,14 +183,14 @@ TEST_F(PeerLinkTest, ANodeThatRefusesPlainTextGetsProof) {
 
 TEST_F(PeerLinkTest, WhereNothingMayBeSentNothingIs) {
   greet('a',
-        [](const DialledNode&) { return fail(Errc::kPermissionDenied, "plain text is refused"); });
+        [](const DialedNode&) { return fail(Errc::kPermissionDenied, "plain text is refused"); });
   ASSERT_TRUE(eventually([this] { return !report().empty(); }));
   EXPECT_THAT(report(), HasSubstr("plain text is refused"));
   EXPECT_FALSE(guest());
 }
 
 TEST_F(PeerLinkTest, WithoutProtectionItIsPlainText) {
-  greet('a', [](const DialledNode&) { return nullptr; });
+  greet('a', [](const DialedNode&) { return nullptr; });
   ASSERT_TRUE(eventually([this] { return guest().has_value(); }));
   EXPECT_FALSE(guest()->encrypted);
 }

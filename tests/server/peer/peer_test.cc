@@ -124,24 +124,24 @@ class PeerHello : public testing::Test {
   [[nodiscard]] Result<net::NodeRoute> greet(const net::NodeRoute& from) const {
     return check_peer_hello(peer_hello(cluster, from, kTwo.node), self, members);
   }
-  static Errc refused(const Result<net::NodeRoute>& heard) {
-    EXPECT_FALSE(heard);
-    return heard ? Errc::kInternal : heard.error().code();
+  static Errc refused(const Result<net::NodeRoute>& greeted) {
+    EXPECT_FALSE(greeted);
+    return greeted ? Errc::kInternal : greeted.error().code();
   }
 
   storage::ClusterId cluster{.bytes = {std::byte{7}}};
   storage::NodeIdentity self{
       .cluster = cluster, .node = kTwo.node, .incarnation = kTwo.incarnation, .members = {}};
-  net::NodeRoute one{.replica = kOne, .address = "127.0.0.1:7400", .start = 4, .start_mark = 9};
+  net::NodeRoute one{.replica = kOne, .address = "127.0.0.1:7400", .start = 4, .boot_id = 9};
   std::vector<net::NodeRoute> members = {one};
 };
 
 TEST_F(PeerHello, AMemberIsLetIn) {
-  const auto heard = greet(one);
-  ASSERT_TRUE(heard) << heard.error().describe();
-  EXPECT_EQ(*heard, one);
+  const auto greeted = greet(one);
+  ASSERT_TRUE(greeted) << greeted.error().describe();
+  EXPECT_EQ(*greeted, one);
   one.start = 5;
-  one.start_mark = 1;
+  one.boot_id = 1;
   EXPECT_TRUE(greet(one));
 }
 
@@ -156,7 +156,7 @@ TEST_F(PeerHello, AnOldCopyIsRefused) {
   EXPECT_EQ(refused(greet(copy)), Errc::kCorrupt);
   // Started as often as the original, but not the same start.
   copy.start = 4;
-  copy.start_mark = 10;
+  copy.boot_id = 10;
   EXPECT_EQ(refused(greet(copy)), Errc::kCorrupt);
 }
 
@@ -166,9 +166,9 @@ TEST_F(PeerHello, ANodeThatIsTooOldForTheClusterIsRefusedAtItsFirstHello) {
   members.push_back(joined);
   joined.address = "127.0.0.1:7420";
   joined.command_version = 2;
-  const auto heard = greet(joined);
-  ASSERT_EQ(refused(heard), Errc::kUnsupported);
-  EXPECT_TRUE(heard.error().message().contains("older version")) << heard.error().message();
+  const auto greeted = greet(joined);
+  ASSERT_EQ(refused(greeted), Errc::kUnsupported);
+  EXPECT_TRUE(greeted.error().message().contains("older version")) << greeted.error().message();
   joined.command_version = 3;
   EXPECT_TRUE(greet(joined));
   // A member stays one.
@@ -204,8 +204,8 @@ TEST(AddressFile, KeepsWhatMakesSense) {
 
 constexpr NodeId kThree{3};
 
-TEST(AddressBook, TheAddressOfTheLatestStartIsRight) {
-  AddressBook book;
+TEST(AddressTable, TheAddressOfTheLatestStartIsRight) {
+  AddressTable book;
   EXPECT_TRUE(book.learn({.node = kThree, .address = "old:1", .start = 4}));
   EXPECT_TRUE(book.learn({.node = kThree, .address = "new:1", .start = 5}));
   // A node that was away passes on what it knew.
@@ -213,47 +213,47 @@ TEST(AddressBook, TheAddressOfTheLatestStartIsRight) {
   // Started again at the same place.
   EXPECT_FALSE(book.learn({.node = kThree, .address = "new:1", .start = 6}));
   EXPECT_EQ(book.find(kThree), "new:1");
-  EXPECT_EQ(book.places(kThree), std::vector<std::string>{"new:1"});
+  EXPECT_EQ(book.candidates(kThree), std::vector<std::string>{"new:1"});
 }
 
-TEST(AddressBook, GuessesAreTriedUntilTheNodeReportsItsAddress) {
+TEST(AddressTable, GuessesAreTriedUntilTheNodeReportsItsAddress) {
   using Places = std::vector<std::string>;
-  AddressBook book;
+  AddressTable book;
   static_cast<void>(book.learn({.node = kThree, .address = "old:1", .start = 4}));
   book.guess(kThree, "edited:1");
-  book.set_meeting_point("join:1");
-  EXPECT_EQ(book.places(kThree), (Places{"edited:1", "old:1", "join:1"}));
-  EXPECT_EQ(book.places(NodeId(9)), Places{"join:1"});
+  book.set_seed_address("join:1");
+  EXPECT_EQ(book.candidates(kThree), (Places{"edited:1", "old:1", "join:1"}));
+  EXPECT_EQ(book.candidates(NodeId(9)), Places{"join:1"});
   // Others still pass on the old address: that proves nothing.
   static_cast<void>(book.learn({.node = kThree, .address = "old:1", .start = 4}));
   EXPECT_EQ(book.find(kThree), "edited:1");
   book.answered("join:1");
-  EXPECT_EQ(book.places(kThree), (Places{"edited:1", "old:1"}));
+  EXPECT_EQ(book.candidates(kThree), (Places{"edited:1", "old:1"}));
   static_cast<void>(book.learn({.node = kThree, .address = "new:1", .start = 5}));
-  EXPECT_EQ(book.places(kThree), Places{"new:1"});
+  EXPECT_EQ(book.candidates(kThree), Places{"new:1"});
 }
 
 // The old address of a node may be the new one of another.
-TEST(AddressBook, TheHelloOfANodeReplacesAGuess) {
+TEST(AddressTable, TheHelloOfANodeReplacesAGuess) {
   const net::KnownAddress hello{.node = kThree, .address = "new:1", .start = 5};
-  AddressBook empty;
+  AddressTable empty;
   empty.guess(kThree, "file:1");
-  EXPECT_TRUE(empty.hear(hello));
+  EXPECT_TRUE(empty.observe(hello));
   EXPECT_EQ(empty.find(kThree), "new:1");
 
-  AddressBook told;
+  AddressTable told;
   told.guess(kThree, "file:1");
   static_cast<void>(told.learn(hello));
   EXPECT_EQ(told.find(kThree), "file:1");
-  static_cast<void>(told.hear({.node = kThree, .address = "old:1", .start = 4}));
+  static_cast<void>(told.observe({.node = kThree, .address = "old:1", .start = 4}));
   EXPECT_EQ(told.find(kThree), "file:1");
-  static_cast<void>(told.hear(hello));
-  EXPECT_EQ(told.places(kThree), std::vector<std::string>{"new:1"});
+  static_cast<void>(told.observe(hello));
+  EXPECT_EQ(told.candidates(kThree), std::vector<std::string>{"new:1"});
 }
 
-TEST(AddressBook, TwoWithTheSameAddressesHaveTheSameHash) {
-  AddressBook one;
-  AddressBook two;
+TEST(AddressTable, TwoWithTheSameAddressesHaveTheSameHash) {
+  AddressTable one;
+  AddressTable two;
   static_cast<void>(one.learn({.node = kThree, .address = "a:1", .start = 4}));
   EXPECT_NE(one.hash(), two.hash());
   for (const net::KnownAddress& each : one.all()) static_cast<void>(two.learn(each));
@@ -265,37 +265,37 @@ TEST(AddressBook, TwoWithTheSameAddressesHaveTheSameHash) {
 struct Listener {
   Listener() {
     shared.identity.node = kTwo.node;
-    shared.admit = [this](const net::ConnectionFacts& facts,
+    shared.admit = [this](const net::ConnectionInfo& facts,
                           const wire::NodeHello&) -> Result<void> {
       if (facts.has_token || (facts.local && !locked)) return {};
       return fail(Errc::kUnauthenticated, "no token");
     };
-    shared.mistaken = [this](NodeId node) { mistaken.push_back(node); };
+    shared.wrong_cluster = [this](NodeId node) { wrong_cluster.push_back(node); };
     shared.members = [] { return std::vector<net::NodeRoute>(); };
-    shared.heard = [this](const net::NodeRoute& node) { heard.push_back(node.address); };
-    shared.lost_its_way = [this](NodeId node) { lost.push_back(node); };
-    shared.news = [this](const net::NodeNews& each) { news.push_back(each); };
+    shared.greeted = [this](const net::NodeRoute& node) { greeted.push_back(node.address); };
+    shared.misdirected = [this](NodeId node) { lost.push_back(node); };
+    shared.gossip = [this](const net::NodeGossip& each) { gossip.push_back(each); };
     shared.receive = [this](const net::PeerMessage&) { ++received; };
     shared.report = [this](const std::string& text) { report = text; };
   }
-  static void feed(PeerInlet& inlet, Bytes bytes) {
+  static void feed(InboundSession& inbound, Bytes bytes) {
     while (!bytes.empty()) {
-      const std::span<std::byte> room = inlet.prepare();
+      const std::span<std::byte> room = inbound.prepare();
       const std::size_t count = std::min(room.size(), bytes.size());
       std::memcpy(room.data(), bytes.data(), count);
-      inlet.commit(count);
+      inbound.commit(count);
       bytes = bytes.subspan(count);
     }
-    static_cast<void>(inlet.advance());
+    static_cast<void>(inbound.advance());
   }
 
-  PeerInlet::Shared shared;
-  std::vector<std::string> heard;
+  InboundSession::Shared shared;
+  std::vector<std::string> greeted;
   std::vector<NodeId> lost;
-  std::vector<NodeId> mistaken;
+  std::vector<NodeId> wrong_cluster;
   // The cluster has users.
   bool locked = false;
-  std::vector<net::NodeNews> news;
+  std::vector<net::NodeGossip> gossip;
   int received = 0;
   std::string report;
 };
@@ -304,61 +304,62 @@ std::vector<std::byte> hello_to(NodeId node) {
   return net::encode_message(peer_hello({}, {.replica = kOne, .address = "one:1"}, node), {});
 }
 
-TEST(PeerInlet, ANodeThatLooksForAnotherOneIsRefusedButHeard) {
+TEST(InboundSession, ANodeThatLooksForAnotherOneIsRefusedButHeard) {
   Listener here;
-  PeerInlet inlet(here.shared, {.peer = "here:1", .local = true});
-  Listener::feed(inlet, hello_to(kThree));
-  Listener::feed(inlet, net::encode_peer_message(heartbeat()).head);
-  EXPECT_TRUE(inlet.broken());
+  InboundSession inbound(here.shared, {.peer = "here:1", .local = true});
+  Listener::feed(inbound, hello_to(kThree));
+  Listener::feed(inbound, net::encode_peer_message(heartbeat()).head);
+  EXPECT_TRUE(inbound.broken());
   EXPECT_EQ(here.received, 0);
-  EXPECT_EQ(here.heard, std::vector<std::string>{"one:1"});
+  EXPECT_EQ(here.greeted, std::vector<std::string>{"one:1"});
   EXPECT_EQ(here.lost, std::vector<NodeId>{kOne.node});
   // That is no trouble.
   EXPECT_EQ(here.report, "");
 }
 
-TEST(PeerInlet, NewsDoNotGoToTheGroups) {
+TEST(InboundSession, NewsDoNotGoToTheGroups) {
   Listener here;
-  PeerInlet inlet(here.shared, {.peer = "here:1", .local = true});
-  Listener::feed(inlet, hello_to(kTwo.node));
-  const net::NodeNews news{.from = kOne,
-                           .to = kTwo,
-                           .clock = {.wall_us = 7, .monotonic_us = 8, .echo_us = 0, .held_us = 9},
-                           .addresses_hash = 10,
-                           .addresses = {{.node = kThree, .address = "three:1", .start = 4}}};
-  Listener::feed(inlet, net::encode_peer_message({.group = kMetaGroup, .body = news}).head);
-  ASSERT_EQ(here.news.size(), 1U) << here.report;
-  EXPECT_EQ(here.news[0].clock, news.clock);
-  EXPECT_EQ(here.news[0].addresses_hash, 10U);
-  EXPECT_EQ(here.news[0].addresses, news.addresses);
+  InboundSession inbound(here.shared, {.peer = "here:1", .local = true});
+  Listener::feed(inbound, hello_to(kTwo.node));
+  const net::NodeGossip gossip{
+      .from = kOne,
+      .to = kTwo,
+      .clock = {.wall_us = 7, .monotonic_us = 8, .echo_us = 0, .held_us = 9},
+      .addresses_hash = 10,
+      .addresses = {{.node = kThree, .address = "three:1", .start = 4}}};
+  Listener::feed(inbound, net::encode_peer_message({.group = kMetaGroup, .body = gossip}).head);
+  ASSERT_EQ(here.gossip.size(), 1U) << here.report;
+  EXPECT_EQ(here.gossip[0].clock, gossip.clock);
+  EXPECT_EQ(here.gossip[0].addresses_hash, 10U);
+  EXPECT_EQ(here.gossip[0].addresses, gossip.addresses);
   EXPECT_EQ(here.received, 0);
 }
 
-TEST(PeerInlet, NothingIsHeardBeforeAHelloThatIsAccepted) {
+TEST(InboundSession, NothingIsHeardBeforeAHelloThatIsAccepted) {
   Listener here;
-  PeerInlet::Shared& shared = here.shared;
+  InboundSession::Shared& shared = here.shared;
   const auto feed = Listener::feed;
   const auto hello = hello_to(kTwo.node);
   const auto message = net::encode_peer_message(heartbeat()).head;
 
-  PeerInlet rude(shared, {.peer = "here:1", .local = true});
+  InboundSession rude(shared, {.peer = "here:1", .local = true});
   feed(rude, message);
   EXPECT_TRUE(rude.broken());
   EXPECT_EQ(here.received, 0);
   EXPECT_TRUE(here.report.contains("refused")) << here.report;
 
-  PeerInlet polite(shared, {.peer = "here:2", .local = true});
+  InboundSession polite(shared, {.peer = "here:2", .local = true});
   feed(polite, hello);
   feed(polite, message);
   EXPECT_FALSE(polite.broken());
-  EXPECT_EQ(here.heard.size(), 1U);
+  EXPECT_EQ(here.greeted.size(), 1U);
   EXPECT_EQ(here.received, 1);
 
-  PeerInlet stranger(shared, {.peer = "there:1", .local = false});
+  InboundSession stranger(shared, {.peer = "there:1", .local = false});
   feed(stranger, hello);
   EXPECT_TRUE(stranger.broken());
   EXPECT_TRUE(here.report.contains("no token")) << here.report;
-  EXPECT_EQ(here.heard.size(), 1U);
+  EXPECT_EQ(here.greeted.size(), 1U);
 
   // In the name of another node than the one that said hello.
   net::PeerMessage forged = heartbeat();
@@ -369,39 +370,39 @@ TEST(PeerInlet, NothingIsHeardBeforeAHelloThatIsAccepted) {
 }
 
 // A node that is told so ends if it has just begun a cluster.
-TEST(PeerInlet, OnlyANodeThatIsLetInSaysThatThisOneIsOfTheWrongCluster) {
+TEST(InboundSession, OnlyANodeThatIsLetInSaysThatThisOneIsOfTheWrongCluster) {
   Listener here;
   here.shared.identity.cluster.bytes[0] = std::byte{1};
-  PeerInlet stranger(here.shared, {.peer = "there:1", .local = false});
+  InboundSession stranger(here.shared, {.peer = "there:1", .local = false});
   Listener::feed(stranger, hello_to(kThree));
   EXPECT_TRUE(stranger.broken());
-  EXPECT_TRUE(here.mistaken.empty());
-  PeerInlet member(here.shared, {.peer = "there:1", .local = false, .has_token = true});
+  EXPECT_TRUE(here.wrong_cluster.empty());
+  InboundSession member(here.shared, {.peer = "there:1", .local = false, .has_token = true});
   Listener::feed(member, hello_to(kThree));
   EXPECT_TRUE(member.broken());
-  EXPECT_EQ(here.mistaken, std::vector<NodeId>{kThree});
+  EXPECT_EQ(here.wrong_cluster, std::vector<NodeId>{kThree});
 }
 
 // kCorrupt makes the other node stop. This one goes on, even if it has no streams.
-TEST(PeerInlet, ANodeOfAReplacedClusterIsToldToStop) {
+TEST(InboundSession, ANodeOfAReplacedClusterIsToldToStop) {
   Listener here;
   const std::string id = net::successor_id(std::string(16, '\0'), 1);
   std::memcpy(here.shared.identity.cluster.bytes.data(), id.data(), id.size());
-  PeerInlet old(here.shared, {.peer = "there:1", .local = false, .has_token = true});
+  InboundSession old(here.shared, {.peer = "there:1", .local = false, .has_token = true});
   Listener::feed(old, hello_to(kTwo.node));
   EXPECT_TRUE(old.broken());
-  EXPECT_TRUE(here.mistaken.empty());
+  EXPECT_TRUE(here.wrong_cluster.empty());
   const wire::Request hello = peer_hello({}, {.replica = kOne, .address = "one:1"}, kTwo.node);
   EXPECT_EQ(check_peer_hello(hello, here.shared.identity, {}).error().code(), Errc::kCorrupt);
 }
 
-TEST(PeerInlet, ConnectionsWithoutProofEndWhenTheClusterGetsUsers) {
+TEST(InboundSession, ConnectionsWithoutProofEndWhenTheClusterGetsUsers) {
   Listener here;
-  PeerInlet plain(here.shared, {.peer = "here:1", .local = true});
-  PeerInlet proved(here.shared, {.peer = "here:2", .local = true, .has_token = true});
-  for (PeerInlet* const inlet : {&plain, &proved}) {
-    Listener::feed(*inlet, hello_to(kTwo.node));
-    EXPECT_FALSE(inlet->on_tick(0));
+  InboundSession plain(here.shared, {.peer = "here:1", .local = true});
+  InboundSession proved(here.shared, {.peer = "here:2", .local = true, .has_token = true});
+  for (InboundSession* const inbound : {&plain, &proved}) {
+    Listener::feed(*inbound, hello_to(kTwo.node));
+    EXPECT_FALSE(inbound->on_tick(0));
   }
   here.locked = true;
   EXPECT_TRUE(plain.on_tick(1));

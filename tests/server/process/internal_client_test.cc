@@ -19,13 +19,13 @@ namespace {
 
 // A node that relays a read asks again from the callback. A client that is destroyed there would
 // wait for its own thread.
-TEST(InnerClients, AClientMayBeReplacedFromItsOwnThread) {
+TEST(InternalClients, AClientMayBeReplacedFromItsOwnThread) {
   Router router;
   const ServiceContext node{.router = router, .access = {.reachable = true}};
   std::latch released(1);
   std::latch replaced(1);
-  InnerClients clients(node, "127.0.0.1:1");
-  const std::weak_ptr<net::ClientShell> first = clients.now();
+  InternalClients clients(node, "127.0.0.1:1");
+  const std::weak_ptr<net::AsioClient> first = clients.now();
   net::Call call;
   call.request.mutable_stat();
   call.done = [&](const net::CallResult&) {

@@ -96,7 +96,7 @@ TEST_F(LoggingTest, LongTextIsTruncated) {
 }
 
 TEST_F(LoggingTest, ColoursGoAroundTheLevel) {
-  Logging logging({.colour = true, .fd = ends[1]});
+  Logging logging({.color = true, .fd = ends[1]});
   logging.write(Severity::kWarn, "mind");
   EXPECT_THAT(read_pipe(), HasSubstr("\x1B[33m\x1B[1mwarning\x1B[m mind\n"));
 }
@@ -109,13 +109,13 @@ void break_an_invariant_while_nobody_reads() {
   }
   static_cast<void>(::fcntl(full[1], F_SETFL, 0));
   static_cast<void>(::dup2(full[1], STDERR_FILENO));
-  set_last_words_writer(
-      [](std::string_view text) { write_last_words(text, std::chrono::milliseconds(50)); });
+  set_fatal_message_writer(
+      [](std::string_view text) { write_fatal_message(text, std::chrono::milliseconds(50)); });
   ::alarm(20);
   CHECK(false);
 }
 
-TEST(LastWordsDeathTest, WaitForNobody) {
+TEST(FatalMessageDeathTest, WaitForNobody) {
   EXPECT_EXIT(break_an_invariant_while_nobody_reads(), ::testing::KilledBySignal(SIGABRT), "");
 }
 

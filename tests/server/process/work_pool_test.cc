@@ -22,7 +22,7 @@ namespace lignum::server {
 namespace {
 
 void submit(WorkPool& pool, WorkPool::Item item) { ASSERT_TRUE(pool.submit(item)); }
-void submit(WorkLine& line, WorkPool::Item item) { ASSERT_TRUE(line.submit(item)); }
+void submit(SerialQueue& line, WorkPool::Item item) { ASSERT_TRUE(line.submit(item)); }
 
 TEST(WorkPool, RunsWhatWasSubmittedBeforeItEnds) {
   std::atomic<int> ran = 0;
@@ -73,16 +73,16 @@ TEST(Threads, OneThatCannotBeMadeEndsTheOthersAndNotTheProcess) {
   if (kSanitized) GTEST_SKIP() << "sanitizers need more address space than there is";
   const FewThreads few;
   EXPECT_THROW(const WorkPool pool({.threads = 100}), std::system_error);
-  EXPECT_THROW(const net::Lanes lanes({.count = 100}), std::system_error);
+  EXPECT_THROW(const net::Reactors reactors({.count = 100}), std::system_error);
 }
 
-TEST(WorkLine, KeepsItsOrderAndNeverOverlaps) {
+TEST(SerialQueue, KeepsItsOrderAndNeverOverlaps) {
   std::atomic<int> inside = 0;
   std::atomic<int> overlaps = 0;
   std::vector<int> order;  // Unguarded on purpose: TSan would see two pieces at once.
   {
     WorkPool pool({.threads = 4});
-    WorkLine line(pool);
+    SerialQueue line(pool);
     for (int i = 0; i < 1000; ++i) {
       submit(line, [&, i] {
         if (inside.fetch_add(1) != 0) ++overlaps;
@@ -96,26 +96,26 @@ TEST(WorkLine, KeepsItsOrderAndNeverOverlaps) {
   for (int i = 0; i < 1000; ++i) EXPECT_EQ(order.at(static_cast<std::size_t>(i)), i);
 }
 
-TEST(WorkLine, OneThatNeverRunsDryLetsOthersRun) {
-  constexpr int kPieces = 100;
+TEST(SerialQueue, OneThatNeverRunsDryLetsOthersRun) {
+  constexpr int kChunks = 100;
   std::atomic<int> ran = 0;
   std::atomic<int> ran_before_other = -1;
   std::latch submitted(1);
   {
     WorkPool pool({.threads = 1});
-    WorkLine busy(pool);
-    WorkLine other(pool);
+    SerialQueue busy(pool);
+    SerialQueue other(pool);
     std::function<void()> piece = [&] {
       submitted.wait();
-      if (++ran < kPieces) submit(busy, piece);
+      if (++ran < kChunks) submit(busy, piece);
     };
     submit(busy, piece);
     submit(other, [&] { ran_before_other = ran.load(); });
     submitted.count_down();
     // The pool ends when its queue is empty, which the line that goes on prevents.
-    while (ran < kPieces) std::this_thread::yield();
+    while (ran < kChunks) std::this_thread::yield();
   }
-  EXPECT_LE(ran_before_other, WorkLine::kPiecesAtOnce);
+  EXPECT_LE(ran_before_other, SerialQueue::kItemsPerTurn);
   EXPECT_GE(ran_before_other, 0);
 }
 

@@ -20,7 +20,7 @@ namespace {
 // A reader that is refused waits for the disk; one whose entries were cut off waits for nobody.
 TEST(CatchUp, WhatIsCutOffIsNoLongerRead) {
   testing::ManualWorld world;
-  const auto ports = world.make_ports();
+  const auto env = world.make_env();
   testing::MemoryLog log(std::make_shared<testing::MemoryDisk>());
   for (std::uint64_t i = 1; i <= 5; ++i) {
     Entry entry;
@@ -30,7 +30,7 @@ TEST(CatchUp, WhatIsCutOffIsNoLongerRead) {
     log.append(std::array{entry});
   }
   const RecentEntries none;
-  CatchUp catch_up(*ports, log, none, [](const raft::Fetch&, Result<std::vector<Entry>>) {});
+  CatchUp catch_up(*env, log, none, [](const raft::Fetch&, Result<std::vector<Entry>>) {});
   world.refuse_reads(true);
   catch_up.fetch({.first = Index(4), .last = Index(5), .bytes_max = 1000});
   world.run();

@@ -55,7 +55,7 @@ class BacklogTest : public ::testing::Test {
     cell.disk->fail(
         {.error = error, .span = jepsen::FaultSpan::kUntilCleared, .path_part = "images/1/"});
   }
-  std::optional<Answer> append() {
+  std::optional<ServiceReply> append() {
     const auto pending = node->send(append_request(stream, 0),
                                     make_batch(kRecords, {}, std::string(kRecordBytes, 'x')));
     // A segment may have to be prepared first.
@@ -63,7 +63,7 @@ class BacklogTest : public ::testing::Test {
     return *pending;
   }
   // Appends until it is refused; returns how much was taken.
-  std::size_t fill(std::optional<Answer>& refusal) {
+  std::size_t fill(std::optional<ServiceReply>& refusal) {
     for (std::size_t taken = 0;; taken += kBatch) {
       auto answer = append();
       if (!answer || !answer->response.has_append() || taken > 3 * Replica::kCheckpointBacklogMax) {
@@ -80,7 +80,7 @@ class BacklogTest : public ::testing::Test {
 
 TEST_F(BacklogTest, IsBoundedAndGoesByItself) {
   break_checkpoints(Errc::kIo);
-  std::optional<Answer> refusal;
+  std::optional<ServiceReply> refusal;
   const std::size_t taken = fill(refusal);
   EXPECT_GE(taken, Replica::kCheckpointBacklogMax - kBatch);
   EXPECT_LE(taken, Replica::kCheckpointBacklogMax + kBatch);
@@ -106,7 +106,7 @@ TEST_F(BacklogTest, IsBoundedAndGoesByItself) {
 // What it said of the try before is no answer to this one.
 TEST_F(BacklogTest, ATryThatIsNeverAnsweredMakesAStuckDisk) {
   break_checkpoints(Errc::kIo);
-  std::optional<Answer> refusal;
+  std::optional<ServiceReply> refusal;
   fill(refusal);
   const auto stuck = [&] {
     return std::ranges::any_of(node->world.reports, [](const std::string& text) {
@@ -128,7 +128,7 @@ TEST_F(BacklogTest, ATryThatIsNeverAnsweredMakesAStuckDisk) {
 
 TEST_F(BacklogTest, SaysThatTheDiskIsFullWhereThatIsTheReason) {
   break_checkpoints(Errc::kNoSpace);
-  std::optional<Answer> refusal;
+  std::optional<ServiceReply> refusal;
   fill(refusal);
   EXPECT_EQ(code_of(refusal), Errc::kNoSpace);
 }
@@ -136,7 +136,7 @@ TEST_F(BacklogTest, SaysThatTheDiskIsFullWhereThatIsTheReason) {
 // It is found again in the log at the next start.
 TEST_F(BacklogTest, HoldsOverAKill) {
   break_checkpoints(Errc::kIo);
-  std::optional<Answer> refusal;
+  std::optional<ServiceReply> refusal;
   fill(refusal);
   node.reset();
   // The store got its part of each checkpoint; without it everything is replayed.

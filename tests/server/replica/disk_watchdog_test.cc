@@ -10,26 +10,26 @@ namespace lignum::server {
 namespace {
 
 constexpr raft::Ticks kElection = 10;
-constexpr raft::Ticks kLeast = DiskWatch::kPatienceMin * kElection;
+constexpr raft::Ticks kLeast = DiskWatchdog::kLimitMin * kElection;
 
 // Whether something that takes so long is called stuck on its way.
-bool stuck_within(DiskWatch& watch, raft::Ticks ticks, DiskWait what = DiskWait::kFlush) {
+bool stuck_within(DiskWatchdog& watch, raft::Ticks ticks, DiskWait what = DiskWait::kFlush) {
   DiskWaits waits;
   for (raft::Ticks i = 0; i < ticks; ++i) waits.count(what);
   const bool stuck = watch.too_long(waits);
-  watch.on_answer(what, waits.end(what));
+  watch.on_completion(what, waits.end(what));
   return stuck;
 }
 
-TEST(DiskWatch, AFlushIsStuckAfterTwoElections) {
-  DiskWatch watch(kElection);
+TEST(DiskWatchdog, AFlushIsStuckAfterTwoElections) {
+  DiskWatchdog watch(kElection);
   EXPECT_FALSE(stuck_within(watch, kLeast - 1));
-  DiskWatch other(kElection);
+  DiskWatchdog other(kElection);
   EXPECT_TRUE(stuck_within(other, kLeast));
 }
 
-TEST(DiskWatch, ADiskThatIsSlowAgainAndAgainIsNotCalledStuckAgainAndAgain) {
-  DiskWatch watch(kElection);
+TEST(DiskWatchdog, ADiskThatIsSlowAgainAndAgainIsNotCalledStuckAgainAndAgain) {
+  DiskWatchdog watch(kElection);
   constexpr raft::Ticks kSlow = kLeast + 5;
   EXPECT_TRUE(stuck_within(watch, kSlow));
   for (int i = 0; i < 1000; ++i) {
@@ -39,27 +39,28 @@ TEST(DiskWatch, ADiskThatIsSlowAgainAndAgainIsNotCalledStuckAgainAndAgain) {
   }
 }
 
-TEST(DiskWatch, ItsPatienceHasABoundAndIsForgotten) {
-  DiskWatch watch(kElection);
+TEST(DiskWatchdog, ItsPatienceHasABoundAndIsForgotten) {
+  DiskWatchdog watch(kElection);
   EXPECT_TRUE(stuck_within(watch, 100'000));
-  EXPECT_TRUE(stuck_within(watch, DiskWatch::kPatienceMax * kElection));
-  for (std::uint32_t i = 0; i < DiskWatch::kQuickAnswers; ++i) {
+  EXPECT_TRUE(stuck_within(watch, DiskWatchdog::kLimitMax * kElection));
+  for (std::uint32_t i = 0; i < DiskWatchdog::kFastCompletions; ++i) {
     EXPECT_FALSE(stuck_within(watch, 0));
   }
   EXPECT_TRUE(stuck_within(watch, kLeast));
 }
 
-TEST(DiskWatch, QuickFlushesSayNothingOfCheckpoints) {
-  DiskWatch watch(kElection);
+TEST(DiskWatchdog, QuickFlushesSayNothingOfCheckpoints) {
+  DiskWatchdog watch(kElection);
   constexpr raft::Ticks kSlow = kLeast + 5;
-  EXPECT_TRUE(stuck_within(watch, kSlow, DiskWait::kRoom));
-  for (std::uint32_t i = 0; i < 2 * DiskWatch::kQuickAnswers; ++i) (void)stuck_within(watch, 0);
-  EXPECT_FALSE(stuck_within(watch, kSlow, DiskWait::kRoom));
+  EXPECT_TRUE(stuck_within(watch, kSlow, DiskWait::kDiskSpace));
+  for (std::uint32_t i = 0; i < 2 * DiskWatchdog::kFastCompletions; ++i)
+    (void)stuck_within(watch, 0);
+  EXPECT_FALSE(stuck_within(watch, kSlow, DiskWait::kDiskSpace));
   EXPECT_TRUE(stuck_within(watch, kSlow));
 }
 
-TEST(DiskWatch, ItIsStuckForAsLongAsItIsForOne) {
-  DiskWatch watch(kElection);
+TEST(DiskWatchdog, ItIsStuckForAsLongAsItIsForOne) {
+  DiskWatchdog watch(kElection);
   watch.begin_stuck();
   watch.begin_stuck();
   watch.end_stuck();

@@ -41,7 +41,7 @@ TEST_F(RepairTest, TheLateAnswerToAnotherQuestionDoesNotEndTheLog) {
   cluster.cut_off(behind);
   fill(10);
   storage::Log& log = replica(leads)->log();
-  const auto kept = log.read_kept(Index(0), log.durable(), std::size_t{64} << 20)();
+  const auto kept = log.read_retained(Index(0), log.durable(), std::size_t{64} << 20)();
   ASSERT_TRUE(kept);
   for (std::size_t i = 0; i < 3; ++i) cluster.kill(i);
   cluster.heal();
@@ -52,11 +52,11 @@ TEST_F(RepairTest, TheLateAnswerToAnotherQuestionDoesNotEndTheLog) {
     if (reply == nullptr || reply->to.node != NodeId(static_cast<std::uint32_t>(victim + 1))) {
       return true;
     }
-    const auto next = std::ranges::find_if(*kept, [&](const storage::KeptItem& item) {
+    const auto next = std::ranges::find_if(*kept, [&](const storage::RetainedItem& item) {
       return !item.skip_to && item.entry.header.index == reply->after.id.index.next();
     });
     if (next == kept->end()) return true;
-    reply->answer = net::RepairReply::Answer::kItems;
+    reply->status = net::RepairReply::RepairStatus::kItems;
     reply->items = {*next};
     reply->end = Index();
     ++late;
@@ -156,7 +156,7 @@ TEST_F(RepairTest, ALeaderWhoseSnapshotMeetsRottenBytesIsRepaired) {
   trim(80);
   ASSERT_TRUE(wait_until_cleaned(had));
   ASSERT_EQ(leader(), leads);
-  hurt(leads, 90);
+  corrupt_record(leads, 90);
   ASSERT_TRUE(cluster.start(victim));
   ASSERT_TRUE(cluster.wait([&] { return reported(leads, "group 1 halts"); }));
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
@@ -177,7 +177,7 @@ TEST_F(RepairTest, APlaceThatNoStartCanReadIsRepaired) {
                                      .byte = std::uint64_t{0}});
   }
   ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
-  EXPECT_EQ(cluster.node(victim).report.mending, 1U);
+  EXPECT_EQ(cluster.node(victim).report.repairing, 1U);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   expect_all(victim);
 }

@@ -112,8 +112,8 @@ class RepairTest : public ::testing::Test {
   }
   // Damages what can be told to be damage: a batch that is followed by others.
   // How its text ends: looking for all of its zeros among zeros would take long.
-  void hurt(std::size_t i, int number) { damage(i, fmt::format("{:08}/", number)); }
-  void damage(std::size_t i, const std::string& text) {
+  void corrupt_record(std::size_t i, int number) { corruption(i, fmt::format("{:08}/", number)); }
+  void corruption(std::size_t i, const std::string& text) {
     for (const auto& file : cluster.cell(i).disk->files()) {
       const std::vector<std::byte> bytes = cluster.cell(i).disk->contents(file.path);
       const auto found = std::ranges::search(bytes, std::as_bytes(std::span(text)));

@@ -53,10 +53,10 @@ TEST_F(RepairTest, DamageThatAStartFindsIsRepaired) {
   const std::size_t victim = (*leader() + 1) % 3;
   cluster.kill(victim);
   // In the active segment, and a whole sealed one.
-  hurt(victim, 57);
+  corrupt_record(victim, 57);
   cluster.cell(victim).disk->erase(segment(victim, "1", false));
   ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
-  EXPECT_EQ(cluster.node(victim).report.mending, 1U);
+  EXPECT_EQ(cluster.node(victim).report.repairing, 1U);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   EXPECT_TRUE(reported(victim, "its log is whole"));
   fill(5);
@@ -80,12 +80,12 @@ TEST_F(RepairTest, ADiskThatCannotBeReadForAMomentHoldsNothingUpForGood) {
   for (std::uint64_t nth = 1; struck && nth < 200; nth += nth < 20 ? 1 : 7) {
     SCOPED_TRACE(nth);
     cluster.kill(victim);
-    hurt(victim, 57);
+    corrupt_record(victim, 57);
     ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
     jepsen::SimDisk& disk = *cluster.cell(victim).disk;
     disk.fail({.op = jepsen::DiskOp::kRead, .nth = nth, .path_part = "groups/"});
     ASSERT_TRUE(cluster.wait([&] { return settled(); }));
-    struck = disk.faults_struck() > 0;
+    struck = disk.faults_injected() > 0;
     again = again || reported(victim, "group 1 is halted");
     disk.clear_faults();
     expect_all(victim);
@@ -104,7 +104,7 @@ TEST_F(RepairTest, ADamagedLogThatCannotBeReadAtOnceIsRepairedAfterwards) {
   for (std::uint64_t nth = 1; nth < 20; ++nth) {
     SCOPED_TRACE(nth);
     cluster.kill(victim);
-    hurt(victim, 57);
+    corrupt_record(victim, 57);
     cluster.cell(victim).disk->fail(
         {.op = jepsen::DiskOp::kRead, .nth = nth, .path_part = "groups/1/"});
     ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
@@ -120,10 +120,10 @@ TEST_F(RepairTest, ReplicasThatAreAllDamagedHealOneAnotherWithoutALeader) {
   fill(60);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   for (std::size_t i = 0; i < 3; ++i) cluster.kill(i);
-  for (std::size_t i = 0; i < 3; ++i) hurt(i, 53 + static_cast<int>(i));
+  for (std::size_t i = 0; i < 3; ++i) corrupt_record(i, 53 + static_cast<int>(i));
   for (std::size_t i = 0; i < 3; ++i) {
     ASSERT_TRUE(cluster.start(i)) << cluster.node(i).error;
-    EXPECT_EQ(cluster.node(i).report.mending, 1U);
+    EXPECT_EQ(cluster.node(i).report.repairing, 1U);
   }
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   fill(3);
@@ -139,11 +139,11 @@ TEST_F(RepairTest, DamageThatAReadFindsIsRepaired) {
   ASSERT_TRUE(cluster.stop(victim));
   ASSERT_TRUE(cluster.start(victim));
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
-  hurt(victim, 4);
+  corrupt_record(victim, 4);
   const Replica* const before = replica(victim);
-  const auto answer = cluster.call(victim, read_request(stream, 0, 4));
-  ASSERT_TRUE(answer && answer->response.has_failure());
-  EXPECT_EQ(static_cast<Errc>(answer->response.failure().code()), Errc::kCorrupt);
+  const auto status = cluster.call(victim, read_request(stream, 0, 4));
+  ASSERT_TRUE(status && status->response.has_failure());
+  EXPECT_EQ(static_cast<Errc>(status->response.failure().code()), Errc::kCorrupt);
   ASSERT_TRUE(cluster.wait([&] { return replica(victim) != nullptr && settled(); }));
   EXPECT_NE(replica(victim), before);
   expect_all(victim);
@@ -160,7 +160,7 @@ TEST_F(RepairTest, AReplicaThatReplacesAnotherNamesItsReadsAnew) {
   std::vector<std::uint64_t> ids;
   cluster.on_deliver([&](const net::PeerMessage& message) {
     const auto* const told = std::get_if<raft::Message>(&message.body);
-    const auto* const read = told ? std::get_if<raft::ReadRequest>(&told->body) : nullptr;
+    const auto* const read = told ? std::get_if<raft::ReadIndexRequest>(&told->body) : nullptr;
     if (read != nullptr && message.from() == cluster.cell(victim).self) ids.push_back(read->id);
     return true;
   });
@@ -217,13 +217,13 @@ TEST_F(RepairTest, DamageThatNobodyReadsIsFoundAllTheSame) {
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   const std::size_t victim = (*leader() + 1) % 3;
   ASSERT_TRUE(cluster.stop(victim));
-  cluster.cell(victim).scrub = {.piece_every_us = 50'000, .pass_every_us = 500'000};
+  cluster.cell(victim).scrub = {.chunk_interval_us = 50'000, .pass_interval_us = 500'000};
   ASSERT_TRUE(cluster.start(victim));
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   const Replica* const before = replica(victim);
   cluster.advance(2'000'000);
   EXPECT_EQ(replica(victim), before);
-  hurt(victim, 4);
+  corrupt_record(victim, 4);
   ASSERT_TRUE(cluster.wait(
       [&] { return replica(victim) != nullptr && replica(victim) != before && settled(); }));
   expect_all(victim);
@@ -237,7 +237,7 @@ TEST_F(RepairTest, ALeaderThatCannotReadItsLogIsRepairedToo) {
   cluster.kill(away);
   fill(60);
   // It can be sent neither from memory.
-  hurt(victim, 70);
+  corrupt_record(victim, 70);
   ASSERT_TRUE(cluster.start(away));
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   EXPECT_TRUE(reported(victim, "its log is whole") || !reported(victim, "halts"));
@@ -310,22 +310,22 @@ TEST_F(RepairTest, APlaceThatStaysUnreadableIsFoundThoughNobodyReadsIt) {
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   const std::size_t victim = (*leader() + 1) % 3;
   ASSERT_TRUE(cluster.stop(victim));
-  cluster.cell(victim).scrub = {.piece_every_us = 50'000, .pass_every_us = 500'000};
+  cluster.cell(victim).scrub = {.chunk_interval_us = 50'000, .pass_interval_us = 500'000};
   ASSERT_TRUE(cluster.start(victim));
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   const Replica* const before = replica(victim);
   jepsen::SimDisk& disk = *cluster.cell(victim).disk;
-  const jepsen::DiskFault bad_place{.op = jepsen::DiskOp::kRead,
-                                    .span = jepsen::FaultSpan::kUntilCleared,
-                                    .path_part = segment(victim, "1", false)};
+  const jepsen::DiskFault bad_position{.op = jepsen::DiskOp::kRead,
+                                       .span = jepsen::FaultSpan::kUntilCleared,
+                                       .path_part = segment(victim, "1", false)};
   // Two or three tries.
-  disk.fail(bad_place);
+  disk.fail(bad_position);
   cluster.advance(150'000);
   disk.clear_faults();
   cluster.advance(2'000'000);
-  EXPECT_GT(disk.faults_struck(), 1U);
+  EXPECT_GT(disk.faults_injected(), 1U);
   EXPECT_EQ(replica(victim), before);
-  disk.fail(bad_place);
+  disk.fail(bad_position);
   ASSERT_TRUE(cluster.wait([&] { return replica(victim) != before; }));
   disk.clear_faults();
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
@@ -343,18 +343,18 @@ TEST_F(RepairTest, AReplicaThatWasReplacedKeepsNoFilesOpen) {
   const jepsen::SimDisk& disk = *cluster.cell(victim).disk;
   for (const char* const group : {"0", "1"}) {
     SCOPED_TRACE(group);
-    const bool catalogue = group[0] == '0';
+    const bool metadata = group[0] == '0';
     const auto sits_there = [&] {
       for (Replica* each : cluster.node(victim).host().replicas()) {
-        if (each->group() == (catalogue ? kMetaGroup : kGroup)) return each;
+        if (each->group() == (metadata ? kMetaGroup : kGroup)) return each;
       }
       return static_cast<Replica*>(nullptr);
     };
     Replica* const before = sits_there();
-    if (catalogue) {
+    if (metadata) {
       before->halt_unreadable(Error(Errc::kCorrupt, "a bad frame was read"));
     } else {
-      hurt(victim, 4);
+      corrupt_record(victim, 4);
       (void)cluster.call(victim, read_request(stream, 0, 4));
     }
     ASSERT_TRUE(cluster.wait([&] { return sits_there() != before && settled(); }));
@@ -414,7 +414,7 @@ TEST_F(RepairTest, ARunningLogThatIsBlankSuddenlyHasNoVoteBeforeALeadersWord) {
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   const std::size_t victim = (*leader() + 1) % 3;
   for (std::size_t i = 0; i < 3; ++i) cluster.kill(i);
-  cluster.cell(victim).scrub = {.piece_every_us = 50'000, .pass_every_us = 500'000};
+  cluster.cell(victim).scrub = {.chunk_interval_us = 50'000, .pass_interval_us = 500'000};
   // Alone it hears of no commit.
   ASSERT_TRUE(cluster.start(victim));
   const Index had = replica(victim)->log().durable();
@@ -453,7 +453,7 @@ TEST_F(RepairTest, ALeaderThatCannotConfirmItselfSaysNothingOfTheEnd) {
         request->to.node == NodeId(static_cast<std::uint32_t>(leads + 1)))
       ++asked;
     const auto* const reply = std::get_if<net::RepairReply>(&message.body);
-    if (reply != nullptr && reply->answer != net::RepairReply::Answer::kNothing) ++told;
+    if (reply != nullptr && reply->status != net::RepairReply::RepairStatus::kNothing) ++told;
     return true;
   });
   ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
@@ -480,16 +480,16 @@ TEST_F(RepairTest, WhatOthersHaveCleanedIsMadeUpForByTheirState) {
   fill(60);
   trim(100);
   ASSERT_TRUE(wait_until_cleaned(had));
-  hurt(victim, 40);
+  corrupt_record(victim, 40);
   ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
-  EXPECT_EQ(cluster.node(victim).report.mending, 1U);
+  EXPECT_EQ(cluster.node(victim).report.repairing, 1U);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   EXPECT_TRUE(reported(victim, "made anew from the state of another one"));
   fill(5);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
-  const auto answer = cluster.call(victim, read_request(stream, 0, 40));
-  ASSERT_TRUE(answer && answer->response.has_failure());
-  EXPECT_EQ(static_cast<Errc>(answer->response.failure().code()), Errc::kTrimmed);
+  const auto status = cluster.call(victim, read_request(stream, 0, 40));
+  ASSERT_TRUE(status && status->response.has_failure());
+  EXPECT_EQ(static_cast<Errc>(status->response.failure().code()), Errc::kTrimmed);
   for (std::size_t i = 0; i < 3; ++i) expect_all(i, 100);
   // And it stays so.
   ASSERT_TRUE(cluster.stop(victim));
@@ -536,8 +536,8 @@ TEST_F(RepairTest, AStateThatIsLostIsFetchedFromAnotherMember) {
     // Not the same twice, or it would be whole again.
     const std::uint64_t byte = lost++ == 0 ? 40 : 41;
     for (const auto& file : cluster.cell(victim).disk->files()) {
-      const bool image = file.path.starts_with("images/1/");
-      if (image) cluster.cell(victim).disk->flip(file.path, byte, 8);
+      const bool snapshot_file = file.path.starts_with("images/1/");
+      if (snapshot_file) cluster.cell(victim).disk->flip(file.path, byte, 8);
     }
   };
   lose_state();
@@ -583,9 +583,9 @@ TEST_F(RepairTest, AStateWithoutANameIsKeptWhileTheLogIsRepaired) {
   }
   ASSERT_FALSE(newest.empty());
   disk.put("images/1/image.part", newest);
-  hurt(victim, 110);
+  corrupt_record(victim, 110);
   ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
-  EXPECT_EQ(cluster.node(victim).report.mending, 1U);
+  EXPECT_EQ(cluster.node(victim).report.repairing, 1U);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   EXPECT_TRUE(reported(victim, "had arrived; it is kept"));
   EXPECT_FALSE(reported(victim, "its state does not reach its log"));
@@ -593,7 +593,7 @@ TEST_F(RepairTest, AStateWithoutANameIsKeptWhileTheLogIsRepaired) {
 }
 
 // The members that a node's identity names are those of the first day.
-TEST(RepairTestOfAGrownGroup, ANodeThatBeganAloneAsksThoseWhoJoined) {
+TEST(GrownGroupRepairTest, ANodeThatBeganAloneAsksThoseWhoJoined) {
   SimCluster cluster{3};
   const ReplicaId first = cluster.cell(0).self;
   cluster.cell(0).members.clear();
@@ -628,7 +628,7 @@ TEST(RepairTestOfAGrownGroup, ANodeThatBeganAloneAsksThoseWhoJoined) {
   }
   cluster.start(0);
   ASSERT_EQ(cluster.node(0).error, "");
-  EXPECT_EQ(cluster.node(0).report.mending, 2U);
+  EXPECT_EQ(cluster.node(0).report.repairing, 2U);
   ASSERT_TRUE(cluster.wait([&] { return replica(kMetaGroup) && replica(kGroup); }));
 }
 
@@ -651,9 +651,9 @@ TEST_F(RepairTest, AHistoryThatLostIsMadeUpForByTheStateOfTheOthers) {
   cluster.heal();
   fill(20);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
-  damage(victim, fmt::format("{:08}-", 1));
+  corruption(victim, fmt::format("{:08}-", 1));
   ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
-  EXPECT_EQ(cluster.node(victim).report.mending, 1U);
+  EXPECT_EQ(cluster.node(victim).report.repairing, 1U);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   EXPECT_TRUE(reported(victim, "made anew from the state of another one"));
   for (std::size_t i = 0; i < 3; ++i) expect_all(i);
@@ -664,7 +664,7 @@ TEST_F(RepairTest, WhatNobodyHasKeepsTheGroupHalted) {
   fill(30);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   for (std::size_t i = 0; i < 3; ++i) cluster.kill(i);
-  for (std::size_t i = 0; i < 3; ++i) hurt(i, 25);
+  for (std::size_t i = 0; i < 3; ++i) corrupt_record(i, 25);
   for (std::size_t i = 0; i < 3; ++i) ASSERT_TRUE(cluster.start(i));
   cluster.advance(20'000'000);
   for (std::size_t i = 0; i < 3; ++i) {

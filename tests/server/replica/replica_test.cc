@@ -101,42 +101,42 @@ class ReplicaTest : public ::testing::Test {
  protected:
   void open() {
     replica.reset();
-    ports.reset();
+    env.reset();
     world = std::make_unique<ManualWorld>();
     world->now.wall_us = wall_us;
-    ports = world->make_ports();
+    env = world->make_env();
     machine = Counter();
     owner = Owner();
-    auto checkpoints = std::make_unique<Checkpoints>(GroupId(3), kGroup, store, sim.root(), *ports);
+    auto checkpoints = std::make_unique<Checkpoints>(GroupId(3), kGroup, store, sim.root(), *env);
     auto memory_log = std::make_unique<MemoryLog>(disk);
     log = memory_log.get();
     ConfiguredState configured(machine, {.index = Index(0), .membership = {.voters = {kSelf}}});
     auto restored = checkpoints->restore(configured, Index(1), log->last().index);
     ASSERT_TRUE(restored) << restored.error().message();
-    remark = restored->remark;
-    restored_to = restored->mark.id.index;
+    warning = restored->warning;
+    restored_to = restored->position.id.index;
     auto boot =
         read_boot(*memory_log, {.self = kSelf,
                                 .group = kGroup,
                                 .hard_state = votes.empty() ? raft::HardState{} : votes.back(),
-                                .applied = restored->mark.id,
+                                .applied = restored->position.id,
                                 .config = configured.config()});
     ASSERT_TRUE(boot) << boot.error().message();
     replica = std::make_unique<Replica>(
-        ReplicaParts{.group = GroupId(3),
-                     .boot = std::move(*boot),
-                     .log = std::move(memory_log),
-                     .save_hard_state = [this](const raft::HardState& state) -> Result<void> {
-                       entries_at_vote = disk->entries.size();
-                       votes.push_back(state);
-                       return {};
-                     },
-                     .checkpoints = std::move(checkpoints),
-                     .raft = {},
-                     .pace = pace,
-                     .disk = watch,
-                     .highest_stamp = highest_stamp},
-        restored->mark, machine, *ports, owner);
+        ReplicaDeps{.group = GroupId(3),
+                    .boot = std::move(*boot),
+                    .log = std::move(memory_log),
+                    .save_hard_state = [this](const raft::HardState& state) -> Result<void> {
+                      entries_at_vote = disk->entries.size();
+                      votes.push_back(state);
+                      return {};
+                    },
+                    .checkpoints = std::move(checkpoints),
+                    .raft = {},
+                    .pace = pace,
+                    .disk = watch,
+                    .max_append_time = max_append_time},
+        restored->position, machine, *env, owner);
   }
   void serve() {
     open();
@@ -162,7 +162,7 @@ class ReplicaTest : public ::testing::Test {
   }
   void wait(LogId id, std::int64_t patience_us = 1'000'000) {
     EXPECT_TRUE(replica->wait_for(id, world->now.monotonic_us + patience_us,
-                                  [this, id](Fate fate) { fates[id] = fate; }));
+                                  [this, id](ProposalOutcome fate) { fates[id] = fate; }));
   }
 
   TimeUs wall_us = 1'700'000'000'000'000;
@@ -172,16 +172,16 @@ class ReplicaTest : public ::testing::Test {
   storage::MemoryStateStore store;
   jepsen::SimDisk sim;
   std::unique_ptr<ManualWorld> world;
-  std::unique_ptr<testing::ManualPorts> ports;
+  std::unique_ptr<testing::ManualEnv> env;
   Counter machine;
   Owner owner;
   MemoryLog* log = nullptr;
-  TransferPace pace{0};
-  DiskWatch watch{raft::Options{}.election_ticks};
-  HighestStamp highest_stamp;
+  TransferRateLimiter pace{0};
+  DiskWatchdog watch{raft::Options{}.election_ticks};
+  MaxAppendTime max_append_time;
   std::unique_ptr<Replica> replica;
-  std::map<LogId, Fate> fates;
-  std::string remark;
+  std::map<LogId, ProposalOutcome> fates;
+  std::string warning;
   Index restored_to;
 };
 
@@ -216,8 +216,8 @@ TEST_F(ReplicaTest, NobodyIsToldBeforeTheFlush) {
   EXPECT_EQ(world->flushes_waiting(), 1U);
   world->hold_flushes(false);
   world->run();
-  EXPECT_EQ(fates.at(first), Fate::kApplied);
-  EXPECT_EQ(fates.at(second), Fate::kApplied);
+  EXPECT_EQ(fates.at(first), ProposalOutcome::kApplied);
+  EXPECT_EQ(fates.at(second), ProposalOutcome::kApplied);
   EXPECT_EQ(disk->entries.size(), 3U);
   EXPECT_THAT(owner.applied, ElementsAre(1, 2, 3));
 }
@@ -240,7 +240,7 @@ TEST_F(ReplicaTest, AFailedFlushAcknowledgesNothing) {
   const LogId id = propose();
   world->run();
   EXPECT_TRUE(world->dead);
-  EXPECT_EQ(fates.at(id), Fate::kUnknown);
+  EXPECT_EQ(fates.at(id), ProposalOutcome::kUnknown);
   EXPECT_FALSE(replica->admitting());
 }
 
@@ -252,19 +252,19 @@ TEST_F(ReplicaTest, AStuckDiskIsToldToTheOperator) {
   const LogId id = propose();
   world->advance(900'000);
   EXPECT_THAT(world->reports, Not(Contains(HasSubstr("the disk has not"))));
-  EXPECT_EQ(replica->status().trouble, "");
+  EXPECT_EQ(replica->status().error, "");
   const std::size_t before = world->reports.size();
   world->advance(60'000'000);
   ASSERT_EQ(world->reports.size(), before + 1);
   EXPECT_THAT(world->reports.back(),
               AllOf(HasSubstr("group 3"), HasSubstr("acknowledges no append"),
                     HasSubstr("docs/operating/disk-failure.md")));
-  EXPECT_THAT(replica->status().trouble, HasSubstr("has not answered"));
+  EXPECT_THAT(replica->status().error, HasSubstr("has not answered"));
   EXPECT_EQ(replica->status().role, raft::Role::kLeader);
   world->hold_flushes(false);
   world->run();
   EXPECT_THAT(world->reports.back(), HasSubstr("the disk answers again"));
-  EXPECT_EQ(replica->status().trouble, "");
+  EXPECT_EQ(replica->status().error, "");
   EXPECT_GE(replica->applied().index, id.index);
 }
 
@@ -278,7 +278,7 @@ TEST_F(ReplicaTest, WhoHaltsWaitsForNoDisk) {
   disk->fail_flushes = true;
   world->hold_flushes(false);
   world->run();
-  EXPECT_NE(replica->status().damage, "");
+  EXPECT_NE(replica->status().corruption, "");
   EXPECT_FALSE(watch.stuck());
 }
 
@@ -287,7 +287,7 @@ TEST_F(ReplicaTest, ADeadlineLeavesTheOutcomeOpen) {
   world->hold_flushes(true);
   const LogId id = propose();
   world->advance(2'000'000);
-  EXPECT_EQ(fates.at(id), Fate::kUnknown);
+  EXPECT_EQ(fates.at(id), ProposalOutcome::kUnknown);
 }
 
 TEST_F(ReplicaTest, StampsRiseThroughRestartsAndClockSteps) {
@@ -336,7 +336,7 @@ TEST_F(ReplicaTest, RestartBeginsAtTheLastCheckpoint) {
   EXPECT_EQ(restored_to, Index(2));
   EXPECT_EQ(machine.counts.at("other"), 1);
   EXPECT_EQ(machine.counts.at("noop"), 2);
-  EXPECT_EQ(remark, "");
+  EXPECT_EQ(warning, "");
 }
 
 TEST_F(ReplicaTest, ACheckpointHasAnImageOnlyOnRequestAndNeverWalksTheState) {
@@ -348,13 +348,13 @@ TEST_F(ReplicaTest, ACheckpointHasAnImageOnlyOnRequestAndNeverWalksTheState) {
     ASSERT_TRUE(replica->propose(large));
     world->run();
   }
-  EXPECT_EQ(replica->checkpoints().newest_image(), Index(0));
-  EXPECT_FALSE(replica->imaged());
+  EXPECT_EQ(replica->checkpoints().newest_snapshot_file(), Index(0));
+  EXPECT_FALSE(replica->snapshot_file_current());
 
   // Nothing has changed since, so all pairs of this image come from the store.
   replica->checkpoint();
   world->run();
-  EXPECT_TRUE(replica->imaged());
+  EXPECT_TRUE(replica->snapshot_file_current());
   EXPECT_EQ(machine.walks, 0);
   const auto counts = machine.counts;
   const Index applied = replica->applied().index;
@@ -369,18 +369,18 @@ TEST_F(ReplicaTest, NoImageIsMadeOfAStoreThatHasLostACheckpoint) {
   serve();
   replica->checkpoint();
   world->run();
-  const Index first = replica->checkpoints().newest_image();
+  const Index first = replica->checkpoints().newest_snapshot_file();
   ASSERT_TRUE(store.drop(Checkpoints::prefix_of(GroupId(3))));
   propose();
   world->run();
   replica->checkpoint();
   world->run();
   EXPECT_TRUE(replica->checkpoint_failed());
-  EXPECT_EQ(replica->checkpoints().newest_image(), first);
+  EXPECT_EQ(replica->checkpoints().newest_snapshot_file(), first);
 
   replica->checkpoint();
   world->run();
-  EXPECT_TRUE(replica->imaged());
+  EXPECT_TRUE(replica->snapshot_file_current());
   EXPECT_EQ(machine.walks, 1);
 }
 
@@ -437,10 +437,10 @@ TEST_F(ReplicaTest, AContradictionHaltsTheGroupAndIsNotSkipped) {
   const LogId bad = propose(7);
   const LogId after = propose();
   world->run();
-  EXPECT_EQ(fates.at(bad), Fate::kUnknown);
-  EXPECT_EQ(fates.at(after), Fate::kUnknown);
+  EXPECT_EQ(fates.at(bad), ProposalOutcome::kUnknown);
+  EXPECT_EQ(fates.at(after), ProposalOutcome::kUnknown);
   EXPECT_EQ(replica->applied().index, Index(1));
-  EXPECT_THAT(replica->status().damage, HasSubstr("seven"));
+  EXPECT_THAT(replica->status().corruption, HasSubstr("seven"));
   EXPECT_EQ(owner.lost, 1);
   EXPECT_EQ(owner.halted, 1);
   EXPECT_EQ(replica->propose(Entry{}).error().code(), Errc::kHalted);
@@ -451,7 +451,7 @@ TEST_F(ReplicaTest, StoppingFinishesWhatIsInFlight) {
   serve();
   const LogId id = propose();
   stop();
-  EXPECT_EQ(fates.at(id), Fate::kApplied);
+  EXPECT_EQ(fates.at(id), ProposalOutcome::kApplied);
   EXPECT_EQ(replica->propose(Entry{}).error().code(), Errc::kShuttingDown);
   EXPECT_GE(disk->markers, 1U);
   EXPECT_EQ(replica->checkpoints().durable_checkpoint(), id.index);

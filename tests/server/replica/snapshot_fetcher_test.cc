@@ -29,37 +29,37 @@ constexpr ReplicaId kSelf{.node = NodeId(1), .incarnation = NodeIncarnation(1)};
 constexpr ReplicaId kFirst{.node = NodeId(2), .incarnation = NodeIncarnation(2)};
 constexpr ReplicaId kSecond{.node = NodeId(3), .incarnation = NodeIncarnation(3)};
 
-class RepairImageFetchTest : public ::testing::Test {
+class SnapshotFetcherTest : public ::testing::Test {
  protected:
-  RepairImageFetchTest() {
+  SnapshotFetcherTest() {
     world.on_send([this](const net::PeerMessage& message) {
-      asked.push_back(std::get<net::RepairImageRequest>(message.body));
+      asked.push_back(std::get<net::RepairSnapshotFileRequest>(message.body));
     });
     fetch.begin({kFirst, kSecond}, Index(10));
   }
-  [[nodiscard]] net::RepairImage answer(std::uint64_t recovery, Index index) const {
+  [[nodiscard]] net::RepairSnapshotFile answer(std::uint64_t recovery, Index index) const {
     return {.from = asked.back().to,
             .to = kSelf,
             .number = asked.back().number,
             .recovery = recovery,
-            .image = {.term = Term(1), .index = index},
-            .image_bytes = 9,
+            .snapshot_file = {.term = Term(1), .index = index},
+            .snapshot_file_bytes = 9,
             .bytes = Payload(std::vector<std::byte>(4))};
   }
 
   testing::ManualWorld world;
-  std::unique_ptr<Ports> ports = world.make_ports();
-  std::vector<net::RepairImageRequest> asked;
+  std::unique_ptr<Env> env = world.make_env();
+  std::vector<net::RepairSnapshotFileRequest> asked;
   int taken = 0;
   int ended = 0;
   std::function<void(const Result<void>&)> worked;
   std::optional<Errc> failure;
-  RepairImageFetch fetch{
+  SnapshotFetcher fetch{
       {.group = GroupId(1),
        .incarnation = GroupIncarnation(7),
        .self = kSelf,
        .recovery = 5,
-       .ports = *ports,
+       .env = *env,
        .directory = []() -> Result<std::shared_ptr<storage::Directory>> {
          return fail(Errc::kIo, "not looked at");
        },
@@ -68,12 +68,12 @@ class RepairImageFetchTest : public ::testing::Test {
              ++taken;
              worked = std::move(then);
            },
-       .done = [this](const std::optional<storage::LogMark>& mark) { ended += mark ? 0 : 1; },
+       .done = [this](const std::optional<storage::LogPosition>& mark) { ended += mark ? 0 : 1; },
        .failed = [this](const Error& error) { failure = error.code(); }}};
 };
 
 // It may have gone on with what was given up when the group was recovered without it.
-TEST_F(RepairImageFetchTest, WhoHasNotHeardOfTheNewestRecoveryIsNotBelieved) {
+TEST_F(SnapshotFetcherTest, WhoHasNotHeardOfTheNewestRecoveryIsNotBelieved) {
   ASSERT_EQ(asked.size(), 1U);
   EXPECT_EQ(asked.back().to, kFirst);
   fetch.receive(answer(4, Index(20)));
@@ -84,26 +84,26 @@ TEST_F(RepairImageFetchTest, WhoHasNotHeardOfTheNewestRecoveryIsNotBelieved) {
   EXPECT_EQ(taken, 1);
 }
 
-TEST_F(RepairImageFetchTest, AStateThatIsTooOldIsNotTakenAndNobodyElseMeansNone) {
+TEST_F(SnapshotFetcherTest, AStateThatIsTooOldIsNotTakenAndNobodyElseMeansNone) {
   fetch.receive(answer(5, Index(9)));
   fetch.receive(answer(5, Index(9)));
   EXPECT_EQ(taken, 0);
   EXPECT_EQ(ended, 1);
-  EXPECT_FALSE(fetch.under_way());
+  EXPECT_FALSE(fetch.in_progress());
 }
 
 // Another member's copy would find no more room, and none of them is to blame.
-TEST_F(RepairImageFetchTest, ADiskThatIsFullEndsItAtOnce) {
+TEST_F(SnapshotFetcherTest, ADiskThatIsFullEndsItAtOnce) {
   fetch.receive(answer(5, Index(20)));
   ASSERT_EQ(taken, 1);
   worked(fail(Errc::kNoSpace, "the disk is full"));
   EXPECT_EQ(failure, Errc::kNoSpace);
   EXPECT_EQ(ended, 0);
   EXPECT_EQ(asked.size(), 1U);
-  EXPECT_FALSE(fetch.under_way());
+  EXPECT_FALSE(fetch.in_progress());
 }
 
-TEST_F(RepairImageFetchTest, AnImageThatIsBrokenIsAskedOfTheNextMember) {
+TEST_F(SnapshotFetcherTest, AnImageThatIsBrokenIsAskedOfTheNextMember) {
   fetch.receive(answer(5, Index(20)));
   worked(fail(Errc::kCorrupt, "it is not the image that was asked for"));
   EXPECT_EQ(failure, std::nullopt);
@@ -112,9 +112,9 @@ TEST_F(RepairImageFetchTest, AnImageThatIsBrokenIsAskedOfTheNextMember) {
 }
 
 // Opening an image may take longer than one question is waited for.
-TEST_F(RepairImageFetchTest, ALateAnswerIsTaken) {
-  const net::RepairImage late = answer(5, Index(20));
-  for (std::uint32_t i = 0; i < RepairImageFetch::kAnswerTicks; ++i) fetch.tick();
+TEST_F(SnapshotFetcherTest, ALateAnswerIsTaken) {
+  const net::RepairSnapshotFile late = answer(5, Index(20));
+  for (std::uint32_t i = 0; i < SnapshotFetcher::kReplyTimeoutTicks; ++i) fetch.tick();
   ASSERT_EQ(asked.size(), 2U);
   EXPECT_EQ(asked.back().to, kFirst);
   fetch.receive(late);

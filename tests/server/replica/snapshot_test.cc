@@ -45,11 +45,11 @@ using testing::SimCluster;
 constexpr GroupId kData{1};
 constexpr std::size_t kSegment = std::size_t{64} << 10;
 
-class Trial {
+class SnapshotScenario {
  public:
-  explicit Trial(std::uint64_t bytes_per_second = 0) {
+  explicit SnapshotScenario(std::uint64_t bytes_per_second = 0) {
     for (std::size_t i = 0; i < cluster.size(); ++i) {
-      cluster.cell(i).snapshot_piece_bytes = 20'000;
+      cluster.cell(i).snapshot_chunk_bytes = 20'000;
       cluster.cell(i).snapshot_bytes_per_second = bytes_per_second;
     }
   }
@@ -70,7 +70,7 @@ class Trial {
   }
 
   std::optional<std::uint64_t> append(std::uint32_t shard, std::size_t bytes,
-                                      std::optional<ProducerStamp> producer = std::nullopt) {
+                                      std::optional<ProducerInfo> producer = std::nullopt) {
     for (int i = 0; i < 200; ++i) {
       const auto leads = cluster.leader(kData);
       if (leads) {
@@ -134,7 +134,7 @@ class Trial {
     for (std::size_t i = 0; i < cluster.size(); ++i) {
       if (!cluster.up(i)) return false;
       const ReplicaStatus status = cluster.status_of(i, group);
-      EXPECT_EQ(status.damage, "") << "node " << i + 1;
+      EXPECT_EQ(status.corruption, "") << "node " << i + 1;
       if (status.applied != commit) return false;
     }
     return true;
@@ -181,7 +181,7 @@ class Trial {
 };
 
 TEST(SnapshotTest, AFollowerThatWasAwayIsBroughtUp) {
-  Trial trial;
+  SnapshotScenario trial;
   ASSERT_NO_FATAL_FAILURE(trial.prepare());
   ASSERT_TRUE(trial.cluster.start(trial.away));
   ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
@@ -196,18 +196,18 @@ TEST(SnapshotTest, AFollowerThatWasAwayIsBroughtUp) {
 }
 
 TEST(SnapshotTest, PiecesMayBeLostDoubledAndLate) {
-  Trial trial;
+  SnapshotScenario trial;
   ASSERT_NO_FATAL_FAILURE(trial.prepare());
-  trial.cluster.set_weather({.lost = 200, .doubled = 200, .late = 300});
+  trial.cluster.set_link_conditions({.lost = 200, .doubled = 200, .late = 300});
   ASSERT_TRUE(trial.cluster.start(trial.away));
   ASSERT_TRUE(trial.cluster.wait([&] { return trial.sent() > 0; }));
-  trial.cluster.set_weather({});
+  trial.cluster.set_link_conditions({});
   ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
 }
 
 // The learner is gone when the disk answers, and nobody else asks what became of its snapshot.
 TEST(SnapshotTest, ADiskThatAnswersWhoeverIsAloneByThenIsNotStuck) {
-  Trial trial;
+  SnapshotScenario trial;
   ASSERT_NO_FATAL_FAILURE(trial.prepare());
   const std::size_t left = 3 - trial.leader - trial.away;
   const auto replicas = trial.cluster.node(trial.leader).host().replicas();
@@ -247,7 +247,7 @@ TEST(SnapshotTest, ADiskThatAnswersWhoeverIsAloneByThenIsNotStuck) {
 TEST(SnapshotTest, APaceIsKept) {
   std::map<std::uint64_t, std::int64_t> took;
   for (const std::uint64_t pace : {0U, 50'000U}) {
-    Trial trial(pace);
+    SnapshotScenario trial(pace);
     ASSERT_NO_FATAL_FAILURE(trial.prepare());
     ASSERT_TRUE(trial.cluster.start(trial.away));
     const std::int64_t before = trial.cluster.now();
@@ -263,15 +263,15 @@ TEST(SnapshotTest, APaceIsKept) {
 
 struct SnapshotBytes {
   std::size_t log = 0;
-  std::size_t image = 0;
+  std::size_t snapshot_file = 0;
   std::size_t pieces = 0;
 
   // False: this is no piece of a snapshot.
   bool count(const net::PeerMessage& message) {
-    if (const auto* const piece = std::get_if<net::SnapshotImage>(&message.body)) {
-      image += piece->bytes.size();
-    } else if (const auto* const part = std::get_if<net::SnapshotLog>(&message.body)) {
-      for (const storage::KeptItem& item : part->items) log += item.entry.payload.size();
+    if (const auto* const piece = std::get_if<net::SnapshotFileChunk>(&message.body)) {
+      snapshot_file += piece->bytes.size();
+    } else if (const auto* const part = std::get_if<net::SnapshotLogChunk>(&message.body)) {
+      for (const storage::RetainedItem& item : part->items) log += item.entry.payload.size();
     } else {
       return false;
     }
@@ -286,8 +286,8 @@ TEST(SnapshotTest, ADiskThatStallsNowAndThenIsNotSentEverythingAgain) {
   SnapshotBytes smooth;
   for (const std::int64_t stall : {0, 5'000'000, 12'000'000}) {
     SCOPED_TRACE(stall);
-    Trial trial;
-    for (std::size_t i = 0; i < 3; ++i) trial.cluster.cell(i).snapshot_piece_bytes = 2000;
+    SnapshotScenario trial;
+    for (std::size_t i = 0; i < 3; ++i) trial.cluster.cell(i).snapshot_chunk_bytes = 2000;
     trial.more_shards = 500;
     ASSERT_NO_FATAL_FAILURE(trial.prepare());
     ASSERT_TRUE(trial.cluster.start(trial.away));
@@ -308,19 +308,19 @@ TEST(SnapshotTest, ADiskThatStallsNowAndThenIsNotSentEverythingAgain) {
     ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
     if (stall == 0) smooth = sent;
     EXPECT_LT(sent.log, 2 * smooth.log);
-    EXPECT_LT(sent.image, 2 * smooth.image);
+    EXPECT_LT(sent.snapshot_file, 2 * smooth.snapshot_file);
   }
 }
 
 TEST(SnapshotTest, AnotherLeaderGoesOnWhereTheFirstOneDied) {
-  Trial trial;
+  SnapshotScenario trial;
   ASSERT_NO_FATAL_FAILURE(trial.prepare());
   // Half of the pieces arrive, then the sender is silent.
   Index reached;
   std::optional<Index> resumed_at;
   std::size_t pieces = 0;
   trial.cluster.on_deliver([&](net::PeerMessage& message) {
-    const auto* const log = std::get_if<net::SnapshotLog>(&message.body);
+    const auto* const log = std::get_if<net::SnapshotLogChunk>(&message.body);
     if (log == nullptr || log->items.empty()) return true;
     const bool first = log->from.node.value() == trial.leader + 1;
     if (!first) {
@@ -328,7 +328,7 @@ TEST(SnapshotTest, AnotherLeaderGoesOnWhereTheFirstOneDied) {
       return true;
     }
     if (++pieces > 3) return false;
-    const storage::KeptItem& last = log->items.back();
+    const storage::RetainedItem& last = log->items.back();
     reached = last.skip_to ? last.skip_to->id.index : last.entry.header.index;
     return true;
   });
@@ -343,16 +343,16 @@ TEST(SnapshotTest, AnotherLeaderGoesOnWhereTheFirstOneDied) {
 }
 
 TEST(SnapshotTest, WhoLeadsNextKnowsTheProducers) {
-  Trial trial;
+  SnapshotScenario trial;
   ASSERT_NO_FATAL_FAILURE(trial.serve());
-  const ProducerStamp stamp{.id = ProducerId(0), .epoch = 0, .base_sequence = 0};
+  const ProducerInfo stamp{.id = ProducerId(0), .epoch = 0, .base_sequence = 0};
   const auto first = trial.append(1, 10, stamp);
   ASSERT_TRUE(first);
   ASSERT_NO_FATAL_FAILURE(trial.fill(20));
   const Index had = trial.cluster.status_of(trial.away, kData).log_last;
   // A disk that was lost with everything that it held would be another member: it only was away.
   trial.cluster.kill(trial.away);
-  const ProducerStamp later{.id = ProducerId(0), .epoch = 0, .base_sequence = 1};
+  const ProducerInfo later{.id = ProducerId(0), .epoch = 0, .base_sequence = 1};
   const auto second = trial.append(1, 10, later);
   ASSERT_TRUE(second);
   ASSERT_NO_FATAL_FAILURE(trial.fill(60));
@@ -373,20 +373,21 @@ TEST(SnapshotTest, WhoLeadsNextKnowsTheProducers) {
   EXPECT_EQ(trial.append(1, 10, later), second);
 }
 
-enum class Wrong : std::uint8_t { kImage, kChain, kMembership };
+enum class SnapshotDefect : std::uint8_t { kSnapshotFile, kChain, kMembership };
 
 // Spoils the first message that carries it. False: this is not one.
-bool spoil(net::PeerMessage& message, Wrong wrong) {
-  if (auto* const image = std::get_if<net::SnapshotImage>(&message.body)) {
-    if (wrong != Wrong::kImage) return false;
-    std::vector<std::byte> bytes(image->bytes.bytes().begin(), image->bytes.bytes().end());
+bool spoil(net::PeerMessage& message, SnapshotDefect wrong) {
+  if (auto* const snapshot_file = std::get_if<net::SnapshotFileChunk>(&message.body)) {
+    if (wrong != SnapshotDefect::kSnapshotFile) return false;
+    std::vector<std::byte> bytes(snapshot_file->bytes.bytes().begin(),
+                                 snapshot_file->bytes.bytes().end());
     bytes[bytes.size() / 2] ^= std::byte{4};
-    image->bytes = Payload(std::move(bytes));
+    snapshot_file->bytes = Payload(std::move(bytes));
     return true;
   }
   auto* const offer = std::get_if<net::SnapshotOffer>(&message.body);
-  if (offer == nullptr || wrong == Wrong::kImage) return false;
-  if (wrong == Wrong::kChain) {
+  if (offer == nullptr || wrong == SnapshotDefect::kSnapshotFile) return false;
+  if (wrong == SnapshotDefect::kChain) {
     offer->last.chain.low ^= 1;
   } else {
     offer->snapshot.membership.voters.pop_back();
@@ -396,9 +397,10 @@ bool spoil(net::PeerMessage& message, Wrong wrong) {
 
 // Checksums of messages do not see what was wrong before they were made.
 TEST(SnapshotTest, WhatDoesNotCheckIsNotInstalled) {
-  for (const Wrong wrong : {Wrong::kImage, Wrong::kChain, Wrong::kMembership}) {
+  for (const SnapshotDefect wrong :
+       {SnapshotDefect::kSnapshotFile, SnapshotDefect::kChain, SnapshotDefect::kMembership}) {
     SCOPED_TRACE(static_cast<int>(wrong));
-    Trial trial;
+    SnapshotScenario trial;
     ASSERT_NO_FATAL_FAILURE(trial.prepare());
     bool struck = false;
     trial.cluster.on_deliver([&](net::PeerMessage& message) {
@@ -418,12 +420,12 @@ TEST(SnapshotTest, WhatDoesNotCheckIsNotInstalled) {
 }
 
 // The snapshot that `away` needs has come, and waits for the disk to be installed.
-void wait_to_install(Trial& trial) {
+void wait_to_install(SnapshotScenario& trial) {
   ASSERT_NO_FATAL_FAILURE(trial.prepare());
   ASSERT_TRUE(trial.cluster.start(trial.away));
   testing::ManualWorld& world = trial.cluster.node(trial.away).world;
   trial.cluster.on_deliver([&world](net::PeerMessage& message) {
-    if (std::holds_alternative<net::SnapshotImage>(message.body)) world.hold_flushes(true);
+    if (std::holds_alternative<net::SnapshotFileChunk>(message.body)) world.hold_flushes(true);
     return true;
   });
   ASSERT_TRUE(trial.cluster.wait([&] { return world.flushes_waiting() > 0; }));
@@ -431,7 +433,7 @@ void wait_to_install(Trial& trial) {
   trial.cluster.on_deliver([](net::PeerMessage&) { return true; });
 }
 
-Replica* replica_of(Trial& trial, std::size_t node) {
+Replica* replica_of(SnapshotScenario& trial, std::size_t node) {
   for (Replica* each : trial.cluster.node(node).host().replicas()) {
     if (each->group() == kData) return each;
   }
@@ -439,7 +441,7 @@ Replica* replica_of(Trial& trial, std::size_t node) {
 }
 
 TEST(SnapshotTest, AReplicaThatIsHaltedMeanwhileIsRepaired) {
-  Trial trial;
+  SnapshotScenario trial;
   ASSERT_NO_FATAL_FAILURE(wait_to_install(trial));
   Replica* const before = replica_of(trial, trial.away);
   before->halt_unreadable(Error(Errc::kCorrupt, "a bad frame was read"));
@@ -451,7 +453,7 @@ TEST(SnapshotTest, AReplicaThatIsHaltedMeanwhileIsRepaired) {
 
 // A snapshot of the catalogue is offered to whoever leads the data group, and none of it comes.
 TEST(SnapshotTest, ALeaderThatWaitsForTheCatalogueGivesItsGroupAway) {
-  Trial trial;
+  SnapshotScenario trial;
   ASSERT_NO_FATAL_FAILURE(trial.serve());
   SimCluster& cluster = trial.cluster;
   const std::size_t meta = *cluster.leader(kMetaGroup);
@@ -479,7 +481,7 @@ TEST(SnapshotTest, ALeaderThatWaitsForTheCatalogueGivesItsGroupAway) {
                                       .session = 1000,
                                       .snapshot = {.id = last, .membership = {}},
                                       .last = {.id = last},
-                                      .image_bytes = 1};
+                                      .snapshot_file_bytes = 1};
     return true;
   });
   ASSERT_TRUE(cluster.wait([&] { return cluster.leader(kData) != old; }));
@@ -496,14 +498,14 @@ TEST(SnapshotTest, WantOfRoomWhileItIsInstalledStopsNobody) {
                                                       {DiskOp::kOpen, Errc::kTooManyFiles}};
   for (const auto& [op, error] : wants) {
     SCOPED_TRACE(jepsen::disk_op_name(op));
-    Trial trial;
+    SnapshotScenario trial;
     ASSERT_NO_FATAL_FAILURE(wait_to_install(trial));
     Replica* const before = replica_of(trial, trial.away);
     jepsen::SimDisk& disk = *trial.cluster.cell(trial.away).disk;
     disk.fail({.op = op, .error = error, .path_part = "groups/1/"});
     trial.cluster.node(trial.away).world.hold_flushes(false);
     ASSERT_TRUE(trial.cluster.wait([&] { return replica_of(trial, trial.away) != before; }));
-    EXPECT_EQ(disk.faults_struck(), 1U);
+    EXPECT_EQ(disk.faults_injected(), 1U);
     ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
   }
 }
@@ -515,7 +517,7 @@ TEST(SnapshotTest, APowerCutAtAnyCallLeavesTheOldOrTheNew) {
   bool done = false;
   for (std::uint64_t at = 1; !done; ++at) {
     SCOPED_TRACE("cut in call " + std::to_string(at));
-    Trial trial;
+    SnapshotScenario trial;
     ASSERT_NO_FATAL_FAILURE(trial.prepare());
     ASSERT_TRUE(trial.cluster.start(trial.away));
     auto& disk = *trial.cluster.cell(trial.away).disk;

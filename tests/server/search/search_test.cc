@@ -68,7 +68,7 @@ struct Made {
 
 // ---------------------------------------------------------------- odd records and queries
 
-constexpr auto kPieces = std::to_array<std::string_view>({"error",
+constexpr auto kChunks = std::to_array<std::string_view>({"error",
                                                           "ERROR",
                                                           "—",
                                                           "\xE2\x84\xAAid",
@@ -155,7 +155,7 @@ class Odd {
   std::string text() {
     if (random_.chance(1, 5)) return std::string(pick(kJson));
     std::string text;
-    for (std::uint64_t left = random_.below(4) + 1; left > 0; --left) text += pick(kPieces);
+    for (std::uint64_t left = random_.below(4) + 1; left > 0; --left) text += pick(kChunks);
     return text;
   }
 
@@ -200,16 +200,16 @@ class Odd {
     return all[random_.below(all.size())];
   }
   std::string_view asked_name() { return random_.chance(1, 4) ? pick(kLokiNames) : pick(kNames); }
-  std::string value() { return random_.chance(1, 2) ? std::string(pick(kPieces)) : text(); }
+  std::string value() { return random_.chance(1, 2) ? std::string(pick(kChunks)) : text(); }
   std::string wanted() {
-    const std::string piece(pick(kPieces));
+    const std::string piece(pick(kChunks));
     switch (random_.below(7)) {
       case 3:
-        return "*" + piece + std::string(pick(kPieces));
+        return "*" + piece + std::string(pick(kChunks));
       case 0:
         return piece + "*";
       case 1:
-        return "*" + piece + "-" + std::string(pick(kPieces));
+        return "*" + piece + "-" + std::string(pick(kChunks));
       case 2:
         return query::quoted(text());
       default:
@@ -228,7 +228,7 @@ class Odd {
         return name + (random_.chance(1, 2) ? ":*" : ":>=7");
       case 3:
         return (random_.chance(1, 2) ? "" : name + ":") + "~" +
-               query::quoted(std::string(pick(kPieces)) + (random_.chance(1, 3) ? "." : ""));
+               query::quoted(std::string(pick(kChunks)) + (random_.chance(1, 3) ? "." : ""));
       case 4:
       case 5:
         return name + "=" + wanted();
@@ -282,48 +282,50 @@ void each_record(const Entry& batch, Visit visit) {
 }
 
 // What the finder of `record`, which is alone in the batch `one`, says about the query.
-query::Share checked_share(const query::Query& query, storage::Finder& finder, const Entry& one,
-                           const ReadRecord& record) {
-  Sieve sieve(query, finder);
-  const query::Share share = sieve.shares_of(finder.batches().front(), 1).front();
+query::MatchExtent checked_share(const query::Query& query, storage::SearchIndex& search_index,
+                                 const Entry& one, const ReadRecord& record) {
+  IndexFilter index_filter(query, search_index);
+  const query::MatchExtent share =
+      index_filter.shares_of(search_index.batches().front(), 1).front();
   const bool may_match =
       query::Prefilter(query.root(), one.payload.bytes()).may_match(one.payload.bytes());
-  if (share == query::Share::kUnknown && may_match) return share;
+  if (share == query::MatchExtent::kUnknown && may_match) return share;
   TailOptions text;
   query.apply_to(text);
-  EXPECT_TRUE(query.matches(record) ? may_match && share != query::Share::kNone
-                                    : share != query::Share::kAll)
+  EXPECT_TRUE(query.matches(record) ? may_match && share != query::MatchExtent::kNone
+                                    : share != query::MatchExtent::kAll)
       << text.query;
   return share;
 }
 
 // A finder with one record knows most about it, and so has most chances to be wrong.
-TEST(Sieve, NeitherItNorThePrefilterContradictsTheMatcher) {
+TEST(IndexFilter, NeitherItNorThePrefilterContradictsTheMatcher) {
   Odd odd(1);
   std::vector<query::Query> queries;
-  while (queries.size() < (full_proof() ? 10'000U : kSanitized ? 300U : 2'000U)) {
+  while (queries.size() < (full_stress() ? 10'000U : kSanitized ? 300U : 2'000U)) {
     if (auto parsed = query::Query::parse(odd.query())) queries.push_back(std::move(*parsed));
   }
-  std::map<query::Share, std::size_t> answers;
-  for (int i = 0; i < (full_proof() ? 1500 : kSanitized ? 60 : 400); ++i) {
+  std::map<query::MatchExtent, std::size_t> answers;
+  for (int i = 0; i < (full_stress() ? 1500 : kSanitized ? 60 : 400); ++i) {
     const Made made = odd.record();
-    const Entry batch = batch_of(std::vector(storage::FinderWriter::kRecordsMin, made), Offset());
-    storage::FinderWriter writer;
+    const Entry batch =
+        batch_of(std::vector(storage::SearchIndexWriter::kRecordsMin, made), Offset());
+    storage::SearchIndexWriter writer;
     writer.add(batch, describe_batch);
-    storage::Finder finder(Payload(*writer.encode({})), {}, shard_key(0));
+    storage::SearchIndex search_index(Payload(*writer.encode({})), {}, shard_key(0));
     const Entry one = batch_of({made}, Offset());
     SCOPED_TRACE(made.text);
     each_record(one, [&](const ReadRecord& record) {
       for (const query::Query& query : queries)
-        ++answers[checked_share(query, finder, one, record)];
+        ++answers[checked_share(query, search_index, one, record)];
     });
     if (HasFailure()) return;
   }
-  EXPECT_GT(answers[query::Share::kNone], answers[query::Share::kUnknown]);
-  EXPECT_GT(answers[query::Share::kAll], answers[query::Share::kUnknown] / 4);
+  EXPECT_GT(answers[query::MatchExtent::kNone], answers[query::MatchExtent::kUnknown]);
+  EXPECT_GT(answers[query::MatchExtent::kAll], answers[query::MatchExtent::kUnknown] / 4);
 }
 
-TEST(Judges, ReturnABatchThatTheyHaveNoMemoryFor) {
+TEST(CollectorsTest, ReturnABatchThatTheyHaveNoMemoryFor) {
   std::string numbers = R"({"a":[0)";
   while (numbers.size() < 100'000) numbers += ",0";
   const std::vector<Entry> batches = {
@@ -337,33 +339,34 @@ TEST(Judges, ReturnABatchThatTheyHaveNoMemoryFor) {
     };
     for (const Entry& batch : batches) {
       const bool is_short = limit == std::size_t{1} << 20;
-      EXPECT_EQ(RecordFilter(query, memory).look(batch).wanted, is_short);
+      EXPECT_EQ(RecordFilter(query, memory).collect(batch).wanted, is_short);
       RecordCounter counter(query::Query::parse("NOT a:>1").value(), {}, memory);
-      EXPECT_EQ(counter.look(batch).wanted, is_short);
+      EXPECT_EQ(counter.collect(batch).wanted, is_short);
       EXPECT_EQ(counter.counts().records.empty(), is_short);
     }
   }
 }
 
 TEST(FieldColumns, ALabelHasTheValuesOfFieldsButNotOfMembers) {
-  std::vector<Made> records(storage::FinderWriter::kRecordsMin, {.text = R"({"a_b":"member"})"});
+  std::vector<Made> records(storage::SearchIndexWriter::kRecordsMin,
+                            {.text = R"({"a_b":"member"})"});
   records[0] = {.text = "x", .fields = {{.name = "a.b", .value = "dot"}}};
   records[1] = {.text = "x", .fields = {{.name = "a_b", .value = "field"}}};
   records[2].fields = records[1].fields;
-  storage::FinderWriter writer;
+  storage::SearchIndexWriter writer;
   writer.add(batch_of(records, Offset()), describe_batch);
-  storage::Finder finder(Payload(*writer.encode({})), {}, shard_key(0));
-  ASSERT_EQ(finder.batches().size(), 1U);
-  FieldColumns columns(finder);
-  const storage::FinderColumn* const label = columns.find("_label.a_b");
+  storage::SearchIndex search_index(Payload(*writer.encode({})), {}, shard_key(0));
+  ASSERT_EQ(search_index.batches().size(), 1U);
+  FieldColumns columns(search_index);
+  const storage::SearchIndexColumn* const label = columns.find("_label.a_b");
   ASSERT_NE(label, nullptr);
-  EXPECT_EQ(label->values.at(label->codes[0] - storage::FinderColumn::kFirst), "dot");
-  EXPECT_EQ(label->values.at(label->codes[1] - storage::FinderColumn::kFirst), "field");
-  EXPECT_EQ(label->codes[2], storage::FinderColumn::kUnlisted);
-  EXPECT_EQ(label->codes[3], storage::FinderColumn::kMissing);
+  EXPECT_EQ(label->values.at(label->codes[0] - storage::SearchIndexColumn::kFirst), "dot");
+  EXPECT_EQ(label->values.at(label->codes[1] - storage::SearchIndexColumn::kFirst), "field");
+  EXPECT_EQ(label->codes[2], storage::SearchIndexColumn::kUnlisted);
+  EXPECT_EQ(label->codes[3], storage::SearchIndexColumn::kMissing);
 }
 
-TEST(FinderWriter, GivesUpWithinABatchThatWouldTakeTooMuchMemory) {
+TEST(SearchIndexWriter, GivesUpWithinABatchThatWouldTakeTooMuchMemory) {
   std::vector<Made> sparse(50'000, Made{.text = "x"});
   Made words{.text = ""};
   for (int i = 0; i < 100'000; ++i) {
@@ -371,49 +374,49 @@ TEST(FinderWriter, GivesUpWithinABatchThatWouldTakeTooMuchMemory) {
     words.text += std::to_string(i) + " ";
   }
   for (const std::vector<Made>& records : {sparse, std::vector{words}}) {
-    storage::FinderWriter writer(1 << 20);
+    storage::SearchIndexWriter writer(1 << 20);
     writer.add(batch_of(records, Offset()), describe_batch);
-    storage::Finder finder(Payload(*writer.encode({})), {}, shard_key(0));
-    EXPECT_FALSE(finder.summary().value_or(storage::FinderSummary()).whole);
-    EXPECT_TRUE(finder.batches().empty());
+    storage::SearchIndex search_index(Payload(*writer.encode({})), {}, shard_key(0));
+    EXPECT_FALSE(search_index.summary().value_or(storage::SearchIndexSummary()).whole);
+    EXPECT_TRUE(search_index.batches().empty());
   }
 }
 
-TEST(Finder, AllAbsentNamesShareOneColumn) {
-  storage::FinderWriter writer;
+TEST(SearchIndex, AllAbsentNamesShareOneColumn) {
+  storage::SearchIndexWriter writer;
   writer.add(batch_of(std::vector(100, Made{.text = "x"}), Offset()), describe_batch);
-  storage::Finder finder(Payload(*writer.encode({})), {}, shard_key(0));
-  ASSERT_EQ(finder.batches().size(), 1U);
-  ASSERT_NE(finder.column("a"), nullptr);
-  EXPECT_EQ(finder.column("a"), finder.column("b"));
+  storage::SearchIndex search_index(Payload(*writer.encode({})), {}, shard_key(0));
+  ASSERT_EQ(search_index.batches().size(), 1U);
+  ASSERT_NE(search_index.column("a"), nullptr);
+  EXPECT_EQ(search_index.column("a"), search_index.column("b"));
 }
 
-TEST(Finder, OneOfAnotherUnicodeVersionIsNotUsed) {
-  storage::FinderWriter writer;
+TEST(SearchIndex, OneOfAnotherUnicodeVersionIsNotUsed) {
+  storage::SearchIndexWriter writer;
   writer.add(batch_of({{.text = "x"}}, Offset()), describe_batch);
   std::vector<std::byte> bytes = *writer.encode({});
-  EXPECT_EQ(load_le<std::uint32_t>(bytes, 4), storage::finder_version());
-  EXPECT_NE(storage::finder_version() >> 16U, 0U);
+  EXPECT_EQ(load_le<std::uint32_t>(bytes, 4), storage::search_index_version());
+  EXPECT_NE(storage::search_index_version() >> 16U, 0U);
   bytes.at(7) ^= std::byte{1};
-  EXPECT_FALSE(storage::Finder(Payload(std::move(bytes)), {}, shard_key(0)).summary());
+  EXPECT_FALSE(storage::SearchIndex(Payload(std::move(bytes)), {}, shard_key(0)).summary());
 }
 
 // ---------------------------------------------------------------- through the log
 
 // Notes how many batches its judge has had to look at.
 template <class Judge>
-class Watched final : public storage::BatchJudge {
+class Watched final : public storage::BatchCollector {
  public:
-  Watched(Judge judge_now, std::size_t& looked) : judge(std::move(judge_now)), looked_(looked) {}
-  bool begin(storage::Finder& finder) override { return judge.begin(finder); }
+  Watched(Judge check_now, std::size_t& looked) : judge(std::move(check_now)), looked_(looked) {}
+  bool begin(storage::SearchIndex& search_index) override { return judge.begin(search_index); }
   void end() override { judge.end(); }
-  Need need(const storage::ShardEntry& batch, const storage::FinderBatch& described) override {
+  Need need(const storage::ShardEntry& batch, const storage::SearchIndexBatch& described) override {
     return judge.need(batch, described);
   }
-  void tally() override { judge.tally(); }
-  Verdict look(const Entry& batch) override {
+  void collect_from_index() override { judge.collect_from_index(); }
+  Verdict collect(const Entry& batch) override {
     ++looked_;
-    return judge.look(batch);
+    return judge.collect(batch);
   }
   [[nodiscard]] bool full() const override { return judge.full(); }
 
@@ -424,7 +427,7 @@ class Watched final : public storage::BatchJudge {
 };
 
 // The offsets that match, and their counts in a form that can be compared.
-struct Answer {
+struct ServiceReply {
   std::vector<Offset> offsets;
   std::map<RecordGroup, std::tuple<std::uint64_t, double, std::map<double, std::uint64_t>>> groups;
   std::set<std::string, std::less<>> other_fields;
@@ -439,12 +442,12 @@ struct Answer {
     }
     other_fields.insert(counts.other_fields.begin(), counts.other_fields.end());
   }
-  friend bool operator==(const Answer&, const Answer&) = default;
+  friend bool operator==(const ServiceReply&, const ServiceReply&) = default;
 };
 
-struct Question {
+struct SearchCase {
   query::Query query;
-  RecordCounter::Wish wish = {};
+  RecordCounter::Scope wish = {};
   std::size_t bytes_max = std::size_t{1} << 20;
 };
 
@@ -452,14 +455,14 @@ class SearchedLog : public ::testing::Test {
  protected:
   SearchedLog() {
     world.options.describe = describe_batch;
-    world.options.fresh_finder_bytes = 1;
-    world.options.before_packing = [] { return Result<void>(); };
+    world.options.in_memory_index_bytes = 1;
+    world.options.before_compression = [] { return Result<void>(); };
     EXPECT_TRUE(world.create() && world.open());
   }
 
   void append(Entry entry) {
     storage::Log& log = world.log();
-    ASSERT_EQ(log.room(entry.payload.size() + 200), storage::Room::kReady);
+    ASSERT_EQ(log.space(entry.payload.size() + 200), storage::SpaceStatus::kReady);
     entry.header.group = world.options.incarnation;
     entry.header.index = log.last().index.next();
     entry.header.term = Term(1);
@@ -503,11 +506,11 @@ class SearchedLog : public ::testing::Test {
       append(batch_of(records, end, random.chance(1, 5) ? Codec::kZstd : Codec::kNone));
     }
   }
-  Question odd_question(Odd& odd) const {
+  SearchCase odd_question(Odd& odd) const {
     Random& random = odd.random();
     auto query = query::Query::parse(odd.query());
-    Question question{.query = query.value_or(*query::Query::parse("")),
-                      .wish = {.by = odd.count_by()}};
+    SearchCase question{.query = query.value_or(*query::Query::parse("")),
+                        .wish = {.by = odd.count_by()}};
     if (random.chance(1, 2)) question.wish.level_mask = question.query.levels();
     if (random.chance(1, 8)) question.wish.level_mask = level_bit(Level::kInfo);
     if (random.chance(1, 3)) question.wish.from = Offset(random.below(end.value()));
@@ -519,8 +522,9 @@ class SearchedLog : public ::testing::Test {
   }
 
   // What a client does with a batch.
-  static void read(const Question& question, const Entry& batch, Answer* found, Answer* counted) {
-    const RecordCounter::Wish& wish = question.wish;
+  static void read(const SearchCase& question, const Entry& batch, ServiceReply* found,
+                   ServiceReply* counted) {
+    const RecordCounter::Scope& wish = question.wish;
     each_record(batch, [&](const ReadRecord& record) {
       if (record.offset < wish.from || (level_bit(record.level) & wish.level_mask) == 0 ||
           !question.query.matches(record)) {
@@ -533,16 +537,16 @@ class SearchedLog : public ::testing::Test {
       }
     });
   }
-  [[nodiscard]] Answer truth(const Question& question) const {
-    Answer answer;
+  [[nodiscard]] ServiceReply truth(const SearchCase& question) const {
+    ServiceReply answer;
     for (const Entry& batch : batches) read(question, batch, &answer, &answer);
     return answer;
   }
   // A search and a count.
-  Answer ask(const Question& question) {
-    Answer answer;
+  ServiceReply ask(const SearchCase& question) {
+    ServiceReply answer;
     for (const bool counts : {false, true}) {
-      for (RecordCounter::Wish wish = question.wish; wish.from < end;) {
+      for (RecordCounter::Scope wish = question.wish; wish.from < end;) {
         const auto filter =
             std::make_shared<Watched<RecordFilter>>(RecordFilter(question.query), looked);
         const auto counter =
@@ -553,7 +557,7 @@ class SearchedLog : public ::testing::Test {
              .below = end,
              .bytes_max = question.bytes_max,
              .level_mask = wish.level_mask},
-            counts ? std::shared_ptr<storage::BatchJudge>(counter) : filter)();
+            counts ? std::shared_ptr<storage::BatchCollector>(counter) : filter)();
         if (!result.last) return {.offsets = {Offset(UINT64_MAX), wish.from}};
         answer.add(counter->judge.counts());
         for (const Entry& batch : result.wanted) {
@@ -567,13 +571,13 @@ class SearchedLog : public ::testing::Test {
   // Returns how many batches had to be read for it.
   std::size_t expect_truth(std::string_view query, const CountBy& by = {}) {
     looked = 0;
-    const Question question{.query = *query::Query::parse(query), .wish = {.by = by}};
+    const SearchCase question{.query = *query::Query::parse(query), .wish = {.by = by}};
     EXPECT_TRUE(ask(question) == truth(question)) << query;
     return looked;
   }
 
   jepsen::SimDisk disk;
-  storage::LogWorld world{disk.root(), 1};
+  storage::LogFixture world{disk.root(), 1};
   std::vector<Entry> batches;
   Offset end;
   std::size_t looked = 0;
@@ -587,30 +591,30 @@ TEST_F(SearchedLog, AnswersAreTheSameWithAndWithoutFinders) {
     for (int i = 0; segment % 2 == 1 && i < 60; ++i) world.append_to(shard_key(2), 100);
     if (segment < 4) seal();
   }
-  std::vector<std::pair<Question, Answer>> all;
-  for (int i = 0; i < (full_proof() ? 10'000 : kSanitized ? 60 : 600); ++i) {
-    Question question = odd_question(odd);
+  std::vector<std::pair<SearchCase, ServiceReply>> all;
+  for (int i = 0; i < (full_stress() ? 10'000 : kSanitized ? 60 : 600); ++i) {
+    SearchCase question = odd_question(odd);
     all.emplace_back(question, truth(question));
   }
-  const auto ask_all = [&](std::string_view how) {
+  const auto query_all_nodes = [&](std::string_view how) {
     looked = 0;
     for (std::size_t i = 0; i < all.size() && !HasFailure(); ++i) {
       EXPECT_TRUE(ask(all[i].first) == all[i].second) << how << ", question " << i;
     }
     return looked;
   };
-  const std::size_t without = ask_all("without finders");
+  const std::size_t without = query_all_nodes("without finders");
   run_idle_jobs();
-  const std::size_t with = ask_all("with finders");
+  const std::size_t with = query_all_nodes("with finders");
   EXPECT_LT(with, without / 2);
-  const std::string first = storage::finder_file_name(SegmentId(1));
-  disk.put(first, disk.contents(storage::finder_file_name(SegmentId(2))));
-  disk.erase(storage::finder_file_name(SegmentId(3)));
-  EXPECT_GT(ask_all("with the finder of another segment"), with);
+  const std::string first = storage::search_index_file_name(SegmentId(1));
+  disk.put(first, disk.contents(storage::search_index_file_name(SegmentId(2))));
+  disk.erase(storage::search_index_file_name(SegmentId(3)));
+  EXPECT_GT(query_all_nodes("with the finder of another segment"), with);
   // Both were noticed, and are built again.
   EXPECT_EQ(world.log().usage().waiting_segments, 2U);
   run_idle_jobs();
-  EXPECT_EQ(ask_all("with finders that were built again"), with);
+  EXPECT_EQ(query_all_nodes("with finders that were built again"), with);
 }
 
 TEST_F(SearchedLog, NoFlippedByteOfAFinderChangesAnAnswer) {
@@ -624,10 +628,10 @@ TEST_F(SearchedLog, NoFlippedByteOfAFinderChangesAnAnswer) {
     append(batch_of(records, end));
   }
   seal();
-  world.options.before_packing = nullptr;
+  world.options.before_compression = nullptr;
   ASSERT_TRUE(world.open());
   run_idle_jobs();
-  const std::string path = storage::finder_file_name(SegmentId(1));
+  const std::string path = storage::search_index_file_name(SegmentId(1));
   const std::size_t size = disk.contents(path).size();
   for (std::size_t byte = 0; byte < size && !HasFailure(); byte += kSanitized ? 5 : 1) {
     SCOPED_TRACE(byte);
@@ -678,7 +682,7 @@ TEST_F(SearchedLog, EverydayQuestionsReadNextToNothing) {
 }
 
 TEST_F(SearchedLog, BatchesThatTheBuilderHasNoMemoryForAreRead) {
-  world.options.finder_memory_bytes = 3000;
+  world.options.search_index_memory_bytes = 3000;
   ASSERT_TRUE(world.open());
   for (int i = 0; i < 10; ++i) {
     append(batch_of(std::vector(100, Made{.text = fmt::format("word{}", i)}), end));
@@ -692,7 +696,7 @@ TEST_F(SearchedLog, BatchesThatTheBuilderHasNoMemoryForAreRead) {
 
 // ---------------------------------------------------------------- at the limits of a finder
 
-using storage::FinderWriter;
+using storage::SearchIndexWriter;
 
 // Data with `size` of something that a finder limits. The field "v" is the one at the limit.
 struct IndexLimit {
@@ -719,7 +723,7 @@ std::string number_text(std::size_t i) { return std::to_string(i); }
 
 // Enough ordinary records for columns, and then `last`.
 std::vector<Made> ending_with(Made last) {
-  auto records = with_values(FinderWriter::kRecordsMin, number_text);
+  auto records = with_values(SearchIndexWriter::kRecordsMin, number_text);
   records.push_back(std::move(last));
   return records;
 }
@@ -736,7 +740,7 @@ std::vector<IndexLimit> column_limits() {
   };
   return {
       {.name = "Values",
-       .limit = FinderWriter::kValuesMax,
+       .limit = SearchIndexWriter::kValuesMax,
        .records =
            [](std::size_t size) {
              return with_values(size, [](std::size_t i) {
@@ -744,32 +748,32 @@ std::vector<IndexLimit> column_limits() {
              });
            }},
       {.name = "Numbers",
-       .limit = FinderWriter::kNumbersMax,
+       .limit = SearchIndexWriter::kNumbersMax,
        .records = [](std::size_t size) { return with_values(size, number_text); }},
       {.name = "CodesOfOneByte",
-       .limit = 256 - storage::FinderColumn::kFirst,
+       .limit = 256 - storage::SearchIndexColumn::kFirst,
        .records = [](std::size_t size) { return with_values(size, number_text); }},
       {.name = "Records",
-       .limit = FinderWriter::kRecordsMin,
+       .limit = SearchIndexWriter::kRecordsMin,
        .records = [](std::size_t size) { return with_values(size, number_text); }},
       {.name = "ValueBytes",
-       .limit = FinderWriter::kValueBytesMax,
+       .limit = SearchIndexWriter::kValueBytesMax,
        .records =
            [](std::size_t size) {
              return ending_with({.text = "v=" + std::string(size - 1, '0') + "7"});
            }},
       {.name = "NameBytes",
-       .limit = FinderWriter::kValueBytesMax,
+       .limit = SearchIndexWriter::kValueBytesMax,
        .records = [named](std::size_t size) { return named(std::string(size, 'n')); }},
       {.name = "ListedNameBytes",
        .limit = 255,
        .records = [named](std::size_t size) { return named(std::string(size, 'n')); }},
       // The level and the names take two columns, and v is the last one.
       {.name = "Columns",
-       .limit = FinderWriter::kColumnsMax,
+       .limit = SearchIndexWriter::kColumnsMax,
        .records =
            [](std::size_t size) {
-             auto records = with_values(FinderWriter::kRecordsMin, number_text);
+             auto records = with_values(SearchIndexWriter::kRecordsMin, number_text);
              records.front().fields.clear();
              for (std::size_t i = 3; i < size; ++i)
                records.front().text += fmt::format(" c{}=1", i);
@@ -782,7 +786,7 @@ std::vector<IndexLimit> word_limits() {
   const auto with_words = [](std::size_t size) { return ending_with({.text = words_text(size)}); };
   return {
       {.name = "BlockWords",
-       .limit = FinderWriter::kBlockWords,
+       .limit = SearchIndexWriter::kBlockTokens,
        .records =
            [](std::size_t size) {
              // "x" and the values are words, too. Another batch follows.
@@ -792,11 +796,11 @@ std::vector<IndexLimit> word_limits() {
              return records;
            }},
       {.name = "WordTable",
-       .limit = 2 * FinderWriter::kBlockWords - FinderWriter::kRecordsMin - 1,
+       .limit = 2 * SearchIndexWriter::kBlockTokens - SearchIndexWriter::kRecordsMin - 1,
        .records = with_words},
       {.name = "WordsOfAPhrase", .limit = 12, .records = with_words},
       {.name = "BlockBytes",
-       .limit = FinderWriter::kBlockBytesMax,
+       .limit = SearchIndexWriter::kBlockBytesMax,
        .records =
            [](std::size_t size) {
              auto records = with_values(200, number_text);
@@ -824,11 +828,11 @@ class SearchAtALimit : public SearchedLog,
   }
 
   // Each kind of filter and each kind of count, about the last record and about others.
-  [[nodiscard]] static std::vector<Question> questions_about(const Made& last) {
+  [[nodiscard]] static std::vector<SearchCase> questions_about(const Made& last) {
     const std::string name = last.fields.empty() ? "v" : last.fields.front().name;
     const std::string value = last.fields.empty() ? "7" : last.fields.front().value;
     const std::string last_word = last.text.substr(last.text.rfind(' ') + 1);
-    std::vector<Question> questions;
+    std::vector<SearchCase> questions;
     for (const std::string& filter : std::vector<std::string>{
              value, query::quoted(last_word), query::quoted(last.text.substr(0, 200)),
              query::quoted(words_text(12) + " absent"), value + "*", "~7$", name + "=" + value,
@@ -853,7 +857,7 @@ class SearchAtALimit : public SearchedLog,
 
 TEST_P(SearchAtALimit, AnswersAreTheSameWithAndWithoutFinders) {
   world.options.segment_bytes_min = world.options.segment_bytes_max = std::size_t{2} << 20;
-  world.options.before_packing = nullptr;
+  world.options.before_compression = nullptr;
   ASSERT_TRUE(world.open());
   seal();
   const auto& [limit, beyond] = GetParam();
@@ -861,20 +865,20 @@ TEST_P(SearchAtALimit, AnswersAreTheSameWithAndWithoutFinders) {
       limit.records(static_cast<std::size_t>(static_cast<int>(limit.limit) + beyond));
   append_all(records);
   seal();
-  std::vector<std::pair<Question, Answer>> all;
-  for (const Question& question : questions_about(records.back())) {
+  std::vector<std::pair<SearchCase, ServiceReply>> all;
+  for (const SearchCase& question : questions_about(records.back())) {
     all.emplace_back(question, truth(question));
   }
-  const auto ask_all = [&](std::string_view how) {
+  const auto query_all_nodes = [&](std::string_view how) {
     looked = 0;
     for (std::size_t i = 0; i < all.size(); ++i) {
       EXPECT_TRUE(ask(all[i].first) == all[i].second) << how << ", question " << i;
     }
     return looked;
   };
-  const std::size_t without = ask_all("without finders");
+  const std::size_t without = query_all_nodes("without finders");
   run_idle_jobs();
-  EXPECT_LT(ask_all("with finders"), without);
+  EXPECT_LT(query_all_nodes("with finders"), without);
 }
 
 std::string limit_name(const ::testing::TestParamInfo<SearchAtALimit::ParamType>& info) {
@@ -895,18 +899,18 @@ TEST_F(SearchedLog, AnswersAreTheSameWhereverTheBuilderRunsOutOfMemory) {
   Odd odd(3);
   append_odd(odd, 12);
   seal();
-  world.options.before_packing = nullptr;
-  std::vector<std::pair<Question, Answer>> all;
+  world.options.before_compression = nullptr;
+  std::vector<std::pair<SearchCase, ServiceReply>> all;
   for (int i = 0; i < (kSanitized ? 10 : 40); ++i) {
-    Question question = odd_question(odd);
+    SearchCase question = odd_question(odd);
     all.emplace_back(question, truth(question));
   }
   for (std::size_t bytes = 100; bytes < 6000 && !HasFailure(); bytes += 197) {
-    world.options.finder_memory_bytes = bytes;
+    world.options.search_index_memory_bytes = bytes;
     ASSERT_TRUE(world.open());
     run_idle_jobs();
     for (const auto& [question, answer] : all) EXPECT_TRUE(ask(question) == answer) << bytes;
-    disk.erase(storage::finder_file_name(SegmentId(1)));
+    disk.erase(storage::search_index_file_name(SegmentId(1)));
   }
 }
 
@@ -930,7 +934,7 @@ TEST_F(SearchedLog, ASearchEndsBeforeOffsetsThatAreMissing) {
   append(batch_of(std::vector(100, Made{.text = "a"}), end));
   append(batch_of(std::vector(100, Made{.text = "b"}), end + 5));
   seal();
-  const Question question{.query = *query::Query::parse("nowhere")};
+  const SearchCase question{.query = *query::Query::parse("nowhere")};
   EXPECT_EQ(ask(question).offsets, (std::vector{Offset(UINT64_MAX), Offset(100)}));
   run_idle_jobs();
   EXPECT_EQ(ask(question).offsets, (std::vector{Offset(UINT64_MAX), Offset(100)}));

@@ -47,19 +47,28 @@ using Body = wire::Request::BodyCase;
 
 // What a kind of request asks of its caller. Written down again here, so that a change of
 // server/service/authorization.cc is noticed.
-enum class Asks : std::uint8_t { kNothing, kLogin, kAny, kRead, kWrite, kManage, kAdmin, kToken };
+enum class RequiredPermission : std::uint8_t {
+  kNothing,
+  kLogin,
+  kAny,
+  kRead,
+  kWrite,
+  kManage,
+  kAdmin,
+  kToken
+};
 
 // Fills in the request for a stream.
 using Fill = std::function<void(wire::Request&, const std::string& name, std::uint64_t id)>;
 
 struct Kind {
-  Asks asks;
+  RequiredPermission asks;
   Fill fill;
   // The request names the stream by its id.
   bool by_id = false;
 };
 
-Kind kind(Asks asks, Fill fill, bool by_id = false) {
+Kind kind(RequiredPermission asks, Fill fill, bool by_id = false) {
   return {.asks = asks, .fill = std::move(fill), .by_id = by_id};
 }
 
@@ -84,87 +93,105 @@ std::set<Body> kinds_of_requests() {
 
 const std::map<Body, Kind>& kinds() {
   static const std::map<Body, Kind> kKinds = {
-      {Body::kHello, kind(Asks::kNothing, [](auto& r, auto&, auto) { r.mutable_hello(); })},
-      {Body::kCancel, kind(Asks::kNothing, [](auto& r, auto&, auto) { r.mutable_cancel(); })},
-      {Body::kPing, kind(Asks::kNothing, [](auto& r, auto&, auto) { r.mutable_ping(); })},
-      {Body::kRouting, kind(Asks::kLogin, [](auto& r, auto&, auto) { r.mutable_routing(); })},
-      {Body::kCluster, kind(Asks::kLogin, [](auto& r, auto&, auto) { r.mutable_cluster(); })},
-      {Body::kStat, kind(Asks::kLogin, [](auto& r, auto&, auto) { r.mutable_stat(); })},
+      {Body::kHello,
+       kind(RequiredPermission::kNothing, [](auto& r, auto&, auto) { r.mutable_hello(); })},
+      {Body::kCancel,
+       kind(RequiredPermission::kNothing, [](auto& r, auto&, auto) { r.mutable_cancel(); })},
+      {Body::kPing,
+       kind(RequiredPermission::kNothing, [](auto& r, auto&, auto) { r.mutable_ping(); })},
+      {Body::kRouting,
+       kind(RequiredPermission::kLogin, [](auto& r, auto&, auto) { r.mutable_routing(); })},
+      {Body::kCluster,
+       kind(RequiredPermission::kLogin, [](auto& r, auto&, auto) { r.mutable_cluster(); })},
+      {Body::kStat,
+       kind(RequiredPermission::kLogin, [](auto& r, auto&, auto) { r.mutable_stat(); })},
       {Body::kInitProducer,
-       kind(Asks::kLogin, [](auto& r, auto&, auto) { r.mutable_init_producer(); })},
+       kind(RequiredPermission::kLogin, [](auto& r, auto&, auto) { r.mutable_init_producer(); })},
       // These two leave out the streams of others.
-      {Body::kBulk, kind(Asks::kLogin, [](auto& r, auto&, auto) { r.mutable_bulk(); })},
-      {Body::kWatch, kind(Asks::kLogin, [](auto& r, auto&, auto) { r.mutable_watch(); })},
+      {Body::kBulk,
+       kind(RequiredPermission::kLogin, [](auto& r, auto&, auto) { r.mutable_bulk(); })},
+      {Body::kWatch,
+       kind(RequiredPermission::kLogin, [](auto& r, auto&, auto) { r.mutable_watch(); })},
       {Body::kListStreams,
-       kind(Asks::kLogin, [](auto& r, auto&, auto) { r.mutable_list_streams(); })},
+       kind(RequiredPermission::kLogin, [](auto& r, auto&, auto) { r.mutable_list_streams(); })},
       {Body::kResolve,
-       kind(Asks::kAny, [](auto& r, auto& name, auto) { r.mutable_resolve()->add_names(name); })},
+       kind(RequiredPermission::kAny,
+            [](auto& r, auto& name, auto) { r.mutable_resolve()->add_names(name); })},
       {Body::kDescribeStream,
-       kind(Asks::kAny,
+       kind(RequiredPermission::kAny,
             [](auto& r, auto& name, auto) { r.mutable_describe_stream()->set_name(name); })},
       {Body::kOffsets,
        kind(
-           Asks::kAny, [](auto& r, auto&, auto id) { r.mutable_offsets()->set_stream(id); }, true)},
-      {Body::kRead,
-       kind(
-           Asks::kRead, [](auto& r, auto&, auto id) { r.mutable_read()->set_stream(id); }, true)},
+           RequiredPermission::kAny,
+           [](auto& r, auto&, auto id) { r.mutable_offsets()->set_stream(id); }, true)},
+      {Body::kRead, kind(
+                        RequiredPermission::kRead,
+                        [](auto& r, auto&, auto id) { r.mutable_read()->set_stream(id); }, true)},
       {Body::kAppend,
        kind(
-           Asks::kWrite, [](auto& r, auto&, auto id) { r.mutable_append()->set_stream(id); },
-           true)},
+           RequiredPermission::kWrite,
+           [](auto& r, auto&, auto id) { r.mutable_append()->set_stream(id); }, true)},
       {Body::kCreateStream,
-       kind(Asks::kWrite,
+       kind(RequiredPermission::kWrite,
             [](auto& r, auto& name, auto) { r.mutable_create_stream()->set_name(name); })},
       {Body::kChangeStream,
-       kind(Asks::kManage,
+       kind(RequiredPermission::kManage,
             [](auto& r, auto& name, auto) { r.mutable_change_stream()->set_name(name); })},
-      {Body::kTrim,
-       kind(
-           Asks::kManage, [](auto& r, auto&, auto id) { r.mutable_trim()->set_stream(id); }, true)},
+      {Body::kTrim, kind(
+                        RequiredPermission::kManage,
+                        [](auto& r, auto&, auto id) { r.mutable_trim()->set_stream(id); }, true)},
       {Body::kDeleteStream,
-       kind(Asks::kManage,
+       kind(RequiredPermission::kManage,
             [](auto& r, auto& name, auto) { r.mutable_delete_stream()->set_name(name); })},
-      {Body::kUsers,
-       kind(Asks::kAdmin, [](auto& r, auto&, auto) { r.mutable_users()->set_remove("nobody"); })},
+      {Body::kUsers, kind(RequiredPermission::kAdmin,
+                          [](auto& r, auto&, auto) { r.mutable_users()->set_remove("nobody"); })},
       {Body::kSetLogLevel,
-       kind(Asks::kAdmin, [](auto& r, auto&, auto) { r.mutable_set_log_level(); })},
+       kind(RequiredPermission::kAdmin, [](auto& r, auto&, auto) { r.mutable_set_log_level(); })},
       {Body::kRemoveNode,
-       kind(Asks::kAdmin, [](auto& r, auto&, auto) { r.mutable_remove_node()->set_node(99); })},
-      {Body::kDrainNode,
-       kind(Asks::kAdmin, [](auto& r, auto&, auto) { r.mutable_drain_node()->set_node(99); })},
-      {Body::kAddGroups, kind(Asks::kAdmin, [](auto& r, auto&, auto) { r.mutable_add_groups(); })},
+       kind(RequiredPermission::kAdmin,
+            [](auto& r, auto&, auto) { r.mutable_remove_node()->set_node(99); })},
+      {Body::kDrainNode, kind(RequiredPermission::kAdmin,
+                              [](auto& r, auto&, auto) { r.mutable_drain_node()->set_node(99); })},
+      {Body::kAddGroups,
+       kind(RequiredPermission::kAdmin, [](auto& r, auto&, auto) { r.mutable_add_groups(); })},
       // Nobody in these tests has the right to this consumer group.
-      {Body::kConsumers, kind(Asks::kAdmin,
+      {Body::kConsumers, kind(RequiredPermission::kAdmin,
                               [](auto& r, auto&, auto) {
                                 r.mutable_consumers()->set_name("billing");
                                 r.mutable_consumers()->mutable_forget();
                               })},
-      {Body::kShards,
-       kind(Asks::kAdmin, [](auto& r, auto& name,
-                             auto) { r.mutable_shards()->mutable_move()->set_stream(name); })},
-      {Body::kSection, kind(Asks::kToken, [](auto& r, auto&, auto) { r.mutable_section(); })},
-      {Body::kJoin, kind(Asks::kToken, [](auto& r, auto&, auto) { r.mutable_join(); })},
-      {Body::kToken, kind(Asks::kToken, [](auto& r, auto&, auto) { r.mutable_token(); })},
-      {Body::kReadGroup, kind(Asks::kAdmin, [](auto& r, auto&, auto) { r.mutable_read_group(); })},
+      {Body::kShards, kind(RequiredPermission::kAdmin,
+                           [](auto& r, auto& name, auto) {
+                             r.mutable_shards()->mutable_move()->set_stream(name);
+                           })},
+      {Body::kSection,
+       kind(RequiredPermission::kToken, [](auto& r, auto&, auto) { r.mutable_section(); })},
+      {Body::kJoin,
+       kind(RequiredPermission::kToken, [](auto& r, auto&, auto) { r.mutable_join(); })},
+      {Body::kToken,
+       kind(RequiredPermission::kToken, [](auto& r, auto&, auto) { r.mutable_token(); })},
+      {Body::kReadGroup,
+       kind(RequiredPermission::kAdmin, [](auto& r, auto&, auto) { r.mutable_read_group(); })},
   };
   return kKinds;
 }
 
 // Somebody who sends requests, and what the tests expect him to be allowed.
-struct Somebody {
+struct TestCaller {
   std::string name;
   Caller caller;
   bool token = false;
   bool known = false;
   // On the stream "app".
-  std::set<Asks> rights{};
+  std::set<RequiredPermission> rights{};
 
-  [[nodiscard]] bool may(Asks asks, const std::string& stream) const {
-    if (token || asks == Asks::kNothing) return true;
-    if (!known || asks == Asks::kToken) return false;
-    if (rights.contains(Asks::kAdmin) || asks == Asks::kLogin) return true;
-    if (asks == Asks::kAdmin || stream != "app") return false;
-    return asks == Asks::kAny ? !rights.empty() : rights.contains(asks);
+  [[nodiscard]] bool may(RequiredPermission asks, const std::string& stream) const {
+    if (token || asks == RequiredPermission::kNothing) return true;
+    if (!known || asks == RequiredPermission::kToken) return false;
+    if (rights.contains(RequiredPermission::kAdmin) || asks == RequiredPermission::kLogin)
+      return true;
+    if (asks == RequiredPermission::kAdmin || stream != "app") return false;
+    return asks == RequiredPermission::kAny ? !rights.empty() : rights.contains(asks);
   }
 };
 
@@ -175,7 +202,7 @@ Caller logged_in(const std::string& user, const std::string& key) {
               net::Login{.user = user, .key = net::hash_key(key)})};
 }
 
-bool is_refused(const std::optional<Answer>& answer) {
+bool is_refused(const std::optional<ServiceReply>& answer) {
   const Errc code = code_of(answer);
   return code == Errc::kPermissionDenied || code == Errc::kUnauthenticated;
 }
@@ -201,16 +228,16 @@ class Access : public testing::NodeTest {
   // one.
   void prepare() {
     start();
-    add_user("ada", {{.right = Right::kAdmin, .names = {}}});
-    add_user("reader", {{.right = Right::kRead, .names = "app"}});
-    add_user("writer", {{.right = Right::kWrite, .names = "a*"}});
-    add_user("manager", {{.right = Right::kManage, .names = "app"}});
-    add_user("stranger", {{.right = Right::kRead, .names = "their-*"},
-                          {.right = Right::kGroup, .names = "app"}});
+    add_user("ada", {{.permission = Permission::kAdmin, .names = {}}});
+    add_user("reader", {{.permission = Permission::kRead, .names = "app"}});
+    add_user("writer", {{.permission = Permission::kWrite, .names = "a*"}});
+    add_user("manager", {{.permission = Permission::kManage, .names = "app"}});
+    add_user("stranger", {{.permission = Permission::kRead, .names = "their-*"},
+                          {.permission = Permission::kGroup, .names = "app"}});
   }
   void fill_disk(bool full) {
     for (const auto& [group, log] : logs) {
-      log->room_now = full ? storage::Room::kNoSpace : storage::Room::kReady;
+      log->free_space_now = full ? storage::SpaceStatus::kNoSpace : storage::SpaceStatus::kReady;
     }
   }
   void make_streams() {
@@ -231,29 +258,29 @@ class Access : public testing::NodeTest {
   }
 
   void expect_everything_as_written() {
-    const auto user = [](const std::string& name, std::set<Asks> rights) {
-      return Somebody{.name = name,
-                      .caller = logged_in(name, "key of " + name),
-                      .known = true,
-                      .rights = std::move(rights)};
+    const auto user = [](const std::string& name, std::set<RequiredPermission> rights) {
+      return TestCaller{.name = name,
+                        .caller = logged_in(name, "key of " + name),
+                        .known = true,
+                        .rights = std::move(rights)};
     };
-    const auto for_user = [&](const std::string& name, Somebody as) {
+    const auto for_user = [&](const std::string& name, TestCaller as) {
       as.name = "a node, for " + name;
       as.caller = {.has_token = true, .acts_for_others = true, .acts_for = name};
       return as;
     };
-    const Somebody reader = user("reader", {Asks::kRead});
-    const Somebody nobody{.name = "nobody", .caller = {.encrypted = true}};
-    const std::vector<Somebody> callers = {
+    const TestCaller reader = user("reader", {RequiredPermission::kRead});
+    const TestCaller nobody{.name = "nobody", .caller = {.encrypted = true}};
+    const std::vector<TestCaller> callers = {
         nobody,
         {.name = "somebody on the same machine", .caller = {.local = true}},
         {.name = "a wrong key", .caller = logged_in("reader", "guessed")},
         {.name = "an unknown user", .caller = logged_in("eve", "key of eve")},
         user("stranger", {}),
         reader,
-        user("writer", {Asks::kWrite}),
-        user("manager", {Asks::kManage}),
-        user("ada", {Asks::kAdmin}),
+        user("writer", {RequiredPermission::kWrite}),
+        user("manager", {RequiredPermission::kManage}),
+        user("ada", {RequiredPermission::kAdmin}),
         {.name = "a node", .caller = {.has_token = true}, .token = true},
         for_user("reader", reader),
         for_user("eve", nobody),
@@ -268,7 +295,7 @@ class Access : public testing::NodeTest {
       ASSERT_NE(found, kinds().end())
           << "request " << body << " is new: write down here what it asks of its caller";
       for (const std::string& stream : streams) {
-        for (const Somebody& somebody : callers) {
+        for (const TestCaller& somebody : callers) {
           make_streams();
           wire::Request request;
           found->second.fill(request, stream, id_of(stream));
@@ -277,7 +304,8 @@ class Access : public testing::NodeTest {
           const std::string& said = answer->response.failure().message();
           ASSERT_EQ(is_refused(answer), !somebody.may(found->second.asks, stream))
               << somebody.name << ", request " << body << " on " << stream << ": " << said;
-          if (found->second.by_id && stream != "app" && !somebody.rights.contains(Asks::kAdmin)) {
+          if (found->second.by_id && stream != "app" &&
+              !somebody.rights.contains(RequiredPermission::kAdmin)) {
             ASSERT_THAT(said, Not(HasSubstr(stream))) << "an id tells the name of a stream";
           }
         }

@@ -34,7 +34,7 @@ constexpr std::size_t kNodes = 4;
 constexpr int kMeasureSeconds = 11;
 
 // Each disk has room for 100 empty replicas, so one replica takes 1 % of it.
-class WholeBalancer : public ::testing::Test {
+class BalancerClusterTest : public ::testing::Test {
  protected:
   void begin(std::uint32_t groups) {
     for (std::size_t i = 0; i < kNodes; ++i) cluster.cell(i).groups = groups;
@@ -44,7 +44,7 @@ class WholeBalancer : public ::testing::Test {
     ASSERT_TRUE(cluster.node(0).host().router().on_group(
         kOne, [this](DataGroup& group) { percent = group.replica().log().usage().disk_bytes; }));
     testing::greet(cluster);
-    clients = std::make_unique<testing::InnerClients>(cluster);
+    clients = std::make_unique<testing::InternalClients>(cluster);
     run(60);
   }
   void run(int seconds) {
@@ -70,7 +70,7 @@ class WholeBalancer : public ::testing::Test {
     // Under load, replicas grow by more than these small disks hold.
     if (!busy.empty()) return bytes;
     for (const GroupId group : table()->groups()) {
-      if (cluster.node(node).host().router().seat(group) != nullptr) bytes += percent;
+      if (cluster.node(node).host().router().hosted_group(group) != nullptr) bytes += percent;
     }
     return bytes;
   }
@@ -123,14 +123,14 @@ class WholeBalancer : public ::testing::Test {
   static constexpr GroupId kOne{1};
   static constexpr GroupId kTwo{2};
   testing::SimCluster cluster{kNodes};
-  std::unique_ptr<testing::InnerClients> clients;
+  std::unique_ptr<testing::InternalClients> clients;
   // Bytes in 1 % of a disk, and the percentage of each disk that other files take.
   std::uint64_t percent = 0;
   std::array<std::uint64_t, kNodes> other{};
   std::vector<ShardKey> busy;
 };
 
-TEST_F(WholeBalancer, AGroupTakesNoShardWhileItsLeaderOrAFollowerIsShortOfDisk) {
+TEST_F(BalancerClusterTest, AGroupTakesNoShardWhileItsLeaderOrAFollowerIsShortOfDisk) {
   ASSERT_NO_FATAL_FAILURE(begin(2));
   switch_balance(false);
   load_group_one();
@@ -149,7 +149,7 @@ TEST_F(WholeBalancer, AGroupTakesNoShardWhileItsLeaderOrAFollowerIsShortOfDisk) 
   for (const wire::BalanceMove& move : after.done()) EXPECT_EQ(GroupId(move.to()), kTwo);
 }
 
-TEST_F(WholeBalancer, NoShardMovesWhileANodeIsSilent) {
+TEST_F(BalancerClusterTest, NoShardMovesWhileANodeIsSilent) {
   ASSERT_NO_FATAL_FAILURE(begin(2));
   switch_balance(false);
   load_group_one();
@@ -164,11 +164,11 @@ TEST_F(WholeBalancer, NoShardMovesWhileANodeIsSilent) {
   run(kMeasureSeconds);
   switch_balance(true);
   run(2 * kMeasureSeconds);
-  EXPECT_THAT(state().remarks(), Contains(HasSubstr("does not answer")));
+  EXPECT_THAT(state().warnings(), Contains(HasSubstr("does not answer")));
   EXPECT_TRUE(state().done().empty());
 }
 
-TEST_F(WholeBalancer, ADiskGivesReplicasAwayOnlyAboveItsLimitAndOnlyToDisksWithRoom) {
+TEST_F(BalancerClusterTest, ADiskGivesReplicasAwayOnlyAboveItsLimitAndOnlyToDisksWithRoom) {
   ASSERT_NO_FATAL_FAILURE(begin(7));
   const std::array before = {groups_on(0), groups_on(1), groups_on(2), groups_on(3)};
   const auto unchanged = [&] {
@@ -193,7 +193,7 @@ TEST_F(WholeBalancer, ADiskGivesReplicasAwayOnlyAboveItsLimitAndOnlyToDisksWithR
   EXPECT_EQ(groups_on(3), before[3]);
 }
 
-TEST_F(WholeBalancer, AnEmptyDiskThatIsDrainedGetsNoReplicaFromAFullOne) {
+TEST_F(BalancerClusterTest, AnEmptyDiskThatIsDrainedGetsNoReplicaFromAFullOne) {
   ASSERT_NO_FATAL_FAILURE(begin(7));
   wire::Request drain;
   drain.mutable_drain_node()->set_node(4);
@@ -206,7 +206,7 @@ TEST_F(WholeBalancer, AnEmptyDiskThatIsDrainedGetsNoReplicaFromAFullOne) {
   EXPECT_EQ(groups_on(0).size(), 7U);
 }
 
-TEST_F(WholeBalancer, AFullDiskDoesNotGetItsReplicasBackWhileItsNodeDoesNotReport) {
+TEST_F(BalancerClusterTest, AFullDiskDoesNotGetItsReplicasBackWhileItsNodeDoesNotReport) {
   ASSERT_NO_FATAL_FAILURE(begin(7));
   const std::size_t full = (meta_leader() + 1) % kNodes;
   const std::size_t before = groups_on(full).size();

@@ -45,7 +45,7 @@ class BulkTest : public testing::NodeTest {
       shard.set_stream(stream);
       shard.set_from_offset(offset);
     }
-    return node->call(request).value_or(Answer()).response.bulk();
+    return node->call(request).value_or(ServiceReply()).response.bulk();
   }
 
   // Watches `app` alone.
@@ -60,7 +60,7 @@ class BulkTest : public testing::NodeTest {
     return request;
   }
 
-  static wire::WatchReply reply_of(const std::optional<Answer>& answer) {
+  static wire::WatchReply reply_of(const std::optional<ServiceReply>& answer) {
     return answer ? answer->response.watch() : wire::WatchReply();
   }
 
@@ -71,7 +71,7 @@ class BulkTest : public testing::NodeTest {
 TEST_F(BulkTest, ReadsUpToItsLimitAndNamesTheTimeOfWhatItPostpones) {
   const std::uint64_t idle = create("idle");
   append(app, 0, 2);
-  const TimeUs time = append(web, 0, 3).value_or(Answer()).response.append().append_time_us();
+  const TimeUs time = append(web, 0, 3).value_or(ServiceReply()).response.append().append_time_us();
   const wire::BulkReply reply = read({{app, 0}, {web, 0}, {idle, 0}, {app, 9}, {idle + 1, 0}}, 1);
   ASSERT_EQ(reply.results_size(), 5);
   EXPECT_EQ(reply.results(0).read().next_offset(), 2U);
@@ -97,7 +97,7 @@ TEST_F(BulkTest, AWatchWaitsForAChangeOfItsOwnStreams) {
   const testing::Pending pending = node->send(watch(read({}).closed_time_us()));
   append(web, 0, 1);
   EXPECT_FALSE(pending->has_value());
-  const TimeUs time = append(app, 1, 1).value_or(Answer()).response.append().append_time_us();
+  const TimeUs time = append(app, 1, 1).value_or(ServiceReply()).response.append().append_time_us();
   const wire::WatchReply reply = reply_of(*pending);
   ASSERT_EQ(reply.changed_size(), 1);
   EXPECT_EQ(reply.changed(0).stream(), app);

@@ -133,7 +133,7 @@ TEST_F(CountReadTest, CountsInGroups) {
   append_batch({{.level = Level::kInfo, .host = "a"}, {.level = Level::kError, .host = "b"}});
   append_batch({{.after = 60'000, .level = Level::kInfo, .host = "a"}, {.after = 60'001}});
   auto wanted = request(0, "");
-  wire::CountWish& wish = *wanted.mutable_read()->mutable_count();
+  wire::CountSpec& wish = *wanted.mutable_read()->mutable_count();
   EXPECT_THAT(count(wanted).records, ElementsAre(Pair(RecordGroup{}, 4U)));
   wish.set_field("host");
   const Counts hosts = count(wanted);
@@ -157,7 +157,7 @@ TEST_F(CountReadTest, CountsOnlyTheAppendTimesAskedFor) {
   const auto answer = node->call(read_request(stream_, 0, 0));
   const TimeUs appended = answer->response.read().batches(0).append_time_us();
   auto wanted = request(0, "");
-  wire::CountWish& wish = *wanted.mutable_read()->mutable_count();
+  wire::CountSpec& wish = *wanted.mutable_read()->mutable_count();
   wish.set_since_us(appended);
   wish.set_until_us(appended + 1);
   EXPECT_THAT(count(wanted).records, ElementsAre(Pair(RecordGroup{}, 2U)));
@@ -241,7 +241,7 @@ TEST_F(CountReadTest, CountsWhatAReaderWouldCount) {
     const std::uint64_t from = random.below(end);
     const std::uint64_t below = from + random.below(end + 1 - from);
     auto wanted = request(from, text);
-    wire::CountWish& wish = *wanted.mutable_read()->mutable_count();
+    wire::CountSpec& wish = *wanted.mutable_read()->mutable_count();
     wish.set_interval_us(by.interval);
     wish.set_level(by.level);
     wish.set_field(by.field);

@@ -177,8 +177,8 @@ TEST_F(Listing, ADescriptionFitsWhateverIsWrong) {
   ASSERT_EQ(sound->response.describe_stream().shards_size(), 1024);
   EXPECT_LT(sound->response.ByteSizeLong(), kHeaderBytesMax / 2);
   node.reset();
-  damaged = {GroupId(1), GroupId(2)};
-  damage = std::string(3000, 'd');
+  corrupt = {GroupId(1), GroupId(2)};
+  corruption = std::string(3000, 'd');
   start();
   const auto broken = node->call(request);
   ASSERT_EQ(broken->response.describe_stream().shards_size(), 1024);
@@ -191,33 +191,33 @@ TEST_F(Listing, ADescriptionFitsWhateverIsWrong) {
 
 TEST_F(Listing, TheStateOfANodeFitsWhateverIsWrong) {
   cell.groups = 1024;
-  damage = std::string(3000, 'd');
-  for (std::uint32_t group = 1; group <= cell.groups; ++group) damaged.insert(GroupId(group));
+  corruption = std::string(3000, 'd');
+  for (std::uint32_t group = 1; group <= cell.groups; ++group) corrupt.insert(GroupId(group));
   node = std::make_unique<SimNode>(cell, 1, std::string(20'000, 'p'));
   ASSERT_TRUE(node->start()) << node->error;
   wire::Request request;
   request.mutable_stat();
   const auto answer = node->call(request);
   ASSERT_EQ(answer->response.stat().groups_size(), 1025);
-  EXPECT_THAT(answer->response.stat().groups(1024).damage(), EndsWith("d..."));
+  EXPECT_THAT(answer->response.stat().groups(1024).corruption(), EndsWith("d..."));
   EXPECT_THAT(answer->response.stat().data_directory(), EndsWith("p..."));
   EXPECT_LT(answer->response.ByteSizeLong(), kHeaderBytesMax * 3 / 4);
 }
 
-TEST(StateOfAGroup, DamageThatIsCutLeavesNoRoomForTrouble) {
+TEST(GroupStatusTest, DamageThatIsCutLeavesNoRoomForTrouble) {
   ReplicaStatus status;
-  status.damage = std::string(200, 'd');
-  status.trouble = std::string(300'000, 't');
+  status.corruption = std::string(200, 'd');
+  status.error = std::string(300'000, 't');
   for (const std::size_t room : std::array<std::size_t, 8>{0, 1, 2, 3, 96, 197, 198, 199}) {
     wire::GroupStatus group;
     encode_group(status, room, group);
-    EXPECT_EQ(group.damage(), std::string(room, 'd') + "...");
-    EXPECT_EQ(group.trouble(), "...") << room;
+    EXPECT_EQ(group.corruption(), std::string(room, 'd') + "...");
+    EXPECT_EQ(group.error(), "...") << room;
   }
   wire::GroupStatus group;
   encode_group(status, 210, group);
-  EXPECT_EQ(group.damage(), status.damage);
-  EXPECT_EQ(group.trouble(), std::string(10, 't') + "...");
+  EXPECT_EQ(group.corruption(), status.corruption);
+  EXPECT_EQ(group.error(), std::string(10, 't') + "...");
 }
 
 TEST(FailureText, IsCutBetweenCharacters) {

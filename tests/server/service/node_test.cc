@@ -129,9 +129,9 @@ TEST_F(NodeTest, ADuplicateSharesTheFateOfItsOriginalAndIsKnownAfterARestart) {
   init.mutable_init_producer();
   const auto producer = node->call(init);
   ASSERT_TRUE(producer && producer->response.has_init_producer());
-  const ProducerStamp stamp{.id = ProducerId(producer->response.init_producer().producer_id()),
-                            .epoch = 0,
-                            .base_sequence = 0};
+  const ProducerInfo stamp{.id = ProducerId(producer->response.init_producer().producer_id()),
+                           .epoch = 0,
+                           .base_sequence = 0};
   node->world.hold_flushes(true);
   const Pending original = node->send(append_request(stream, 1), make_batch(2, stamp));
   const Pending again = node->send(append_request(stream, 1), make_batch(2, stamp));
@@ -210,7 +210,7 @@ TEST_F(NodeTest, AHaltedGroupLeavesTheOthersServing) {
   append(stream, 0, 1);
   append(stream, 1, 1);
   node.reset();
-  damaged = {GroupId(1)};
+  corrupt = {GroupId(1)};
   start();
   EXPECT_EQ(node->report.halted, 1U);
   const std::uint32_t sound = group_of(stream, 0) == GroupId(1) ? 1 : 0;
@@ -232,7 +232,7 @@ TEST_F(NodeTest, AHaltedGroupLeavesTheOthersServing) {
 TEST_F(NodeTest, ALostMetaGroupRefusesToServe) {
   start();
   node.reset();
-  damaged = {kMetaGroup};
+  corrupt = {kMetaGroup};
   node = std::make_unique<SimNode>(cell);
   EXPECT_FALSE(node->start());
   EXPECT_THAT(node->error, HasSubstr("group 0"));
@@ -242,10 +242,10 @@ TEST_F(NodeTest, AFullDiskRefusesAppendsAndNothingElse) {
   start();
   const auto stream = create("app");
   append(stream, 0, 1);
-  for (auto& [group, log] : logs) log->room_now = storage::Room::kNoSpace;
+  for (auto& [group, log] : logs) log->free_space_now = storage::SpaceStatus::kNoSpace;
   EXPECT_EQ(code_of(append(stream, 0, 1)), Errc::kNoSpace);
   EXPECT_TRUE(node->call(read_request(stream, 0, 0))->response.has_read());
-  for (auto& [group, log] : logs) log->room_now = storage::Room::kReady;
+  for (auto& [group, log] : logs) log->free_space_now = storage::SpaceStatus::kReady;
   EXPECT_TRUE(append(stream, 0, 1)->response.has_append());
 }
 
@@ -253,17 +253,17 @@ TEST_F(NodeTest, AppendsWaitForASegmentInOrder) {
   start();
   const auto stream = create("app");
   auto* log = logs.at(group_of(stream, 0));
-  log->room_now = storage::Room::kPreparing;
+  log->free_space_now = storage::SpaceStatus::kPreparing;
   const Pending first = node->send(append_request(stream, 0), make_batch(1, {}));
   const Pending second = node->send(append_request(stream, 0), make_batch(1, {}));
   node->world.advance(10'000);
   EXPECT_FALSE(first->has_value());
-  log->room_now = storage::Room::kReady;
+  log->free_space_now = storage::SpaceStatus::kReady;
   node->world.advance(1'000);
   ASSERT_TRUE(first->has_value() && second->has_value());
   EXPECT_EQ((*first)->response.append().base_offset(), 0U);
   EXPECT_EQ((*second)->response.append().base_offset(), 1U);
-  log->room_now = storage::Room::kPreparing;
+  log->free_space_now = storage::SpaceStatus::kPreparing;
   auto impatient = append_request(stream, 0);
   impatient.set_deadline_ms(5);
   const Pending late = node->send(impatient, make_batch(1, {}));
@@ -345,7 +345,7 @@ TEST_F(NodeTest, ShardsFollowTheRetentionOfTheirStream) {
 TEST_F(NodeTest, DeletingAStreamUnderLoadHaltsNothing) {
   start();
   const auto other = create("other");
-  const auto ports = node->world.make_ports();
+  const auto env = node->world.make_env();
   for (int round = 0; round < 20; ++round) {
     const auto stream = create("app");
     const ShardKey shard{.stream = StreamId(stream), .shard = ShardNumber(0)};
@@ -366,7 +366,7 @@ TEST_F(NodeTest, DeletingAStreamUnderLoadHaltsNothing) {
                       [&](const std::expected<AppendOutcome, Refusal>&) { ++answered; });
       });
       ASSERT_TRUE(asked);
-      ports->run(
+      env->run(
           Pool::kFlush, [] { return Result<void>(); }, [&again](const Result<void>&) { again(); });
     };
     again();
@@ -413,7 +413,7 @@ TEST_F(NodeTest, TheReconcilerFinishesWhatACrashLeft) {
   // The catalogue's command is flushed, the data groups' are not: the node dies in between.
   auto request = create_request("app");
   for (auto& [group, log] : logs) {
-    if (group != kMetaGroup) log->room_now = storage::Room::kNoSpace;
+    if (group != kMetaGroup) log->free_space_now = storage::SpaceStatus::kNoSpace;
   }
   // The catalogue has the stream.
   EXPECT_EQ(code_of(node->call(request)), Errc::kUnknownOutcome);
@@ -426,10 +426,10 @@ TEST_F(NodeTest, TheReconcilerFinishesWhatACrashLeft) {
   EXPECT_TRUE(append(id, 1, 1)->response.has_append());
   // And without a restart, as soon as there is room.
   for (auto& [group, log] : logs) {
-    if (group != kMetaGroup) log->room_now = storage::Room::kNoSpace;
+    if (group != kMetaGroup) log->free_space_now = storage::SpaceStatus::kNoSpace;
   }
   EXPECT_EQ(code_of(node->call(create_request("late"))), Errc::kUnknownOutcome);
-  for (auto& [group, log] : logs) log->room_now = storage::Room::kReady;
+  for (auto& [group, log] : logs) log->free_space_now = storage::SpaceStatus::kReady;
   node->world.advance(3'000'000);
   const auto late = node->host().router().table()->find("late")->id.value();
   EXPECT_TRUE(append(late, 0, 1)->response.has_append());

@@ -45,7 +45,7 @@ class ReadGapTest : public ::testing::Test {
                             const OpenLogRequest& request) -> Result<OpenedLog> {
       auto opened = std::make_unique<MemoryLog>(disks.at(request.group));
       if (request.group == GroupId(1)) log = opened.get();
-      return OpenedLog{.log = std::move(opened), .remarks = {}};
+      return OpenedLog{.log = std::move(opened), .warnings = {}};
     };
     node = std::make_unique<SimNode>(cell);
     ASSERT_TRUE(node->start()) << node->error;
@@ -60,7 +60,7 @@ class ReadGapTest : public ::testing::Test {
   }
   // The log loses the batch number `from_last` from its end (0: the last one).
   void lose(std::uint64_t from_last) { log->lost = Index(log->last().index.value() - from_last); }
-  std::optional<Answer> read(std::uint64_t from, std::uint32_t levels = 0) {
+  std::optional<ServiceReply> read(std::uint64_t from, std::uint32_t levels = 0) {
     auto request = read_request(stream, 0, from);
     request.mutable_read()->set_level_mask(levels);
     return node->call(request);

@@ -36,7 +36,7 @@ using ::testing::Not;
 constexpr auto kLowest = std::numeric_limits<std::int64_t>::min();
 constexpr auto kHighest = std::numeric_limits<std::int64_t>::max();
 
-class FrontDoor : public testing::NodeTest {
+class RequestValidationTest : public testing::NodeTest {
  protected:
   std::string refusal(const wire::Request& request, std::vector<std::byte> payload = {}) {
     const auto answer = node->call(request, std::move(payload));
@@ -48,8 +48,8 @@ class FrontDoor : public testing::NodeTest {
     init.mutable_init_producer();
     return ProducerId(node->call(init)->response.init_producer().producer_id());
   }
-  std::optional<Answer> first_batch(ProducerId id) {
-    return append(stream, 0, 1, ProducerStamp{.id = id, .epoch = 0, .base_sequence = 0});
+  std::optional<ServiceReply> first_batch(ProducerId id) {
+    return append(stream, 0, 1, ProducerInfo{.id = id, .epoch = 0, .base_sequence = 0});
   }
   std::uint64_t next_offset() {
     wire::Request offsets;
@@ -65,7 +65,7 @@ class FrontDoor : public testing::NodeTest {
   std::uint64_t stream = 0;
 };
 
-TEST_F(FrontDoor, ANegativeRetentionIsRefused) {
+TEST_F(RequestValidationTest, ANegativeRetentionIsRefused) {
   start();
   for (const std::int64_t wrong : {kLowest, std::int64_t{-7}, std::int64_t{-2}}) {
     auto request = create_request("app");
@@ -93,7 +93,7 @@ TEST_F(FrontDoor, ANegativeRetentionIsRefused) {
   EXPECT_EQ(node->call(testing::read_request(kept, 0, 0))->response.read().batches_size(), 1);
 }
 
-TEST_F(FrontDoor, AShardCountOutOfBoundsIsRefused) {
+TEST_F(RequestValidationTest, AShardCountOutOfBoundsIsRefused) {
   start();
   for (const std::uint32_t wrong : {0U, 1025U, std::numeric_limits<std::uint32_t>::max()}) {
     auto request = create_request("app");
@@ -102,14 +102,14 @@ TEST_F(FrontDoor, AShardCountOutOfBoundsIsRefused) {
   }
 }
 
-TEST_F(FrontDoor, AnInternalNameIsRefused) {
+TEST_F(RequestValidationTest, AnInternalNameIsRefused) {
   start();
   EXPECT_THAT(refusal(create_request("__consumer_offsets")), HasSubstr("reserved"));
   EXPECT_EQ(node->host().router().table()->find("__consumer_offsets"), nullptr);
 }
 
 // Quoted in an answer, or written to the catalogue's log, it could be 256 KiB of anything.
-TEST_F(FrontDoor, WhatIsNoNameIsNotLookedFor) {
+TEST_F(RequestValidationTest, WhatIsNoNameIsNotLookedFor) {
   start();
   for (const std::string& wrong :
        {std::string("\x1b[2J"), std::string(250'000, 'x'), std::string("a b"), std::string()}) {
@@ -121,7 +121,7 @@ TEST_F(FrontDoor, WhatIsNoNameIsNotLookedFor) {
   }
 }
 
-TEST_F(FrontDoor, ABatchThatHasItsOffsetsAlreadyIsRefused) {
+TEST_F(RequestValidationTest, ABatchThatHasItsOffsetsAlreadyIsRefused) {
   start();
   stream = create("app");
   for (const std::uint64_t base : {std::uint64_t{1}, std::uint64_t{1} << 63U, UINT64_MAX}) {
@@ -133,7 +133,7 @@ TEST_F(FrontDoor, ABatchThatHasItsOffsetsAlreadyIsRefused) {
   EXPECT_EQ(next_offset(), 0U);
 }
 
-TEST_F(FrontDoor, AShardThatIsNotThereIsNotFound) {
+TEST_F(RequestValidationTest, AShardThatIsNotThereIsNotFound) {
   start();
   stream = create("app");
   for (const std::uint32_t wrong : {2U, std::numeric_limits<std::uint32_t>::max()}) {
@@ -149,7 +149,7 @@ TEST_F(FrontDoor, AShardThatIsNotThereIsNotFound) {
   }
 }
 
-TEST_F(FrontDoor, ATrimAboveTheEndDeletesNothing) {
+TEST_F(RequestValidationTest, ATrimAboveTheEndDeletesNothing) {
   start();
   stream = create("app");
   append(stream, 0, 5);
@@ -168,7 +168,7 @@ TEST_F(FrontDoor, ATrimAboveTheEndDeletesNothing) {
   EXPECT_EQ(append(stream, 0, 1)->response.append().base_offset(), 5U);
 }
 
-TEST_F(FrontDoor, TimesAtTheEdgesAreAnswered) {
+TEST_F(RequestValidationTest, TimesAtTheEdgesAreAnswered) {
   start();
   stream = create("app");
   append(stream, 0, 5);
@@ -189,7 +189,7 @@ TEST_F(FrontDoor, TimesAtTheEdgesAreAnswered) {
 }
 
 // Where all of it was trimmed no offset is left to be found.
-TEST_F(FrontDoor, ATimeOfRecordsThatWereTrimmedHasNoOffset) {
+TEST_F(RequestValidationTest, ATimeOfRecordsThatWereTrimmedHasNoOffset) {
   start();
   stream = create("app");
   append(stream, 0, 5);
@@ -205,7 +205,7 @@ TEST_F(FrontDoor, ATimeOfRecordsThatWereTrimmedHasNoOffset) {
 }
 
 // A huge id that somebody made up would, once forgotten, close its shard to every other producer.
-TEST_F(FrontDoor, AProducerIdThatWasNeverHandedOutIsRefused) {
+TEST_F(RequestValidationTest, AProducerIdThatWasNeverHandedOutIsRefused) {
   // Higher ones are derived from the content of a batch.
   constexpr ProducerId kNever{kContentIds.value() - 1};
   start();
@@ -222,7 +222,7 @@ TEST_F(FrontDoor, AProducerIdThatWasNeverHandedOutIsRefused) {
   EXPECT_TRUE(first_batch(new_producer())->response.has_append());
 }
 
-TEST_F(FrontDoor, ARetryOfAForgottenProducerIsNotAppendedAgain) {
+TEST_F(RequestValidationTest, ARetryOfAForgottenProducerIsNotAppendedAgain) {
   cell.producer_sessions_max = 2;
   start();
   stream = create("app");

@@ -39,7 +39,7 @@ class UserCluster : public testing::ClusterTest {
     wire::Request request;
     wire::User& user = *request.mutable_users()->mutable_add();
     user.set_name(name);
-    user.add_rules()->set_right(right);
+    user.add_rules()->set_permission(right);
     user.mutable_rules(0)->set_names(names);
     const auto added = cluster.call(leader, request);
     EXPECT_TRUE(added && added->response.has_users());
@@ -52,12 +52,12 @@ class UserCluster : public testing::ClusterTest {
   [[nodiscard]] bool knows(std::size_t node, const std::string& user) {
     return cluster.node(node).host().router().users()->contains(user);
   }
-  Answer ask(std::size_t node, const Caller& caller) {
+  ServiceReply ask(std::size_t node, const Caller& caller) {
     wire::Request request;
     request.mutable_describe_stream()->set_name("app");
     return ask(node, caller, request);
   }
-  Answer ask(std::size_t node, const Caller& caller, wire::Request request) {
+  ServiceReply ask(std::size_t node, const Caller& caller, wire::Request request) {
     request.set_deadline_ms(3000);
     const auto pending = cluster.node(node).send_as(caller, request);
     EXPECT_TRUE(cluster.wait([&] { return pending->has_value(); }));
@@ -86,7 +86,7 @@ TEST_F(UserCluster, ANodeThatIsCutOffServesByItsRulesAndRefusesNobodyForCertain)
   ASSERT_TRUE(ask(follower, logged_in("ben", his)).response.has_describe_stream());
   cluster.cut_off(follower);
   EXPECT_TRUE(ask(follower, logged_in("ben", his)).response.has_describe_stream());
-  const Answer unsure = ask(follower, logged_in("eve", "new"));
+  const ServiceReply unsure = ask(follower, logged_in("eve", "new"));
   EXPECT_EQ(code_of(unsure), Errc::kUnavailable);
   EXPECT_THAT(unsure.response.failure().message(), HasSubstr("only holders of the token"));
   // Whoever shows nothing need not wait.

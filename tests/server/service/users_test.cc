@@ -29,16 +29,16 @@ class Users : public testing::NodeTest {
     start();
     node->has_token = true;
   }
-  std::optional<Answer> ask(const wire::UsersRequest& change) {
+  std::optional<ServiceReply> ask(const wire::UsersRequest& change) {
     wire::Request request;
     *request.mutable_users() = change;
     return node->call(request);
   }
-  std::optional<Answer> add(const std::string& name, const std::string& right,
-                            const std::string& names = {}) {
+  std::optional<ServiceReply> add(const std::string& name, const std::string& right,
+                                  const std::string& names = {}) {
     wire::UsersRequest change;
     change.mutable_add()->set_name(name);
-    change.mutable_add()->add_rules()->set_right(right);
+    change.mutable_add()->add_rules()->set_permission(right);
     change.mutable_add()->mutable_rules(0)->set_names(names);
     return ask(change);
   }
@@ -81,7 +81,7 @@ TEST_F(Users, AreChangedAndRemoved) {
   change.mutable_set()->set_name("ben");
   for (int i = 0; i < 2; ++i) {
     wire::Rule& rule = *change.mutable_set()->add_rules();
-    rule.set_right("write");
+    rule.set_permission("write");
     rule.set_names("web");
   }
   const auto changed = ask(change);
@@ -115,7 +115,7 @@ TEST_F(Users, AreListedInPages) {
     wire::UsersRequest change;
     change.mutable_add()->set_name("u" + std::to_string(1000 + i));
     for (int rule = 0; rule < 15; ++rule) {
-      change.mutable_add()->add_rules()->set_right("read");
+      change.mutable_add()->add_rules()->set_permission("read");
       change.mutable_add()->mutable_rules(rule)->set_names(
           std::string(240, static_cast<char>('a' + rule)));
     }

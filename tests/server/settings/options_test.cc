@@ -61,7 +61,7 @@ TEST(Options, LaterLayersWin) {
   const auto command = world.parse({"--lanes", "7"});
   ASSERT_TRUE(command) << command.error().message();
   EXPECT_EQ(command->settings.options.groups, 3U);
-  EXPECT_EQ(command->settings.options.lanes, 7U);
+  EXPECT_EQ(command->settings.options.reactors, 7U);
   EXPECT_EQ(command->settings.options.log_level, "debug");
   EXPECT_EQ(command->settings.sources.at("groups"), "LOGD_GROUPS");
   EXPECT_EQ(command->settings.sources.at("lanes"), "--lanes");

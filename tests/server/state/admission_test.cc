@@ -35,7 +35,7 @@ AdmissionRequest produced(std::int32_t sequence, std::uint32_t records, std::int
   return {.shard = kShard,
           .record_count = records,
           .producer =
-              ProducerStamp{.id = ProducerId(producer), .epoch = epoch, .base_sequence = sequence}};
+              ProducerInfo{.id = ProducerId(producer), .epoch = epoch, .base_sequence = sequence}};
 }
 AdmissionRequest expecting(std::uint64_t offset) {
   return {.shard = kShard, .record_count = 1, .expected_offset = Offset(offset)};
@@ -179,18 +179,18 @@ TEST_F(AdmissionTest, SequencesAreJudgedOverWhatIsInFlight) {
   const Refused gap = refused(produced(6, 1));
   EXPECT_EQ(gap.error.code(), Errc::kOutOfSequence);
   // It may be said only when what it rests on is committed.
-  EXPECT_EQ(gap.rests_on, at(last));
+  EXPECT_EQ(gap.depends_on, at(last));
   commit();
   commit();
   const Refused settled = refused(produced(6, 1));
   EXPECT_EQ(settled.error.code(), Errc::kOutOfSequence);
-  EXPECT_EQ(settled.rests_on, std::nullopt);
+  EXPECT_EQ(settled.depends_on, std::nullopt);
 }
 
 TEST_F(AdmissionTest, AnUnknownProducerIsNotTakenForNew) {
   const Refused answer = refused(produced(1, 1));
   EXPECT_EQ(answer.error.code(), Errc::kUnknownProducer);
-  EXPECT_EQ(answer.rests_on, std::nullopt);
+  EXPECT_EQ(answer.depends_on, std::nullopt);
 }
 
 TEST_F(AdmissionTest, AFenceInFlightHolds) {
@@ -198,7 +198,7 @@ TEST_F(AdmissionTest, AFenceInFlightHolds) {
   admitted(produced(0, 1, 2));
   const Refused fenced = refused(produced(1, 1, 1));
   EXPECT_EQ(fenced.error.code(), Errc::kProducerFenced);
-  EXPECT_EQ(fenced.rests_on, at(last));
+  EXPECT_EQ(fenced.depends_on, at(last));
   // The repeated batch of before the fence still shares its original's fate.
   EXPECT_TRUE(std::holds_alternative<DuplicateInFlight>(append(produced(0, 1, 1))));
   EXPECT_EQ(admitted(produced(1, 1, 2)), Offset(102));
@@ -216,11 +216,11 @@ TEST_F(AdmissionTest, AnExpectedOffsetIsComparedWithTheEndInFlight) {
   EXPECT_EQ(admitted(expecting(100)), Offset(100));
   const Refused late = refused(expecting(100));
   EXPECT_EQ(late.error.code(), Errc::kOffsetMismatch);
-  EXPECT_EQ(late.rests_on, at(last));
+  EXPECT_EQ(late.depends_on, at(last));
   EXPECT_EQ(admitted(expecting(101)), Offset(101));
   commit();
   commit();
-  EXPECT_EQ(refused(expecting(101)).rests_on, std::nullopt);
+  EXPECT_EQ(refused(expecting(101)).depends_on, std::nullopt);
   EXPECT_EQ(admitted(expecting(102)), Offset(102));
 }
 

@@ -24,14 +24,14 @@ AppendAges back(const AppendAges& ages) {
 TEST(AppendAges, AStampIsAsOldAsTheFirstNoteThatCoversIt) {
   AppendAges ages;
   EXPECT_EQ(ages.appended_by(100), std::nullopt);
-  ages.add({.stamp = 1000, .confirmed_us = 10});
-  ages.add({.stamp = 2000, .confirmed_us = 20});
+  ages.add({.append_time = 1000, .confirmed_us = 10});
+  ages.add({.append_time = 2000, .confirmed_us = 20});
   EXPECT_EQ(ages.appended_by(9), std::nullopt);
   EXPECT_EQ(ages.appended_by(10), 1000);
   EXPECT_EQ(ages.appended_by(19), 1000);
   EXPECT_EQ(ages.appended_by(20), 2000);
   // A leader that has counted less.
-  ages.add({.stamp = 3000, .confirmed_us = 15});
+  ages.add({.append_time = 3000, .confirmed_us = 15});
   EXPECT_EQ(ages.appended_by(19), 1000);
   EXPECT_EQ(ages.appended_by(20), 3000);
   EXPECT_EQ(back(ages), ages);
@@ -40,11 +40,11 @@ TEST(AppendAges, AStampIsAsOldAsTheFirstNoteThatCoversIt) {
 TEST(AppendAges, AGapMakesOlderOnlyWhatWasBeforeIt) {
   AppendAges ages;
   ages.close_gap(500);
-  ages.add({.stamp = 1000, .confirmed_us = 10});
-  ages.add_gap({.stamp = 2000, .confirmed_us = 20});
-  ages.add({.stamp = 3000, .confirmed_us = 30});
+  ages.add({.append_time = 1000, .confirmed_us = 10});
+  ages.add_gap({.append_time = 2000, .confirmed_us = 20});
+  ages.add({.append_time = 3000, .confirmed_us = 30});
   // A second restart before the first gap was closed.
-  ages.add_gap({.stamp = 4000, .confirmed_us = 40});
+  ages.add_gap({.append_time = 4000, .confirmed_us = 40});
   EXPECT_EQ(back(ages), ages);
   ages.close_gap(600);
   EXPECT_FALSE(ages.has_gap());
@@ -61,9 +61,9 @@ TEST(AppendAges, ARecordRightBeforeAnOutageIsNotTakenForOlder) {
   constexpr std::int64_t kIdle = 1'000'000;
   AppendAges ages;
   ages.close_gap(500);
-  ages.add({.stamp = 1000, .confirmed_us = 10});
+  ages.add({.append_time = 1000, .confirmed_us = 10});
   // The count goes on from the note.
-  ages.add_gap({.stamp = 1000 + kIdle, .confirmed_us = 10});
+  ages.add_gap({.append_time = 1000 + kIdle, .confirmed_us = 10});
   ages.close_gap(500 + kIdle);
   EXPECT_EQ(ages.appended_by(10 - kIdle), 1000);
   EXPECT_EQ(ages.appended_by(9), 1000);
@@ -72,7 +72,7 @@ TEST(AppendAges, ARecordRightBeforeAnOutageIsNotTakenForOlder) {
 
 TEST(AppendAges, AGapWithoutAProvenClockBeforeItHasNoLength) {
   AppendAges ages;
-  ages.add_gap({.stamp = 2000, .confirmed_us = 20});
+  ages.add_gap({.append_time = 2000, .confirmed_us = 20});
   ages.close_gap(1'000'000);
   EXPECT_EQ(ages.appended_by(19), std::nullopt);
 }
@@ -80,11 +80,11 @@ TEST(AppendAges, AGapWithoutAProvenClockBeforeItHasNoLength) {
 TEST(AppendAges, AClockThatWasSetWhileSomebodyCountedIsNoGap) {
   AppendAges ages;
   ages.close_gap(500);
-  ages.see_wall(700);
-  ages.see_wall(600);
-  ages.add({.stamp = 2000, .confirmed_us = 20});
-  ages.add_gap({.stamp = 2001, .confirmed_us = 20});
-  ages.see_wall(9'000);
+  ages.observe_wall(700);
+  ages.observe_wall(600);
+  ages.add({.append_time = 2000, .confirmed_us = 20});
+  ages.add_gap({.append_time = 2001, .confirmed_us = 20});
+  ages.observe_wall(9'000);
   ages.close_gap(705);
   EXPECT_EQ(ages.appended_by(14), std::nullopt);
   EXPECT_EQ(ages.appended_by(15), 2000);
@@ -96,9 +96,9 @@ TEST(AppendAges, ManyNotesAreThinnedOutWithoutHaste) {
   AppendAges ages;
   std::vector<AgeNote> all;
   std::int64_t confirmed = 0;
-  for (TimeUs stamp = 1; stamp <= 20'000; ++stamp) {
+  for (TimeUs append_time = 1; append_time <= 20'000; ++append_time) {
     confirmed += static_cast<std::int64_t>(1 + random.below(60'000'000));
-    all.push_back({.stamp = stamp, .confirmed_us = confirmed});
+    all.push_back({.append_time = append_time, .confirmed_us = confirmed});
     ages.add(all.back());
   }
   const std::string bytes = ages.encode();
@@ -106,11 +106,11 @@ TEST(AppendAges, ManyNotesAreThinnedOutWithoutHaste) {
   EXPECT_EQ(back(ages), ages);
   for (const AgeNote& note : all) {
     const auto before = ages.appended_by(note.confirmed_us - 1);
-    EXPECT_TRUE(!before || *before < note.stamp);
+    EXPECT_TRUE(!before || *before < note.append_time);
     const std::int64_t age = confirmed - note.confirmed_us;
     const auto soon = ages.appended_by(note.confirmed_us + age / 50 + 120'000'000);
     ASSERT_TRUE(soon.has_value());
-    EXPECT_GE(*soon, note.stamp) << age;
+    EXPECT_GE(*soon, note.append_time) << age;
   }
 }
 

@@ -239,25 +239,26 @@ TEST_F(ConsumerTableTest, InvalidPairsAreRefused) {
 }
 
 TEST(KafkaProducer, AForgottenOneReturnsWithANewEpoch) {
-  const auto judge = [](std::int16_t epoch, std::int32_t sequence, Comeback comeback) {
-    const ProducerVerdict verdict = judge_producer(
+  const auto judge = [](std::int16_t epoch, std::int32_t sequence,
+                        EvictionRecovery eviction_recovery) {
+    const ProducerVerdict verdict = check_producer_batch(
         nullptr, ProducerId(10), {.id = ProducerId(7), .epoch = epoch, .base_sequence = sequence},
-        1, comeback);
+        1, eviction_recovery);
     const auto* const error = std::get_if<Error>(&verdict);
     return error == nullptr ? std::nullopt : std::optional(error->code());
   };
-  EXPECT_EQ(judge(1, 0, Comeback::kNewEpoch), std::nullopt);
+  EXPECT_EQ(judge(1, 0, EvictionRecovery::kNewEpoch), std::nullopt);
   // This may be the repetition of a batch that is stored.
-  EXPECT_EQ(judge(0, 0, Comeback::kNewEpoch), Errc::kUnknownProducer);
-  EXPECT_EQ(judge(1, 5, Comeback::kNewEpoch), Errc::kUnknownProducer);
-  EXPECT_EQ(judge(1, 0, Comeback::kNewId), Errc::kUnknownProducer);
+  EXPECT_EQ(judge(0, 0, EvictionRecovery::kNewEpoch), Errc::kUnknownProducer);
+  EXPECT_EQ(judge(1, 5, EvictionRecovery::kNewEpoch), Errc::kUnknownProducer);
+  EXPECT_EQ(judge(1, 0, EvictionRecovery::kNewId), Errc::kUnknownProducer);
 }
 
 TEST(KafkaProducer, AKnownOneIsJudgedByItsSession) {
-  const ProducerSession session{.epoch = 2, .last_index = Index(1), .batches = {ProducedBatch()}};
+  const ProducerState session{.epoch = 2, .last_index = Index(1), .batches = {ProducedBatch()}};
   const auto judge = [&session](std::int16_t epoch) {
-    return judge_producer(&session, ProducerId(10), {.id = ProducerId(7), .epoch = epoch}, 1,
-                          Comeback::kNewEpoch);
+    return check_producer_batch(&session, ProducerId(10), {.id = ProducerId(7), .epoch = epoch}, 1,
+                                EvictionRecovery::kNewEpoch);
   };
   EXPECT_EQ(std::get<Error>(judge(1)).code(), Errc::kProducerFenced);
   EXPECT_TRUE(std::holds_alternative<ProducerDuplicate>(judge(2)));

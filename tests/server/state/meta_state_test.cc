@@ -38,7 +38,7 @@ namespace {
 using testing::at;
 using testing::batch_entry;
 using testing::command_entry;
-using testing::damage;
+using testing::corruption;
 using testing::Pairs;
 using testing::pairs_of;
 using testing::restore_all;
@@ -57,7 +57,7 @@ class MetaStateTest : public ::testing::Test {
         apply(encode_init_cluster({.cluster = cluster,
                                    .node = {.node = NodeId(1), .incarnation = NodeIncarnation(2)},
                                    .data_groups = {GroupId(1), GroupId(2), GroupId(3)}}));
-    EXPECT_TRUE(std::holds_alternative<ClusterInitialised>(outcome));
+    EXPECT_TRUE(std::holds_alternative<ClusterInitialized>(outcome));
   }
   StreamCreated create(const std::string& name, std::uint32_t shards = 4) {
     const auto& outcome = apply(encode_create_stream({.name = name, .shards = shards}));
@@ -90,7 +90,7 @@ TEST_F(MetaStateTest, AClusterIsInitialisedOnce) {
   other[0] = std::byte{1};
   const auto& again =
       apply(encode_init_cluster({.cluster = other, .node = {}, .data_groups = {GroupId(7)}}));
-  EXPECT_TRUE(std::holds_alternative<ClusterInitialised>(again));
+  EXPECT_TRUE(std::holds_alternative<ClusterInitialized>(again));
   EXPECT_EQ(state.cluster()->at(0), std::byte{9});
   EXPECT_EQ(state.data_groups().size(), 3U);
   EXPECT_EQ(epoch(), Epoch(1));
@@ -247,17 +247,17 @@ TEST_F(MetaStateTest, ApplyChecksNamesAndCountsAgain) {
 
 TEST_F(MetaStateTest, WhatIsNoCommandIsDamage) {
   init();
-  const auto damaged = [this](const Entry& entry) {
+  const auto corrupt = [this](const Entry& entry) {
     const auto applied = state.apply(entry);
     return applied ? Errc{} : applied.error().code();
   };
-  EXPECT_EQ(damaged(command_entry(at(9), Payload())), Errc::kCorrupt);
-  EXPECT_EQ(damaged(command_entry(at(9), Payload(std::vector<std::byte>(5, std::byte{0xFF})))),
+  EXPECT_EQ(corrupt(command_entry(at(9), Payload())), Errc::kCorrupt);
+  EXPECT_EQ(corrupt(command_entry(at(9), Payload(std::vector<std::byte>(5, std::byte{0xFF})))),
             Errc::kCorrupt);
-  EXPECT_EQ(damaged(batch_entry(at(9), {.shard = {}, .base = Offset(0)})), Errc::kCorrupt);
+  EXPECT_EQ(corrupt(batch_entry(at(9), {.shard = {}, .base = Offset(0)})), Errc::kCorrupt);
   Entry no_op;
   no_op.header.kind = EntryKind::kNoOp;
-  EXPECT_EQ(damaged(no_op), Errc{});
+  EXPECT_EQ(corrupt(no_op), Errc{});
 }
 
 std::vector<net::StreamRoute> routes_of(const net::RoutingTable& table) {
@@ -334,7 +334,7 @@ TEST_F(MetaStateTest, DamagedPairsAreRefusedOrHarmless) {
     Pairs changed = pairs;
     auto victim =
         std::next(changed.begin(), static_cast<std::ptrdiff_t>(random.below(pairs.size())));
-    damage(victim->second, random);
+    corruption(victim->second, random);
     MetaState other;
     const auto restored = restore_all(other, changed);
     if (!restored) {
@@ -413,7 +413,7 @@ TEST_F(MetaStateTest, NodesJoinAndTheSameIncarnationGetsTheSameIdAgain) {
   apply(encode_set_address({.replica = {.node = NodeId(5), .incarnation = NodeIncarnation(50)},
                             .address = "host:1",
                             .start = 3,
-                            .start_mark = 4}));
+                            .boot_id = 4}));
   MetaState restored;
   ASSERT_TRUE(restore_all(restored, pairs_of(state)));
   const auto table = restored.table();
@@ -422,7 +422,7 @@ TEST_F(MetaStateTest, NodesJoinAndTheSameIncarnationGetsTheSameIdAgain) {
             (net::NodeRoute{.replica = {.node = NodeId(5), .incarnation = NodeIncarnation(50)},
                             .address = "host:1",
                             .start = 3,
-                            .start_mark = 4}));
+                            .boot_id = 4}));
   EXPECT_EQ(pairs_of(restored), pairs_of(state));
 }
 
@@ -454,18 +454,18 @@ TEST_F(MetaStateTest, TheOldestMemberSaysWhichCommandsAreUnderstood) {
   const auto highest = [](const MetaState& of) {
     const auto& members = of.map().nodes();
     std::uint32_t version = 0;
-    while (version < 9 && check_understood(members, version + 1)) ++version;
-    EXPECT_TRUE(check_newcomer(members, version));
-    EXPECT_TRUE(version == 0 || !check_newcomer(members, version - 1));
+    while (version < 9 && check_command_supported(members, version + 1)) ++version;
+    EXPECT_TRUE(check_joining_node(members, version));
+    EXPECT_TRUE(version == 0 || !check_joining_node(members, version - 1));
     return version;
   };
-  EXPECT_TRUE(check_understood(state.map().nodes(), 9)) << "none has been heard of";
-  EXPECT_FALSE(check_newcomer(state.map().nodes(), net::kCommandVersion - 1));
+  EXPECT_TRUE(check_command_supported(state.map().nodes(), 9)) << "none has been heard of";
+  EXPECT_FALSE(check_joining_node(state.map().nodes(), net::kCommandVersion - 1));
   hear(2, 20, 3);
   EXPECT_EQ(highest(state), 3U);
   hear(1, 2, 1);
   EXPECT_EQ(highest(state), 1U);
-  EXPECT_EQ(check_understood(state.map().nodes(), 2).error().message(),
+  EXPECT_EQ(check_command_supported(state.map().nodes(), 2).error().message(),
             "node 1 still runs an older version; upgrade it first");
   hear(1, 2, 4);
   MetaState restored;
@@ -474,8 +474,8 @@ TEST_F(MetaStateTest, TheOldestMemberSaysWhichCommandsAreUnderstood) {
 }
 
 TEST(CommandVersions, OfUnknownMembersAreNotGuessed) {
-  EXPECT_TRUE(check_understood({}, 0));
-  EXPECT_EQ(check_understood({}, 1).error().code(), Errc::kUnavailable);
+  EXPECT_TRUE(check_command_supported({}, 0));
+  EXPECT_EQ(check_command_supported({}, 1).error().code(), Errc::kUnavailable);
 }
 
 }  // namespace

@@ -62,13 +62,13 @@ class History {
       }
     }
     // Fresh ids stay welcome for ever.
-    EXPECT_EQ(decide(fresh()), Said::kAdmitted);
+    EXPECT_EQ(decide(fresh()), AdmissionOutcome::kAdmitted);
   }
   [[nodiscard]] int forgotten() const { return forgotten_; }
   [[nodiscard]] int duplicates() const { return duplicates_; }
 
  private:
-  enum class Said : std::uint8_t { kAdmitted, kKnown, kUnknownProducer, kElse };
+  enum class AdmissionOutcome : std::uint8_t { kAdmitted, kKnown, kUnknownProducer, kElse };
   using Stamp = std::pair<std::int64_t, std::int32_t>;
 
   Stamp fresh() { return {next_producer_++, 0}; }
@@ -78,25 +78,25 @@ class History {
   void append(Stamp& next) {
     sent_.push_back(next);
     switch (decide(next)) {
-      case Said::kAdmitted:
-      case Said::kKnown:  // refused for the moment, and a retry was taken meanwhile
+      case AdmissionOutcome::kAdmitted:
+      case AdmissionOutcome::kKnown:  // refused for the moment, and a retry was taken meanwhile
         ++next.second;
         return;
-      case Said::kUnknownProducer:
+      case AdmissionOutcome::kUnknownProducer:
         ++forgotten_;
         next = fresh();
         return;
-      case Said::kElse:
+      case AdmissionOutcome::kElse:
         return;
     }
   }
 
-  Said decide(const Stamp& stamp) {
+  AdmissionOutcome decide(const Stamp& stamp) {
     const AdmissionRequest request{
         .shard = kShard,
         .record_count = 1,
-        .producer = ProducerStamp{
-            .id = ProducerId(stamp.first), .epoch = 0, .base_sequence = stamp.second}};
+        .producer =
+            ProducerInfo{.id = ProducerId(stamp.first), .epoch = 0, .base_sequence = stamp.second}};
     const AdmissionVerdict verdict = admission_->decide(request);
     if (const auto* admitted = std::get_if<Admitted>(&verdict)) {
       EXPECT_TRUE(logged_.insert(stamp).second)
@@ -105,14 +105,15 @@ class History {
       admission_->accepted(request, admitted->base_offset, id);
       log_.push_back(batch_entry(
           id, {.shard = kShard, .base = admitted->base_offset, .producer = request.producer}));
-      return Said::kAdmitted;
+      return AdmissionOutcome::kAdmitted;
     }
     if (const auto* refused = std::get_if<Refused>(&verdict)) {
-      return refused->error.code() == Errc::kUnknownProducer ? Said::kUnknownProducer : Said::kElse;
+      return refused->error.code() == Errc::kUnknownProducer ? AdmissionOutcome::kUnknownProducer
+                                                             : AdmissionOutcome::kElse;
     }
     ++duplicates_;
     EXPECT_TRUE(logged_.contains(stamp)) << "a duplicate of nothing";
-    return Said::kKnown;
+    return AdmissionOutcome::kKnown;
   }
 
   void apply_one() {
@@ -142,9 +143,9 @@ class History {
 
   // From an image of what is applied, or from the checkpoint and what the log holds behind it.
   void restart() {
-    const bool from_image = random_.chance(1, 2);
-    const Pairs pairs = from_image ? pairs_of(*state_) : store_;
-    applied_ = from_image ? applied_ : checkpoint_;
+    const bool from_snapshot_file = random_.chance(1, 2);
+    const Pairs pairs = from_snapshot_file ? pairs_of(*state_) : store_;
+    applied_ = from_snapshot_file ? applied_ : checkpoint_;
     state_ = std::make_unique<ShardState>(kSessions);
     ASSERT_TRUE(restore_all(*state_, pairs));
     lead();

@@ -23,13 +23,13 @@ using ::testing::HasSubstr;
 constexpr ProducerId kProducer{77};
 constexpr std::int32_t kLast = std::numeric_limits<std::int32_t>::max();
 
-ProducerStamp stamp(std::int32_t sequence, std::int16_t epoch = 0) {
+ProducerInfo stamp(std::int32_t sequence, std::int16_t epoch = 0) {
   return {.id = kProducer, .epoch = epoch, .base_sequence = sequence};
 }
 
 // A session whose last batches were these ranges.
 template <class... Batches>
-ProducerSession session_of(std::int16_t epoch, Batches... batches) {
+ProducerState session_of(std::int16_t epoch, Batches... batches) {
   return {.epoch = epoch, .last_index = Index(1), .batches = {batches...}};
 }
 
@@ -46,34 +46,38 @@ bool accepts(const ProducerVerdict& verdict) {
 }
 
 TEST(Producer, ANewOneBeginsAtZero) {
-  EXPECT_TRUE(accepts(judge_producer(nullptr, std::nullopt, stamp(0), 3)));
-  EXPECT_TRUE(accepts(judge_producer(nullptr, std::nullopt, stamp(0, 5), 3)));
-  EXPECT_EQ(refusal(judge_producer(nullptr, std::nullopt, stamp(1), 3)), Errc::kUnknownProducer);
+  EXPECT_TRUE(accepts(check_producer_batch(nullptr, std::nullopt, stamp(0), 3)));
+  EXPECT_TRUE(accepts(check_producer_batch(nullptr, std::nullopt, stamp(0, 5), 3)));
+  EXPECT_EQ(refusal(check_producer_batch(nullptr, std::nullopt, stamp(1), 3)),
+            Errc::kUnknownProducer);
 }
 
 // Whoever is not younger than one that was forgotten may have been forgotten, too.
 TEST(Producer, OneThatMayHaveBeenForgottenIsNotNew) {
   const ProducerId younger(kProducer.value() + 1);
   const ProducerId older(kProducer.value() - 1);
-  EXPECT_TRUE(accepts(judge_producer(nullptr, older, stamp(0), 3)));
+  EXPECT_TRUE(accepts(check_producer_batch(nullptr, older, stamp(0), 3)));
   for (const ProducerId evicted : {kProducer, younger}) {
-    const auto verdict = judge_producer(nullptr, evicted, stamp(0), 3);
+    const auto verdict = check_producer_batch(nullptr, evicted, stamp(0), 3);
     ASSERT_EQ(refusal(verdict), Errc::kUnknownProducer);
     EXPECT_THAT(std::get<Error>(verdict).message(),
                 AllOf(HasSubstr("producer 77"), HasSubstr("request a new producer id")));
-    EXPECT_EQ(refusal(judge_producer(nullptr, evicted, stamp(0, 5), 3)), Errc::kUnknownProducer)
+    EXPECT_EQ(refusal(check_producer_batch(nullptr, evicted, stamp(0, 5), 3)),
+              Errc::kUnknownProducer)
         << "whatever its epoch";
   }
   // With a session nothing is forgotten.
   const auto session = session_of(0, batch(0, 9));
-  EXPECT_TRUE(accepts(judge_producer(&session, younger, stamp(10), 1)));
+  EXPECT_TRUE(accepts(check_producer_batch(&session, younger, stamp(10), 1)));
 }
 
 TEST(Producer, GoesOnWhereItEnded) {
   const auto session = session_of(2, batch(0, 9));
-  EXPECT_TRUE(accepts(judge_producer(&session, std::nullopt, stamp(10, 2), 1)));
-  EXPECT_EQ(refusal(judge_producer(&session, std::nullopt, stamp(11, 2), 1)), Errc::kOutOfSequence);
-  EXPECT_EQ(refusal(judge_producer(&session, std::nullopt, stamp(9, 2), 1)), Errc::kOutOfSequence);
+  EXPECT_TRUE(accepts(check_producer_batch(&session, std::nullopt, stamp(10, 2), 1)));
+  EXPECT_EQ(refusal(check_producer_batch(&session, std::nullopt, stamp(11, 2), 1)),
+            Errc::kOutOfSequence);
+  EXPECT_EQ(refusal(check_producer_batch(&session, std::nullopt, stamp(9, 2), 1)),
+            Errc::kOutOfSequence);
 }
 
 TEST(Producer, ABatchThatIsRememberedIsADuplicate) {
@@ -82,21 +86,23 @@ TEST(Producer, ABatchThatIsRememberedIsADuplicate) {
     const auto records =
         static_cast<std::uint32_t>(original.last_sequence - original.first_sequence + 1);
     const auto verdict =
-        judge_producer(&session, std::nullopt, stamp(original.first_sequence, 2), records);
+        check_producer_batch(&session, std::nullopt, stamp(original.first_sequence, 2), records);
     const auto* duplicate = std::get_if<ProducerDuplicate>(&verdict);
     ASSERT_NE(duplicate, nullptr);
     EXPECT_EQ(duplicate->original, original);
   }
   // The same beginning with another length is another batch.
-  EXPECT_EQ(refusal(judge_producer(&session, std::nullopt, stamp(0, 2), 9)), Errc::kOutOfSequence);
+  EXPECT_EQ(refusal(check_producer_batch(&session, std::nullopt, stamp(0, 2), 9)),
+            Errc::kOutOfSequence);
 }
 
 TEST(Producer, ANewerEpochFencesAndBeginsAtZero) {
   const auto session = session_of(2, batch(0, 9));
-  EXPECT_EQ(refusal(judge_producer(&session, std::nullopt, stamp(10, 1), 1)),
+  EXPECT_EQ(refusal(check_producer_batch(&session, std::nullopt, stamp(10, 1), 1)),
             Errc::kProducerFenced);
-  EXPECT_TRUE(accepts(judge_producer(&session, std::nullopt, stamp(0, 3), 1)));
-  EXPECT_EQ(refusal(judge_producer(&session, std::nullopt, stamp(10, 3), 1)), Errc::kOutOfSequence);
+  EXPECT_TRUE(accepts(check_producer_batch(&session, std::nullopt, stamp(0, 3), 1)));
+  EXPECT_EQ(refusal(check_producer_batch(&session, std::nullopt, stamp(10, 3), 1)),
+            Errc::kOutOfSequence);
 }
 
 TEST(Producer, SequencesWrapToZero) {
@@ -105,13 +111,13 @@ TEST(Producer, SequencesWrapToZero) {
   EXPECT_EQ(sequence_after(0, 7), 7);
   // A batch across the wrap: kLast - 1, kLast, 0, 1.
   const auto before = session_of(0, batch(0, kLast - 2));
-  EXPECT_TRUE(accepts(judge_producer(&before, std::nullopt, stamp(kLast - 1), 4)));
+  EXPECT_TRUE(accepts(check_producer_batch(&before, std::nullopt, stamp(kLast - 1), 4)));
   const auto after = session_of(0, batch(kLast - 1, 1, 55));
   EXPECT_TRUE(std::holds_alternative<ProducerDuplicate>(
-      judge_producer(&after, std::nullopt, stamp(kLast - 1), 4)));
-  EXPECT_TRUE(accepts(judge_producer(&after, std::nullopt, stamp(2), 1)));
+      check_producer_batch(&after, std::nullopt, stamp(kLast - 1), 4)));
+  EXPECT_TRUE(accepts(check_producer_batch(&after, std::nullopt, stamp(2), 1)));
   const auto exact = session_of(0, batch(5, kLast));
-  EXPECT_TRUE(accepts(judge_producer(&exact, std::nullopt, stamp(0), 1)));
+  EXPECT_TRUE(accepts(check_producer_batch(&exact, std::nullopt, stamp(0), 1)));
 }
 
 TEST(ProducerTable, RemembersTheLastFive) {
@@ -120,7 +126,7 @@ TEST(ProducerTable, RemembersTheLastFive) {
     EXPECT_EQ(table.record(stamp(i), batch(i, i), Index(10 + static_cast<std::uint64_t>(i))),
               std::nullopt);
   }
-  const ProducerSession* session = table.find(kProducer);
+  const ProducerState* session = table.find(kProducer);
   ASSERT_NE(session, nullptr);
   ASSERT_EQ(session->batches.size(), 5U);
   EXPECT_EQ(session->batches.front().first_sequence, 2);
@@ -183,7 +189,7 @@ TEST(ProducerTable, ContentIdsEvictNoProducer) {
   };
   const auto content = [](std::int64_t number) { return ProducerId(kContentIds.value() + number); };
   const auto judge = [&](ProducerId id, std::uint32_t records) {
-    return judge_producer(table.find(id), table.evicted(), {.id = id}, records);
+    return check_producer_batch(table.find(id), table.evicted(), {.id = id}, records);
   };
   touch(ProducerId(5));
   touch(content(900));

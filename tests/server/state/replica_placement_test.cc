@@ -242,8 +242,8 @@ class World {
 };
 
 int seeds() {
-  const char* proof = std::getenv("LIGNUM_STRESS");
-  return proof != nullptr && std::string_view(proof) == "full" ? 20'000 : 200;
+  const char* stress = std::getenv("LIGNUM_STRESS");
+  return stress != nullptr && std::string_view(stress) == "full" ? 20'000 : 200;
 }
 
 TEST(ReplicaPlacement, SettlesWhicheverNodesComeAndGo) {

@@ -35,8 +35,8 @@ struct Loads {
     groups.at(step.to.value() - 1).load += shard.load;
     shard.group = step.to;
   }
-  [[nodiscard]] std::vector<BalanceStep> plan(bool under_way = false) const {
-    return plan_balance(groups, shards, under_way, SIZE_MAX);
+  [[nodiscard]] std::vector<BalanceStep> plan(bool in_progress = false) const {
+    return plan_balance(groups, shards, in_progress, SIZE_MAX);
   }
   [[nodiscard]] double highest() const {
     return std::ranges::max(groups, {}, &GroupWeight::load).load;
@@ -92,8 +92,8 @@ TEST(ShardBalance, PassesGroupsByThatAreNotReady) {
 }
 
 int clusters() {
-  const char* const proof = std::getenv("LIGNUM_STRESS");
-  return proof != nullptr && std::string_view(proof) == "full" ? 10'000 : 500;
+  const char* const stress = std::getenv("LIGNUM_STRESS");
+  return stress != nullptr && std::string_view(stress) == "full" ? 10'000 : 500;
 }
 
 TEST(ShardBalance, EndsNeverRaisesTheHighestLoadAndLeavesNoGroupIdle) {
@@ -132,10 +132,10 @@ struct Disks {
     settle({});
   }
   // Returns the number of rounds.
-  int settle(Evening evening) {
+  int settle(RebalanceOptions rebalance) {
     int rounds = 0;
-    for (auto next = place_replicas(nodes, groups, evening); !next.empty() && rounds < 100;
-         next = place_replicas(nodes, groups, evening), ++rounds) {
+    for (auto next = place_replicas(nodes, groups, rebalance); !next.empty() && rounds < 100;
+         next = place_replicas(nodes, groups, rebalance), ++rounds) {
       for (const GroupReplicas& changed : next) groups.at(changed.group.value() - 1) = changed;
     }
     return rounds;
@@ -150,7 +150,7 @@ struct Disks {
   std::vector<GroupReplicas> groups;
 };
 
-TEST(DiskRelief, AFullDiskGivesReplicasAwayAndDoesNotGetThemBack) {
+TEST(DiskRebalancing, AFullDiskGivesReplicasAwayAndDoesNotGetThemBack) {
   Disks disks;
   ASSERT_EQ(disks.replicas_on(1), 6);
   disks.nodes[0].other_bytes = 380;
@@ -163,14 +163,14 @@ TEST(DiskRelief, AFullDiskGivesReplicasAwayAndDoesNotGetThemBack) {
   EXPECT_EQ(disks.replicas_on(1), 6);
 }
 
-TEST(DiskRelief, NothingMovesWhereNoDiskHasRoom) {
+TEST(DiskRebalancing, NothingMovesWhereNoDiskHasRoom) {
   Disks disks;
   for (PlacementNode& node : disks.nodes) node.other_bytes = 100;
   disks.nodes[0].other_bytes = 380;
   EXPECT_EQ(disks.settle({}), 0);
 }
 
-TEST(DiskRelief, NodesOnOneFullDiskStillShareTheReplicas) {
+TEST(DiskRebalancing, NodesOnOneFullDiskStillShareTheReplicas) {
   Disks disks;
   disks.nodes.push_back({.node = NodeId(5), .disk_bytes = 1000});
   for (PlacementNode& node : disks.nodes) node.other_bytes = 900;
@@ -179,7 +179,7 @@ TEST(DiskRelief, NodesOnOneFullDiskStillShareTheReplicas) {
   EXPECT_GE(disks.replicas_on(5), 4);
 }
 
-TEST(DiskRelief, RandomClustersComeToRest) {
+TEST(DiskRebalancing, RandomClustersComeToRest) {
   for (int seed = 1; seed <= clusters(); ++seed) {
     Random random(static_cast<std::uint64_t>(seed), "disks");
     Disks disks;

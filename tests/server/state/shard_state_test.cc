@@ -31,14 +31,14 @@ using testing::at;
 using testing::batch_entry;
 using testing::BatchSpec;
 using testing::command_entry;
-using testing::damage;
+using testing::corruption;
 using testing::Pairs;
 using testing::pairs_of;
 using testing::restore_all;
 
 constexpr ShardKey kShard{.stream = StreamId(1), .shard = ShardNumber(2)};
 
-ProducerStamp stamp(std::int64_t id, std::int32_t sequence) {
+ProducerInfo stamp(std::int64_t id, std::int32_t sequence) {
   return {.id = ProducerId(id), .epoch = 0, .base_sequence = sequence};
 }
 
@@ -55,14 +55,14 @@ class ShardStateTest : public ::testing::Test {
     const auto applied = state.apply(entry);
     ASSERT_TRUE(applied) << applied.error().message();
   }
-  void append(std::uint32_t records, std::optional<ProducerStamp> producer = std::nullopt) {
+  void append(std::uint32_t records, std::optional<ProducerInfo> producer = std::nullopt) {
     take(batch_entry(at(++last), {.shard = kShard,
                                   .base = state.find(kShard)->next,
                                   .records = records,
                                   .producer = producer}));
   }
   // Whatever `entry` contradicts, nothing of it is taken over.
-  void expect_damage(const Entry& entry) {
+  void expect_corruption(const Entry& entry) {
     const Pairs before = pairs_of(state);
     const auto applied = state.apply(entry);
     ASSERT_FALSE(applied);
@@ -104,7 +104,7 @@ TEST_F(ShardStateTest, ABatchAdvancesItsShardByItsRecords) {
 TEST_F(ShardStateTest, ApplyNeverSkipsAndNeverRepeats) {
   append(5);
   for (const std::uint64_t base : {0U, 14U, 16U}) {
-    expect_damage(batch_entry(at(last + 1), {.shard = kShard, .base = Offset(base)}));
+    expect_corruption(batch_entry(at(last + 1), {.shard = kShard, .base = Offset(base)}));
   }
   append(1);
 }
@@ -113,35 +113,35 @@ TEST_F(ShardStateTest, ABatchThatDoesNotFitIsDamage) {
   const BatchSpec fitting{.shard = kShard, .base = Offset(10), .records = 2};
   BatchSpec elsewhere = fitting;
   elsewhere.shard.stream = StreamId(2);
-  expect_damage(batch_entry(at(2), elsewhere));
+  expect_corruption(batch_entry(at(2), elsewhere));
 
   Entry empty = batch_entry(at(2), fitting);
   empty.header.record_count = 0;
-  expect_damage(empty);
+  expect_corruption(empty);
 
   Entry other_count = batch_entry(at(2), fitting);
   other_count.header.record_count = 3;
-  expect_damage(other_count);
+  expect_corruption(other_count);
 
   Entry short_payload = batch_entry(at(2), fitting);
   short_payload.payload = short_payload.payload.slice(0, 60);
-  expect_damage(short_payload);
+  expect_corruption(short_payload);
 
   Entry other_base = batch_entry(at(2), fitting);
   std::vector<std::byte> bytes = testing::bare_batch(2, std::nullopt);
   patch_base_offset(bytes, Offset(11));
   other_base.payload = Payload(std::move(bytes));
-  expect_damage(other_base);
+  expect_corruption(other_base);
 
   take(batch_entry(at(2), fitting));
 }
 
 TEST_F(ShardStateTest, ACommandThatCannotBeReadIsDamage) {
-  expect_damage(command_entry(at(2), Payload(std::vector<std::byte>(7, std::byte{0xFF}))));
-  expect_damage(command_entry(at(2), Payload()));
+  expect_corruption(command_entry(at(2), Payload(std::vector<std::byte>(7, std::byte{0xFF}))));
+  expect_corruption(command_entry(at(2), Payload()));
   Entry unknown = command_entry(at(2), Payload());
   unknown.header.kind = std::bit_cast<EntryKind>(std::uint8_t{200});
-  expect_damage(unknown);
+  expect_corruption(unknown);
 }
 
 TEST_F(ShardStateTest, ATrimRaisesTheStartAndNothingElse) {
@@ -179,7 +179,7 @@ TEST_F(ShardStateTest, ADroppedShardLeavesNothingBehind) {
   persist();
   EXPECT_TRUE(kept.empty());
   take(command_entry(at(++last), encode_drop_shard(kShard)));
-  expect_damage(batch_entry(at(last + 1), {.shard = kShard, .base = Offset(12)}));
+  expect_corruption(batch_entry(at(last + 1), {.shard = kShard, .base = Offset(12)}));
 }
 
 TEST_F(ShardStateTest, AnEvictedProducerIsDeletedFromTheCheckpointToo) {
@@ -270,7 +270,7 @@ TEST_F(ShardStateTest, DamagedPairsAreRefusedOrHarmless) {
     // A vector: a damaged key may be there twice, or out of order.
     std::vector<std::pair<std::string, std::string>> changed(pairs.begin(), pairs.end());
     auto& [key, value] = changed[random.below(changed.size())];
-    damage(random.chance(1, 3) ? key : value, random);
+    corruption(random.chance(1, 3) ? key : value, random);
     ShardState other;
     const auto restored = restore_all(other, changed);
     if (!restored) {

@@ -132,7 +132,7 @@ class History {
 
   void send(Client& client) {
     const std::size_t window =
-        std::min(client.batches.size(), client.first_open + ProducerSession::kBatchesMax);
+        std::min(client.batches.size(), client.first_open + ProducerState::kBatchesMax);
     if (client.first_open == window) return;
     const std::size_t number = client.first_open + random_.below(window - client.first_open);
     Client::Batch& batch = client.batches[number];
@@ -140,7 +140,7 @@ class History {
     const AdmissionRequest request{
         .shard = client.shard,
         .record_count = batch.records,
-        .producer = ProducerStamp{.id = client.id, .epoch = 0, .base_sequence = batch.sequence}};
+        .producer = ProducerInfo{.id = client.id, .epoch = 0, .base_sequence = batch.sequence}};
     const AdmissionVerdict verdict = admission_.decide(request);
     if (const auto* admitted = std::get_if<Admitted>(&verdict)) {
       batch.waits.push_back(propose(request, admitted->base_offset));
@@ -177,9 +177,9 @@ class History {
 
   void refused(const Refused& refusal) {
     ++refusals_[refusal.error.code()];
-    if (refusal.rests_on) {
-      EXPECT_GT(refusal.rests_on->index.value(), applied_);
-      EXPECT_LE(refusal.rests_on->index.value(), log_.size());
+    if (refusal.depends_on) {
+      EXPECT_GT(refusal.depends_on->index.value(), applied_);
+      EXPECT_LE(refusal.depends_on->index.value(), log_.size());
     }
   }
 
@@ -332,8 +332,8 @@ class History {
 };
 
 int seeds() {
-  const char* proof = std::getenv("LIGNUM_STRESS");
-  return proof != nullptr && std::string_view(proof) == "full" ? 5'000 : 60;
+  const char* stress = std::getenv("LIGNUM_STRESS");
+  return stress != nullptr && std::string_view(stress) == "full" ? 5'000 : 60;
 }
 
 TEST(GroupHistory, KeepsEveryBatchOnceAndInOrder) {

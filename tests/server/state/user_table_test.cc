@@ -30,9 +30,9 @@ using testing::Pairs;
 using testing::pairs_of;
 using testing::restore_all;
 
-const Rule kAdministrator{.right = Right::kAdmin, .names = {}};
+const Rule kAdministrator{.permission = Permission::kAdmin, .names = {}};
 
-class UserBookTest : public ::testing::Test {
+class UserTableTest : public ::testing::Test {
  protected:
   // Of a command; empty if it was carried out.
   struct Refused {
@@ -61,19 +61,19 @@ class UserBookTest : public ::testing::Test {
   std::uint64_t last = 0;
 };
 
-TEST_F(UserBookTest, UsersAreAddedChangedAndRemoved) {
+TEST_F(UserTableTest, UsersAreAddedChangedAndRemoved) {
   EXPECT_EQ(add("ada", {kAdministrator}).code, Errc{});
   const auto before = state.users().table();
-  EXPECT_EQ(add("ben", {{.right = Right::kRead, .names = "app-*"}}).code, Errc{});
+  EXPECT_EQ(add("ben", {{.permission = Permission::kRead, .names = "app-*"}}).code, Errc{});
   EXPECT_FALSE(before->contains("ben")) << "a table that was handed out never changes";
-  EXPECT_TRUE(user("ben").may(Right::kRead, "app-1"));
+  EXPECT_TRUE(user("ben").may(Permission::kRead, "app-1"));
   EXPECT_NE(find_user(*state.users().table(), {.user = "ben", .key = net::hash_key("ben")}),
             nullptr);
   EXPECT_EQ(add("ben").code, Errc::kAlreadyExists);
 
-  EXPECT_EQ(set("ben", {{.right = Right::kWrite, .names = "web"}}).code, Errc{});
-  EXPECT_FALSE(user("ben").may(Right::kRead, "app-1"));
-  EXPECT_TRUE(user("ben").may(Right::kWrite, "web"));
+  EXPECT_EQ(set("ben", {{.permission = Permission::kWrite, .names = "web"}}).code, Errc{});
+  EXPECT_FALSE(user("ben").may(Permission::kRead, "app-1"));
+  EXPECT_TRUE(user("ben").may(Permission::kWrite, "web"));
   EXPECT_EQ(user("ben").keys.size(), 1U) << "keys stay";
 
   EXPECT_EQ(apply(encode_remove_user("ben")).code, Errc{});
@@ -82,7 +82,7 @@ TEST_F(UserBookTest, UsersAreAddedChangedAndRemoved) {
   EXPECT_EQ(state.users().table()->size(), 1U);
 }
 
-TEST_F(UserBookTest, KeysHaveNumbersThatAreNotUsedAgain) {
+TEST_F(UserTableTest, KeysHaveNumbersThatAreNotUsedAgain) {
   add("ada", {kAdministrator});
   EXPECT_EQ(apply(encode_add_key("ada", net::hash_key("two"))).code, Errc{});
   EXPECT_EQ(apply(encode_remove_key("ada", 2)).code, Errc{});
@@ -95,7 +95,7 @@ TEST_F(UserBookTest, KeysHaveNumbersThatAreNotUsedAgain) {
   EXPECT_EQ(apply(encode_add_key("eve", net::hash_key("x"))).code, Errc::kNotFound);
 }
 
-TEST_F(UserBookTest, TheLastUseOfAKeyIsKnownToTheHour) {
+TEST_F(UserTableTest, TheLastUseOfAKeyIsKnownToTheHour) {
   add("ada", {kAdministrator});
   EXPECT_EQ(user("ada").keys[0].used, 0);
   last = 2 * kKeyUseStepUs / 1000 + 77;
@@ -106,7 +106,7 @@ TEST_F(UserBookTest, TheLastUseOfAKeyIsKnownToTheHour) {
   EXPECT_EQ(apply(encode_note_key_use("eve", 1)).code, Errc::kNotFound);
 }
 
-TEST_F(UserBookTest, ThereIsAlwaysAnAdministratorWhoCanLogIn) {
+TEST_F(UserTableTest, ThereIsAlwaysAnAdministratorWhoCanLogIn) {
   EXPECT_THAT(add("ben").message, HasSubstr("users add ben --admin"));
   EXPECT_TRUE(state.users().table()->empty());
   add("ada", {kAdministrator});
@@ -124,35 +124,39 @@ TEST_F(UserBookTest, ThereIsAlwaysAnAdministratorWhoCanLogIn) {
   EXPECT_EQ(apply(encode_remove_user("ada")).code, Errc{});
 }
 
-TEST_F(UserBookTest, RulesThatMeanNothingAreRefused) {
-  const auto refusal = [](Right right, std::string names) {
-    const auto checked = check_user(
-        {.name = "ada", .rules = {{.right = right, .names = std::move(names)}}, .keys = {}});
+TEST_F(UserTableTest, RulesThatMeanNothingAreRefused) {
+  const auto refusal = [](Permission permission, std::string names) {
+    const auto checked =
+        check_user({.name = "ada",
+                    .rules = {{.permission = permission, .names = std::move(names)}},
+                    .keys = {}});
     return checked ? "" : checked.error().message();
   };
   for (const char* good : {"app", "app-*", "*", ".*", "_*", "a.b_c-d"}) {
-    EXPECT_EQ(refusal(Right::kRead, good), "") << good;
+    EXPECT_EQ(refusal(Permission::kRead, good), "") << good;
   }
-  EXPECT_THAT(refusal(Right::kRead, ""), HasSubstr("must not be empty"));
-  EXPECT_THAT(refusal(Right::kWrite, "a*b"), HasSubstr("last character"));
-  EXPECT_THAT(refusal(Right::kWrite, "a**"), HasSubstr("last character"));
-  EXPECT_THAT(refusal(Right::kManage, "__consumer_offsets"), HasSubstr("internal"));
-  EXPECT_THAT(refusal(Right::kRead, "a b"), HasSubstr("0x20"));
-  EXPECT_THAT(refusal(Right::kGroup, std::string(300, 'g')), HasSubstr("consumer group name"));
-  EXPECT_THAT(refusal(Right::kAdmin, "app"), HasSubstr("takes no name"));
-  for (const Right right : {Right::kNothing, Right::kLogin, Right::kAnyRight, Right::kChangeUsers,
-                            Right::kToken, static_cast<Right>(200)}) {
-    EXPECT_THAT(refusal(right, "app"), HasSubstr("a right is read"));
+  EXPECT_THAT(refusal(Permission::kRead, ""), HasSubstr("must not be empty"));
+  EXPECT_THAT(refusal(Permission::kWrite, "a*b"), HasSubstr("last character"));
+  EXPECT_THAT(refusal(Permission::kWrite, "a**"), HasSubstr("last character"));
+  EXPECT_THAT(refusal(Permission::kManage, "__consumer_offsets"), HasSubstr("internal"));
+  EXPECT_THAT(refusal(Permission::kRead, "a b"), HasSubstr("0x20"));
+  EXPECT_THAT(refusal(Permission::kGroup, std::string(300, 'g')), HasSubstr("consumer group name"));
+  EXPECT_THAT(refusal(Permission::kAdmin, "app"), HasSubstr("takes no name"));
+  for (const Permission permission :
+       {Permission::kNothing, Permission::kLogin, Permission::kAnyPermission,
+        Permission::kChangeUsers, Permission::kToken, static_cast<Permission>(200)}) {
+    EXPECT_THAT(refusal(permission, "app"), HasSubstr("a right is read"));
   }
   for (const char* bad : {"", "__node", "-x", "a:b", "a@b", ".."}) {
     EXPECT_FALSE(check_user({.name = bad, .rules = {}, .keys = {}})) << bad;
   }
 }
 
-TEST_F(UserBookTest, UsersAndTheirRulesAreLimited) {
+TEST_F(UserTableTest, UsersAndTheirRulesAreLimited) {
   std::vector<Rule> rules;
   for (int i = 0; i < 20; ++i) {
-    rules.push_back({.right = Right::kRead, .names = std::string(200, 'a') + std::to_string(i)});
+    rules.push_back(
+        {.permission = Permission::kRead, .names = std::string(200, 'a') + std::to_string(i)});
   }
   EXPECT_THAT(add("ada", rules).message, HasSubstr("at most 4096"));
   add("ada", {kAdministrator});
@@ -162,7 +166,7 @@ TEST_F(UserBookTest, UsersAndTheirRulesAreLimited) {
   EXPECT_EQ(add("more").code, Errc::kOverloaded);
 }
 
-TEST_F(UserBookTest, AUserCreatesAtMostItsMaxShards) {
+TEST_F(UserTableTest, AUserCreatesAtMostItsMaxShards) {
   apply(encode_init_cluster({.node = {.node = NodeId(1)}, .data_groups = {GroupId(1)}}));
   add("ada", {kAdministrator});
   add("ben");
@@ -186,10 +190,10 @@ TEST_F(UserBookTest, AUserCreatesAtMostItsMaxShards) {
   EXPECT_EQ(create("one", 1, "ben"), "");
 }
 
-TEST_F(UserBookTest, PairsBringEverythingBack) {
+TEST_F(UserTableTest, PairsBringEverythingBack) {
   add("ada", {kAdministrator});
   apply(encode_add_user({.name = "ben",
-                         .rules = {{.right = Right::kGroup, .names = "g-*"}},
+                         .rules = {{.permission = Permission::kGroup, .names = "g-*"}},
                          .keys = {},
                          .write_rate = 5,
                          .read_rate = 6,
@@ -218,8 +222,8 @@ TEST_F(UserBookTest, PairsBringEverythingBack) {
   EXPECT_TRUE(other.users().table()->empty());
 }
 
-TEST_F(UserBookTest, DamagedPairsAreRefusedOrKeepTheLimits) {
-  add("ada", {kAdministrator, {.right = Right::kRead, .names = "app-*"}});
+TEST_F(UserTableTest, DamagedPairsAreRefusedOrKeepTheLimits) {
+  add("ada", {kAdministrator, {.permission = Permission::kRead, .names = "app-*"}});
   apply(encode_add_key("ada", net::hash_key("two")));
   const Pairs pairs = pairs_of(state);
   Random random(30, "damage");
@@ -227,7 +231,7 @@ TEST_F(UserBookTest, DamagedPairsAreRefusedOrKeepTheLimits) {
   constexpr int kRounds = 20'000;
   for (int round = 0; round < kRounds; ++round) {
     Pairs changed = pairs;
-    testing::damage(changed.at("uada"), random);
+    testing::corruption(changed.at("uada"), random);
     MetaState other;
     if (!restore_all(other, changed)) {
       ++refusals;

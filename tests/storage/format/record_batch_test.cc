@@ -127,7 +127,7 @@ TEST(RecordBatch, ReadsWhatKafkaPythonMakes) {
     EXPECT_EQ(summary->event_time_max, 1700000009999);
     EXPECT_EQ(summary->level_mask, 1U | 1U << 17U | 1U << 9U);
     EXPECT_EQ(summary->producer,
-              (ProducerStamp{.id = ProducerId(4711), .epoch = 3, .base_sequence = 17}));
+              (ProducerInfo{.id = ProducerId(4711), .epoch = 3, .base_sequence = 17}));
     EXPECT_EQ(summary->bytes, batch.size());
     EXPECT_THAT(lines_of(batch), testing::ElementsAre("0 1700000000123 key-0 first value",
                                                       "1 1700000000100 (null) " + lignum +
@@ -141,7 +141,7 @@ TEST(RecordBatch, ReadsWhatKafkaPythonMakes) {
 
 TEST(Payload, AChangeIsMadeInPlaceOnlyIfNobodyElseHasTheBytes) {
   const auto buffer = std::make_shared<std::array<std::byte, 8>>();
-  Payload part = Payload::cut_from(buffer, std::span(*buffer).last(4));
+  Payload part = Payload::from_exclusive_range(buffer, std::span(*buffer).last(4));
   EXPECT_EQ(part.unshare().data(), &buffer->at(4));
 
   const Payload other = part;
@@ -172,7 +172,7 @@ TEST(RecordBatch, BuildsTheSameBytesAsKafkaPython) {
   ASSERT_TRUE(builder.add({.timestamp = 1700000009999, .key = bytes_of(""), .headers = third}));
   EXPECT_EQ(BatchBuilder(builder).build(std::nullopt, Codec::kNone),
             vector_batch(vectors::kNoProducer));
-  const ProducerStamp stamp{.id = ProducerId(4711), .epoch = 3, .base_sequence = 17};
+  const ProducerInfo stamp{.id = ProducerId(4711), .epoch = 3, .base_sequence = 17};
   EXPECT_EQ(BatchBuilder(builder).build(stamp, Codec::kNone), vector_batch(vectors::kNone));
   // For checking by hand that others read what is built here.
   if (const char* directory = std::getenv("LIGNUM_BATCH_OUT")) {
@@ -282,9 +282,9 @@ TEST(RecordBatch, BuildValidateReadIsTheIdentity) {
     builder.clear();
     const Expected expected = fill(builder, random);
     const auto codec = static_cast<Codec>(round % 5);
-    const std::optional<ProducerStamp> stamp =
+    const std::optional<ProducerInfo> stamp =
         round % 2 == 0 ? std::nullopt
-                       : std::optional(ProducerStamp{
+                       : std::optional(ProducerInfo{
                              .id = ProducerId(static_cast<std::int64_t>(random() >> 1U)),
                              .epoch = 7,
                              .base_sequence = round});
@@ -375,7 +375,7 @@ TEST(RecordBatch, LyingBytesNeverCrash) {
 
 // ---- the front door
 
-struct Lie {
+struct BatchMutation {
   std::string_view what;
   std::size_t at;
   std::vector<unsigned> bytes;
@@ -383,7 +383,7 @@ struct Lie {
 };
 
 TEST(RecordBatch, TheFrontDoorRefusesLies) {
-  const Lie lies[] = {
+  const BatchMutation lies[] = {
       {.what = "leader epoch", .at = 12, .bytes = {0, 0, 0, 0}, .code = Errc::kInvalidArgument},
       {.what = "magic 1", .at = 16, .bytes = {1}, .code = Errc::kUnsupported},
       {.what = "codec 5", .at = 22, .bytes = {5}, .code = Errc::kUnsupported},
@@ -417,7 +417,7 @@ TEST(RecordBatch, TheFrontDoorRefusesLies) {
       {.what = "headers -1", .at = 72, .bytes = {1}, .code = Errc::kInvalidArgument},
       {.what = "bytes behind the headers", .at = 72, .bytes = {0}, .code = Errc::kInvalidArgument},
   };
-  for (const Lie& lie : lies) {
+  for (const BatchMutation& lie : lies) {
     SCOPED_TRACE(lie.what);
     Batch batch = simple_batch();
     for (std::size_t i = 0; i < lie.bytes.size(); ++i) {

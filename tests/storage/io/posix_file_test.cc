@@ -194,20 +194,20 @@ TEST_F(PosixFileTest, ADirectoryKnowsWhetherItIsStillAtItsPath) {
   const auto data = *open_posix_directory(path);
   const auto below = *data->open_directory("groups");
   const auto lock = *data->lock();
-  EXPECT_TRUE(data->check_place() && below->check_place() && lock->check());
+  EXPECT_TRUE(data->check_path() && below->check_path() && lock->check());
   ASSERT_TRUE(data->remove("LOCK"));
   EXPECT_EQ(errc_of(lock->check()), Errc::kNotFound);
   const auto second = *data->lock();
   EXPECT_EQ(errc_of(lock->check()), Errc::kNotFound);
   EXPECT_TRUE(second->check());
   std::filesystem::rename(path, path + "2");
-  EXPECT_EQ(errc_of(data->check_place()), Errc::kNotFound);
-  EXPECT_EQ(errc_of(below->check_place()), Errc::kNotFound);
+  EXPECT_EQ(errc_of(data->check_path()), Errc::kNotFound);
+  EXPECT_EQ(errc_of(below->check_path()), Errc::kNotFound);
   const auto other = *open_posix_directory(path + "/groups");
-  EXPECT_EQ(errc_of(below->check_place()), Errc::kNotFound);
-  EXPECT_TRUE(other->check_place());
+  EXPECT_EQ(errc_of(below->check_path()), Errc::kNotFound);
+  EXPECT_TRUE(other->check_path());
   std::filesystem::remove_all(path + "2");
-  EXPECT_EQ(errc_of(data->check_place()), Errc::kNotFound);
+  EXPECT_EQ(errc_of(data->check_path()), Errc::kNotFound);
 }
 
 TEST_F(PosixFileTest, TooManyOpenFilesAreCalledThat) {
@@ -222,24 +222,25 @@ TEST_F(PosixFileTest, TooManyOpenFilesAreCalledThat) {
 }
 
 // Flushes of 1,000 bytes until the trial is over. Every fifth one is slow, whichever way it takes.
-WriteWay winner_of(WriteTrial& trial, int cached_ns, int direct_ns) {
-  for (int flush = 0; flush < 2 * WriteTrial::kTrialPairs; ++flush) {
-    const WriteWay way = trial.way();
-    EXPECT_EQ(way, flush % 2 == 0 ? WriteWay::kCached : WriteWay::kDirect);
-    const int usual = way == WriteWay::kCached ? cached_ns : direct_ns;
-    trial.on_flushed(way, 1000, std::chrono::nanoseconds(flush % 5 == 0 ? 100 * usual : usual));
+WriteMode winner_of(WriteModeSelector& trial, int cached_ns, int direct_ns) {
+  for (int flush = 0; flush < 2 * WriteModeSelector::kTrialPairs; ++flush) {
+    const WriteMode write_mode = trial.write_mode();
+    EXPECT_EQ(write_mode, flush % 2 == 0 ? WriteMode::kCached : WriteMode::kDirect);
+    const int usual = write_mode == WriteMode::kCached ? cached_ns : direct_ns;
+    trial.on_flushed(write_mode, 1000,
+                     std::chrono::nanoseconds(flush % 5 == 0 ? 100 * usual : usual));
   }
-  return trial.way();
+  return trial.write_mode();
 }
 
-TEST(WriteTrial, TheFasterWayIsUsedUntilTheNextTrial) {
-  WriteTrial trial;
-  ASSERT_EQ(winner_of(trial, 900, 600), WriteWay::kDirect);
-  for (int flush = 0; flush < WriteTrial::kSettledFlushes; ++flush) {
-    ASSERT_EQ(trial.way(), WriteWay::kDirect);
-    trial.on_flushed(WriteWay::kDirect, 1000, std::chrono::seconds(1));
+TEST(WriteModeSelector, TheFasterWayIsUsedUntilTheNextTrial) {
+  WriteModeSelector trial;
+  ASSERT_EQ(winner_of(trial, 900, 600), WriteMode::kDirect);
+  for (int flush = 0; flush < WriteModeSelector::kSettledFlushes; ++flush) {
+    ASSERT_EQ(trial.write_mode(), WriteMode::kDirect);
+    trial.on_flushed(WriteMode::kDirect, 1000, std::chrono::seconds(1));
   }
-  EXPECT_EQ(winner_of(trial, 600, 900), WriteWay::kCached);
+  EXPECT_EQ(winner_of(trial, 600, 900), WriteMode::kCached);
 }
 
 }  // namespace

@@ -44,9 +44,11 @@ using ::testing::IsEmpty;
 
 const std::string kFirst = segment_file_name(SegmentId(1));
 
-void enable_idle_jobs(LogWorld& world) {
-  world.options.before_packing = [] { return Result<void>(); };
-  world.options.describe = [](const Entry& /*batch*/, FinderWriter& /*writer*/) { return false; };
+void enable_idle_jobs(LogFixture& world) {
+  world.options.before_compression = [] { return Result<void>(); };
+  world.options.describe = [](const Entry& /*batch*/, SearchIndexWriter& /*writer*/) {
+    return false;
+  };
 }
 
 Result<void> finish(Log& log, IdleJob& job, Result<void> outcome) {
@@ -67,7 +69,7 @@ std::pair<std::vector<std::byte>, bool> segment_on(SimDisk& disk, const std::str
   if (!file) return {};
   std::vector<std::byte> bytes(*(*file)->size());
   EXPECT_EQ((*file)->read_at(0, bytes), bytes.size());
-  return {bytes, as_packed(**file) != nullptr};
+  return {bytes, as_compressed(**file) != nullptr};
 }
 
 std::vector<std::string> files_ending(const SimDisk& disk, std::string_view suffix) {
@@ -95,18 +97,18 @@ struct Sealed {
   }
   // The log that `other` holds: empty if it has all entries, or what is wrong.
   [[nodiscard]] std::string difference_on(SimDisk& other) const {
-    LogWorld after(other.root(), 1);
+    LogFixture after(other.root(), 1);
     after.options = world.options;
     const auto opened = after.open();
     return opened ? difference(after.log(), world.model) : opened.error().describe();
   }
 
   SimDisk disk;
-  LogWorld world{disk.root(), 1};
+  LogFixture world{disk.root(), 1};
   std::vector<std::byte> plain;
 };
 
-TEST(Packing, APackedSegmentHasTheSameBytesAtTheSamePositions) {
+TEST(CompressedSegmentTest, APackedSegmentHasTheSameBytesAtTheSamePositions) {
   // Several windows, with many small batches of three shards in each.
   Sealed log(4, (9 << 19) + 4096, 900);
   const Log::Usage before = log.world.log().usage();
@@ -127,34 +129,36 @@ TEST(Packing, APackedSegmentHasTheSameBytesAtTheSamePositions) {
   EXPECT_EQ(after.bytes, before.bytes);
   EXPECT_EQ(after.live_bytes, before.live_bytes);
   EXPECT_EQ(after.disk_bytes, before.disk_bytes - log.plain.size() +
-                                  log.disk.contents(kFirst).size() + after.finder_bytes);
+                                  log.disk.contents(kFirst).size() + after.search_index_bytes);
   ASSERT_TRUE(log.world.open());
   EXPECT_EQ(log.world.log().usage().disk_bytes, after.disk_bytes);
   EXPECT_EQ(log.world.log().take_idle(log.world.log().durable()), nullptr);
 }
 
-TEST(Packing, WhatHardlyShrinksStaysAsItIs) {
+TEST(CompressedSegmentTest, WhatHardlyShrinksStaysAsItIs) {
   Sealed log(256, 1 << 20, 30'000);
   ASSERT_TRUE(run_idle_jobs(log.world.log()));
   EXPECT_EQ(log.disk.contents(kFirst), log.plain);
   EXPECT_EQ(log.world.log().usage().waiting_segments, 0U);
 }
 
-TEST(Packing, EntriesThatMayStillBeTruncatedWait) {
+TEST(CompressedSegmentTest, EntriesThatMayStillBeTruncatedWait) {
   Sealed log;
   EXPECT_EQ(log.world.log().take_idle(Index(3)), nullptr);
 }
 
-TEST(Packing, NothingIsPackedBeforeTheFormatIsRaised) {
+TEST(CompressedSegmentTest, NothingIsPackedBeforeTheFormatIsRaised) {
   Sealed log;
-  log.world.options.before_packing = []() -> Result<void> { return fail(Errc::kNoSpace, "full"); };
+  log.world.options.before_compression = []() -> Result<void> {
+    return fail(Errc::kNoSpace, "full");
+  };
   ASSERT_TRUE(log.world.open());
   EXPECT_FALSE(run_idle_jobs(log.world.log()));
   EXPECT_EQ(log.disk.contents(kFirst), log.plain);
   EXPECT_THAT(files_ending(log.disk, kUnfinishedSuffix), IsEmpty());
 }
 
-TEST(Packing, LeavesTheLastRoomToAppendsAndComesAgain) {
+TEST(CompressedSegmentTest, LeavesTheLastRoomToAppendsAndComesAgain) {
   Sealed log;
   log.disk.set_capacity(log.disk.used_bytes() + log.world.options.free_bytes_min + (1 << 20));
   EXPECT_EQ(run_idle_jobs(log.world.log()).error().code(), Errc::kNoSpace);
@@ -163,7 +167,7 @@ TEST(Packing, LeavesTheLastRoomToAppendsAndComesAgain) {
   EXPECT_TRUE(segment_on(log.disk, kFirst).second);
 }
 
-TEST(Packing, DamageIsNotPacked) {
+TEST(CompressedSegmentTest, DamageIsNotPacked) {
   Sealed log;
   log.world.options.describe = nullptr;
   ASSERT_TRUE(log.world.open());
@@ -173,7 +177,7 @@ TEST(Packing, DamageIsNotPacked) {
   EXPECT_EQ(log.world.log().take_idle(log.world.log().durable()), nullptr);
 }
 
-TEST(Packing, APowerFailureAtAnyCallLosesNothing) {
+TEST(CompressedSegmentTest, APowerFailureAtAnyCallLosesNothing) {
   std::map<bool, int> packed;
   for (std::uint64_t call = 1;; ++call) {
     Sealed log;
@@ -181,8 +185,8 @@ TEST(Packing, APowerFailureAtAnyCallLosesNothing) {
     log.disk.crash_at(before + call);
     const bool done = run_idle_jobs(log.world.log()).has_value();
     for_each_crash_image(log.disk, [&](const std::unique_ptr<SimDisk>& after) {
-      const auto [bytes, is_packed] = segment_on(*after, kFirst);
-      ++packed[is_packed];
+      const auto [bytes, segment_is_compressed] = segment_on(*after, kFirst);
+      ++packed[segment_is_compressed];
       EXPECT_EQ(bytes, log.plain) << "call " << call;
       EXPECT_EQ(log.difference_on(*after), "") << "call " << call;
       EXPECT_THAT(files_ending(*after, kUnfinishedSuffix), IsEmpty());
@@ -193,20 +197,20 @@ TEST(Packing, APowerFailureAtAnyCallLosesNothing) {
   EXPECT_GT(packed[false], 0);
 }
 
-TEST(Packing, AnErrorAtAnyCallLeavesTheSegmentAndNothingElse) {
+TEST(CompressedSegmentTest, AnErrorAtAnyCallLeavesTheSegmentAndNothingElse) {
   for (const DiskOp op : {DiskOp::kAnyChange, DiskOp::kRead, DiskOp::kOpen}) {
     for (std::uint64_t nth = 1;; ++nth) {
       Sealed log;
       log.disk.fail({.op = op, .nth = nth});
       static_cast<void>(run_idle_jobs(log.world.log()));
-      if (log.disk.faults_struck() == 0) break;
+      if (log.disk.faults_injected() == 0) break;
       ASSERT_EQ(segment_on(log.disk, kFirst).first, log.plain) << nth;
       ASSERT_THAT(files_ending(log.disk, kUnfinishedSuffix), IsEmpty()) << nth;
     }
   }
 }
 
-TEST(Packing, ACopyThatCannotBeReadBackDoesNotReplaceTheSegment) {
+TEST(CompressedSegmentTest, ACopyThatCannotBeReadBackDoesNotReplaceTheSegment) {
   Sealed log;
   log.disk.fail({.op = DiskOp::kRead,
                  .span = jepsen::FaultSpan::kUntilCleared,
@@ -216,24 +220,24 @@ TEST(Packing, ACopyThatCannotBeReadBackDoesNotReplaceTheSegment) {
   EXPECT_EQ(log.disk.contents(kFirst), log.plain);
 }
 
-TEST(Packing, EveryFlippedByteIsFoundAndChangesNoRecordUnnoticed) {
+TEST(CompressedSegmentTest, EveryFlippedByteIsFoundAndChangesNoRecordUnnoticed) {
   Sealed log(1, 128 << 10, 6000);
   ASSERT_TRUE(run_idle_jobs(log.world.log()));
   const std::size_t size = log.disk.contents(kFirst).size();
-  const std::size_t stride = full_proof() ? 1 : kSanitized ? 61 : 7;
+  const std::size_t stride = full_stress() ? 1 : kSanitized ? 61 : 7;
   std::map<bool, int> harmless;
   for (std::size_t byte = 0; byte < size; byte += stride) {
     const auto disk = log.disk.clone();
     disk->flip(kFirst, byte, 0x10);
     const auto file = open_segment(*disk->root(), kFirst);
-    ASSERT_NE(as_packed(**file), nullptr) << byte;
-    const auto found = as_packed(**file)->check();
+    ASSERT_NE(as_compressed(**file), nullptr) << byte;
+    const auto found = as_compressed(**file)->check();
     ASSERT_EQ(found->size(), 1U) << byte;
     ASSERT_LT(byte - found->front().position, found->front().bytes);
     const bool same = segment_on(*disk, kFirst).first == log.plain;
     ++harmless[same];
-    const auto survey = LogSurvey::make(*disk->root(), log.world.options, {});
-    ASSERT_EQ(survey->sound(), same) << byte;
+    const auto corruption_map = CorruptionMap::make(*disk->root(), log.world.options, {});
+    ASSERT_EQ(corruption_map->intact(), same) << byte;
     const std::string wrong = log.difference_on(*disk);
     ASSERT_TRUE(same ? wrong.empty() : wrong.contains("checksum")) << byte << ": " << wrong;
   }
@@ -241,7 +245,7 @@ TEST(Packing, EveryFlippedByteIsFoundAndChangesNoRecordUnnoticed) {
   EXPECT_GT(harmless[false], 0);
 }
 
-TEST(Packing, OneUnreadableCopyOfTheTableDoesNoHarm) {
+TEST(CompressedSegmentTest, OneUnreadableCopyOfTheTableDoesNoHarm) {
   Sealed log;
   ASSERT_TRUE(run_idle_jobs(log.world.log()));
   log.disk.fail({.op = DiskOp::kRead,
@@ -252,7 +256,7 @@ TEST(Packing, OneUnreadableCopyOfTheTableDoesNoHarm) {
 }
 
 // Whether its job has only been taken, has run, or has published its file.
-TEST(Packing, NothingStaysOfASegmentThatGoesWhileAJobWorksOnIt) {
+TEST(CompressedSegmentTest, NothingStaysOfASegmentThatGoesWhileAJobWorksOnIt) {
   for (int round = 0; round < 12; ++round) {
     SCOPED_TRACE(round);
     Sealed sealed;
@@ -275,10 +279,10 @@ TEST(Packing, NothingStaysOfASegmentThatGoesWhileAJobWorksOnIt) {
       // A snapshot replaces all of the log.
       auto stage = log.begin_stage({});
       log.extend(*stage);
-      const KeptItem hole{.skip_to = LogMark{.id = {.term = Term(2), .index = Index(900)},
-                                             .chain = {},
-                                             .append_time = 1'000'000},
-                          .entry = {}};
+      const RetainedItem hole{.skip_to = LogPosition{.id = {.term = Term(2), .index = Index(900)},
+                                                     .chain = {},
+                                                     .append_time = 1'000'000},
+                              .entry = {}};
       ASSERT_TRUE(stage->add({&hole, 1}) && stage->finish());
       auto restore = log.take_restore(std::move(stage));
       ASSERT_TRUE(restore->run());
@@ -295,51 +299,52 @@ TEST(Packing, NothingStaysOfASegmentThatGoesWhileAJobWorksOnIt) {
   }
 }
 
-TEST(Packing, AStartRemovesFindersWithoutASegment) {
+TEST(CompressedSegmentTest, AStartRemovesFindersWithoutASegment) {
   Sealed log;
   ASSERT_TRUE(run_idle_jobs(log.world.log()));
-  log.disk.put(finder_file_name(SegmentId(77)), log.plain);
+  log.disk.put(search_index_file_name(SegmentId(77)), log.plain);
   ASSERT_TRUE(log.world.open());
-  EXPECT_THAT(files_ending(log.disk, kFinderSuffix), ElementsAre(finder_file_name(SegmentId(1))));
+  EXPECT_THAT(files_ending(log.disk, kSearchIndexSuffix),
+              ElementsAre(search_index_file_name(SegmentId(1))));
 }
 
-TEST(Packing, TheCleanerCopiesFromAPackedSegment) {
+TEST(CompressedSegmentTest, TheCleanerCopiesFromAPackedSegment) {
   Sealed log;
   ASSERT_TRUE(run_idle_jobs(log.world.log()));
   for (int i = 0; i < 10 && !segment_on(log.disk, kFirst).first.empty(); ++i) {
     ASSERT_TRUE(log.world.trim_and_clean());
   }
-  EXPECT_THAT(files_ending(log.disk, kFinderSuffix), IsEmpty());
+  EXPECT_THAT(files_ending(log.disk, kSearchIndexSuffix), IsEmpty());
   ASSERT_TRUE(run_idle_jobs(log.world.log()));
   EXPECT_EQ(difference(log.world.log(), log.world.model), "");
 }
 
-TEST(Packing, VerifyLooksIntoPackedSegments) {
-  ScrubWorld world;
+TEST(CompressedSegmentTest, VerifyLooksIntoPackedSegments) {
+  VerifyFixture world;
   enable_idle_jobs(world.log());
   world.log().byte_values = 4;
   ASSERT_TRUE(world.log().open());
   world.fill();
   const auto scrub = [&world](Seen& seen) {
-    ScrubOptions options;
+    VerifierOptions options;
     ignore_database(options);
-    return *scrub_directory(*world.disk().root(), options, seen);
+    return *verify_data_directory(*world.disk().root(), options, seen);
   };
   Seen before;
   const std::uint64_t records = scrub(before).records;
   ASSERT_TRUE(run_idle_jobs(world.log().log()));
   Seen packed;
-  const ScrubTotals totals = scrub(packed);
+  const VerifyTotals totals = scrub(packed);
   EXPECT_EQ(packed.findings.size(), before.findings.size());
   EXPECT_EQ(totals.records, records);
-  EXPECT_GT(totals.bytes_of(ByteUse::kFinder), 0U);
+  EXPECT_GT(totals.bytes_of(ByteUse::kSearchIndex), 0U);
   const std::string path = std::string(kWorldLog) + "/" + kFirst;
-  EXPECT_EQ(packed.use_of(path, 5000), ByteUse::kPacked);
+  EXPECT_EQ(packed.use_of(path, 5000), ByteUse::kCompressed);
   world.disk().flip(path, 5000, 1);
-  Seen damaged;
-  EXPECT_LT(scrub(damaged).records, records);
-  EXPECT_EQ(damaged.use_of(path, 5000), ByteUse::kDamaged);
-  EXPECT_NE(damaged.naming(path, 5000), nullptr);
+  Seen corrupt;
+  EXPECT_LT(scrub(corrupt).records, records);
+  EXPECT_EQ(corrupt.use_of(path, 5000), ByteUse::kCorrupt);
+  EXPECT_NE(corrupt.naming(path, 5000), nullptr);
 }
 
 }  // namespace

@@ -39,7 +39,7 @@ struct Directories {
 // At least two sealed segments, then an end as asked for.
 Directories make_directory(Ending ending) {
   Directories made;
-  LogWorld world(made.disk->root(), 5);
+  LogFixture world(made.disk->root(), 5);
   EXPECT_TRUE(world.create() && world.open());
   for (int i = 0; i < 70; ++i) {
     world.append(world.random().below(9000));
@@ -48,7 +48,7 @@ Directories make_directory(Ending ending) {
   EXPECT_TRUE(world.flush().has_value());
   EXPECT_GE(world.log().usage().segments, 3U);
   if (ending != Ending::kKilled) {
-    EXPECT_TRUE(world.log().stage_marker());
+    EXPECT_TRUE(world.log().stage_sync_marker());
     EXPECT_TRUE(world.flush().has_value());
   } else {
     // Staged and never flushed.
@@ -69,7 +69,7 @@ struct Verdict {
 
 // The damage is harmless, or it is named: never wrong bytes, never silence.
 Verdict judge(SimDisk& disk, const LogModel& model) {
-  LogWorld world(disk.root(), 1);
+  LogFixture world(disk.root(), 1);
   if (auto opened = world.open(); !opened) {
     const bool named =
         opened.error().code() == Errc::kCorrupt && (opened.error().message().contains(".seg") ||
@@ -101,18 +101,18 @@ struct Tally {
   }
 };
 
-class LogDamage : public ::testing::TestWithParam<Ending> {};
+class LogCorruption : public ::testing::TestWithParam<Ending> {};
 
-TEST_P(LogDamage, EveryByteFlipped) {
+TEST_P(LogCorruption, EveryByteFlipped) {
   const Directories made = make_directory(GetParam());
-  const std::uint64_t step = full_proof() ? 1 : 211;
+  const std::uint64_t step = full_stress() ? 1 : 211;
   Tally tally;
   std::uint64_t zeros_and_unused = 0;
   for (const SimDisk::FileInfo& file : made.disk->files()) {
     for (std::uint64_t byte = 0; byte < file.bytes; byte += step) {
-      auto hurt = made.disk->clone();
-      hurt->flip(file.path, byte, static_cast<std::uint8_t>(1U << (byte % 8)));
-      const Verdict verdict = judge(*hurt, made.model);
+      auto corrupted = made.disk->clone();
+      corrupted->flip(file.path, byte, static_cast<std::uint8_t>(1U << (byte % 8)));
+      const Verdict verdict = judge(*corrupted, made.model);
       if (verdict.finding == Finding::kHarmless) ++zeros_and_unused;
       tally.add(verdict, file.path + " byte " + std::to_string(byte));
     }
@@ -125,31 +125,31 @@ TEST_P(LogDamage, EveryByteFlipped) {
   if (GetParam() != Ending::kKilled) EXPECT_EQ(tally.cut, 0U);
 }
 
-TEST_P(LogDamage, EveryFileCutAndDeleted) {
+TEST_P(LogCorruption, EveryFileCutAndDeleted) {
   const Directories made = make_directory(GetParam());
   Tally tally;
   for (const SimDisk::FileInfo& file : made.disk->files()) {
-    const std::uint64_t step = full_proof() ? 61 : 4003;
+    const std::uint64_t step = full_stress() ? 61 : 4003;
     for (std::uint64_t length = 0; length < file.bytes; length += step) {
-      auto hurt = made.disk->clone();
-      hurt->truncate(file.path, length);
-      tally.add(judge(*hurt, made.model), file.path + " cut to " + std::to_string(length));
+      auto corrupted = made.disk->clone();
+      corrupted->truncate(file.path, length);
+      tally.add(judge(*corrupted, made.model), file.path + " cut to " + std::to_string(length));
     }
-    auto hurt = made.disk->clone();
-    hurt->erase(file.path);
-    tally.add(judge(*hurt, made.model), file.path + " deleted");
+    auto corrupted = made.disk->clone();
+    corrupted->erase(file.path);
+    tally.add(judge(*corrupted, made.model), file.path + " deleted");
   }
   std::cout << tally.cases << " cuts and deletions\n";
   EXPECT_THAT(tally.wrong, ::testing::IsEmpty());
 }
 
-INSTANTIATE_TEST_SUITE_P(Endings, LogDamage,
+INSTANTIATE_TEST_SUITE_P(Endings, LogCorruption,
                          ::testing::Values(Ending::kClosed, Ending::kIdle, Ending::kKilled));
 
 // Appends and flushes under a fault; what was acknowledged must be there after a power cut.
 std::string run_with_fault(const DiskFault& fault, std::uint64_t& struck) {
   SimDisk disk;
-  LogWorld world(disk.root(), 8);
+  LogFixture world(disk.root(), 8);
   if (!world.create() || !world.open()) return "cannot begin";
   disk.fail(fault);
   bool stopped = false;
@@ -159,10 +159,10 @@ std::string run_with_fault(const DiskFault& fault, std::uint64_t& struck) {
     if (i % 2 == 0) stopped = !world.flush();
     if (i % 20 == 19 && !stopped) (void)world.trim_and_clean();
   }
-  struck = disk.faults_struck();
+  struck = disk.faults_injected();
   disk.clear_faults();
   auto after = disk.crash(4, {.data = jepsen::Survival::kNone, .names = jepsen::Survival::kNone});
-  LogWorld next(after->root(), 1);
+  LogFixture next(after->root(), 1);
   next.model.starts = world.model.starts;
   if (auto opened = next.open(); !opened) return opened.error().describe();
   return difference(next.log(), world.model);
@@ -172,7 +172,7 @@ TEST(LogFaults, AnErrorAtEveryCallIsNeverAcknowledged) {
   for (const Errc error : {Errc::kIo, Errc::kNoSpace}) {
     std::uint64_t struck = 1;
     std::uint64_t points = 0;
-    for (std::uint64_t nth = 1; struck != 0; nth += full_proof() ? 1 : 2) {
+    for (std::uint64_t nth = 1; struck != 0; nth += full_stress() ? 1 : 2) {
       for (const FaultSpan span : {FaultSpan::kOnce, FaultSpan::kUntilCleared}) {
         const std::string wrong = run_with_fault(
             {.op = DiskOp::kAnyChange, .nth = nth, .error = error, .span = span}, struck);
@@ -186,11 +186,11 @@ TEST(LogFaults, AnErrorAtEveryCallIsNeverAcknowledged) {
 
 TEST(LogFaults, AFullDiskRefusesAppendsAndHeals) {
   SimDisk disk;
-  LogWorld world(disk.root(), 8);
+  LogFixture world(disk.root(), 8);
   ASSERT_TRUE(world.create() && world.open());
   disk.set_capacity(disk.used_bytes() + (std::uint64_t{64} << 10));
   while (world.append(5000)) ASSERT_TRUE(world.flush().has_value());
-  EXPECT_EQ(world.log().room(5000), Room::kNoSpace);
+  EXPECT_EQ(world.log().space(5000), SpaceStatus::kNoSpace);
   EXPECT_EQ(difference(world.log(), world.model), "");
   // Entries of the node's own, trims among them, still find room.
   const Index before = world.log().last().index;
@@ -201,7 +201,7 @@ TEST(LogFaults, AFullDiskRefusesAppendsAndHeals) {
   EXPECT_EQ(difference(world.log(), world.model), "");
 }
 
-TEST(LogDamage, AManifestOpensWithTheCopyThatTheDiskReads) {
+TEST(LogCorruption, AManifestOpensWithTheCopyThatTheDiskReads) {
   const SampleLog log;
   const auto good = read_manifest(*log.disk->root())->good;
   ASSERT_EQ(good.size(), 2U);
@@ -212,28 +212,28 @@ TEST(LogDamage, AManifestOpensWithTheCopyThatTheDiskReads) {
                .byte = byte});
   };
   for (const ManifestRead::Copy& copy : good) {
-    const auto hurt = log.disk->clone();
-    refuse(*hurt, copy.position + 20);
-    EXPECT_EQ(difference_of(*hurt, log), "");
+    const auto corrupted = log.disk->clone();
+    refuse(*corrupted, copy.position + 20);
+    EXPECT_EQ(difference_of(*corrupted, log), "");
   }
-  const auto hurt = log.disk->clone();
-  const auto before = hurt->contents(kManifestName);
-  for (const ManifestRead::Copy& copy : good) refuse(*hurt, copy.position + 20);
-  EXPECT_EQ(errc_of(read_manifest(*hurt->root())), Errc::kIo);
-  EXPECT_EQ(errc_of(ManifestFile::load(*hurt->root())), Errc::kIo);
-  EXPECT_EQ(hurt->contents(kManifestName), before);
-  hurt->clear_faults();
-  EXPECT_EQ(difference_of(*hurt, log), "");
+  const auto corrupted = log.disk->clone();
+  const auto before = corrupted->contents(kManifestName);
+  for (const ManifestRead::Copy& copy : good) refuse(*corrupted, copy.position + 20);
+  EXPECT_EQ(errc_of(read_manifest(*corrupted->root())), Errc::kIo);
+  EXPECT_EQ(errc_of(ManifestFile::load(*corrupted->root())), Errc::kIo);
+  EXPECT_EQ(corrupted->contents(kManifestName), before);
+  corrupted->clear_faults();
+  EXPECT_EQ(difference_of(*corrupted, log), "");
 }
 
-TEST(LogDamage, AManifestWithOneCopyOpensOnAFullDiskToo) {
+TEST(LogCorruption, AManifestWithOneCopyOpensOnAFullDiskToo) {
   const SampleLog log;
-  auto hurt = log.disk->clone();
-  hurt->flip(kManifestName, 20, 1);
+  auto corrupted = log.disk->clone();
+  corrupted->flip(kManifestName, 20, 1);
   // Also without the room that debris gives back.
-  hurt->set_capacity(0);
-  EXPECT_EQ(difference_of(*hurt, log), "");
-  EXPECT_EQ(read_manifest(*hurt->root())->good.size(), 1U);
+  corrupted->set_capacity(0);
+  EXPECT_EQ(difference_of(*corrupted, log), "");
+  EXPECT_EQ(read_manifest(*corrupted->root())->good.size(), 1U);
 }
 
 }  // namespace

@@ -28,7 +28,7 @@ namespace {
 using jepsen::SimDisk;
 using jepsen::Survival;
 
-enum class Sabotage : std::uint8_t {
+enum class InjectedBug : std::uint8_t {
   kNone,
   kAckBeforeFlush,  // data files are never synced
   kNoManifestSync,  // the manifest is renamed into place unsynced
@@ -36,9 +36,9 @@ enum class Sabotage : std::uint8_t {
 };
 
 // Swallows the syncs that a broken log would forget.
-class LaxFile final : public File {
+class SyncDroppingFile final : public File {
  public:
-  LaxFile(std::unique_ptr<File> file, bool lax) : file_(std::move(file)), lax_(lax) {}
+  SyncDroppingFile(std::unique_ptr<File> file, bool lax) : file_(std::move(file)), lax_(lax) {}
   Result<std::size_t> read_at(std::uint64_t position, std::span<std::byte> out) const override {
     return file_->read_at(position, out);
   }
@@ -55,16 +55,16 @@ class LaxFile final : public File {
   bool lax_;
 };
 
-class LaxDirectory final : public Directory {
+class SyncDroppingDirectory final : public Directory {
  public:
-  LaxDirectory(std::unique_ptr<Directory> directory, Sabotage sabotage)
+  SyncDroppingDirectory(std::unique_ptr<Directory> directory, InjectedBug sabotage)
       : directory_(std::move(directory)), sabotage_(sabotage) {}
   Result<std::unique_ptr<File>> open(std::string_view name, OpenMode mode) override {
     TRY_ASSIGN(file, directory_->open(name, mode));
     const bool manifest = name.starts_with("manifest");
-    const bool lax = (sabotage_ == Sabotage::kNoManifestSync && manifest) ||
-                     (sabotage_ == Sabotage::kAckBeforeFlush && !manifest);
-    return std::unique_ptr<File>(std::make_unique<LaxFile>(std::move(file), lax));
+    const bool lax = (sabotage_ == InjectedBug::kNoManifestSync && manifest) ||
+                     (sabotage_ == InjectedBug::kAckBeforeFlush && !manifest);
+    return std::unique_ptr<File>(std::make_unique<SyncDroppingFile>(std::move(file), lax));
   }
   Result<void> rename(std::string_view from, std::string_view to) override {
     return directory_->rename(from, to);
@@ -80,7 +80,7 @@ class LaxDirectory final : public Directory {
     return directory_->open_directory(name);
   }
   Result<std::unique_ptr<DirectoryLock>> lock() override { return directory_->lock(); }
-  [[nodiscard]] Result<void> check_place() const override { return directory_->check_place(); }
+  [[nodiscard]] Result<void> check_path() const override { return directory_->check_path(); }
   [[nodiscard]] Result<std::uint64_t> free_bytes() const override {
     return directory_->free_bytes();
   }
@@ -88,18 +88,18 @@ class LaxDirectory final : public Directory {
 
  private:
   Result<void> sync_names() override {
-    return sabotage_ == Sabotage::kNoDirectorySync ? Result<void>() : directory_->sync();
+    return sabotage_ == InjectedBug::kNoDirectorySync ? Result<void>() : directory_->sync();
   }
 
   std::unique_ptr<Directory> directory_;
-  Sabotage sabotage_;
+  InjectedBug sabotage_;
 };
 
-std::unique_ptr<Directory> directory_of(SimDisk& disk, Sabotage sabotage) {
-  return std::make_unique<LaxDirectory>(disk.root(), sabotage);
+std::unique_ptr<Directory> directory_of(SimDisk& disk, InjectedBug sabotage) {
+  return std::make_unique<SyncDroppingDirectory>(disk.root(), sabotage);
 }
 
-Result<void> append_and_flush(LogWorld& world, SimDisk& disk) {
+Result<void> append_and_flush(LogFixture& world, SimDisk& disk) {
   for (std::uint64_t n = 1 + world.random().below(4); n > 0; --n) {
     world.append(world.random().below(6000));
     if (disk.crashed()) return fail(Errc::kIo, "crashed while a segment was prepared");
@@ -109,10 +109,10 @@ Result<void> append_and_flush(LogWorld& world, SimDisk& disk) {
 }
 
 // Appends, rolls, seals, marks, trims, cleans, truncates, reopens; ends at the first failure.
-Result<void> run_script(LogWorld& world, SimDisk& disk) {
+Result<void> run_script(LogFixture& world, SimDisk& disk) {
   for (int round = 0; round < 12; ++round) {
     for (int i = 0; i < 4; ++i) TRY(append_and_flush(world, disk));
-    if (world.random().below(3) == 0 && world.log().stage_marker()) TRY(world.flush());
+    if (world.random().below(3) == 0 && world.log().stage_sync_marker()) TRY(world.flush());
     // Once within the active segment, once over the end of a sealed one.
     if (round % 4 == 2) TRY(world.truncate(round == 6 ? 30 : 2));
     if (round % 4 == 3) TRY(world.trim_and_clean());
@@ -131,9 +131,9 @@ struct ScriptRun {
   std::uint64_t made_at = 0;  // operations until the log existed
 };
 
-ScriptRun run_until(std::uint64_t crash_at, Sabotage sabotage) {
+ScriptRun run_until(std::uint64_t crash_at, InjectedBug sabotage) {
   ScriptRun run;
-  LogWorld world(directory_of(*run.disk, sabotage), 42);
+  LogFixture world(directory_of(*run.disk, sabotage), 42);
   EXPECT_TRUE(world.create().has_value());
   run.made_at = run.disk->operations();
   if (crash_at != 0) run.disk->crash_at(run.made_at + crash_at);
@@ -146,7 +146,7 @@ ScriptRun run_until(std::uint64_t crash_at, Sabotage sabotage) {
 
 // Empty when the log on `disk` opens, holds what it must, and goes on.
 std::string verdict(SimDisk& disk, const ScriptRun& run) {
-  LogWorld world(directory_of(disk, Sabotage::kNone), 7);
+  LogFixture world(directory_of(disk, InjectedBug::kNone), 7);
   world.model.starts = run.model.starts;
   if (auto opened = world.open(); !opened) return "does not open: " + opened.error().describe();
   if (std::string wrong = difference(world.log(), run.model); !wrong.empty()) return wrong;
@@ -156,14 +156,14 @@ std::string verdict(SimDisk& disk, const ScriptRun& run) {
   return flushed ? "" : "does not go on: " + flushed.error().describe();
 }
 
-std::vector<jepsen::CrashImage> images() {
-  std::vector<jepsen::CrashImage> all;
+std::vector<jepsen::CrashModel> images() {
+  std::vector<jepsen::CrashModel> all;
   for (const Survival data : {Survival::kNone, Survival::kAll}) {
     for (const Survival names : {Survival::kNone, Survival::kAll}) {
       all.push_back({.data = data, .names = names});
     }
   }
-  for (int i = 0; i < (full_proof() ? 20 : 3); ++i) {
+  for (int i = 0; i < (full_stress() ? 20 : 3); ++i) {
     all.push_back({.tear_last_sector = i % 2 == 0});
   }
   return all;
@@ -175,9 +175,10 @@ struct Tally {
   std::set<std::string> wrong;
 };
 
-void judge_images(const SimDisk& disk, const ScriptRun& run, Tally& tally, std::string_view where) {
+void check_crash_images(const SimDisk& disk, const ScriptRun& run, Tally& tally,
+                        std::string_view where) {
   std::uint64_t seed = 1;
-  for (const jepsen::CrashImage& image : images()) {
+  for (const jepsen::CrashModel& image : images()) {
     auto after = disk.crash(seed++, image);
     ++tally.restarts;
     if (std::string wrong = verdict(*after, run); !wrong.empty()) {
@@ -186,43 +187,43 @@ void judge_images(const SimDisk& disk, const ScriptRun& run, Tally& tally, std::
   }
 }
 
-Tally crash_everywhere(Sabotage sabotage, std::uint64_t step) {
+Tally crash_everywhere(InjectedBug sabotage, std::uint64_t step) {
   const ScriptRun whole = run_until(0, sabotage);
   const std::uint64_t calls = whole.disk->operations() - whole.made_at;
   Tally tally;
   for (std::uint64_t at = 1; at <= calls; at += step) {
     const ScriptRun run = run_until(at, sabotage);
     ++tally.points;
-    judge_images(*run.disk, run, tally, "call " + std::to_string(at));
+    check_crash_images(*run.disk, run, tally, "call " + std::to_string(at));
   }
   return tally;
 }
 
 TEST(LogCrash, EveryCallOfTheScript) {
-  const Tally tally = crash_everywhere(Sabotage::kNone, full_proof() ? 1 : 3);
+  const Tally tally = crash_everywhere(InjectedBug::kNone, full_stress() ? 1 : 3);
   EXPECT_THAT(tally.wrong, ::testing::IsEmpty());
-  EXPECT_GT(tally.points, full_proof() ? 200U : 60U);
+  EXPECT_GT(tally.points, full_stress() ? 200U : 60U);
   RecordProperty("points", static_cast<int>(tally.points));
   RecordProperty("restarts", static_cast<int>(tally.restarts));
   std::cout << tally.points << " crash points, " << tally.restarts << " restarts\n";
 }
 
 TEST(LogCrash, AgainDuringRecovery) {
-  const ScriptRun whole = run_until(0, Sabotage::kNone);
+  const ScriptRun whole = run_until(0, InjectedBug::kNone);
   const std::uint64_t calls = whole.disk->operations() - whole.made_at;
   Tally tally;
-  for (std::uint64_t at = 1; at <= calls; at += full_proof() ? 3 : 17) {
-    const ScriptRun run = run_until(at, Sabotage::kNone);
+  for (std::uint64_t at = 1; at <= calls; at += full_stress() ? 3 : 17) {
+    const ScriptRun run = run_until(at, InjectedBug::kNone);
     // The first recovery dies at each of its own calls.
     for (std::uint64_t inner = 1; inner <= 8; ++inner) {
       auto after = run.disk->crash(at, {});
       after->crash_at(inner);
       // Only the recovery: what it would append later is not in the model.
-      LogWorld dying(directory_of(*after, Sabotage::kNone), 7);
+      LogFixture dying(directory_of(*after, InjectedBug::kNone), 7);
       (void)dying.open();
       if (!after->crashed()) break;
       ++tally.points;
-      judge_images(*after, run, tally, "call " + std::to_string(at));
+      check_crash_images(*after, run, tally, "call " + std::to_string(at));
     }
   }
   EXPECT_THAT(tally.wrong, ::testing::IsEmpty());
@@ -232,13 +233,13 @@ TEST(LogCrash, AgainDuringRecovery) {
 // kill -9 leaves the page cache; the next process builds on what it reads there, then the power
 // goes.
 TEST(LogCrash, PowerLossAfterAKilledProcess) {
-  const ScriptRun whole = run_until(0, Sabotage::kNone);
+  const ScriptRun whole = run_until(0, InjectedBug::kNone);
   const std::uint64_t calls = whole.disk->operations() - whole.made_at;
   Tally tally;
-  for (std::uint64_t at = 1; at <= calls; at += full_proof() ? 1 : 5) {
-    ScriptRun run = run_until(at, Sabotage::kNone);
+  for (std::uint64_t at = 1; at <= calls; at += full_stress() ? 1 : 5) {
+    ScriptRun run = run_until(at, InjectedBug::kNone);
     run.disk->restart();
-    LogWorld next(directory_of(*run.disk, Sabotage::kNone), 11);
+    LogFixture next(directory_of(*run.disk, InjectedBug::kNone), 11);
     next.model = run.model;
     ASSERT_TRUE(next.open().has_value());
     ASSERT_EQ(difference(next.log(), run.model), "");
@@ -250,7 +251,7 @@ TEST(LogCrash, PowerLossAfterAKilledProcess) {
     run.model = next.model;
     run.term = next.term();
     ++tally.points;
-    judge_images(*run.disk, run, tally, "call " + std::to_string(at));
+    check_crash_images(*run.disk, run, tally, "call " + std::to_string(at));
   }
   EXPECT_THAT(tally.wrong, ::testing::IsEmpty());
 }
@@ -261,13 +262,13 @@ Tally power_loss_after_failed_syncs(const jepsen::DiskFault& kind) {
   Tally tally;
   for (std::uint64_t nth = 1; nth <= 60; ++nth) {
     ScriptRun run;
-    LogWorld world(directory_of(*run.disk, Sabotage::kNone), 42);
+    LogFixture world(directory_of(*run.disk, InjectedBug::kNone), 42);
     EXPECT_TRUE(world.create().has_value());
     run.disk->fail({.op = kind.op, .nth = nth, .path_part = kind.path_part});
     if (world.open()) (void)run_script(world, *run.disk);
-    if (run.disk->faults_struck() == 0) break;
+    if (run.disk->faults_injected() == 0) break;
     run.disk->restart();
-    LogWorld next(directory_of(*run.disk, Sabotage::kNone), 11);
+    LogFixture next(directory_of(*run.disk, InjectedBug::kNone), 11);
     next.model = world.model;
     const auto opened = next.open();
     EXPECT_TRUE(opened.has_value()) << opened.error().describe();
@@ -279,7 +280,7 @@ Tally power_loss_after_failed_syncs(const jepsen::DiskFault& kind) {
     run.model = next.model;
     run.term = next.term();
     ++tally.points;
-    judge_images(*run.disk, run, tally, "sync " + std::to_string(nth));
+    check_crash_images(*run.disk, run, tally, "sync " + std::to_string(nth));
   }
   return tally;
 }
@@ -299,17 +300,17 @@ TEST(LogCrash, PowerLossAfterAProcessThatDiedOfAFailedSyncOfItsDirectory) {
 }
 
 TEST(LogCrash, TheProofSeesAnAckBeforeTheFlush) {
-  EXPECT_THAT(crash_everywhere(Sabotage::kAckBeforeFlush, 9).wrong,
+  EXPECT_THAT(crash_everywhere(InjectedBug::kAckBeforeFlush, 9).wrong,
               ::testing::Not(::testing::IsEmpty()));
 }
 
 TEST(LogCrash, TheProofSeesAManifestThatIsNotSynced) {
-  EXPECT_THAT(crash_everywhere(Sabotage::kNoManifestSync, 5).wrong,
+  EXPECT_THAT(crash_everywhere(InjectedBug::kNoManifestSync, 5).wrong,
               ::testing::Not(::testing::IsEmpty()));
 }
 
 TEST(LogCrash, TheProofSeesADirectoryThatIsNotSynced) {
-  EXPECT_THAT(crash_everywhere(Sabotage::kNoDirectorySync, 5).wrong,
+  EXPECT_THAT(crash_everywhere(InjectedBug::kNoDirectorySync, 5).wrong,
               ::testing::Not(::testing::IsEmpty()));
 }
 

@@ -37,7 +37,7 @@ class LogFiles : public ::testing::Test {
   }
 
   jepsen::SimDisk disk_;
-  LogWorld world_{disk_.root(), 1};
+  LogFixture world_{disk_.root(), 1};
 };
 
 TEST_F(LogFiles, AreFewHoweverLongTheLogIs) {
@@ -74,8 +74,8 @@ TEST_F(LogFiles, WithoutDescriptorsReadsFailForAMoment) {
       world_.log().read_shard(shard_key(0), {.from = Offset(0), .below = Offset(UINT64_MAX)});
   EXPECT_EQ(errc_of(plan->run()), Errc::kTooManyFiles);
   // Nothing says that these offsets could be passed over.
-  ASSERT_TRUE(plan->trouble().has_value());
-  EXPECT_FALSE(plan->trouble()->offsets.has_value());
+  ASSERT_TRUE(plan->error().has_value());
+  EXPECT_FALSE(plan->error()->offsets.has_value());
   disk_.set_files_max(1000);
   EXPECT_EQ(difference(world_.log(), world_.model), "");
 }

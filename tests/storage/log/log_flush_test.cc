@@ -33,7 +33,7 @@ struct LogFlush : testing::Test {
   }
 
   SimDisk disk;
-  LogWorld world{disk.root(), 11};
+  LogFixture world{disk.root(), 11};
 };
 
 TEST_F(LogFlush, TwoAreOutAtMostAndEachMakesItsOwnEntriesDurable) {
@@ -125,7 +125,7 @@ TEST(DirectorySync, OnceItFailedItFailsForEver) {
   EXPECT_EQ(again.error().message(), first.error().message());
   ASSERT_TRUE(directory->sync_error());
   EXPECT_EQ(directory->sync_error()->message(), first.error().message());
-  EXPECT_EQ(disk.faults_struck(), 1U);
+  EXPECT_EQ(disk.faults_injected(), 1U);
 }
 
 TEST(DirectorySync, ThatOfANewDirectoryCounts) {
@@ -140,7 +140,7 @@ TEST(DirectorySync, ThatOfANewDirectoryCounts) {
 // directory later.
 TEST(DirectorySync, OneUserFailsForAll) {
   jepsen::SimDisk disk;
-  LogWorld world(disk.root(), 1);
+  LogFixture world(disk.root(), 1);
   ASSERT_TRUE(world.create() && world.open());
   for (int i = 0; i < 300 && world.log().usage().segments < 4; ++i) {
     world.append(3000);
@@ -148,7 +148,7 @@ TEST(DirectorySync, OneUserFailsForAll) {
   }
   disk.fail({.op = jepsen::DiskOp::kSyncDirectory, .nth = 1});
   ASSERT_EQ(errc_of(world.trim_and_clean()), Errc::kIo);
-  ASSERT_EQ(disk.faults_struck(), 1U);
+  ASSERT_EQ(disk.faults_injected(), 1U);
   for (int i = 0; i < 300 && !world.log().prepare_error(); ++i) {
     world.append(3000);
     if (!world.flush()) break;
@@ -158,14 +158,14 @@ TEST(DirectorySync, OneUserFailsForAll) {
 }
 
 // What others have made in the directory would seem durable after the next sync, and not be.
-TEST(LogPreparation, ADirectoryThatCannotBeSyncedIsNotGoneOnWith) {
+TEST(LogPreallocationTest, ADirectoryThatCannotBeSyncedIsNotGoneOnWith) {
   for (const auto op : {jepsen::DiskOp::kSyncDirectory, jepsen::DiskOp::kCreate}) {
     jepsen::SimDisk disk;
-    LogWorld world(disk.root(), 1);
+    LogFixture world(disk.root(), 1);
     ASSERT_TRUE(world.create() && world.open());
     disk.fail({.op = op, .nth = 1});
-    for (int i = 0; i < 100 && disk.faults_struck() == 0; ++i) world.append(2000);
-    ASSERT_EQ(disk.faults_struck(), 1U);
+    for (int i = 0; i < 100 && disk.faults_injected() == 0; ++i) world.append(2000);
+    ASSERT_EQ(disk.faults_injected(), 1U);
     EXPECT_TRUE(world.log().prepare_error());
     EXPECT_EQ(world.log().sync_error().has_value(), op == jepsen::DiskOp::kSyncDirectory);
   }

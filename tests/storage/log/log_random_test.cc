@@ -66,7 +66,7 @@ class Life {
   // Empty, or what went wrong and when.
   std::string run(int steps) {
     disk_ = std::make_unique<SimDisk>();
-    world_ = std::make_unique<LogWorld>(disk_->root(), seed_);
+    world_ = std::make_unique<LogFixture>(disk_->root(), seed_);
     if (!world_->create() || !world_->open()) return "an empty disk does not do";
     for (int step = 0; step < steps; ++step) {
       const char* what = "";
@@ -106,7 +106,7 @@ class Life {
     return {};
   }
   Result<void> mark() {
-    if (world_->log().stage_marker()) TRY(world_->flush());
+    if (world_->log().stage_sync_marker()) TRY(world_->flush());
     return {};
   }
   Result<void> truncate() {
@@ -131,7 +131,7 @@ class Life {
   Result<void> crash() {
     ++crashes_;
     auto after = disk_->crash(choices_.below(1U << 30), {.data = any(), .names = any()});
-    auto next = std::make_unique<LogWorld>(after->root(), choices_.below(1U << 30));
+    auto next = std::make_unique<LogFixture>(after->root(), choices_.below(1U << 30));
     next->model = world_->model;
     next->set_term(world_->term() + 1);
     TRY(next->open());
@@ -152,7 +152,8 @@ class Life {
     if (std::string wrong = difference_of_ids(world_->log(), world_->model); !wrong.empty()) {
       return wrong;
     }
-    const ShardKey shard = shard_key(static_cast<std::uint32_t>(choices_.below(LogWorld::kShards)));
+    const ShardKey shard =
+        shard_key(static_cast<std::uint32_t>(choices_.below(LogFixture::kShards)));
     const auto last = static_cast<std::uint64_t>(world_->log().last_append_time());
     const auto time = static_cast<TimeUs>(choices_.below(last + 20));
     if (std::string wrong = difference_of_seek(world_->log(), world_->model, shard, time);
@@ -167,7 +168,7 @@ class Life {
   const std::uint64_t seed_;
   Random choices_;
   std::unique_ptr<SimDisk> disk_;
-  std::unique_ptr<LogWorld> world_;
+  std::unique_ptr<LogFixture> world_;
   std::uint64_t deep_cuts_ = 0;
   std::uint64_t crashes_ = 0;
 };
@@ -175,7 +176,7 @@ class Life {
 TEST(LogRandom, AnyOrderOfEverything) {
   std::uint64_t deep_cuts = 0;
   std::uint64_t crashes = 0;
-  const std::uint64_t lives = full_proof() ? 500 : 12;
+  const std::uint64_t lives = full_stress() ? 500 : 12;
   for (std::uint64_t seed = 1; seed <= lives; ++seed) {
     Life life(seed);
     ASSERT_EQ(life.run(300), "");

@@ -28,9 +28,9 @@ using jepsen::DiskOp;
 using jepsen::FaultSpan;
 using jepsen::SimDisk;
 
-class LogReadDamage : public ::testing::Test {
+class LogReadCorruption : public ::testing::Test {
  protected:
-  LogReadDamage() : world(disk.root(), 11) {
+  LogReadCorruption() : world(disk.root(), 11) {
     world.options.tail_cache_bytes = 0;
     EXPECT_TRUE(world.create() && world.open());
     // Two sealed segments of 128 KiB, and some in the active one.
@@ -61,7 +61,7 @@ class LogReadDamage : public ::testing::Test {
     ADD_FAILURE() << "batch " << number << " is nowhere";
     return {};
   }
-  void hurt(std::size_t number) {
+  void corrupt_record(std::size_t number) {
     const Place place = find(number);
     disk.flip(place.file, place.byte + 100, 4);
   }
@@ -71,13 +71,13 @@ class LogReadDamage : public ::testing::Test {
   }
   struct Outcome {
     Result<std::vector<Entry>> entries;
-    std::optional<ReadTrouble> trouble;
+    std::optional<ReadError> error;
   };
   Outcome read(Offset from) {
     const auto plan = world.log().read_shard(
         kShard, {.from = from, .below = Offset(UINT64_MAX), .bytes_max = std::size_t{4} << 20});
-    Outcome outcome{.entries = plan->run(), .trouble = std::nullopt};
-    outcome.trouble = plan->trouble();
+    Outcome outcome{.entries = plan->run(), .error = std::nullopt};
+    outcome.error = plan->error();
     return outcome;
   }
   // Batches [first, last] cannot be read, for a reason that says `why`; everything else can.
@@ -90,30 +90,30 @@ class LogReadDamage : public ::testing::Test {
         EXPECT_TRUE(same_entry(before.entries->at(i), batches.at(i)));
       }
     }
-    ASSERT_TRUE(before.trouble && before.trouble->offsets);
-    EXPECT_EQ(before.trouble->offsets->from, base(first));
-    EXPECT_EQ(before.trouble->offsets->to, base(last + 1));
+    ASSERT_TRUE(before.error && before.error->offsets);
+    EXPECT_EQ(before.error->offsets->from, base(first));
+    EXPECT_EQ(before.error->offsets->to, base(last + 1));
     for (std::size_t i = first; i <= last; ++i) {
       const Outcome at = read(base(i));
       EXPECT_EQ(errc_of(at.entries), code) << i;
-      ASSERT_TRUE(at.trouble && at.trouble->offsets);
-      EXPECT_THAT(at.trouble->error.message(), ::testing::HasSubstr(why));
-      EXPECT_EQ(at.trouble->offsets->to, base(last + 1));
+      ASSERT_TRUE(at.error && at.error->offsets);
+      EXPECT_THAT(at.error->error.message(), ::testing::HasSubstr(why));
+      EXPECT_EQ(at.error->offsets->to, base(last + 1));
     }
     if (last + 1 == batches.size()) return;
     const Outcome behind = read(base(last + 1));
     ASSERT_TRUE(behind.entries) << behind.entries.error().describe();
     EXPECT_EQ(behind.entries->size(), batches.size() - last - 1);
-    EXPECT_FALSE(behind.trouble);
+    EXPECT_FALSE(behind.error);
   }
 
   static inline const ShardKey kShard = shard_key(0);
   SimDisk disk;
-  LogWorld world;
+  LogFixture world;
   std::vector<Entry> batches;
 };
 
-TEST_F(LogReadDamage, EveryBatchOfEverySegment) {
+TEST_F(LogReadCorruption, EveryBatchOfEverySegment) {
   for (std::size_t number = 0; number < batches.size(); ++number) {
     SCOPED_TRACE(number);
     const Place place = find(number);
@@ -124,19 +124,19 @@ TEST_F(LogReadDamage, EveryBatchOfEverySegment) {
   }
 }
 
-TEST_F(LogReadDamage, NeighboursAreOneHole) {
-  for (std::size_t number = 3; number <= 6; ++number) hurt(number);
+TEST_F(LogReadCorruption, NeighboursAreOneHole) {
+  for (std::size_t number = 3; number <= 6; ++number) corrupt_record(number);
   expect_all_but(3, 6, Errc::kCorrupt, ".seg: byte ");
 }
 
-TEST_F(LogReadDamage, TheEndOfASegmentIsGone) {
+TEST_F(LogReadCorruption, TheEndOfASegmentIsGone) {
   const Place last = find(batches.size() - 2);
   disk.truncate(last.file, last.byte);
   expect_all_but(batches.size() - 2, batches.size() - 1, Errc::kCorrupt, "the file ends here");
 }
 
 // In a sealed segment and in the active one.
-TEST_F(LogReadDamage, ATruncationThatCannotReadChangesNothing) {
+TEST_F(LogReadCorruption, ATruncationThatCannotReadChangesNothing) {
   for (const std::size_t kept : {batches.size() - 2, std::size_t{3}}) {
     SCOPED_TRACE(kept);
     const LogId end = world.log().last();
@@ -161,7 +161,7 @@ TEST_F(LogReadDamage, ATruncationThatCannotReadChangesNothing) {
 }
 
 // Sectors that the disk cannot read any more.
-TEST_F(LogReadDamage, ReadErrorsAreNamedToo) {
+TEST_F(LogReadCorruption, ReadErrorsAreNamedToo) {
   const Place place = find(0);
   disk.fail({.op = DiskOp::kRead,
              .error = Errc::kIo,
@@ -173,7 +173,7 @@ TEST_F(LogReadDamage, ReadErrorsAreNamedToo) {
 }
 
 // Without its footer nothing of a sealed segment is found.
-TEST_F(LogReadDamage, ALostFooterHidesItsSegment) {
+TEST_F(LogReadCorruption, ALostFooterHidesItsSegment) {
   const Place place = find(0);
   std::size_t inside = 0;
   while (find(inside + 1).file == place.file) ++inside;
@@ -184,16 +184,16 @@ TEST_F(LogReadDamage, ALostFooterHidesItsSegment) {
   ASSERT_TRUE(read(base(inside + 1)).entries);
   const Outcome at = read(base(2));
   EXPECT_EQ(errc_of(at.entries), Errc::kCorrupt);
-  ASSERT_TRUE(at.trouble && at.trouble->offsets);
-  EXPECT_EQ(at.trouble->offsets->from, base(2));
-  EXPECT_EQ(at.trouble->offsets->to, base(inside + 1));
+  ASSERT_TRUE(at.error && at.error->offsets);
+  EXPECT_EQ(at.error->offsets->from, base(2));
+  EXPECT_EQ(at.error->offsets->to, base(inside + 1));
 }
 
 // The segments of two groups have the same numbers, and entries of the same length stand at the
 // same places in them.
-TEST_F(LogReadDamage, SegmentsOfAnotherGroupAreNotTakenForOurs) {
+TEST_F(LogReadCorruption, SegmentsOfAnotherGroupAreNotTakenForOurs) {
   SimDisk other_disk;
-  LogWorld other(other_disk.root(), 11);
+  LogFixture other(other_disk.root(), 11);
   other.options.tail_cache_bytes = 0;
   other.options.incarnation = GroupIncarnation(kLogIncarnation.value() + 1);
   ASSERT_TRUE(other.create() && other.open());
@@ -216,14 +216,14 @@ TEST_F(LogReadDamage, SegmentsOfAnotherGroupAreNotTakenForOurs) {
     const Index index = batches.at(i).header.index;
     EXPECT_EQ(errc_of(world.log().read(index, index, 1)->run()), Errc::kCorrupt);
     const Index before(index.value() - 1);
-    EXPECT_EQ(errc_of(world.log().read_kept(before, index, 1)()), Errc::kCorrupt);
+    EXPECT_EQ(errc_of(world.log().read_retained(before, index, 1)()), Errc::kCorrupt);
   }
 }
 
 // Its footer would say that nothing of the shard is there, and a read would pass over all of it.
-TEST_F(LogReadDamage, AFooterOfAnotherGroupHidesNothing) {
+TEST_F(LogReadCorruption, AFooterOfAnotherGroupHidesNothing) {
   SimDisk other_disk;
-  LogWorld other(other_disk.root(), 11);
+  LogFixture other(other_disk.root(), 11);
   other.options.incarnation = GroupIncarnation(kLogIncarnation.value() + 1);
   ASSERT_TRUE(other.create() && other.open());
   for (std::size_t i = 0; i < batches.size(); ++i) {
@@ -245,15 +245,15 @@ TEST_F(LogReadDamage, AFooterOfAnotherGroupHidesNothing) {
 }
 
 // By index the entries before it come, too.
-TEST_F(LogReadDamage, ByIndex) {
-  hurt(5);
+TEST_F(LogReadCorruption, ByIndex) {
+  corrupt_record(5);
   const Index first = batches.front().header.index;
   const Index last = batches.back().header.index;
   const auto plan = world.log().read(first, last, std::size_t{4} << 20);
   const auto entries = plan->run();
   ASSERT_TRUE(entries);
   EXPECT_EQ(entries->size(), 5U);
-  EXPECT_TRUE(plan->trouble().has_value());
+  EXPECT_TRUE(plan->error().has_value());
   EXPECT_EQ(errc_of(world.log().read(batches.at(5).header.index, last, 1)->run()), Errc::kCorrupt);
 }
 

@@ -30,17 +30,17 @@ namespace {
 
 using jepsen::SimDisk;
 
-constexpr std::uint64_t kDamagedByte = 40'000;
+constexpr std::uint64_t kCorruptByte = 40'000;
 
 // Where `log` stands after the entry.
-LogMark mark_at(const SampleLog& log, Index index) {
-  return mark_after(log.model.entries.at(index).header);
+LogPosition position_at(const SampleLog& log, Index index) {
+  return position_after(log.model.entries.at(index).header);
 }
 
 // The log of a member whose cleaner was at work.
 struct CleanedLog {
   explicit CleanedLog(const SampleLog& log) : disk(log.disk->clone()), model(log.model) {
-    LogWorld world(disk->root(), 3);
+    LogFixture world(disk->root(), 3);
     world.model = model;
     EXPECT_TRUE(world.open());
     for (int i = 0; i < 3; ++i) EXPECT_TRUE(world.trim_and_clean());
@@ -54,11 +54,11 @@ struct CleanedLog {
 
 // As repair(); where the source has nothing of use the log is made anew up to `state`. Says whether
 // it was.
-Result<bool> repair_anew(SimDisk& disk, const LogEvidence& evidence, const LogMark& state,
-                         const Source& source) {
+Result<bool> repair_by_rebuild(SimDisk& disk, const LogEvidence& evidence, const LogPosition& state,
+                               const Source& source) {
   const auto root = disk.root();
   TRY_ASSIGN(repair, LogRepair::begin(*root, log_options(), evidence));
-  bool anew = false;
+  bool rebuilt = false;
   TRY_ASSIGN(missing, repair->advance());
   while (missing) {
     TRY_ASSIGN(items, source(*missing));
@@ -68,68 +68,68 @@ Result<bool> repair_anew(SimDisk& disk, const LogEvidence& evidence, const LogMa
       added = outcome;
     }
     if (added != LogRepair::Added::kTaken) {
-      if (anew) return fail(Errc::kTrimmed, "nobody has it");
-      TRY(repair->begin_anew(state));
-      anew = true;
+      if (rebuilt) return fail(Errc::kTrimmed, "nobody has it");
+      TRY(repair->begin_rebuild(state));
+      rebuilt = true;
     }
     TRY_ASSIGN(next, repair->advance());
     missing = next;
   }
-  return anew;
+  return rebuilt;
 }
 
-TEST(LogAnew, WhatWasCleanedEverywhereIsMadeUpForByAState) {
+TEST(LogRebuildTest, WhatWasCleanedEverywhereIsMadeUpForByAState) {
   const SampleLog log;
   const CleanedLog cleaned(log);
   const std::vector<std::string> paths = segments_of(*log.disk);
   // In each segment, at its ends, and at the end of the log.
   for (const std::uint64_t at : {25U, 40U, 55U, 70U, 85U, 90U}) {
     SCOPED_TRACE("state at " + std::to_string(at));
-    const LogMark state = mark_at(log, std::min(Index(at), log.last.id.index));
-    SoundSource source(*cleaned.disk);
-    auto hurt = log.disk->clone();
-    hurt->flip(paths.front(), kDamagedByte, 1);
-    const auto made = repair_anew(*hurt, {}, state, std::ref(source));
+    const LogPosition state = position_at(log, std::min(Index(at), log.last.id.index));
+    IntactSource source(*cleaned.disk);
+    auto corrupted = log.disk->clone();
+    corrupted->flip(paths.front(), kCorruptByte, 1);
+    const auto made = repair_by_rebuild(*corrupted, {}, state, std::ref(source));
     ASSERT_TRUE(made) << made.error().describe();
     EXPECT_TRUE(*made);
-    EXPECT_EQ(difference_of(*hurt, log, {}, cleaned.model), "");
-    LogWorld world(hurt->root(), 1);
+    EXPECT_EQ(difference_of(*corrupted, log, {}, cleaned.model), "");
+    LogFixture world(corrupted->root(), 1);
     ASSERT_TRUE(world.open());
     EXPECT_EQ(world.log().id_at(state.id.index), state.id);
     EXPECT_LE(world.log().first_index(), state.id.index.next());
   }
 }
 
-TEST(LogAnew, ALogThatEndsBeforeTheStateReachesIt) {
+TEST(LogRebuildTest, ALogThatEndsBeforeTheStateReachesIt) {
   const SampleLog log;
-  auto hurt = log.disk->clone();
+  auto corrupted = log.disk->clone();
   {
-    LogWorld world(hurt->root(), 1);
+    LogFixture world(corrupted->root(), 1);
     world.model = log.model;
     ASSERT_TRUE(world.open() && world.truncate(30) && world.flush());
   }
-  hurt = hurt->clone();
-  hurt->flip(segments_of(*hurt).front(), kDamagedByte, 1);
+  corrupted = corrupted->clone();
+  corrupted->flip(segments_of(*corrupted).front(), kCorruptByte, 1);
   const CleanedLog cleaned(log);
-  SoundSource source(*cleaned.disk);
-  const auto made = repair_anew(*hurt, {}, log.last, std::ref(source));
+  IntactSource source(*cleaned.disk);
+  const auto made = repair_by_rebuild(*corrupted, {}, log.last, std::ref(source));
   ASSERT_TRUE(made) << made.error().describe();
   EXPECT_TRUE(*made);
-  EXPECT_EQ(difference_of(*hurt, log, {}, cleaned.model), "");
+  EXPECT_EQ(difference_of(*corrupted, log, {}, cleaned.model), "");
 }
 
 // Entries that were never committed, and are gone wherever they were: shorter and longer than the
 // history that was.
-TEST(LogAnew, AnotherHistoryGoes) {
+TEST(LogRebuildTest, AnotherHistoryGoes) {
   const SampleLog log;
   for (const int others : {5, 60}) {
-    auto hurt = log.disk->clone();
-    Index damaged;
+    auto corrupted = log.disk->clone();
+    Index corrupt;
     {
-      LogWorld world(hurt->root(), 8);
+      LogFixture world(corrupted->root(), 8);
       world.model = log.model;
       ASSERT_TRUE(world.open() && world.truncate(20));
-      damaged = world.log().last().index.next();
+      corrupt = world.log().last().index.next();
       world.set_term(7);
       for (int i = 0; i < others; ++i) {
         ASSERT_TRUE(world.append(4000));
@@ -137,76 +137,76 @@ TEST(LogAnew, AnotherHistoryGoes) {
       }
       ASSERT_TRUE(world.append(100) && world.flush());
     }
-    hurt = hurt->clone();
+    corrupted = corrupted->clone();
     bool struck = false;
-    for (const std::string& path : segments_of(*hurt)) {
-      auto tried = hurt->clone();
-      for (std::uint64_t byte = 5000; !struck && byte + 100 < hurt->contents(path).size();
+    for (const std::string& path : segments_of(*corrupted)) {
+      auto tried = corrupted->clone();
+      for (std::uint64_t byte = 5000; !struck && byte + 100 < corrupted->contents(path).size();
            byte += 500) {
-        tried = hurt->clone();
+        tried = corrupted->clone();
         tried->flip(path, byte, 1);
         const auto root = tried->root();
         const auto begun = LogRepair::begin(*root, log_options(), {});
         ASSERT_TRUE(begun);
         const auto missing = (*begun)->advance();
-        struck = missing && *missing && (*missing)->end && (*missing)->after.id.index >= damaged;
+        struck = missing && *missing && (*missing)->end && (*missing)->after.id.index >= corrupt;
       }
       if (struck) {
-        hurt = std::move(tried);
+        corrupted = std::move(tried);
         break;
       }
     }
     ASSERT_TRUE(struck);
-    SoundSource sound(*log.disk);
+    IntactSource intact(*log.disk);
     // What it is answered at first is what replaced its entries.
-    const auto made = repair_anew(*hurt, {}, log.last, std::ref(sound));
+    const auto made = repair_by_rebuild(*corrupted, {}, log.last, std::ref(intact));
     ASSERT_TRUE(made) << made.error().describe();
     EXPECT_TRUE(*made);
-    EXPECT_EQ(difference_of(*hurt, log, {}, log.model), "") << others;
+    EXPECT_EQ(difference_of(*corrupted, log, {}, log.model), "") << others;
   }
 }
 
-TEST(LogAnew, EntriesThatDoNotLeadToTheStateAreRefused) {
+TEST(LogRebuildTest, EntriesThatDoNotLeadToTheStateAreRefused) {
   const SampleLog log;
-  auto hurt = log.disk->clone();
-  hurt->flip(segments_of(*log.disk).front(), kDamagedByte, 1);
-  const auto root = hurt->root();
+  auto corrupted = log.disk->clone();
+  corrupted->flip(segments_of(*log.disk).front(), kCorruptByte, 1);
+  const auto root = corrupted->root();
   auto begun = LogRepair::begin(*root, log_options(), {});
   ASSERT_TRUE(begun && (*begun)->advance());
-  LogMark state = mark_at(log, Index(50));
+  LogPosition state = position_at(log, Index(50));
   state.chain.low ^= 1U;
-  ASSERT_TRUE((*begun)->begin_anew(state));
+  ASSERT_TRUE((*begun)->begin_rebuild(state));
   const auto missing = (*begun)->advance();
   ASSERT_TRUE(missing && *missing);
-  EXPECT_EQ((*missing)->after, LogMark{});
-  SoundSource source(*log.disk);
+  EXPECT_EQ((*missing)->after, LogPosition{});
+  IntactSource source(*log.disk);
   source.piece = std::size_t{1} << 20;
   const auto items = source(**missing);
   ASSERT_TRUE(items);
   EXPECT_EQ((*begun)->add(*items).value(), LogRepair::Added::kForeign);
 }
 
-TEST(LogAnew, APowerCutAtAnyCallLosesNothing) {
+TEST(LogRebuildTest, APowerCutAtAnyCallLosesNothing) {
   const SampleLog log;
   const CleanedLog cleaned(log);
-  const LogMark state = mark_at(log, Index(60));
-  auto damaged = log.disk->clone();
-  damaged->flip(segments_of(*log.disk).front(), kDamagedByte, 1);
-  SoundSource source(*cleaned.disk);
+  const LogPosition state = position_at(log, Index(60));
+  auto corrupt = log.disk->clone();
+  corrupt->flip(segments_of(*log.disk).front(), kCorruptByte, 1);
+  IntactSource source(*cleaned.disk);
   const Source others = std::ref(source);
   // Behind the state nobody has anything: it has to come from here.
-  const Source until_state = [&](const MissingRange& range) -> Result<std::vector<KeptItem>> {
-    if (range.after.id.index >= state.id.index) return std::vector<KeptItem>{};
+  const Source until_state = [&](const MissingRange& range) -> Result<std::vector<RetainedItem>> {
+    if (range.after.id.index >= state.id.index) return std::vector<RetainedItem>{};
     return others(range);
   };
   bool done = false;
-  for (std::uint64_t at = 1; !done; at += full_proof() ? 1 : kSanitized ? 9 : 3) {
-    auto disk = damaged->clone();
+  for (std::uint64_t at = 1; !done; at += full_stress() ? 1 : kSanitized ? 9 : 3) {
+    auto disk = corrupt->clone();
     disk->crash_at(at);
-    done = repair_anew(*disk, {}, state, until_state).has_value();
+    done = repair_by_rebuild(*disk, {}, state, until_state).has_value();
     for_each_crash_image(*disk, [&](std::unique_ptr<SimDisk> after) {
       SCOPED_TRACE("cut in call " + std::to_string(at));
-      const auto outcome = repair_anew(*after, {}, state, until_state);
+      const auto outcome = repair_by_rebuild(*after, {}, state, until_state);
       ASSERT_TRUE(outcome) << outcome.error().describe();
       EXPECT_EQ(difference_of(*after, log, {}, cleaned.model), "");
     });

@@ -41,21 +41,21 @@ using jepsen::SimDisk;
 
 TEST(LogRepair, AnyByteIsPutBack) {
   const SampleLog log;
-  SoundSource source(*log.disk);
+  IntactSource source(*log.disk);
   std::set<std::string> wrong;
   std::uint64_t repaired = 0;
-  const std::uint64_t step = full_proof() ? 97 : 2011;
+  const std::uint64_t step = full_stress() ? 97 : 2011;
   for (const std::string& path : segments_of(*log.disk)) {
     const std::size_t bytes = log.disk->contents(path).size();
     for (std::uint64_t byte = 0; byte < bytes; byte += step) {
-      auto hurt = log.disk->clone();
-      hurt->flip(path, byte, 0x10);
-      repaired += is_whole(*hurt) ? 0 : 1;
-      const auto outcome = repair(*hurt, evidence_of(log), std::ref(source));
+      auto corrupted = log.disk->clone();
+      corrupted->flip(path, byte, 0x10);
+      repaired += is_whole(*corrupted) ? 0 : 1;
+      const auto outcome = repair(*corrupted, evidence_of(log), std::ref(source));
       const std::string found =
-          outcome ? difference_of(*hurt, log, evidence_of(log)) : outcome.error().describe();
+          outcome ? difference_of(*corrupted, log, evidence_of(log)) : outcome.error().describe();
       if (!found.empty()) wrong.insert(fmt::format("{} byte {}: {}", path, byte, found));
-      if (!is_whole(*hurt)) wrong.insert(path + ": still damaged");
+      if (!is_whole(*corrupted)) wrong.insert(path + ": still damaged");
     }
   }
   EXPECT_THAT(wrong, ::testing::IsEmpty());
@@ -65,18 +65,18 @@ TEST(LogRepair, AnyByteIsPutBack) {
 // Sectors that a write never reached, or that went elsewhere; files cut or gone.
 TEST(LogRepair, LargerDamageToo) {
   const SampleLog log;
-  SoundSource source(*log.disk);
+  IntactSource source(*log.disk);
   const std::vector<std::string> paths = segments_of(*log.disk);
   for (const std::string& path : paths) {
-    const std::vector<std::byte> sound = log.disk->contents(path);
+    const std::vector<std::byte> intact = log.disk->contents(path);
     for (int kind = 0; kind < 5; ++kind) {
       SCOPED_TRACE(path + " kind " + std::to_string(kind));
-      auto hurt = log.disk->clone();
-      std::vector<std::byte> bytes = sound;
+      auto corrupted = log.disk->clone();
+      std::vector<std::byte> bytes = intact;
       if (kind == 0) {
         std::fill_n(bytes.begin() + 12'288, 8192, std::byte{0});
       } else if (kind == 1) {
-        std::copy_n(sound.begin() + 4096, 8192, bytes.begin() + 20'480);
+        std::copy_n(intact.begin() + 4096, 8192, bytes.begin() + 20'480);
       } else if (kind == 2) {
         // The header block of another segment.
         const auto other = log.disk->contents(path == paths.front() ? paths.back() : paths.front());
@@ -84,11 +84,11 @@ TEST(LogRepair, LargerDamageToo) {
       } else if (kind == 3) {
         bytes.resize(bytes.size() / 2);
       }
-      hurt->put(path, bytes);
-      if (kind == 4) hurt->erase(path);
-      const auto outcome = repair(*hurt, evidence_of(log), std::ref(source));
+      corrupted->put(path, bytes);
+      if (kind == 4) corrupted->erase(path);
+      const auto outcome = repair(*corrupted, evidence_of(log), std::ref(source));
       ASSERT_TRUE(outcome) << outcome.error().describe();
-      EXPECT_EQ(difference_of(*hurt, log, evidence_of(log)), "");
+      EXPECT_EQ(difference_of(*corrupted, log, evidence_of(log)), "");
     }
   }
 }
@@ -96,22 +96,22 @@ TEST(LogRepair, LargerDamageToo) {
 // Of each segment the disk refuses a sector, while another segment is damaged: both are put back.
 TEST(LogRepair, ABadSectorIsMissingAndHoldsUpNothingElse) {
   const SampleLog log;
-  SoundSource source(*log.disk);
+  IntactSource source(*log.disk);
   const std::vector<std::string> paths = segments_of(*log.disk);
   for (const std::string& path : paths) {
     for (const std::uint64_t byte : {100U, 9000U, 50'000U, 130'000U}) {
       SCOPED_TRACE(path + " byte " + std::to_string(byte));
-      auto hurt = log.disk->clone();
-      hurt->flip(path == paths.front() ? paths.back() : paths.front(), 20'000, 1);
-      hurt->fail({.op = jepsen::DiskOp::kRead,
-                  .error = Errc::kIo,
-                  .span = jepsen::FaultSpan::kUntilCleared,
-                  .path_part = path,
-                  .byte = byte});
-      const auto outcome = repair(*hurt, evidence_of(log), std::ref(source));
+      auto corrupted = log.disk->clone();
+      corrupted->flip(path == paths.front() ? paths.back() : paths.front(), 20'000, 1);
+      corrupted->fail({.op = jepsen::DiskOp::kRead,
+                       .error = Errc::kIo,
+                       .span = jepsen::FaultSpan::kUntilCleared,
+                       .path_part = path,
+                       .byte = byte});
+      const auto outcome = repair(*corrupted, evidence_of(log), std::ref(source));
       ASSERT_TRUE(outcome) << outcome.error().describe();
       // The file with the bad sector is no longer of the log.
-      EXPECT_EQ(difference_of(*hurt, log, evidence_of(log)), "");
+      EXPECT_EQ(difference_of(*corrupted, log, evidence_of(log)), "");
     }
   }
 }
@@ -120,28 +120,28 @@ TEST(LogRepair, ABadSectorIsMissingAndHoldsUpNothingElse) {
 TEST(LogRepair, ABadSectorOfTheActiveSegmentLeavesItsEndOpen) {
   const SampleLog log;
   const std::string path = segments_of(*log.disk).back();
-  const auto survey = [&](jepsen::FaultSpan span) {
-    const auto hurt = log.disk->clone();
-    hurt->fail({.op = jepsen::DiskOp::kRead,
-                .error = Errc::kIo,
-                .span = span,
-                .path_part = path,
-                .byte = kFramesStart});
-    return *LogSurvey::make(*hurt->root(), log_options(), {});
+  const auto corruption_map = [&](jepsen::FaultSpan span) {
+    const auto corrupted = log.disk->clone();
+    corrupted->fail({.op = jepsen::DiskOp::kRead,
+                     .error = Errc::kIo,
+                     .span = span,
+                     .path_part = path,
+                     .byte = kFramesStart});
+    return *CorruptionMap::make(*corrupted->root(), log_options(), {});
   };
-  const LogSurvey stays = survey(jepsen::FaultSpan::kUntilCleared);
-  EXPECT_FALSE(stays.sound());
+  const CorruptionMap stays = corruption_map(jepsen::FaultSpan::kUntilCleared);
+  EXPECT_FALSE(stays.intact());
   EXPECT_TRUE(stays.segments().back().open_ended);
-  EXPECT_THAT(stays.segments().back().trouble, ::testing::HasSubstr(path + ": byte 4096: "));
+  EXPECT_THAT(stays.segments().back().error, ::testing::HasSubstr(path + ": byte 4096: "));
   EXPECT_TRUE(stays.refused());
   // An error that passes costs nothing.
-  EXPECT_TRUE(survey(jepsen::FaultSpan::kOnce).sound());
+  EXPECT_TRUE(corruption_map(jepsen::FaultSpan::kOnce).intact());
 }
 
 // Each block that is refused may take seconds, and other groups wait meanwhile.
 TEST(LogRepair, ABadRegionIsPassedInLargeSteps) {
   SimDisk disk;
-  LogWorld world(disk.root(), 1);
+  LogFixture world(disk.root(), 1);
   world.options.segment_bytes_min = world.options.segment_bytes_max = std::size_t{8} << 20;
   ASSERT_TRUE(world.create() && world.open());
   for (int i = 0; i < 400; ++i) ASSERT_TRUE(world.append(9000) && world.flush());
@@ -155,19 +155,19 @@ TEST(LogRepair, ABadRegionIsPassedInLargeSteps) {
     fault.byte = block * kBlockBytes;
     disk.fail(fault);
   }
-  const auto survey = LogSurvey::make(*disk.root(), world.options, {});
-  ASSERT_TRUE(survey);
-  const std::vector<SoundFrame>& frames = survey->segments().front().frames;
+  const auto corruption_map = CorruptionMap::make(*disk.root(), world.options, {});
+  ASSERT_TRUE(corruption_map);
+  const std::vector<IntactFrame>& frames = corruption_map->segments().front().frames;
   ASSERT_GT(frames.size(), 250U);
   EXPECT_LT(frames.size(), 300U);
   EXPECT_EQ(frames.back().after.id, world.log().last());
   disk.clear_faults();
-  const std::uint64_t before = disk.faults_struck();
+  const std::uint64_t before = disk.faults_injected();
   fault.byte.reset();
   disk.fail(fault);
-  ASSERT_TRUE(LogSurvey::make(*disk.root(), world.options, {}));
+  ASSERT_TRUE(CorruptionMap::make(*disk.root(), world.options, {}));
   // Of 2048 blocks.
-  EXPECT_LT(disk.faults_struck() - before, 50U);
+  EXPECT_LT(disk.faults_injected() - before, 50U);
 }
 
 // Whoever had the log open knows how much was flushed, and all of that is there.
@@ -176,19 +176,19 @@ TEST(LogRepair, ABadSectorBeforeTheLastFlushedEntryLeavesNoEndOpen) {
   LogEvidence evidence;
   evidence.flushed = log.last.id.index;
   const std::string path = segments_of(*log.disk).back();
-  const auto hurt = log.disk->clone();
-  hurt->fail({.op = jepsen::DiskOp::kRead,
-              .error = Errc::kIo,
-              .span = jepsen::FaultSpan::kUntilCleared,
-              .path_part = path,
-              .byte = kFramesStart});
-  const auto survey = LogSurvey::make(*hurt->root(), log_options(), evidence);
-  ASSERT_TRUE(survey);
-  EXPECT_FALSE(survey->sound());
-  EXPECT_FALSE(survey->segments().back().open_ended);
+  const auto corrupted = log.disk->clone();
+  corrupted->fail({.op = jepsen::DiskOp::kRead,
+                   .error = Errc::kIo,
+                   .span = jepsen::FaultSpan::kUntilCleared,
+                   .path_part = path,
+                   .byte = kFramesStart});
+  const auto corruption_map = CorruptionMap::make(*corrupted->root(), log_options(), evidence);
+  ASSERT_TRUE(corruption_map);
+  EXPECT_FALSE(corruption_map->intact());
+  EXPECT_FALSE(corruption_map->segments().back().open_ended);
   // More was flushed than can be read.
   evidence.flushed = evidence.flushed.next();
-  const auto more = LogSurvey::make(*hurt->root(), log_options(), evidence);
+  const auto more = CorruptionMap::make(*corrupted->root(), log_options(), evidence);
   ASSERT_TRUE(more);
   EXPECT_TRUE(more->segments().back().open_ended);
 }
@@ -196,56 +196,56 @@ TEST(LogRepair, ABadSectorBeforeTheLastFlushedEntryLeavesNoEndOpen) {
 // Nothing tells how far the log reached, so it is no torn tail: others have to say.
 TEST(LogRepair, AnActiveSegmentThatIsAnothersHasNoKnownEnd) {
   const SampleLog log;
-  SoundSource source(*log.disk);
+  IntactSource source(*log.disk);
   const std::vector<std::string> paths = segments_of(*log.disk);
-  auto hurt = log.disk->clone();
-  hurt->put(paths.back(), log.disk->contents(paths.front()));
-  const auto root = hurt->clone()->root();
+  auto corrupted = log.disk->clone();
+  corrupted->put(paths.back(), log.disk->contents(paths.front()));
+  const auto root = corrupted->clone()->root();
   auto begun = LogRepair::begin(*root, log_options(), {});
   ASSERT_TRUE(begun);
   const auto missing = (*begun)->advance();
   ASSERT_TRUE(missing && *missing);
   EXPECT_FALSE((*missing)->end);
-  ASSERT_TRUE(repair(*hurt, {}, std::ref(source)));
-  EXPECT_EQ(difference_of(*hurt, log), "");
+  ASSERT_TRUE(repair(*corrupted, {}, std::ref(source)));
+  EXPECT_EQ(difference_of(*corrupted, log), "");
 }
 
 // A checkpoint proves a part of what is gone; entries behind it may have been acknowledged, too.
 TEST(LogRepair, WhereOnlyACheckpointProvesTheDamageTheEndIsNotKnown) {
   const SampleLog log;
-  auto hurt = log.disk->clone();
+  auto corrupted = log.disk->clone();
   const std::string path = segments_of(*log.disk).back();
-  std::vector<std::byte> bytes = hurt->contents(path);
+  std::vector<std::byte> bytes = corrupted->contents(path);
   std::fill(bytes.begin() + 4096, bytes.end(), std::byte{0});
-  hurt->put(path, bytes);
-  const auto root = hurt->root();
-  const auto survey = LogSurvey::make(*root, log_options(), evidence_of(log));
-  ASSERT_TRUE(survey);
-  EXPECT_TRUE(survey->segments().back().open_ended);
+  corrupted->put(path, bytes);
+  const auto root = corrupted->root();
+  const auto corruption_map = CorruptionMap::make(*root, log_options(), evidence_of(log));
+  ASSERT_TRUE(corruption_map);
+  EXPECT_TRUE(corruption_map->segments().back().open_ended);
   // Without it this is the log before its first flush into that segment.
-  EXPECT_TRUE(is_whole(*hurt));
+  EXPECT_TRUE(is_whole(*corrupted));
 }
 
 // The bytes may be those of an empty segment: who had the log open knows better.
 TEST(LogRepair, WhereMoreWasFlushedThanIsThereTheEndIsNotKnown) {
   const SampleLog log;
-  auto hurt = log.disk->clone();
+  auto corrupted = log.disk->clone();
   const std::string path = segments_of(*log.disk).back();
-  std::vector<std::byte> bytes = hurt->contents(path);
+  std::vector<std::byte> bytes = corrupted->contents(path);
   std::fill(bytes.begin() + 4096, bytes.end(), std::byte{0});
-  hurt->put(path, bytes);
-  const auto root = hurt->root();
+  corrupted->put(path, bytes);
+  const auto root = corrupted->root();
   LogEvidence evidence;
-  ASSERT_TRUE(LogSurvey::make(*root, log_options(), evidence)->sound());
+  ASSERT_TRUE(CorruptionMap::make(*root, log_options(), evidence)->intact());
   evidence.flushed = log.last.id.index;
-  const auto survey = LogSurvey::make(*root, log_options(), evidence);
-  ASSERT_TRUE(survey);
-  EXPECT_TRUE(survey->segments().back().open_ended);
-  EXPECT_FALSE(survey->sound());
+  const auto corruption_map = CorruptionMap::make(*root, log_options(), evidence);
+  ASSERT_TRUE(corruption_map);
+  EXPECT_TRUE(corruption_map->segments().back().open_ended);
+  EXPECT_FALSE(corruption_map->intact());
   // What is there is all that there was.
-  const auto whole = LogSurvey::make(*log.disk->root(), log_options(), evidence);
+  const auto whole = CorruptionMap::make(*log.disk->root(), log_options(), evidence);
   ASSERT_TRUE(whole);
-  EXPECT_TRUE(whole->sound());
+  EXPECT_TRUE(whole->intact());
 }
 
 // It would say where this log stood.
@@ -254,8 +254,8 @@ TEST(LogRepair, AMarkerOrASkipOfAnotherGroupSaysNothing) {
   const std::string path = segments_of(*log.disk).back();
   const SegmentId id(std::stoull(path, nullptr, 16));
   for (const bool ours : {true, false}) {
-    auto hurt = log.disk->clone();
-    std::vector<std::byte> bytes = hurt->contents(path);
+    auto corrupted = log.disk->clone();
+    std::vector<std::byte> bytes = corrupted->contents(path);
     std::fill(bytes.begin() + 4096, bytes.end(), std::byte{0});
     const GroupIncarnation group(kLogIncarnation.value() + (ours ? 0 : 1));
     const std::size_t skip_at = 8192;
@@ -275,26 +275,26 @@ TEST(LogRepair, AMarkerOrASkipOfAnotherGroupSaysNothing) {
                                            .chain_after = {},
                                            .append_time = 1},
                                           std::span(bytes).subspan(skip_at));
-    encode_marker(envelope(FrameKind::kMarker, skip_at + after),
-                  {.group = group, .last = Index(910), .chain = {}},
-                  std::span(bytes).subspan(skip_at + after));
-    hurt->put(path, bytes);
-    const auto survey = LogSurvey::make(*hurt->root(), log_options(), {});
-    ASSERT_TRUE(survey);
-    EXPECT_EQ(survey->segments().back().frames.size(), ours ? 2U : 0U);
+    encode_sync_marker(envelope(FrameKind::kSyncMarker, skip_at + after),
+                       {.group = group, .last = Index(910), .chain = {}},
+                       std::span(bytes).subspan(skip_at + after));
+    corrupted->put(path, bytes);
+    const auto corruption_map = CorruptionMap::make(*corrupted->root(), log_options(), {});
+    ASSERT_TRUE(corruption_map);
+    EXPECT_EQ(corruption_map->segments().back().frames.size(), ours ? 2U : 0U);
   }
 }
 
 TEST(LogRepair, AnActiveSegmentThatAnotherNodeWroteHasNoKnownEnd) {
   const SampleLog log;
-  auto hurt = log.disk->clone();
+  auto corrupted = log.disk->clone();
   auto options = log_options();
   options.node = NodeIncarnation(options.node.value() + 1);
-  const auto root = hurt->root();
-  const auto survey = LogSurvey::make(*root, options, {});
-  ASSERT_TRUE(survey);
-  EXPECT_TRUE(survey->segments().back().open_ended);
-  EXPECT_FALSE(survey->sound());
+  const auto root = corrupted->root();
+  const auto corruption_map = CorruptionMap::make(*root, options, {});
+  ASSERT_TRUE(corruption_map);
+  EXPECT_TRUE(corruption_map->segments().back().open_ended);
+  EXPECT_FALSE(corruption_map->intact());
 }
 
 TEST(LogRepair, ReplicasThatAreAllDamagedElsewhereHealOneAnother) {
@@ -311,22 +311,23 @@ TEST(LogRepair, ReplicasThatAreAllDamagedElsewhereHealOneAnother) {
     disks[i]->flip(paths.at((i + 1) % paths.size()), 9000, 1);
   }
   std::vector<std::unique_ptr<storage::Directory>> roots;
-  std::vector<LogSurvey> surveys;
+  std::vector<CorruptionMap> surveys;
   for (const auto& disk : disks) {
     roots.push_back(disk->root());
-    auto survey = LogSurvey::make(*roots.back(), log_options(), evidence_of(log));
-    ASSERT_TRUE(survey);
-    ASSERT_FALSE(survey->sound());
-    surveys.push_back(std::move(*survey));
+    auto corruption_map = CorruptionMap::make(*roots.back(), log_options(), evidence_of(log));
+    ASSERT_TRUE(corruption_map);
+    ASSERT_FALSE(corruption_map->intact());
+    surveys.push_back(std::move(*corruption_map));
   }
   for (std::size_t i = 0; i < 3; ++i) {
-    const Source others = [&](const MissingRange& range) -> Result<std::vector<KeptItem>> {
+    const Source others = [&](const MissingRange& range) -> Result<std::vector<RetainedItem>> {
       for (std::size_t other = 0; other < 3; ++other) {
         if (other == i || !range.end) continue;
-        TRY_ASSIGN(items, surveys[other].read_kept(range.after.id.index, range.end->index, 6000));
+        TRY_ASSIGN(items,
+                   surveys[other].read_retained(range.after.id.index, range.end->index, 6000));
         if (!items.empty()) return items;
       }
-      return std::vector<KeptItem>{};
+      return std::vector<RetainedItem>{};
     };
     auto copy = disks[i]->clone();
     const auto outcome = repair(*copy, evidence_of(log), others);
@@ -337,31 +338,31 @@ TEST(LogRepair, ReplicasThatAreAllDamagedElsewhereHealOneAnother) {
 
 TEST(LogRepair, APowerCutAtAnyCallLosesNothingThatWasSound) {
   const SampleLog log;
-  SoundSource source(*log.disk);
+  IntactSource source(*log.disk);
   const std::vector<std::string> paths = segments_of(*log.disk);
-  auto damaged = log.disk->clone();
-  damaged->flip(paths.front(), 40'000, 1);
-  damaged->flip(paths.back(), 5000, 1);
+  auto corrupt = log.disk->clone();
+  corrupt->flip(paths.front(), 40'000, 1);
+  corrupt->flip(paths.back(), 5000, 1);
   // Others have what was damaged, and nothing else: what was sound has to come from here.
   std::vector<std::pair<Index, Index>> lost;
   const Source noted = [&](const MissingRange& range) {
     lost.emplace_back(range.after.id.index, range.end ? range.end->index : Index());
     return source(range);
   };
-  ASSERT_TRUE(repair(*damaged->clone(), evidence_of(log), noted));
+  ASSERT_TRUE(repair(*corrupt->clone(), evidence_of(log), noted));
   ASSERT_GE(lost.size(), 2U);
-  const Source only_lost = [&](const MissingRange& range) -> Result<std::vector<KeptItem>> {
+  const Source only_lost = [&](const MissingRange& range) -> Result<std::vector<RetainedItem>> {
     for (const auto& [after, last] : lost) {
       if (range.end && range.after.id.index >= after && range.end->index <= last) {
         return source(range);
       }
     }
-    return std::vector<KeptItem>{};
+    return std::vector<RetainedItem>{};
   };
   std::uint64_t unfinished = 0;
   bool done = false;
-  for (std::uint64_t at = 1; !done; at += full_proof() ? 1 : kSanitized ? 9 : 3) {
-    auto disk = damaged->clone();
+  for (std::uint64_t at = 1; !done; at += full_stress() ? 1 : kSanitized ? 9 : 3) {
+    auto disk = corrupt->clone();
     disk->crash_at(at);
     done = repair(*disk, evidence_of(log), only_lost).has_value();
     for_each_crash_image(*disk, [&](std::unique_ptr<SimDisk> after) {
@@ -380,7 +381,7 @@ TEST(LogRepair, APowerCutAtAnyCallLosesNothingThatWasSound) {
 TEST(LogRepair, ATornTailIsNoDamage) {
   const SampleLog log;
   auto disk = log.disk->clone();
-  LogWorld world(disk->root(), 1);
+  LogFixture world(disk->root(), 1);
   ASSERT_TRUE(world.open());
   world.model = log.model;
   world.append(3000);
@@ -398,33 +399,33 @@ TEST(LogRepair, ATornTailIsNoDamage) {
 // The header of the last entry proves that the one before it was flushed; both payloads are bad.
 TEST(LogRepair, WhereOnlyAHeaderProvesTheDamageTheEndIsNotKnown) {
   SimDisk disk;
-  LogWorld world(disk.root(), 1);
+  LogFixture world(disk.root(), 1);
   ASSERT_TRUE(world.create() && world.open());
   for (int i = 0; i < 3; ++i) ASSERT_TRUE(world.append(3000) && world.flush());
-  const auto sound = disk.clone();
-  const std::string path = segments_of(*sound).front();
-  const auto survey = LogSurvey::make(*sound->root(), log_options(), {});
-  ASSERT_TRUE(survey);
-  const std::vector<SoundFrame>& frames = survey->segments().back().frames;
+  const auto intact = disk.clone();
+  const std::string path = segments_of(*intact).front();
+  const auto corruption_map = CorruptionMap::make(*intact->root(), log_options(), {});
+  ASSERT_TRUE(corruption_map);
+  const std::vector<IntactFrame>& frames = corruption_map->segments().back().frames;
   ASSERT_EQ(frames.size(), 3U);
-  const auto hurt = sound->clone();
-  const auto flip_payload = [&](const SoundFrame& frame) {
-    hurt->flip(path, frame.location.position + frame.location.bytes - 100, 1);
+  const auto corrupted = intact->clone();
+  const auto flip_payload = [&](const IntactFrame& frame) {
+    corrupted->flip(path, frame.location.position + frame.location.bytes - 100, 1);
   };
   // Alone it is a torn tail, and nobody is asked.
   flip_payload(frames[2]);
-  EXPECT_TRUE(is_whole(*hurt));
+  EXPECT_TRUE(is_whole(*corrupted));
   flip_payload(frames[1]);
-  const auto root = hurt->clone()->root();
+  const auto root = corrupted->clone()->root();
   auto begun = LogRepair::begin(*root, log_options(), {});
   ASSERT_TRUE(begun);
   const auto missing = (*begun)->advance();
   ASSERT_TRUE(missing && *missing);
   EXPECT_EQ((*missing)->after.id.index, Index(1));
   EXPECT_FALSE((*missing)->end.has_value());
-  SoundSource source(*sound);
-  ASSERT_TRUE(repair(*hurt, {}, std::ref(source)));
-  LogWorld mended(hurt->root(), 1);
+  IntactSource source(*intact);
+  ASSERT_TRUE(repair(*corrupted, {}, std::ref(source)));
+  LogFixture mended(corrupted->root(), 1);
   ASSERT_TRUE(mended.open());
   EXPECT_EQ(mended.log().last(), world.log().last());
 }
@@ -432,43 +433,43 @@ TEST(LogRepair, WhereOnlyAHeaderProvesTheDamageTheEndIsNotKnown) {
 // A log that went another way from somewhere on.
 TEST(LogRepair, EntriesOfAnotherHistoryAreRefused) {
   const SampleLog log;
-  auto hurt = log.disk->clone();
-  const std::string path = segments_of(*hurt).front();
-  hurt->flip(path, 40'000, 1);
-  const auto root = hurt->root();
+  auto corrupted = log.disk->clone();
+  const std::string path = segments_of(*corrupted).front();
+  corrupted->flip(path, 40'000, 1);
+  const auto root = corrupted->root();
   auto begun = LogRepair::begin(*root, log_options(), evidence_of(log));
   ASSERT_TRUE(begun);
-  LogRepair& damaged = **begun;
-  const auto missing = damaged.advance();
+  LogRepair& corrupt = **begun;
+  const auto missing = corrupt.advance();
   ASSERT_TRUE(missing && *missing && (*missing)->end);
-  SoundSource source(*log.disk);
+  IntactSource source(*log.disk);
   const auto items = source(**missing);
   ASSERT_TRUE(items && !items->empty());
-  std::vector<KeptItem> other = *items;
+  std::vector<RetainedItem> other = *items;
   other.front().entry.header.term = other.front().entry.header.term.next();
-  EXPECT_EQ(damaged.add(other).value(), LogRepair::Added::kForeign);
+  EXPECT_EQ(corrupt.add(other).value(), LogRepair::Added::kForeign);
   other = *items;
   std::vector<std::byte> bytes(other.front().entry.payload.bytes().begin(),
                                other.front().entry.payload.bytes().end());
   bytes.back() ^= std::byte{1};
   other.front().entry.payload = Payload(std::move(bytes));
-  EXPECT_EQ(damaged.add(other).value(), LogRepair::Added::kForeign);
-  EXPECT_EQ(damaged.add(*items).value(), LogRepair::Added::kTaken);
+  EXPECT_EQ(corrupt.add(other).value(), LogRepair::Added::kForeign);
+  EXPECT_EQ(corrupt.add(*items).value(), LogRepair::Added::kTaken);
 }
 
 TEST(LogRepair, AHoleIsTakenOverOnlyWhereTheStateHasWhatWasThere) {
   const SampleLog log;
   const std::string path = segments_of(*log.disk).front();
   for (const bool covered : {false, true}) {
-    auto hurt = log.disk->clone();
-    hurt->flip(path, 40'000, 1);
-    const auto root = hurt->root();
+    auto corrupted = log.disk->clone();
+    corrupted->flip(path, 40'000, 1);
+    const auto root = corrupted->root();
     auto begun = LogRepair::begin(*root, log_options(), covered ? evidence_of(log) : LogEvidence{});
     ASSERT_TRUE(begun);
     const auto missing = (*begun)->advance();
     ASSERT_TRUE(missing && *missing && (*missing)->end);
     // To the end of the segment and far beyond.
-    const std::vector<KeptItem> hole = {{.skip_to = log.last, .entry = {}}};
+    const std::vector<RetainedItem> hole = {{.skip_to = log.last, .entry = {}}};
     const auto added = (*begun)->add(hole);
     ASSERT_TRUE(added) << added.error().describe();
     EXPECT_EQ(*added, covered ? LogRepair::Added::kTaken : LogRepair::Added::kHole);
@@ -476,7 +477,7 @@ TEST(LogRepair, AHoleIsTakenOverOnlyWhereTheStateHasWhatWasThere) {
     const auto next = (*begun)->advance();
     ASSERT_TRUE(next) << next.error().describe();
     EXPECT_FALSE(next->has_value());
-    LogWorld world(hurt->root(), 1);
+    LogFixture world(corrupted->root(), 1);
     const auto opened = world.open();
     ASSERT_TRUE(opened) << opened.error().describe();
     EXPECT_EQ(world.log().last(), log.last.id);
@@ -489,28 +490,29 @@ TEST(LogRepair, AHoleIsTakenOverOnlyWhereTheStateHasWhatWasThere) {
 TEST(LogRepair, WhatTheStateDoesNotContainIsReadableBehindAHole) {
   const SampleLog log;
   const std::string path = segments_of(*log.disk).front();
-  auto hurt = log.disk->clone();
-  hurt->flip(path, 40'000, 1);
-  LogMark state;
+  auto corrupted = log.disk->clone();
+  corrupted->flip(path, 40'000, 1);
+  LogPosition state;
   {
-    const auto root = hurt->root();
+    const auto root = corrupted->root();
     const auto begun = LogRepair::begin(*root, log_options(), {});
     ASSERT_TRUE(begun);
     const auto missing = (*begun)->advance();
     ASSERT_TRUE(missing && *missing && (*missing)->end);
     const Index last((*missing)->end->index.value() + 2);
-    LogWorld sound(log.disk->root(), 1);
-    ASSERT_TRUE(sound.open());
-    const auto items = sound.log().read_kept((*missing)->after.id.index, last, 1 << 20)();
+    LogFixture intact(log.disk->root(), 1);
+    ASSERT_TRUE(intact.open());
+    const auto items = intact.log().read_retained((*missing)->after.id.index, last, 1 << 20)();
     ASSERT_TRUE(items);
-    state = mark_after(items->back().entry.header);
+    state = position_after(items->back().entry.header);
   }
-  const LogEvidence evidence{.index = state.id.index, .source = "the checkpoint", .mark = state};
-  const auto mended = repair(*hurt, evidence, [&](const MissingRange&) {
-    return Result<std::vector<KeptItem>>({KeptItem{.skip_to = log.last, .entry = {}}});
+  const LogEvidence evidence{
+      .index = state.id.index, .source = "the checkpoint", .position = state};
+  const auto mended = repair(*corrupted, evidence, [&](const MissingRange&) {
+    return Result<std::vector<RetainedItem>>({RetainedItem{.skip_to = log.last, .entry = {}}});
   });
   ASSERT_TRUE(mended) << mended.error().describe();
-  LogWorld world(hurt->root(), 1);
+  LogFixture world(corrupted->root(), 1);
   const auto opened = world.open();
   ASSERT_TRUE(opened) << opened.error().describe();
   EXPECT_EQ(world.log().last(), log.last.id);
@@ -521,9 +523,9 @@ TEST(LogRepair, WhatTheStateDoesNotContainIsReadableBehindAHole) {
 // Nothing says how far the log reached in a file that is gone.
 TEST(LogRepair, WithoutTheActiveSegmentTheEndIsAskedFor) {
   const SampleLog log;
-  auto hurt = log.disk->clone();
-  hurt->erase(segments_of(*hurt).back());
-  const auto root = hurt->root();
+  auto corrupted = log.disk->clone();
+  corrupted->erase(segments_of(*corrupted).back());
+  const auto root = corrupted->root();
   auto begun = LogRepair::begin(*root, log_options(), {});
   ASSERT_TRUE(begun);
   const auto missing = (*begun)->advance();
@@ -536,7 +538,7 @@ TEST(LogRepair, WithoutTheActiveSegmentTheEndIsAskedFor) {
   const auto done = (*begun)->advance();
   ASSERT_TRUE(done);
   EXPECT_FALSE(done->has_value());
-  LogWorld world(hurt->root(), 1);
+  LogFixture world(corrupted->root(), 1);
   ASSERT_TRUE(world.open());
   EXPECT_EQ(world.log().last(), (*missing)->after.id);
 }

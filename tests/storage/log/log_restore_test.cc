@@ -48,7 +48,7 @@ class Restored {
     EXPECT_TRUE(target.create() && target.open());
     for (const auto& [index, entry] : source.model.entries) {
       if (index > shared) break;
-      if (target.log().room(entry.payload.size() + 200) != Room::kReady)
+      if (target.log().space(entry.payload.size() + 200) != SpaceStatus::kReady)
         EXPECT_TRUE(target.flush());
       target.log().append({&entry, 1});
       target.model.entries.insert_or_assign(index, entry);
@@ -57,23 +57,23 @@ class Restored {
     target.model.next = source.model.next;
     fill(target, 3);
   }
-  static void fill(LogWorld& world, int entries) {
+  static void fill(LogFixture& world, int entries) {
     for (int i = 0; i < entries; ++i) {
       world.append(world.random().below(6000));
       EXPECT_TRUE(world.flush());
     }
   }
 
-  Result<LogMark> place() {
-    TRY_ASSIGN(found, source.log().find_mark(target.log().boundaries(64))());
-    return found.value_or(LogMark{});
+  Result<LogPosition> place() {
+    TRY_ASSIGN(found, source.log().find_position(target.log().boundaries(64))());
+    return found.value_or(LogPosition{});
   }
-  Result<std::unique_ptr<LogStage>> stage(std::size_t piece) {
+  Result<std::unique_ptr<StagedLog>> stage(std::size_t piece) {
     TRY_ASSIGN(after, place());
     auto made = target.log().begin_stage(after);
     const Index to = source.log().last().index;
-    while (made->mark().id.index < to) {
-      TRY_ASSIGN(items, source.log().read_kept(made->mark().id.index, to, piece)());
+    while (made->position().id.index < to) {
+      TRY_ASSIGN(items, source.log().read_retained(made->position().id.index, to, piece)());
       target.log().extend(*made);
       TRY(made->add(items));
     }
@@ -89,10 +89,10 @@ class Restored {
   }
 
   SimDisk source_disk;
-  LogWorld source{source_disk.root(), 7};
+  LogFixture source{source_disk.root(), 7};
   Index shared;
   SimDisk target_disk;
-  LogWorld target{target_disk.root(), 8};
+  LogFixture target{target_disk.root(), 8};
 };
 
 TEST(LogRestore, WhatIsKeptGoesOverWhateverThePieces) {
@@ -115,7 +115,7 @@ TEST(LogRestore, WhatIsKeptGoesOverWhateverThePieces) {
     Restored::fill(logs.target, 40);
     EXPECT_EQ(difference(log, logs.target.model), "");
     ASSERT_TRUE(logs.target.open());
-    EXPECT_THAT(logs.target.report().remarks, ::testing::IsEmpty());
+    EXPECT_THAT(logs.target.report().warnings, ::testing::IsEmpty());
     EXPECT_EQ(difference(logs.target.log(), logs.target.model), "");
   }
 }
@@ -128,19 +128,19 @@ TEST(LogRestore, WhatTheReceiverHasIsNotSentAgain) {
   ASSERT_TRUE(after);
   const auto known = logs.target.log().boundaries(64);
   ASSERT_FALSE(known.empty());
-  LogMark other = known.back();
+  LogPosition other = known.back();
   other.chain.low ^= 1;
-  const auto found = logs.source.log().find_mark({other})();
+  const auto found = logs.source.log().find_position({other})();
   ASSERT_TRUE(found);
   EXPECT_FALSE(found->has_value()) << "another history";
   for (const auto& [index, entry] : logs.source.model.entries) {
     if (index < logs.source.log().first_index()) continue;
-    const LogMark mark{.id = entry.header.id(),
-                       .chain = chain_after(entry.header),
-                       .append_time = entry.header.append_time};
-    const auto here = logs.source.log().find_mark({other, mark})();
+    const LogPosition position{.id = entry.header.id(),
+                               .chain = chain_after(entry.header),
+                               .append_time = entry.header.append_time};
+    const auto here = logs.source.log().find_position({other, position})();
     ASSERT_TRUE(here);
-    EXPECT_EQ(*here, mark);
+    EXPECT_EQ(*here, position);
   }
 }
 
@@ -148,11 +148,11 @@ TEST(LogRestore, ItemsThatDoNotContinueTheChainAreRefused) {
   Restored logs;
   logs.make_target();
   const Index to = logs.source.log().last().index;
-  auto items = logs.source.log().read_kept(Index(0), to, std::size_t{1} << 20)();
+  auto items = logs.source.log().read_retained(Index(0), to, std::size_t{1} << 20)();
   ASSERT_TRUE(items);
   std::size_t refused = 0;
   for (std::size_t i = 0; i < items->size(); ++i) {
-    std::vector<KeptItem> bad = *items;
+    std::vector<RetainedItem> bad = *items;
     if (bad[i].skip_to) {
       bad[i].skip_to->chain.high ^= 1;
       // A hole at the end is judged by the image.
@@ -184,7 +184,7 @@ TEST(LogRestore, APowerCutAtAnyCallLeavesTheOldLogOrTheNew) {
     // What was promised with the switch is there from then on.
     for_each_crash_image(logs.target_disk, [&](std::unique_ptr<SimDisk> disk) {
       SCOPED_TRACE("cut in call " + std::to_string(at));
-      LogWorld next(disk->root(), 1);
+      LogFixture next(disk->root(), 1);
       const auto opened = next.open();
       ASSERT_TRUE(opened) << opened.error().describe();
       const bool is_new = next.log().last() == logs.source.log().last();

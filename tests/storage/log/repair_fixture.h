@@ -27,14 +27,14 @@ using jepsen::SimDisk;
 // The same log on as many disks as are asked for: several sealed segments, an active one, a marker.
 struct SampleLog {
   SampleLog() {
-    LogWorld world(disk->root(), 5);
+    LogFixture world(disk->root(), 5);
     EXPECT_TRUE(world.create() && world.open());
     for (int i = 0; i < 90; ++i) {
       world.append(world.random().below(9000));
       if (i % 3 == 0) EXPECT_TRUE(world.flush());
     }
     EXPECT_TRUE(world.flush());
-    EXPECT_TRUE(world.log().stage_marker());
+    EXPECT_TRUE(world.log().stage_sync_marker());
     EXPECT_TRUE(world.flush());
     EXPECT_GE(world.log().usage().segments, 3U);
     last = {.id = world.log().last(),
@@ -45,27 +45,27 @@ struct SampleLog {
   }
   std::unique_ptr<SimDisk> disk = std::make_unique<SimDisk>();
   LogModel model;
-  LogMark last;
+  LogPosition last;
 };
 
-using Source = std::function<Result<std::vector<KeptItem>>(const MissingRange&)>;
+using Source = std::function<Result<std::vector<RetainedItem>>(const MissingRange&)>;
 
 // A sound log as a source, in small pieces.
-class SoundSource {
+class IntactSource {
  public:
-  explicit SoundSource(SimDisk& disk) : world_(disk.root(), 1) { EXPECT_TRUE(world_.open()); }
-  Result<std::vector<KeptItem>> operator()(const MissingRange& range) {
+  explicit IntactSource(SimDisk& disk) : world_(disk.root(), 1) { EXPECT_TRUE(world_.open()); }
+  Result<std::vector<RetainedItem>> operator()(const MissingRange& range) {
     const Index to = range.end ? range.end->index : world_.log().last().index;
-    if (range.after.id.index >= to) return std::vector<KeptItem>{};
-    TRY_ASSIGN(items, world_.log().read_kept(range.after.id.index, to, piece)());
+    if (range.after.id.index >= to) return std::vector<RetainedItem>{};
+    TRY_ASSIGN(items, world_.log().read_retained(range.after.id.index, to, piece)());
     if (!items.empty()) return items;
     // The range ends inside of a hole.
-    return world_.log().read_kept(range.after.id.index, world_.log().last().index, 1)();
+    return world_.log().read_retained(range.after.id.index, world_.log().last().index, 1)();
   }
   std::size_t piece = 6000;
 
  private:
-  LogWorld world_;
+  LogFixture world_;
 };
 
 // Runs the repair to its end; a range without an end is filled with what the source has.
@@ -89,7 +89,7 @@ inline Result<void> repair(SimDisk& disk, const LogEvidence& evidence, const Sou
 // `model`: what the log has to hold, of which some may be trimmed.
 inline std::string difference_of(SimDisk& disk, const SampleLog& log, const LogEvidence& evidence,
                                  const LogModel& model) {
-  LogWorld world(disk.root(), 1);
+  LogFixture world(disk.root(), 1);
   world.model = model;
   world.evidence = evidence;
   if (auto opened = world.open(); !opened) return opened.error().describe();
@@ -109,8 +109,8 @@ inline std::string difference_of(SimDisk& disk, const SampleLog& log,
 
 inline bool is_whole(SimDisk& disk) {
   const auto root = disk.root();
-  const auto survey = LogSurvey::make(*root, log_options(), {});
-  return survey && survey->sound();
+  const auto corruption_map = CorruptionMap::make(*root, log_options(), {});
+  return corruption_map && corruption_map->intact();
 }
 
 inline std::vector<std::string> segments_of(const SimDisk& disk) {
@@ -122,7 +122,7 @@ inline std::vector<std::string> segments_of(const SimDisk& disk) {
 }
 
 inline LogEvidence evidence_of(const SampleLog& log) {
-  return {.index = log.last.id.index, .source = "the checkpoint", .mark = log.last};
+  return {.index = log.last.id.index, .source = "the checkpoint", .position = log.last};
 }
 
 }  // namespace lignum::storage

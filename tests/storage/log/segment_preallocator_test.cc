@@ -32,13 +32,13 @@ class Bench {
                                                        .next_segment = SegmentId(2),
                                                        .segments = {}});
     EXPECT_TRUE(manifest.has_value());
-    preparation = std::make_shared<SegmentPreparation>(
+    preparation = std::make_shared<SegmentPreallocator>(
         *directory_, std::move(*manifest), runner_,
-        SegmentPreparation::Plan{.id = SegmentId(1),
-                                 .bytes = kBytes,
-                                 .blocks = SegmentPreparation::Blocks::kZeroed,
-                                 .free_bytes_min = 0,
-                                 .file_name = "1.seg"},
+        SegmentPreallocator::Plan{.id = SegmentId(1),
+                                  .bytes = kBytes,
+                                  .blocks = SegmentPreallocator::Blocks::kZeroed,
+                                  .free_bytes_min = 0,
+                                  .file_name = "1.seg"},
         [this](Result<void> outcome) { ended = std::move(outcome); });
   }
 
@@ -49,7 +49,7 @@ class Bench {
     jobs_.pop_front();
     const auto before = size();
     auto outcome = job.work();
-    largest_piece = std::max(largest_piece, size() - before);
+    largest_chunk = std::max(largest_chunk, size() - before);
     job.done(std::move(outcome));
     return true;
   }
@@ -65,9 +65,9 @@ class Bench {
   }
   jepsen::SimDisk& disk() { return disk_; }
 
-  std::shared_ptr<SegmentPreparation> preparation;
+  std::shared_ptr<SegmentPreallocator> preparation;
   std::optional<Result<void>> ended;
-  std::size_t largest_piece = 0;
+  std::size_t largest_chunk = 0;
 
  private:
   struct Job {
@@ -82,18 +82,18 @@ class Bench {
   };
 };
 
-TEST(SegmentPreparation, AnIdleLogGetsItInSmallPieces) {
+TEST(SegmentPreallocator, AnIdleLogGetsItInSmallPieces) {
   Bench bench;
   bench.preparation->start(false);
   bench.run_all();
   ASSERT_TRUE(bench.ended && bench.ended->has_value());
   EXPECT_EQ(bench.size(), kBytes);
-  EXPECT_LE(bench.largest_piece, SegmentPreparation::kPieceIdle);
+  EXPECT_LE(bench.largest_chunk, SegmentPreallocator::kChunkIdle);
   EXPECT_NE(bench.preparation->take_writer(), nullptr);
   EXPECT_NE(bench.preparation->take_reader(), nullptr);
 }
 
-TEST(SegmentPreparation, WhileFlushesAreOutEachLetsOnePieceFollow) {
+TEST(SegmentPreallocator, WhileFlushesAreOutEachLetsOnePieceFollow) {
   Bench bench;
   bench.preparation->start(true);
   bench.run_all();
@@ -104,36 +104,36 @@ TEST(SegmentPreparation, WhileFlushesAreOutEachLetsOnePieceFollow) {
     EXPECT_FALSE(bench.run_one()) << "a second piece beside a flush";
   }
   EXPECT_GT(bench.size(), 0U);
-  EXPECT_LE(bench.largest_piece, SegmentPreparation::kPieceMin);
+  EXPECT_LE(bench.largest_chunk, SegmentPreallocator::kChunkMin);
 }
 
-TEST(SegmentPreparation, ItIsReadyBeforeTheRoomIsUsed) {
-  for (const std::size_t room : {kBytes / 4, kBytes / 2, kBytes}) {
+TEST(SegmentPreallocator, ItIsReadyBeforeTheRoomIsUsed) {
+  for (const std::size_t space : {kBytes / 4, kBytes / 2, kBytes}) {
     Bench bench;
     bench.preparation->start(true);
     bench.run_all();
-    std::size_t left = room;
+    std::size_t left = space;
     while (!bench.ended && left >= kFlush) {
       left -= kFlush;
       bench.preparation->on_flushed(kFlush, left, true);
       bench.run_all();
     }
-    EXPECT_TRUE(bench.ended && bench.ended->has_value()) << "room of " << room;
-    EXPECT_LT(bench.largest_piece, kBytes / 16) << "room of " << room;
+    EXPECT_TRUE(bench.ended && bench.ended->has_value()) << "room of " << space;
+    EXPECT_LT(bench.largest_chunk, kBytes / 16) << "room of " << space;
   }
 }
 
-TEST(SegmentPreparation, WhoWaitsForItGetsItWithoutPause) {
+TEST(SegmentPreallocator, WhoWaitsForItGetsItWithoutPause) {
   Bench bench;
   bench.preparation->start(true);
   bench.run_all();
-  bench.preparation->hurry();
+  bench.preparation->expedite();
   bench.run_all();
   ASSERT_TRUE(bench.ended && bench.ended->has_value());
-  EXPECT_EQ(bench.largest_piece, SegmentPreparation::kPieceMax);
+  EXPECT_EQ(bench.largest_chunk, SegmentPreallocator::kChunkMax);
 }
 
-TEST(SegmentPreparation, AFullDiskEndsItAndTakesBackWhatWasWritten) {
+TEST(SegmentPreallocator, AFullDiskEndsItAndTakesBackWhatWasWritten) {
   Bench bench;
   bench.preparation->start(false);
   ASSERT_TRUE(bench.run_one());
@@ -144,11 +144,11 @@ TEST(SegmentPreparation, AFullDiskEndsItAndTakesBackWhatWasWritten) {
   EXPECT_EQ(bench.ended->error().code(), Errc::kNoSpace);
   EXPECT_EQ(bench.size(), 0U);
   bench.preparation->on_flushed(kFlush, kBytes, false);
-  bench.preparation->hurry();
+  bench.preparation->expedite();
   EXPECT_FALSE(bench.run_one()) << "it goes on after its end";
 }
 
-TEST(SegmentPreparation, OneThatIsAbandonedWritesNoMore) {
+TEST(SegmentPreallocator, OneThatIsAbandonedWritesNoMore) {
   Bench bench;
   bench.preparation->start(false);
   ASSERT_TRUE(bench.run_one());

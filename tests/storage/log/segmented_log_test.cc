@@ -81,14 +81,14 @@ class Segmented : public ::testing::Test {
   // Empty when a power cut now loses nothing that was acknowledged.
   std::string after_power_cut() {
     auto after = disk_.crash(1, {.data = Survival::kNone, .names = Survival::kNone});
-    LogWorld next(after->root(), 1);
+    LogFixture next(after->root(), 1);
     next.model.starts = world_.model.starts;
     if (auto opened = next.open(); !opened) return opened.error().describe();
     return difference(next.log(), world_.model);
   }
 
   SimDisk disk_;
-  LogWorld world_{disk_.root(), 3};
+  LogFixture world_{disk_.root(), 3};
 };
 
 TEST_F(Segmented, ASegmentWhoseSealIsNotOnTheDiskIsNotCleaned) {
@@ -294,7 +294,7 @@ TEST_F(Cleaning, AListWhoseNameMayBeLostTakesNothingFromTheOther) {
   const auto expect_whole = [this] {
     for (std::uint64_t seed = 1; seed <= 20; ++seed) {
       auto after = disk_.crash(seed, {});
-      LogWorld next(after->root(), 1);
+      LogFixture next(after->root(), 1);
       next.model.starts = world_.model.starts;
       const auto opened = next.open();
       ASSERT_TRUE(opened.has_value()) << opened.error().describe();
@@ -306,7 +306,7 @@ TEST_F(Cleaning, AListWhoseNameMayBeLostTakesNothingFromTheOther) {
   for (std::uint64_t call = 1;; ++call) {
     disk_.restart();
     disk_.crash_at(disk_.operations() + call);
-    LogWorld dying(disk_.root(), 1);
+    LogFixture dying(disk_.root(), 1);
     (void)dying.open();
     if (!disk_.crashed()) break;
     expect_whole();
@@ -314,7 +314,7 @@ TEST_F(Cleaning, AListWhoseNameMayBeLostTakesNothingFromTheOther) {
 }
 
 // The history of `world` on another disk: same sizes, same segment numbers.
-void copy_history(LogWorld& world, SimDisk& disk, const SegmentedLogOptions& options) {
+void copy_history(LogFixture& world, SimDisk& disk, const SegmentedLogOptions& options) {
   auto root = disk.root();
   ASSERT_TRUE(SegmentedLog::create(*root, options).has_value());
   auto opened = SegmentedLog::open(*root, options);
@@ -323,7 +323,7 @@ void copy_history(LogWorld& world, SimDisk& disk, const SegmentedLogOptions& opt
     Entry copy = entry;
     copy.header.group = options.incarnation;
     copy.header.previous_chain = opened->log->last_chain();
-    ASSERT_EQ(opened->log->room(entry.payload.size() + 200), Room::kReady);
+    ASSERT_EQ(opened->log->space(entry.payload.size() + 200), SpaceStatus::kReady);
     opened->log->append({&copy, 1});
     auto job = opened->log->take_flush();
     ASSERT_TRUE(job->run().has_value());
@@ -421,7 +421,7 @@ TEST_F(TornEnd, MissingEntriesAreDamageWhereTheyAreProvenDurable) {
 }
 
 // Another object takes over the directory once the work that is out is over: none may follow it.
-TEST(SegmentedPreparation, NothingFollowsWhatIsOutWhenItIsStopped) {
+TEST(SegmentedPreallocation, NothingFollowsWhatIsOutWhenItIsStopped) {
   for (const bool stopped : {false, true}) {
     SimDisk disk;
     struct Job {
@@ -429,7 +429,7 @@ TEST(SegmentedPreparation, NothingFollowsWhatIsOutWhenItIsStopped) {
       std::move_only_function<void(Result<void>)> done;
     };
     std::deque<Job> jobs;
-    LogWorld world(disk.root(), 1);
+    LogFixture world(disk.root(), 1);
     world.options.background = [&jobs](auto work, auto done) {
       jobs.push_back({.work = std::move(work), .done = std::move(done)});
     };

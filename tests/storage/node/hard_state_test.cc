@@ -193,11 +193,11 @@ TEST(HardStateFile, NoSingleFlipLosesAStateAndAllAreHealed) {
   const auto good = disk->contents(kHardStateFileName);
   // Three groups with states and one without; the others are like the latter.
   const std::size_t used = hard_state_position(GroupId(4), 0, 0);
-  const std::size_t stride = full_proof() ? 1 : kSanitized ? 101 : 13;
+  const std::size_t stride = full_stress() ? 1 : kSanitized ? 101 : 13;
   for (std::size_t at = 0; at < good.size(); at += at < used ? stride : 317 * stride) {
-    const auto damaged = disk->clone();
-    damaged->flip(kHardStateFileName, at, static_cast<std::uint8_t>(1U << (at % 8)));
-    const auto root = damaged->root();
+    const auto corrupt = disk->clone();
+    corrupt->flip(kHardStateFileName, at, static_cast<std::uint8_t>(1U << (at % 8)));
+    const auto root = corrupt->root();
     auto file = HardStateFile::open(*root);
     ASSERT_TRUE(file) << at << " " << file.error().describe();
     std::size_t reports = 0;
@@ -207,10 +207,10 @@ TEST(HardStateFile, NoSingleFlipLosesAStateAndAllAreHealed) {
       const auto expected = group < 3 ? std::optional(state_of(4 + group)) : std::nullopt;
       ASSERT_EQ(loaded->state, expected) << at;
       ASSERT_FALSE(loaded->torn);
-      reports += loaded->damage.size();
+      reports += loaded->corruption.size();
     }
     ASSERT_EQ(reports, at < hard_state_position(GroupId(0), 0, 0) ? 0U : 1U) << at;
-    ASSERT_EQ(damaged->contents(kHardStateFileName), good) << "not healed: byte " << at;
+    ASSERT_EQ(corrupt->contents(kHardStateFileName), good) << "not healed: byte " << at;
   }
 }
 
@@ -229,8 +229,9 @@ TEST(HardStateFile, OnlyBothCopiesOfOneSlotCountAsTorn) {
     ASSERT_TRUE(loaded);
     EXPECT_TRUE(loaded->torn);
     EXPECT_EQ(loaded->state, state_of(3));
-    EXPECT_EQ(loaded->damage.size(), 2U);
-    EXPECT_THAT(loaded->damage[0], testing::HasSubstr("hard-state: bytes 8192 to 12287 (group 0)"));
+    EXPECT_EQ(loaded->corruption.size(), 2U);
+    EXPECT_THAT(loaded->corruption[0],
+                testing::HasSubstr("hard-state: bytes 8192 to 12287 (group 0)"));
   }
   for (std::size_t spared = 0; spared < 5; ++spared) {
     const auto disk = sample();
@@ -279,14 +280,14 @@ TEST(HardStateFile, NoSingleRefusedBlockLosesAStateAndAllAreHealed) {
 }
 
 // Blocks of group 0, by slot.
-struct Mixture {
+struct SlotContents {
   std::array<unsigned, 2> refused{};
   std::array<unsigned, 2> useless{};  // refused or bad
 };
 
 // Each of the four is good, bad or refused: `number` says which.
-Mixture mix(SimDisk& disk, unsigned number) {
-  Mixture made;
+SlotContents mix(SimDisk& disk, unsigned number) {
+  SlotContents made;
   for (unsigned block = 0; block < 4; ++block, number /= 3) {
     if (number % 3 == 0) continue;
     ++made.useless.at(block / 2);
@@ -329,7 +330,7 @@ TEST(HardStateFile, NoMixtureOfRefusedAndBadBlocksBringsAnOlderStateBack) {
     // The disk gives them after all.
     disk->clear_faults();
     if (useless == refused) {
-      ASSERT_TRUE(file->read_hidden(GroupId(0)));
+      ASSERT_TRUE(file->reread_unreadable_group(GroupId(0)));
       ASSERT_EQ(file->load(GroupId(0))->state, state_of(4)) << mixture;
       ASSERT_TRUE(file->store(GroupId(0), state_of(4)));
       ASSERT_EQ((*HardStateFile::open(*root))->load(GroupId(0))->state, state_of(4)) << mixture;
@@ -389,10 +390,10 @@ TEST(HardStateFile, ARefusedHeaderThatMayCountMoreGroupsIsNotGuessed) {
 }
 
 TEST(HardStateFile, APeekSaysWhatTheOpenedFileWouldAndChangesNothing) {
-  for (unsigned spoiled = 0; spoiled < 16; ++spoiled) {
+  for (unsigned mutated = 0; mutated < 16; ++mutated) {
     const auto disk = sample();
     for (unsigned block = 0; block < 4; ++block) {
-      if ((spoiled >> block & 1U) != 0) spoil(*disk, GroupId(0), block / 2, block % 2);
+      if ((mutated >> block & 1U) != 0) spoil(*disk, GroupId(0), block / 2, block % 2);
     }
     const auto before = disk->contents(kHardStateFileName);
     const auto root = disk->root();
@@ -405,14 +406,14 @@ TEST(HardStateFile, APeekSaysWhatTheOpenedFileWouldAndChangesNothing) {
     const auto file = *HardStateFile::open(*root);
     for (std::uint32_t group = 0; group < 4; ++group) {
       const auto loaded = file->load(GroupId(group));
-      ASSERT_EQ(peeked[group].has_value(), loaded.has_value()) << spoiled;
+      ASSERT_EQ(peeked[group].has_value(), loaded.has_value()) << mutated;
       if (!loaded) {
         EXPECT_EQ(peeked[group].error().describe(), loaded.error().describe());
         continue;
       }
-      EXPECT_EQ(peeked[group]->state, loaded->state) << spoiled;
-      EXPECT_EQ(peeked[group]->torn, loaded->torn) << spoiled;
-      EXPECT_EQ(peeked[group]->damage, loaded->damage) << spoiled;
+      EXPECT_EQ(peeked[group]->state, loaded->state) << mutated;
+      EXPECT_EQ(peeked[group]->torn, loaded->torn) << mutated;
+      EXPECT_EQ(peeked[group]->corruption, loaded->corruption) << mutated;
     }
   }
 }
@@ -461,10 +462,10 @@ TEST(HardStateFile, AFullDiskRefusesRoomAndNoVote) {
   const auto file = *HardStateFile::create(*root);
   const GroupId late(kHardStateGroupStep);
   disk.set_capacity(disk.used_bytes() + kBlockBytes);
-  EXPECT_EQ(file->make_room(late).error().code(), Errc::kNoSpace);
+  EXPECT_EQ(file->make_space(late).error().code(), Errc::kNoSpace);
   EXPECT_TRUE(file->store(GroupId(0), state_of(1)));
   disk.set_capacity(2 * disk.used_bytes());
-  ASSERT_TRUE(file->make_room(late));
+  ASSERT_TRUE(file->make_space(late));
   disk.set_capacity(disk.used_bytes());
   EXPECT_TRUE(file->store(late, state_of(2)));
   EXPECT_EQ((*HardStateFile::open(*root))->load(late)->state, state_of(2));
@@ -494,7 +495,7 @@ TEST(HardStateFile, GroupsStoreSideBySide) {
   const auto file = *HardStateFile::open(*directory);
   for (std::uint32_t number = 0; number < kThreads; ++number) {
     EXPECT_EQ(file->load(GroupId(number * 30))->state, state_of(kRounds));
-    EXPECT_TRUE(file->load(GroupId(number * 30))->damage.empty());
+    EXPECT_TRUE(file->load(GroupId(number * 30))->corruption.empty());
   }
 }
 

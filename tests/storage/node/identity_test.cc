@@ -68,12 +68,12 @@ TEST(Identity, EverySingleFlipAndCutIsHealedOrNamed) {
   ASSERT_TRUE(store_identity(*disk.root(), sample()));
   const auto good = disk.contents(kIdentityFileName);
   for (std::size_t at = 0; at < good.size(); ++at) {
-    const auto damaged = disk.clone();
-    damaged->flip(kIdentityFileName, at, 0x10);
-    const auto loaded = load_identity(*damaged->root());
+    const auto corrupt = disk.clone();
+    corrupt->flip(kIdentityFileName, at, 0x10);
+    const auto loaded = load_identity(*corrupt->root());
     ASSERT_TRUE(loaded) << at;
     ASSERT_EQ(*loaded, sample());
-    ASSERT_EQ(damaged->contents(kIdentityFileName), good);
+    ASSERT_EQ(corrupt->contents(kIdentityFileName), good);
   }
   for (std::size_t length = 0; length < good.size(); ++length) {
     const auto cut = disk.clone();
@@ -127,11 +127,11 @@ TEST(Identity, AHealingThatCrashesLosesNothing) {
   ASSERT_TRUE(store_identity(*disk.root(), sample()));
   disk.flip(kIdentityFileName, 9, 0x01);
   for (std::uint64_t at = 1; at <= 6; ++at) {
-    const auto damaged = disk.clone();
-    damaged->crash_at(at);
-    const auto root = damaged->root();
-    EXPECT_EQ(load_identity(*root).has_value(), !damaged->crashed());
-    for_each_crash_image(*damaged, [&](std::unique_ptr<SimDisk> after) {
+    const auto corrupt = disk.clone();
+    corrupt->crash_at(at);
+    const auto root = corrupt->root();
+    EXPECT_EQ(load_identity(*root).has_value(), !corrupt->crashed());
+    for_each_crash_image(*corrupt, [&](std::unique_ptr<SimDisk> after) {
       ASSERT_EQ(load_identity(*after->root()).value(), sample());
     });
   }

@@ -25,7 +25,7 @@ namespace {
 using jepsen::SimDisk;
 using Pairs = std::map<std::string, std::string>;
 
-ImageInfo info_of(std::uint64_t index) {
+SnapshotFileInfo info_of(std::uint64_t index) {
   return {.group = GroupId(5),
           .incarnation = GroupIncarnation(99),
           .applied = {.term = Term(3), .index = Index(index)},
@@ -42,7 +42,7 @@ Pairs pairs_of(std::uint64_t index) {
 }
 
 Result<void> write(Directory& directory, std::uint64_t index, const Pairs& pairs) {
-  TRY_ASSIGN(writer, ImageWriter::create(directory, info_of(index)));
+  TRY_ASSIGN(writer, SnapshotFileWriter::create(directory, info_of(index)));
   for (const auto& [key, value] : pairs) {
     TRY(writer->add(key, value));
   }
@@ -52,23 +52,24 @@ Result<void> write(Directory& directory, std::uint64_t index, const Pairs& pairs
 // The pairs, or the error.
 Result<Pairs> read(Directory& directory, std::string_view name) {
   Pairs pairs;
-  TRY_ASSIGN(info, read_image(directory, name,
-                              [&](std::string_view key, std::string_view value) -> Result<void> {
-                                pairs.emplace(key, value);
-                                return {};
-                              }));
+  TRY_ASSIGN(info,
+             read_snapshot_file(directory, name,
+                                [&](std::string_view key, std::string_view value) -> Result<void> {
+                                  pairs.emplace(key, value);
+                                  return {};
+                                }));
   EXPECT_EQ(info, info_of(info.applied.index.value()));
-  EXPECT_EQ(read_image_info(directory, name), info);
+  EXPECT_EQ(read_snapshot_file_info(directory, name), info);
   return pairs;
 }
 
-TEST(SnapshotImage, TheNewestTwoStay) {
+TEST(SnapshotFileChunk, TheNewestTwoStay) {
   SimDisk disk;
   const auto root = disk.root();
   for (const std::uint64_t index : {4U, 9U, 10U, 100U}) {
     ASSERT_TRUE(write(*root, index, pairs_of(index)));
   }
-  const auto names = *list_images(*root);
+  const auto names = *list_snapshot_files(*root);
   EXPECT_THAT(names,
               testing::ElementsAre("image-00000000000000000100", "image-00000000000000000010"));
   EXPECT_EQ(read(*root, names[0]), pairs_of(100));
@@ -76,25 +77,25 @@ TEST(SnapshotImage, TheNewestTwoStay) {
   EXPECT_EQ(disk.files().size(), 2U);
 }
 
-TEST(SnapshotImage, EmptyAndLarge) {
+TEST(SnapshotFileChunk, EmptyAndLarge) {
   SimDisk disk;
   const auto root = disk.root();
   ASSERT_TRUE(write(*root, 1, {}));
-  EXPECT_EQ(read(*root, list_images(*root)->front()), Pairs());
+  EXPECT_EQ(read(*root, list_snapshot_files(*root)->front()), Pairs());
   Pairs many;
   for (int i = 0; i < 5000; ++i) {
     many["k" + std::to_string(i)] = std::string(100, 'v');
   }
   many["large"] = std::string(3 << 20, 'w');
   ASSERT_TRUE(write(*root, 2, many));
-  EXPECT_EQ(read(*root, list_images(*root)->front()), many);
-  auto writer = *ImageWriter::create(*root, info_of(3));
-  EXPECT_EQ(errc_of(writer->add("k", std::string(kImageChunkMax, 'x'))), Errc::kTooLarge);
+  EXPECT_EQ(read(*root, list_snapshot_files(*root)->front()), many);
+  auto writer = *SnapshotFileWriter::create(*root, info_of(3));
+  EXPECT_EQ(errc_of(writer->add("k", std::string(kSnapshotFileChunkMax, 'x'))), Errc::kTooLarge);
   ASSERT_TRUE(writer->add("k", "v"));
   EXPECT_DEATH(EXPECT_TRUE(writer->add("j", "v")), "CHECK");
 }
 
-TEST(SnapshotImage, NoCrashLosesAnAcknowledgedImageOrShowsHalfOfOne) {
+TEST(SnapshotFileChunk, NoCrashLosesAnAcknowledgedImageOrShowsHalfOfOne) {
   for (std::uint64_t at = 1;; ++at) {
     SimDisk disk;
     disk.crash_at(at);
@@ -108,7 +109,7 @@ TEST(SnapshotImage, NoCrashLosesAnAcknowledgedImageOrShowsHalfOfOne) {
     }
     for_each_crash_image(disk, [&](std::unique_ptr<SimDisk> after) {
       const auto other = after->root();
-      const auto names = list_images(*other);
+      const auto names = list_snapshot_files(*other);
       ASSERT_TRUE(names);
       std::uint64_t newest = 0;
       for (const std::string& name : *names) {
@@ -118,7 +119,7 @@ TEST(SnapshotImage, NoCrashLosesAnAcknowledgedImageOrShowsHalfOfOne) {
       }
       ASSERT_GE(newest, acked) << "crash at call " << at;
       ASSERT_TRUE(write(*other, 20, pairs_of(20)));
-      ASSERT_EQ(read(*other, list_images(*other)->front()), pairs_of(20));
+      ASSERT_EQ(read(*other, list_snapshot_files(*other)->front()), pairs_of(20));
     });
     if (acked == 10) {
       ASSERT_GT(at, 20U);
@@ -127,16 +128,16 @@ TEST(SnapshotImage, NoCrashLosesAnAcknowledgedImageOrShowsHalfOfOne) {
   }
 }
 
-TEST(SnapshotImage, EveryFlipCutAndExtensionIsDamage) {
+TEST(SnapshotFileChunk, EveryFlipCutAndExtensionIsDamage) {
   SimDisk disk;
   ASSERT_TRUE(write(*disk.root(), 6, pairs_of(6)));
-  const std::string name = list_images(*disk.root())->front();
+  const std::string name = list_snapshot_files(*disk.root())->front();
   const std::size_t size = disk.contents(name).size();
   for (std::size_t at = 0; at < size; ++at) {
     for (const std::uint8_t mask : std::array<std::uint8_t, 3>{0x01, 0x80, 0xFF}) {
-      const auto damaged = disk.clone();
-      damaged->flip(name, at, mask);
-      const auto result = read(*damaged->root(), name);
+      const auto corrupt = disk.clone();
+      corrupt->flip(name, at, mask);
+      const auto result = read(*corrupt->root(), name);
       ASSERT_FALSE(result) << at;
       ASSERT_EQ(errc_of(result), Errc::kCorrupt) << result.error().describe();
       ASSERT_THAT(result.error().message(), testing::StartsWith("sim:/" + name));
@@ -152,27 +153,27 @@ TEST(SnapshotImage, EveryFlipCutAndExtensionIsDamage) {
   }
 }
 
-TEST(SnapshotImage, AFullDiskLeavesTheOlderImage) {
+TEST(SnapshotFileChunk, AFullDiskLeavesTheOlderImage) {
   SimDisk disk({.capacity_bytes = 2000});
   const auto root = disk.root();
   ASSERT_TRUE(write(*root, 1, pairs_of(1)));
   Pairs large = pairs_of(2);
   large["z"] = std::string(3000, 'z');
   EXPECT_EQ(errc_of(write(*root, 2, large)), Errc::kNoSpace);
-  EXPECT_THAT(*list_images(*root), testing::SizeIs(1));
+  EXPECT_THAT(*list_snapshot_files(*root), testing::SizeIs(1));
   ASSERT_TRUE(write(*root, 3, pairs_of(3)));
-  EXPECT_EQ(read(*root, list_images(*root)->front()), pairs_of(3));
+  EXPECT_EQ(read(*root, list_snapshot_files(*root)->front()), pairs_of(3));
 }
 
-TEST(SnapshotImage, TheVisitorsErrorIsPassedOn) {
+TEST(SnapshotFileChunk, TheVisitorsErrorIsPassedOn) {
   SimDisk disk;
   const auto root = disk.root();
   ASSERT_TRUE(write(*root, 1, pairs_of(1)));
-  const auto result = read_image(
-      *root, list_images(*root)->front(),
+  const auto result = read_snapshot_file(
+      *root, list_snapshot_files(*root)->front(),
       [](std::string_view, std::string_view) { return Result<void>(fail(Errc::kSkew, "no")); });
   EXPECT_EQ(errc_of(result), Errc::kSkew);
-  EXPECT_EQ(errc_of(read_image(*root, "image-1", {})), Errc::kNotFound);
+  EXPECT_EQ(errc_of(read_snapshot_file(*root, "image-1", {})), Errc::kNotFound);
 }
 
 }  // namespace

@@ -32,15 +32,15 @@ Result<void> ignore(std::string_view /*key*/, std::string_view /*value*/) { retu
 std::vector<std::byte> sent() {
   SimDisk disk;
   const auto root = disk.root();
-  auto writer = *ImageWriter::create(
+  auto writer = *SnapshotFileWriter::create(
       *root, {.group = GroupId(5), .incarnation = kIncarnation, .applied = kApplied});
   // Of more than one piece of the copy.
   for (const std::string key : {"a", "b", "c"}) {
-    EXPECT_TRUE(writer->add(key, std::string(kImageChunkBytes / 2, 'x')));
+    EXPECT_TRUE(writer->add(key, std::string(kSnapshotFileChunkBytes / 2, 'x')));
   }
   EXPECT_TRUE(writer->add("d", kValue));
   EXPECT_TRUE(writer->finish());
-  return disk.contents(image_name(kApplied.index));
+  return disk.contents(snapshot_file_name(kApplied.index));
 }
 
 enum class Ended : std::uint8_t { kBeforeSync, kSyncFailed, kSynced };
@@ -49,7 +49,7 @@ enum class Ended : std::uint8_t { kBeforeSync, kSyncFailed, kSynced };
 std::unique_ptr<SimDisk> received(Ended ended) {
   auto disk = std::make_unique<SimDisk>();
   const auto root = disk->root();
-  auto staged = *StagedImage::create(*root);
+  auto staged = *StagedSnapshotFile::create(*root);
   EXPECT_TRUE(staged->append(sent()));
   if (ended == Ended::kSyncFailed) disk->fail({.op = DiskOp::kSync});
   if (ended != Ended::kBeforeSync) {
@@ -60,7 +60,7 @@ std::unique_ptr<SimDisk> received(Ended ended) {
 }
 
 Result<std::optional<Index>> settle(SimDisk& disk, LogId last = kApplied) {
-  return settle_staged_image(*disk.root(), kIncarnation, [last](Index index) {
+  return settle_staged_snapshot_file(*disk.root(), kIncarnation, [last](Index index) {
     return index == last.index ? std::optional(last) : std::nullopt;
   });
 }
@@ -68,21 +68,21 @@ Result<std::optional<Index>> settle(SimDisk& disk, LogId last = kApplied) {
 bool is_whole(SimDisk& disk) {
   std::string seen;
   const auto info =
-      read_image(*disk.root(), image_name(kApplied.index),
-                 [&seen](std::string_view /*key*/, std::string_view value) -> Result<void> {
-                   seen = value;
-                   return {};
-                 });
+      read_snapshot_file(*disk.root(), snapshot_file_name(kApplied.index),
+                         [&seen](std::string_view /*key*/, std::string_view value) -> Result<void> {
+                           seen = value;
+                           return {};
+                         });
   return info && info->applied == kApplied && seen == kValue;
 }
 
 // Its log came to the image's entry by itself; then the image was installed at the next start, and
 // the power went.
-TEST(ImageTransfer, WhatWasNeverSyncedIsDurableOnceItIsAnImage) {
+TEST(SnapshotFileTransfer, WhatWasNeverSyncedIsDurableOnceItIsAnImage) {
   for (const Ended ended : {Ended::kBeforeSync, Ended::kSyncFailed, Ended::kSynced}) {
     const auto disk = received(ended);
     ASSERT_EQ(settle(*disk), kApplied.index);
-    EXPECT_FALSE(*disk->root()->exists(kImagePartName));
+    EXPECT_FALSE(*disk->root()->exists(kSnapshotFilePartName));
     for_each_crash_image(*disk, [](std::unique_ptr<SimDisk> after) {
       EXPECT_TRUE(is_whole(*after));
       EXPECT_EQ(after->files().size(), 1U);
@@ -90,7 +90,7 @@ TEST(ImageTransfer, WhatWasNeverSyncedIsDurableOnceItIsAnImage) {
   }
 }
 
-TEST(ImageTransfer, AProcessThatEndsWhileItSettlesIsMadeUpForByTheNext) {
+TEST(SnapshotFileTransfer, AProcessThatEndsWhileItSettlesIsMadeUpForByTheNext) {
   for (const Ended ended : {Ended::kBeforeSync, Ended::kSyncFailed, Ended::kSynced}) {
     for (std::uint64_t at = 1;; ++at) {
       const auto disk = received(ended);
@@ -114,7 +114,7 @@ TEST(ImageTransfer, AProcessThatEndsWhileItSettlesIsMadeUpForByTheNext) {
 }
 
 // After the switch the log begins behind the image's entry: it is the only state.
-TEST(ImageTransfer, NoCrashOfASettlementLosesASyncedImage) {
+TEST(SnapshotFileTransfer, NoCrashOfASettlementLosesASyncedImage) {
   for (std::uint64_t at = 1;; ++at) {
     const auto disk = received(Ended::kSynced);
     disk->crash_at(disk->operations() + at);
@@ -130,7 +130,7 @@ TEST(ImageTransfer, NoCrashOfASettlementLosesASyncedImage) {
   }
 }
 
-TEST(ImageTransfer, AnErrorLeavesItForTheNextStart) {
+TEST(SnapshotFileTransfer, AnErrorLeavesItForTheNextStart) {
   for (std::uint64_t nth = 1;; ++nth) {
     const auto disk = received(Ended::kSynced);
     disk->fail({.nth = nth});
@@ -142,22 +142,22 @@ TEST(ImageTransfer, AnErrorLeavesItForTheNextStart) {
   }
 }
 
-TEST(ImageTransfer, WhatIsNotWholeIsRemoved) {
+TEST(SnapshotFileTransfer, WhatIsNotWholeIsRemoved) {
   for (const std::uint64_t byte : {std::uint64_t{0}, std::uint64_t{70'000}}) {
     const auto disk = received(Ended::kSynced);
-    disk->flip(kImagePartName, byte, 1);
+    disk->flip(kSnapshotFilePartName, byte, 1);
     EXPECT_EQ(settle(*disk), std::nullopt);
     EXPECT_TRUE(disk->files().empty());
   }
 }
 
-TEST(ImageTransfer, WhatTheLogDoesNotHaveIsRemoved) {
+TEST(SnapshotFileTransfer, WhatTheLogDoesNotHaveIsRemoved) {
   const auto disk = received(Ended::kSynced);
   EXPECT_EQ(settle(*disk, {.term = Term(4), .index = kApplied.index}), std::nullopt);
   EXPECT_TRUE(disk->files().empty());
 }
 
-TEST(ImageTransfer, AFullDiskIsNoReasonNotTo) {
+TEST(SnapshotFileTransfer, AFullDiskIsNoReasonNotTo) {
   const auto disk = received(Ended::kBeforeSync);
   disk->set_capacity(disk->used_bytes());
   EXPECT_EQ(settle(*disk), kApplied.index);

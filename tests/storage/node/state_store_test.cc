@@ -206,7 +206,7 @@ TEST(StateStore, NoFlippedByteServesWrongValues) {
   Sample sample;
   fill(sample);
   Outcomes outcomes;
-  const std::size_t stride = full_proof() ? 1 : 13;
+  const std::size_t stride = full_stress() ? 1 : 13;
   for (const std::string& name : database_files(sample)) {
     const std::string good = contents(sample.path + "/" + name);
     for (std::size_t at = 0; at < good.size(); at += stride) {
@@ -233,7 +233,7 @@ TEST(StateStore, NoCutOrMissingFileServesWrongValues) {
     SCOPED_TRACE(name);
     const std::string good = contents(sample.path + "/" + name);
     judge(sample, name, std::nullopt, outcomes);
-    for (std::size_t length = 0; length < good.size(); length += full_proof() ? 1 : 29) {
+    for (std::size_t length = 0; length < good.size(); length += full_stress() ? 1 : 29) {
       judge(sample, name, good.substr(0, length), outcomes);
       ASSERT_FALSE(testing::Test::HasFailure()) << "cut to " << length;
     }
@@ -326,13 +326,13 @@ TEST(DatabaseCheck, JudgesAsOpeningDoesAndChangesNothing) {
   // A byte of the first record, of which LevelDB has a checksum.
   for (const auto& [name, bytes] : whole) {
     if (!name.ends_with(".log")) continue;
-    std::string hurt = bytes;
-    hurt.at(20) = static_cast<char>(hurt.at(20) ^ 1);
-    std::ofstream(std::filesystem::path(path) / name, std::ios::binary) << hurt;
+    std::string corrupted = bytes;
+    corrupted.at(20) = static_cast<char>(corrupted.at(20) ^ 1);
+    std::ofstream(std::filesystem::path(path) / name, std::ios::binary) << corrupted;
   }
-  const auto damaged = files_in(path);
+  const auto corrupt = files_in(path);
   EXPECT_EQ(errc_of(check_leveldb(**directory)), Errc::kCorrupt);
-  EXPECT_EQ(files_in(path), damaged);
+  EXPECT_EQ(files_in(path), corrupt);
   std::filesystem::remove(path + "/CURRENT");
   EXPECT_EQ(errc_of(check_leveldb(**directory)), Errc::kCorrupt);
 }

@@ -18,9 +18,9 @@ constexpr TimeUs kTime = 1'797'674'400'123'456;  // 2026-12-19T10:00:00.123456Z
 std::string shown(std::string_view line) {
   const auto read = read_container_line(line);
   if (!read) return "none";
-  EXPECT_EQ(read->mark.time, kTime) << line;
-  return std::string(read->mark.from_stderr ? "stderr" : "stdout") + (read->is_cut ? "+ " : " ") +
-         read->text + read->mark.attributes;
+  EXPECT_EQ(read->prefix.time, kTime) << line;
+  return std::string(read->prefix.from_stderr ? "stderr" : "stdout") + (read->is_cut ? "+ " : " ") +
+         read->text + read->prefix.attributes;
 }
 
 TEST(ContainerLine, OfContainerdAndCriO) {
@@ -62,7 +62,7 @@ std::string place_in(std::string_view path) {
          std::string(place->container);
 }
 
-TEST(ContainerPlace, IsInThePathsOfKubernetes) {
+TEST(ContainerLocation, IsInThePathsOfKubernetes) {
   const std::string id(64, 'a');
   EXPECT_EQ(place_in("/var/log/pods/shop_cart-7d9_0f3c-11/web/0.log"), "shop cart-7d9 web");
   EXPECT_EQ(place_in("/host/log/pods/shop_cart-7d9_0f3c-11/web/12.log.20261219-100000"),

@@ -29,15 +29,16 @@ using testing::IsEmpty;
 // 2026-12-21T04:00:00Z
 constexpr TimeUs kNow = 1'797'825'600'000'000;
 
-OutsideRecord read(std::string_view object, RoleOptions options = {}) {
+JsonRecord read(std::string_view object, FieldMappingOptions options = {}) {
   options.now = kNow;
   EXPECT_TRUE(parse_object(object, {})) << object;
   return read_members(json_members(object), options);
 }
 
-std::vector<std::string> fields_of(const OutsideRecord& record) {
+std::vector<std::string> fields_of(const JsonRecord& record) {
   std::vector<std::string> fields;
-  for (const OutsideField& field : record.fields) fields.push_back(field.name + "=" + field.value);
+  for (const JsonRecordField& field : record.fields)
+    fields.push_back(field.name + "=" + field.value);
   return fields;
 }
 
@@ -46,15 +47,15 @@ using Row = std::tuple<std::string_view, std::string_view, std::string_view, std
 
 void check(const std::vector<Row>& rows) {
   for (const auto& [object, message, level, time] : rows) {
-    const OutsideRecord record = read(object);
+    const JsonRecord record = read(object);
     EXPECT_EQ(record.message, message) << object;
     EXPECT_EQ(record.level ? level_name(*record.level) : "", level) << object;
     EXPECT_EQ(record.time, read_time(time, kNow)) << object;
-    EXPECT_EQ(record.doubt, std::nullopt) << object;
+    EXPECT_EQ(record.mapping_warning, std::nullopt) << object;
   }
 }
 
-TEST(OutsideRecord, LoggersOfGoJavaScriptAndPython) {
+TEST(JsonRecord, LoggersOfGoJavaScriptAndPython) {
   check(
       {// zap, zerolog, logrus, slog, hclog
        {R"({"level":"dpanic","ts":1766200000.123,"caller":"a.go:1","msg":"m"})", "m", "critical",
@@ -84,7 +85,7 @@ TEST(OutsideRecord, LoggersOfGoJavaScriptAndPython) {
        {R"({"message":"m","level":50,"pathname":"a.py"})", "m", "critical", ""}});
 }
 
-TEST(OutsideRecord, LoggersOfJavaAndDotNetAndCollectors) {
+TEST(JsonRecord, LoggersOfJavaAndDotNetAndCollectors) {
   check(
       {// log4j 2, logstash, Elastic Common Schema
        {R"({"instant":{"epochSecond":1766200000,"nanoOfSecond":123000000},"level":"FATAL",)"
@@ -126,15 +127,15 @@ TEST(OutsideRecord, LoggersOfJavaAndDotNetAndCollectors) {
        {R"({"log":"m\r\n","stream":"stdout"})", "m", "", ""}});
 }
 
-TEST(OutsideRecord, NumbersOfAnUnknownScaleAreNoLevel) {
+TEST(JsonRecord, NumbersOfAnUnknownScaleAreNoLevel) {
   for (const std::string_view object :
        {R"({"level":3,"message":"m"})", R"({"level":"3","message":"m"})",
         R"({"level":10,"message":"m"})", R"({"level":30,"msg":"m","time":"2025-12-20T03:06:40Z"})",
         R"({"severity":9,"message":"m"})"}) {
-    const OutsideRecord record = read(object);
+    const JsonRecord record = read(object);
     EXPECT_EQ(record.level, std::nullopt) << object;
-    ASSERT_TRUE(record.doubt) << object;
-    EXPECT_EQ(record.doubt->kind, Doubt::Kind::kScale) << object;
+    ASSERT_TRUE(record.mapping_warning) << object;
+    EXPECT_EQ(record.mapping_warning->kind, MappingWarning::Kind::kScale) << object;
     EXPECT_FALSE(record.fields.empty()) << object;
   }
   const std::string_view twenty = R"({"level":20,"message":"m"})";
@@ -144,21 +145,21 @@ TEST(OutsideRecord, NumbersOfAnUnknownScaleAreNoLevel) {
   EXPECT_EQ(read(twenty, {.scale = LevelScale::kSyslog}).level, std::nullopt);
 }
 
-TEST(OutsideRecord, WhatIsNoLevelOrTimeStaysAField) {
-  const OutsideRecord odd = read(R"({"level":"success","time":"soon","message":"m"})");
+TEST(JsonRecord, WhatIsNoLevelOrTimeStaysAField) {
+  const JsonRecord odd = read(R"({"level":"success","time":"soon","message":"m"})");
   EXPECT_THAT(fields_of(odd), ElementsAre("level_=success", "time=soon"));
-  EXPECT_EQ(odd.doubt->written, R"("success")");
+  EXPECT_EQ(odd.mapping_warning->written, R"("success")");
   // A duration is no time since 1970; nothing is odd about members that often mean other things.
   EXPECT_EQ(read(R"({"time":0.35,"message":"m"})").time, std::nullopt);
-  const OutsideRecord bill = read(R"({"date":"2025-12-20","level":null,"message":"m"})");
+  const JsonRecord bill = read(R"({"date":"2025-12-20","level":null,"message":"m"})");
   EXPECT_THAT(fields_of(bill), ElementsAre("date=2025-12-20", "level_=null"));
   EXPECT_EQ(bill.time, std::nullopt);
-  EXPECT_EQ(bill.doubt, std::nullopt);
+  EXPECT_EQ(bill.mapping_warning, std::nullopt);
 }
 
-TEST(OutsideRecord, TheCallersNamesComeFirst) {
-  const RoleOptions options{.message = "text", .level = "sev", .time = "when"};
-  const OutsideRecord record =
+TEST(JsonRecord, TheCallersNamesComeFirst) {
+  const FieldMappingOptions options{.message = "text", .level = "sev", .time = "when"};
+  const JsonRecord record =
       read(R"({"message":"a","level":"info","time":"2025-12-20T03:06:40Z","text":"b","sev":"warn",)"
            R"("when":"2025-12-20T03:06:41Z"})",
            options);
@@ -170,8 +171,8 @@ TEST(OutsideRecord, TheCallersNamesComeFirst) {
   EXPECT_EQ(read(R"({"msg":"a","level":"info"})", options).message, "a");
 }
 
-TEST(OutsideRecord, JournaldWritesBytesAsLists) {
-  const OutsideRecord record =
+TEST(JsonRecord, JournaldWritesBytesAsLists) {
+  const JsonRecord record =
       read(R"({"__CURSOR":"x","MESSAGE":[99,97,102, 233],"A":[0,10],"B":["x","y"],"C":[300]})");
   EXPECT_EQ(record.message, "caf\xe9");
   EXPECT_THAT(fields_of(record), Contains(std::string("A=\0\n", 4)));
@@ -182,7 +183,7 @@ TEST(OutsideRecord, JournaldWritesBytesAsLists) {
   EXPECT_EQ(read(R"({"__CURSOR":"x","MESSAGE":null})").message, std::nullopt);
 }
 
-TEST(LevelWords, AreThoseOfEverybody) {
+TEST(LevelParserTest, AreThoseOfEverybody) {
   for (const auto& [words, level] : std::vector<std::pair<std::vector<std::string_view>, Level>>{
            {{"trace", "TRC", "Verbose", "FINEST", "T", "trce"}, Level::kTrace},
            {{"debug", "DBG", "dbug", "FINE", "CONFIG", "D", "D2", "DEBUG1"}, Level::kDebug},

@@ -25,28 +25,28 @@ constexpr TimeUs kNow = 1'797'825'600'000'000;
 // The line, its level and its time; empty: none.
 using Row = std::tuple<std::string_view, std::string_view, std::string_view>;
 
-class TextLine : public testing::Test {
+class LineParserTest : public testing::Test {
  protected:
-  TextLine() {
+  LineParserTest() {
     ::setenv("TZ", "UTC0", 1);
     ::tzset();
   }
-  ~TextLine() override {
+  ~LineParserTest() override {
     ::unsetenv("TZ");
     ::tzset();
   }
 
   static void check(const std::vector<Row>& rows) {
-    const RoleOptions options{.now = kNow};
+    const FieldMappingOptions options{.now = kNow};
     for (const auto& [line, level, time] : rows) {
-      const LineFacts facts = read_line(line, options);
+      const LineInfo facts = read_line(line, options);
       EXPECT_EQ(facts.level ? level_name(*facts.level) : "", level) << line;
       EXPECT_EQ(facts.time, read_time(time, kNow)) << line;
     }
   }
 };
 
-TEST_F(TextLine, WebServersAndProxies) {
+TEST_F(LineParserTest, WebServersAndProxies) {
   check({
       {"2026/12/19 10:00:01 [error] 1234#1235: *7 open() \"/srv/x\" failed (2: No such file)",
        "error", "2026-12-19T10:00:01Z"},
@@ -74,7 +74,7 @@ TEST_F(TextLine, WebServersAndProxies) {
   });
 }
 
-TEST_F(TextLine, Databases) {
+TEST_F(LineParserTest, Databases) {
   check({
       {"2026-12-19 10:00:01.123 UTC [1234] LOG:  database system is ready to accept connections",
        "info", "2026-12-19T10:00:01.123Z"},
@@ -110,7 +110,7 @@ TEST_F(TextLine, Databases) {
   });
 }
 
-TEST_F(TextLine, Java) {
+TEST_F(LineParserTest, Java) {
   check({
       {"2026-12-19 10:00:01.123 [main] INFO  c.example.App - started", "info",
        "2026-12-19T10:00:01.123Z"},
@@ -142,7 +142,7 @@ TEST_F(TextLine, Java) {
   });
 }
 
-TEST_F(TextLine, PythonRubyAndPhp) {
+TEST_F(LineParserTest, PythonRubyAndPhp) {
   check({
       {"2026-12-19 10:00:01,123 - root - WARNING - low disk", "warn", "2026-12-19T10:00:01.123Z"},
       {"2026-12-19 10:00:01,123 root WARNING low disk", "warn", "2026-12-19T10:00:01.123Z"},
@@ -173,7 +173,7 @@ TEST_F(TextLine, PythonRubyAndPhp) {
   });
 }
 
-TEST_F(TextLine, GoRustAndOthers) {
+TEST_F(LineParserTest, GoRustAndOthers) {
   check({
       {"2026/12/19 10:00:01 listening on :8080", "", "2026-12-19T10:00:01Z"},
       {"2026/12/19 10:00:01 ERROR no route host=web1", "error", "2026-12-19T10:00:01Z"},
@@ -217,7 +217,7 @@ TEST_F(TextLine, GoRustAndOthers) {
   });
 }
 
-TEST_F(TextLine, TheSystem) {
+TEST_F(LineParserTest, TheSystem) {
   check({
       {"Dec 19 10:00:01 web1 sshd[42]: Failed password for root from 10.0.0.7 port 5 ssh2", "",
        "2026-12-19T10:00:01Z"},
@@ -258,7 +258,7 @@ TEST_F(TextLine, TheSystem) {
   });
 }
 
-TEST_F(TextLine, ProseHasNoLevel) {
+TEST_F(LineParserTest, ProseHasNoLevel) {
   check({
       {"", "", ""},
       {"disk is hot", "", ""},
@@ -280,7 +280,7 @@ TEST_F(TextLine, ProseHasNoLevel) {
   });
 }
 
-TEST_F(TextLine, ColoursHideNothing) {
+TEST_F(LineParserTest, ColoursHideNothing) {
   check({
       {"\x1b[32mINFO\x1b[0m server up", "info", ""},
       {"\x1b[1;31mERR\x1b[31mOR\x1b[0m disk hot", "error", ""},

@@ -351,27 +351,29 @@ TEST(Query, KnowsWhichLevelsCanMatch) {
   EXPECT_EQ(levels("level:>=warn OR x"), 0xFFFFFFFFU);
   EXPECT_EQ(levels("-level:>=warn"), ~*parse_level_filter("warn"));
   EXPECT_EQ(levels("-(level:>=warn x)"), 0xFFFFFFFFU);
-  EXPECT_TRUE(Query::parse("level:error OR level:fatal")->asks_only_levels());
-  EXPECT_TRUE(Query::parse("")->asks_only_levels());
-  EXPECT_FALSE(Query::parse("level:error x")->asks_only_levels());
+  EXPECT_TRUE(Query::parse("level:error OR level:fatal")->filters_only_levels());
+  EXPECT_TRUE(Query::parse("")->filters_only_levels());
+  EXPECT_FALSE(Query::parse("level:error x")->filters_only_levels());
 }
 
 TEST(Query, JudgesABatchByItsTimesAndLevels) {
-  const BatchFacts batch{.earliest = 10'000,
-                         .latest = 20'000,
-                         .levels = level_bit(Level::kInfo) | level_bit(Level::kWarn)};
-  const auto share = [&](std::string_view text) { return Query::parse(text)->share_of(batch); };
+  const BatchTraits batch{.earliest = 10'000,
+                          .latest = 20'000,
+                          .levels = level_bit(Level::kInfo) | level_bit(Level::kWarn)};
+  const auto share = [&](std::string_view text) {
+    return Query::parse(text)->match_extent_of(batch);
+  };
   for (const std::string_view text : {"_time:>@20.1", "_time:<@9", "_time:>@20.1 x", "level:error",
                                       "NOT _time:>=@10", "level:error OR _time:<@9"}) {
-    EXPECT_EQ(share(text), Share::kNone) << text;
+    EXPECT_EQ(share(text), MatchExtent::kNone) << text;
   }
   for (const std::string_view text : {"", "_time:>=@10", "level:>=info", "level:error OR _time:>@1",
                                       "_time:>=@10 level!=error", "x OR _time:<=@20"}) {
-    EXPECT_EQ(share(text), Share::kAll) << text;
+    EXPECT_EQ(share(text), MatchExtent::kAll) << text;
   }
   for (const std::string_view text :
        {"x", "_time:>@10", "_time:>@15", "level:info", "_time:>=@10 x", "NOT x"}) {
-    EXPECT_EQ(share(text), Share::kUnknown) << text;
+    EXPECT_EQ(share(text), MatchExtent::kUnknown) << text;
   }
 }
 
@@ -393,7 +395,7 @@ TEST(Query, JudgesABatchLikeItsRecords) {
     const auto query = Query::parse(text);
     ASSERT_TRUE(query) << text;
     std::vector<ReadRecord> records(1 + random.below(3));
-    BatchFacts batch{.earliest = std::numeric_limits<TimeMs>::max(), .latest = 0};
+    BatchTraits batch{.earliest = std::numeric_limits<TimeMs>::max(), .latest = 0};
     for (ReadRecord& record : records) {
       record.event_time = time();
       record.level = random.below(2) == 0 ? Level::kError : Level::kInfo;
@@ -403,10 +405,10 @@ TEST(Query, JudgesABatchLikeItsRecords) {
     }
     const auto matching = std::ranges::count_if(
         records, [&](const ReadRecord& record) { return query->matches(record); });
-    const Share share = query->share_of(batch);
+    const MatchExtent share = query->match_extent_of(batch);
     ++seen.at(static_cast<std::size_t>(share));
-    const bool right =
-        share == Share::kUnknown || matching == (share == Share::kAll ? std::ssize(records) : 0);
+    const bool right = share == MatchExtent::kUnknown ||
+                       matching == (share == MatchExtent::kAll ? std::ssize(records) : 0);
     ASSERT_TRUE(right) << text << " of " << batch.earliest << " to " << batch.latest;
   }
   EXPECT_THAT(seen, Each(Gt(1'000)));
@@ -474,9 +476,9 @@ TEST(Unicode, EveryCharacterThatChangesAPieceIsKnownToHideIt) {
     std::string text = "i";
     append_character(code, text);
     text += 'b';
-    if (may_hide_pieces(text)) continue;
+    if (may_hide_literals(text)) continue;
     for (const Case letters : {Case::kExact, Case::kFolded}) {
-      ASSERT_TRUE(text.contains(longest_piece(normalized(text, letters)))) << code;
+      ASSERT_TRUE(text.contains(longest_literal(normalized(text, letters)))) << code;
     }
   }
 }

@@ -29,7 +29,7 @@ using jepsen::SimDisk;
 enum class Ending : std::uint8_t { kClosed, kIdle, kKilled };
 
 std::unique_ptr<SimDisk> make_directory(Ending ending) {
-  ScrubWorld world;
+  VerifyFixture world;
   world.fill();
   if (ending != Ending::kKilled) {
     // Frames that are no longer of the log, and a footer behind them.
@@ -37,8 +37,8 @@ std::unique_ptr<SimDisk> make_directory(Ending ending) {
     world.log().append(700);
     EXPECT_TRUE(world.log().flush().has_value());
   }
-  world.write_image(Index(20));
-  world.write_image(Index(40));
+  world.write_snapshot_file(Index(20));
+  world.write_snapshot_file(Index(40));
   if (ending == Ending::kKilled) {
     world.log().append(500);
     return world.disk().crash(3, {});
@@ -50,11 +50,11 @@ std::unique_ptr<SimDisk> make_directory(Ending ending) {
 // Empty where recovery does what the checker foretold.
 std::string disagreement(SimDisk& disk, const Seen& seen, const std::string& path) {
   auto directory = (*disk.root()->open_directory("groups"))->open_directory("3");
-  LogWorld world(std::move(*directory), 1);
+  LogFixture world(std::move(*directory), 1);
   const auto opened = world.open();
   const Finding* finding = seen.naming(path);
   if (!opened) {
-    const bool told = finding != nullptr && finding->kind == FindingKind::kDamage;
+    const bool told = finding != nullptr && finding->kind == FindingKind::kCorruption;
     return told ? "" : "recovery refuses, the checker does not: " + opened.error().describe();
   }
   if (!world.report().torn) return "";
@@ -62,16 +62,17 @@ std::string disagreement(SimDisk& disk, const Seen& seen, const std::string& pat
   return told ? "" : "recovery cuts a tail of which the checker does not tell";
 }
 
-// As scrub_directory(), of the file's group alone where it is one of the log: that is the most.
-void scrub_around(SimDisk& disk, const std::string& path, Seen& seen) {
+// As verify_data_directory(), of the file's group alone where it is one of the log: that is the
+// most.
+void verify_around(SimDisk& disk, const std::string& path, Seen& seen) {
   if (!path.starts_with(kWorldLog)) {
-    ScrubWorld::scrub(disk, seen);
+    VerifyFixture::scrub(disk, seen);
     return;
   }
   auto directory = (*disk.root()->open_directory("groups"))->open_directory("3");
-  ScrubLedger ledger(seen);
-  ScrubbedGroup group{.group = GroupId(kWorldGroup), .incarnation = kLogIncarnation};
-  EXPECT_TRUE(scrub_log(ledger, **directory, kWorldLog, group).has_value());
+  ByteAccounting ledger(seen);
+  VerifiedGroup group{.group = GroupId(kWorldGroup), .incarnation = kLogIncarnation};
+  EXPECT_TRUE(verify_group_log(ledger, **directory, kWorldLog, group).has_value());
 }
 
 struct Tally {
@@ -80,39 +81,39 @@ struct Tally {
   std::uint64_t unread = 0;
 };
 
-void flip_and_judge(const SimDisk& disk, const Seen& whole, const std::string& path,
+void flip_and_check(const SimDisk& disk, const Seen& whole, const std::string& path,
                     std::uint64_t byte, Tally& tally) {
   ++tally.flips;
   const std::string name = path + " byte " + std::to_string(byte) + ": ";
-  const auto hurt = disk.clone();
-  hurt->flip(path, byte, static_cast<std::uint8_t>(1U << (byte % 8)));
+  const auto corrupted = disk.clone();
+  corrupted->flip(path, byte, static_cast<std::uint8_t>(1U << (byte % 8)));
   Seen seen;
-  scrub_around(*hurt, path, seen);
+  verify_around(*corrupted, path, seen);
   if (seen.naming(path, byte) == nullptr) {
     ++tally.unread;
-    if (!nobody_reads(whole.use_of(path, byte))) tally.wrong.insert(name + "not found");
+    if (!is_never_read(whole.use_of(path, byte))) tally.wrong.insert(name + "not found");
   }
   if (!path.starts_with(kWorldLog)) return;
-  const std::string difference = disagreement(*hurt, seen, path);
+  const std::string difference = disagreement(*corrupted, seen, path);
   if (!difference.empty()) tally.wrong.insert(name + difference);
 }
 
-class ScrubDamage : public ::testing::TestWithParam<Ending> {};
+class VerifyCorruptionTest : public ::testing::TestWithParam<Ending> {};
 
-TEST_P(ScrubDamage, EveryFlippedByteIsNamedOrUnread) {
+TEST_P(VerifyCorruptionTest, EveryFlippedByteIsNamedOrUnread) {
   const auto disk = make_directory(GetParam());
   Seen whole;
-  const ScrubTotals totals = ScrubWorld::scrub(*disk, whole);
-  EXPECT_EQ(totals.count(FindingKind::kDamage), 0U);
+  const VerifyTotals totals = VerifyFixture::scrub(*disk, whole);
+  EXPECT_EQ(totals.count(FindingKind::kCorruption), 0U);
   EXPECT_LE(totals.unread_bytes() * 100, totals.bytes - totals.bytes_of(ByteUse::kZeroTail));
   Tally tally;
   for (const SimDisk::FileInfo& file : disk->files()) {
     // The others are mostly the votes of 64 groups, all alike.
     const bool of_log = file.path.starts_with(kWorldLog);
-    const std::uint64_t log_step = full_proof() ? 1 : 197;
+    const std::uint64_t log_step = full_stress() ? 1 : 197;
     const std::uint64_t step = of_log ? log_step : 7 * log_step;
     for (std::uint64_t byte = 0; byte < file.bytes; byte += step) {
-      flip_and_judge(*disk, whole, file.path, byte, tally);
+      flip_and_check(*disk, whole, file.path, byte, tally);
     }
   }
   std::cout << tally.flips << " flips, " << tally.unread << " in bytes that nobody reads\n";
@@ -120,18 +121,18 @@ TEST_P(ScrubDamage, EveryFlippedByteIsNamedOrUnread) {
   EXPECT_GT(tally.flips, 500U);
 }
 
-TEST_P(ScrubDamage, EveryCutFileIsNamed) {
+TEST_P(VerifyCorruptionTest, EveryCutFileIsNamed) {
   const auto disk = make_directory(GetParam());
   std::set<std::string> wrong;
   for (const SimDisk::FileInfo& file : disk->files()) {
     if (!file.path.starts_with(kWorldLog)) continue;
-    const std::uint64_t step = full_proof() ? 1 : 16001;
+    const std::uint64_t step = full_stress() ? 1 : 16001;
     for (std::uint64_t length = 0; length < file.bytes; length += step) {
-      const auto hurt = disk->clone();
-      hurt->truncate(file.path, length);
+      const auto corrupted = disk->clone();
+      corrupted->truncate(file.path, length);
       Seen seen;
-      scrub_around(*hurt, file.path, seen);
-      const std::string difference = disagreement(*hurt, seen, file.path);
+      verify_around(*corrupted, file.path, seen);
+      const std::string difference = disagreement(*corrupted, seen, file.path);
       if (!difference.empty()) {
         wrong.insert(file.path + " cut to " + std::to_string(length) + ": " + difference);
       }
@@ -140,7 +141,7 @@ TEST_P(ScrubDamage, EveryCutFileIsNamed) {
   EXPECT_THAT(wrong, ::testing::IsEmpty());
 }
 
-INSTANTIATE_TEST_SUITE_P(Endings, ScrubDamage,
+INSTANTIATE_TEST_SUITE_P(Endings, VerifyCorruptionTest,
                          ::testing::Values(Ending::kClosed, Ending::kIdle, Ending::kKilled));
 
 }  // namespace

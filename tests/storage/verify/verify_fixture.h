@@ -31,14 +31,14 @@ namespace lignum::storage {
 inline constexpr std::uint32_t kWorldGroup = 3;
 inline constexpr const char* kWorldLog = "groups/3";
 
-// A cluster id for which the group of LogWorld has the incarnation that LogWorld gives it.
+// A cluster id for which the group of LogFixture has the incarnation that LogFixture gives it.
 inline ClusterId world_cluster() {
   ClusterId cluster;
   cluster.bytes[0] = std::byte{77 ^ (kWorldGroup + 1)};
   return cluster;
 }
 
-struct Seen final : ScrubVisitor {
+struct Seen final : VerifyVisitor {
   std::map<std::string, std::vector<ByteRange>> maps;
   std::vector<Finding> findings;
 
@@ -71,22 +71,22 @@ struct Seen final : ScrubVisitor {
   }
 };
 
-inline void ignore_database(ScrubOptions& options) {
+inline void ignore_database(VerifierOptions& options) {
   options.check_database = [](Directory&) { return Result<void>(); };
 }
 
-// Identity, votes, four groups, of which the last is a LogWorld with two images.
-class ScrubWorld {
+// Identity, votes, four groups, of which the last is a LogFixture with two images.
+class VerifyFixture {
  public:
-  ScrubWorld() {
+  VerifyFixture() {
     const auto root = disk_->root();
     make_node(*root);
-    log_ = std::make_unique<LogWorld>(sub("groups", "3"), 5);
+    log_ = std::make_unique<LogFixture>(sub("groups", "3"), 5);
     EXPECT_TRUE(log_->open().has_value());
   }
 
   [[nodiscard]] jepsen::SimDisk& disk() { return *disk_; }
-  [[nodiscard]] LogWorld& log() { return *log_; }
+  [[nodiscard]] LogFixture& log() { return *log_; }
 
   // At least two sealed segments.
   void fill() {
@@ -98,14 +98,15 @@ class ScrubWorld {
     EXPECT_GE(log_->log().usage().segments, 3U);
   }
   void mark() {
-    EXPECT_TRUE(log_->log().stage_marker());
+    EXPECT_TRUE(log_->log().stage_sync_marker());
     EXPECT_TRUE(log_->flush().has_value());
   }
-  void write_image(Index applied) {
+  void write_snapshot_file(Index applied) {
     const auto directory = sub("images", "3");
-    auto writer = ImageWriter::create(*directory, {.group = GroupId(kWorldGroup),
-                                                   .incarnation = kLogIncarnation,
-                                                   .applied = {.term = Term(1), .index = applied}});
+    auto writer =
+        SnapshotFileWriter::create(*directory, {.group = GroupId(kWorldGroup),
+                                                .incarnation = kLogIncarnation,
+                                                .applied = {.term = Term(1), .index = applied}});
     ASSERT_TRUE(writer.has_value());
     for (int i = 0; i < 9; ++i) {
       EXPECT_TRUE((*writer)->add("key " + std::to_string(i), std::string(20000, 'x')).has_value());
@@ -113,14 +114,14 @@ class ScrubWorld {
     EXPECT_TRUE((*writer)->finish().has_value());
   }
 
-  static ScrubTotals scrub(jepsen::SimDisk& disk, Seen& seen) {
-    ScrubOptions options;
+  static VerifyTotals scrub(jepsen::SimDisk& disk, Seen& seen) {
+    VerifierOptions options;
     ignore_database(options);
-    const auto totals = scrub_directory(*disk.root(), options, seen);
+    const auto totals = verify_data_directory(*disk.root(), options, seen);
     EXPECT_TRUE(totals.has_value()) << totals.error().describe();
-    return totals.value_or(ScrubTotals());
+    return totals.value_or(VerifyTotals());
   }
-  ScrubTotals scrub(Seen& seen) { return scrub(*disk_, seen); }
+  VerifyTotals scrub(Seen& seen) { return scrub(*disk_, seen); }
 
  private:
   std::unique_ptr<Directory> sub(std::string_view parent, std::string_view name) {
@@ -148,7 +149,7 @@ class ScrubWorld {
   }
 
   std::unique_ptr<jepsen::SimDisk> disk_ = std::make_unique<jepsen::SimDisk>();
-  std::unique_ptr<LogWorld> log_;
+  std::unique_ptr<LogFixture> log_;
 };
 
 }  // namespace lignum::storage

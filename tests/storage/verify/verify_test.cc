@@ -86,31 +86,31 @@ ByteRange range_of(const Seen& seen, const std::string& path, ByteUse use) {
   return {};
 }
 
-TEST(Scrub, AWholeDirectoryHasNoFindingsAndEveryByteHasOneUse) {
-  ScrubWorld world;
+TEST(VerifyTest, AWholeDirectoryHasNoFindingsAndEveryByteHasOneUse) {
+  VerifyFixture world;
   world.fill();
   world.mark();
-  world.write_image(Index(20));
-  world.write_image(Index(40));
+  world.write_snapshot_file(Index(20));
+  world.write_snapshot_file(Index(40));
   Seen seen;
-  const ScrubTotals totals = world.scrub(seen);
+  const VerifyTotals totals = world.scrub(seen);
   EXPECT_THAT(texts(seen), IsEmpty());
   expect_covered(world.disk(), seen);
   EXPECT_EQ(totals.groups, 4U);
-  EXPECT_EQ(totals.images, 2U);
+  EXPECT_EQ(totals.snapshot_files, 2U);
   EXPECT_EQ(totals.entries, world.log().log().last().index.value());
   EXPECT_GE(totals.segments, 6U);
   EXPECT_EQ(totals.unread_bytes(), 0U);
-  EXPECT_THAT(uses(seen), IsSupersetOf({ByteUse::kHeader, ByteUse::kEntries, ByteUse::kMarkers,
+  EXPECT_THAT(uses(seen), IsSupersetOf({ByteUse::kHeader, ByteUse::kEntries, ByteUse::kSyncMarkers,
                                         ByteUse::kFooter, ByteUse::kManifest, ByteUse::kHardState,
-                                        ByteUse::kIdentity, ByteUse::kImage, ByteUse::kPadding,
-                                        ByteUse::kZeroTail}));
+                                        ByteUse::kIdentity, ByteUse::kSnapshotFile,
+                                        ByteUse::kPadding, ByteUse::kZeroTail}));
 }
 
-TEST(Scrub, NothingIsWritten) {
-  ScrubWorld world;
+TEST(VerifyTest, NothingIsWritten) {
+  VerifyFixture world;
   world.fill();
-  world.write_image(Index(20));
+  world.write_snapshot_file(Index(20));
   // Damage and a torn tail: what a start would mend, cut or remove.
   world.disk().flip("identity", 5, 1);
   world.disk().flip("hard-state", 8200, 1);
@@ -123,7 +123,7 @@ TEST(Scrub, NothingIsWritten) {
   }
   const std::uint64_t calls = world.disk().operations();
   Seen seen;
-  EXPECT_GT(world.scrub(seen).count(FindingKind::kDamage), 0U);
+  EXPECT_GT(world.scrub(seen).count(FindingKind::kCorruption), 0U);
   EXPECT_EQ(world.disk().operations(), calls);
   for (const auto& file : world.disk().files()) {
     EXPECT_EQ(world.disk().contents(file.path), before.at(file.path)) << file.path;
@@ -131,15 +131,15 @@ TEST(Scrub, NothingIsWritten) {
   EXPECT_EQ(world.disk().files().size(), before.size());
 }
 
-TEST(Scrub, CutOffEntriesAndSkipsAreKnown) {
-  ScrubWorld world;
+TEST(VerifyTest, CutOffEntriesAndSkipsAreKnown) {
+  VerifyFixture world;
   world.fill();
   for (int i = 0; i < 4; ++i) world.log().append(300);
   ASSERT_TRUE(world.log().truncate(2).has_value());
   world.log().append(300);
   ASSERT_TRUE(world.log().flush().has_value());
-  world.write_image(Index(30));
-  world.write_image(world.log().log().durable());
+  world.write_snapshot_file(Index(30));
+  world.write_snapshot_file(world.log().log().durable());
   for (const ByteUse use : {ByteUse::kCutOff, ByteUse::kSkips}) {
     Seen seen;
     world.scrub(seen);
@@ -158,39 +158,39 @@ TEST(Scrub, CutOffEntriesAndSkipsAreKnown) {
   }
 }
 
-TEST(Scrub, AFlippedByteOfEveryUseIsNamedWithFileAndByte) {
-  ScrubWorld world;
+TEST(VerifyTest, AFlippedByteOfEveryUseIsNamedWithFileAndByte) {
+  VerifyFixture world;
   world.fill();
   world.mark();
-  world.write_image(Index(20));
+  world.write_snapshot_file(Index(20));
   Seen whole;
   world.scrub(whole);
   for (const auto& [path, map] : whole.maps) {
     std::set<ByteUse> done;
     for (const ByteRange& range : map) {
-      if (nobody_reads(range.use) || !done.insert(range.use).second) continue;
+      if (is_never_read(range.use) || !done.insert(range.use).second) continue;
       for (const std::uint64_t byte : {range.begin, (range.begin + range.end) / 2, range.end - 1}) {
-        const auto hurt = world.disk().clone();
-        hurt->flip(path, byte, 0x10);
+        const auto corrupted = world.disk().clone();
+        corrupted->flip(path, byte, 0x10);
         Seen seen;
-        const ScrubTotals totals = ScrubWorld::scrub(*hurt, seen);
+        const VerifyTotals totals = VerifyFixture::scrub(*corrupted, seen);
         const Finding* finding = seen.naming(path, byte);
         ASSERT_NE(finding, nullptr)
             << path << " byte " << byte << ": " << ::testing::PrintToString(texts(seen));
         EXPECT_FALSE(finding->meaning.empty());
-        expect_covered(*hurt, seen);
+        expect_covered(*corrupted, seen);
         // The last marker, what lies behind it, and files that are no part of the log may be what a
         // crash left.
-        if (range.use == ByteUse::kZeroTail || range.use == ByteUse::kMarkers) continue;
-        EXPECT_EQ(finding->kind, FindingKind::kDamage) << path << " byte " << byte;
-        EXPECT_GT(totals.count(FindingKind::kDamage), 0U);
+        if (range.use == ByteUse::kZeroTail || range.use == ByteUse::kSyncMarkers) continue;
+        EXPECT_EQ(finding->kind, FindingKind::kCorruption) << path << " byte " << byte;
+        EXPECT_GT(totals.count(FindingKind::kCorruption), 0U);
       }
     }
   }
 }
 
-TEST(Scrub, ATornTailIsToldAndIsNoDamage) {
-  ScrubWorld world;
+TEST(VerifyTest, ATornTailIsToldAndIsNoDamage) {
+  VerifyFixture world;
   world.fill();
   Seen whole;
   world.scrub(whole);
@@ -198,24 +198,25 @@ TEST(Scrub, ATornTailIsToldAndIsNoDamage) {
   const std::string active = std::string(kWorldLog) + "/" +
                              segment_file_name(SegmentId(world.log().log().usage().segments));
   const std::uint64_t byte = range_of(whole, active, ByteUse::kEntries).end - 20;
-  const auto hurt = world.disk().clone();
-  hurt->flip(active, byte, 1);
+  const auto corrupted = world.disk().clone();
+  corrupted->flip(active, byte, 1);
   Seen seen;
-  const ScrubTotals totals = ScrubWorld::scrub(*hurt, seen);
-  EXPECT_EQ(totals.count(FindingKind::kDamage), 0U) << ::testing::PrintToString(texts(seen));
+  const VerifyTotals totals = VerifyFixture::scrub(*corrupted, seen);
+  EXPECT_EQ(totals.count(FindingKind::kCorruption), 0U) << ::testing::PrintToString(texts(seen));
   EXPECT_EQ(totals.count(FindingKind::kTorn), 1U);
   ASSERT_NE(seen.naming(active, byte), nullptr);
   EXPECT_EQ(seen.naming(active)->kind, FindingKind::kTorn);
   // As recovery judges it.
-  LogWorld next(std::move(*(*hurt->root()->open_directory("groups"))->open_directory("3")), 1);
+  LogFixture next(std::move(*(*corrupted->root()->open_directory("groups"))->open_directory("3")),
+                  1);
   ASSERT_TRUE(next.open().has_value());
   ASSERT_TRUE(next.report().torn.has_value());
   EXPECT_EQ(next.report().torn->position, seen.naming(active)->byte);
   EXPECT_EQ(next.report().torn->bytes, seen.naming(active)->bytes);
 }
 
-TEST(Scrub, ADamagedTailThatWasFlushedIsToldFromATornOne) {
-  ScrubWorld world;
+TEST(VerifyTest, ADamagedTailThatWasFlushedIsToldFromATornOne) {
+  VerifyFixture world;
   world.fill();
   world.mark();
   Seen whole;
@@ -225,15 +226,15 @@ TEST(Scrub, ADamagedTailThatWasFlushedIsToldFromATornOne) {
   const std::uint64_t byte = range_of(whole, active, ByteUse::kEntries).end - 20;
   world.disk().flip(active, byte, 1);
   Seen seen;
-  ASSERT_EQ(world.scrub(seen).count(FindingKind::kDamage), 1U);
+  ASSERT_EQ(world.scrub(seen).count(FindingKind::kCorruption), 1U);
   ASSERT_NE(seen.naming(active, byte), nullptr);
   EXPECT_THAT(seen.naming(active, byte)->what, HasSubstr("payload"));
   EXPECT_THAT(seen.naming(active, byte)->meaning, StartsWith("no torn write"));
 }
 
-TEST(Scrub, AHeaderThatACrashLostIsToldFromADamagedOne) {
+TEST(VerifyTest, AHeaderThatACrashLostIsToldFromADamagedOne) {
   for (const int flushes : {0, 1, 2}) {
-    ScrubWorld world;
+    VerifyFixture world;
     for (int i = 0; i < flushes; ++i) {
       world.log().append(300);
       ASSERT_TRUE(world.log().flush().has_value());
@@ -243,20 +244,20 @@ TEST(Scrub, AHeaderThatACrashLostIsToldFromADamagedOne) {
     std::fill_n(file.begin(), kFramesStart, std::byte{0});
     world.disk().put(path, file);
     Seen seen;
-    const ScrubTotals totals = world.scrub(seen);
+    const VerifyTotals totals = world.scrub(seen);
     // The second frame says that the first was flushed, and so the header before it.
     EXPECT_EQ(totals.count(FindingKind::kTorn), flushes == 1 ? 1U : 0U);
-    EXPECT_EQ(totals.count(FindingKind::kDamage), flushes == 2 ? 1U : 0U);
+    EXPECT_EQ(totals.count(FindingKind::kCorruption), flushes == 2 ? 1U : 0U);
     expect_covered(world.disk(), seen);
   }
 }
 
 // What checksums cannot tell: bytes that were changed together with them.
 
-TEST(Scrub, ARecordBatchIsCheckedByItsOwnChecksumToo) {
-  ScrubWorld world;
+TEST(VerifyTest, ARecordBatchIsCheckedByItsOwnChecksumToo) {
+  VerifyFixture world;
   SegmentedLog& log = world.log().log();
-  ASSERT_EQ(log.room(1000), Room::kReady);
+  ASSERT_EQ(log.space(1000), SpaceStatus::kReady);
   std::vector<std::byte> bytes(200, std::byte{3});
   Entry entry;
   entry.header = {.group = kLogIncarnation,
@@ -275,12 +276,12 @@ TEST(Scrub, ARecordBatchIsCheckedByItsOwnChecksumToo) {
   log.append({&entry, 1});
   ASSERT_TRUE(world.log().flush().has_value());
   Seen seen;
-  ASSERT_EQ(world.scrub(seen).count(FindingKind::kDamage), 1U);
+  ASSERT_EQ(world.scrub(seen).count(FindingKind::kCorruption), 1U);
   EXPECT_THAT(seen.findings.front().what, HasSubstr("its record batch is damaged"));
 }
 
-TEST(Scrub, AnEntryThatWasExchangedBreaksTheChain) {
-  ScrubWorld world;
+TEST(VerifyTest, AnEntryThatWasExchangedBreaksTheChain) {
+  VerifyFixture world;
   world.fill();
   const SegmentId id(1);
   const std::string path = std::string(kWorldLog) + "/" + segment_file_name(id);
@@ -296,13 +297,13 @@ TEST(Scrub, AnEntryThatWasExchangedBreaksTheChain) {
   encode_entry(frame->envelope, entry, bytes);
   world.disk().put(path, file);
   Seen seen;
-  ASSERT_GE(world.scrub(seen).count(FindingKind::kDamage), 1U);
+  ASSERT_GE(world.scrub(seen).count(FindingKind::kCorruption), 1U);
   EXPECT_EQ(seen.findings.front().byte, kFramesStart + frame->bytes);
   EXPECT_THAT(seen.findings.front().what, HasSubstr("entry 2 does not continue the log"));
 }
 
-TEST(Scrub, AFooterOfOtherEntriesIsFound) {
-  ScrubWorld world;
+TEST(VerifyTest, AFooterOfOtherEntriesIsFound) {
+  VerifyFixture world;
   world.fill();
   Seen whole;
   world.scrub(whole);
@@ -315,30 +316,30 @@ TEST(Scrub, AFooterOfOtherEntriesIsFound) {
   store_le<std::uint32_t>(footer, 4, crc32c(Bytes(footer).subspan(8)));
   world.disk().put(path, file);
   Seen seen;
-  ASSERT_EQ(world.scrub(seen).count(FindingKind::kDamage), 1U);
+  ASSERT_EQ(world.scrub(seen).count(FindingKind::kCorruption), 1U);
   EXPECT_THAT(seen.findings.front().what, HasSubstr("tells of other entries"));
 }
 
-TEST(Scrub, MissingFilesAreNamed) {
+TEST(VerifyTest, MissingFilesAreNamed) {
   for (const std::string path :
        {"identity", "hard-state", "groups/3/manifest", "groups/3/0000000000000002.seg"}) {
-    ScrubWorld world;
+    VerifyFixture world;
     world.fill();
     world.disk().erase(path);
     Seen seen;
-    const ScrubTotals totals = world.scrub(seen);
+    const VerifyTotals totals = world.scrub(seen);
     ASSERT_NE(seen.naming(path), nullptr) << path;
-    EXPECT_EQ(seen.naming(path)->kind, FindingKind::kDamage);
+    EXPECT_EQ(seen.naming(path)->kind, FindingKind::kCorruption);
     EXPECT_THAT(seen.naming(path)->what, HasSubstr("missing"));
-    EXPECT_GT(totals.count(FindingKind::kDamage), 0U);
+    EXPECT_GT(totals.count(FindingKind::kCorruption), 0U);
     expect_covered(world.disk(), seen);
   }
 }
 
-TEST(Scrub, AMissingGroupIsNamed) {
+TEST(VerifyTest, AMissingGroupIsNamed) {
   for (const std::uint32_t number : {1U, kWorldGroup}) {
-    ScrubWorld world;
-    world.write_image(Index(0));
+    VerifyFixture world;
+    world.write_snapshot_file(Index(0));
     const std::string path = "groups/" + std::to_string(number);
     for (const auto& file : world.disk().files()) {
       if (file.path.starts_with(path + "/")) world.disk().erase(file.path);
@@ -347,58 +348,58 @@ TEST(Scrub, AMissingGroupIsNamed) {
                     ->remove(std::to_string(number))
                     .has_value());
     Seen seen;
-    ASSERT_EQ(world.scrub(seen).count(FindingKind::kDamage), 1U);
+    ASSERT_EQ(world.scrub(seen).count(FindingKind::kCorruption), 1U);
     ASSERT_EQ(seen.findings.size(), 1U);
     EXPECT_THAT(seen.findings.front().path, StartsWith("groups"));
     expect_covered(world.disk(), seen);
   }
 }
 
-TEST(Scrub, AFileCutShortIsNamedWhereItEnds) {
-  ScrubWorld world;
+TEST(VerifyTest, AFileCutShortIsNamedWhereItEnds) {
+  VerifyFixture world;
   world.fill();
   const std::string path = "groups/3/0000000000000001.seg";
   for (const std::uint64_t length : {std::uint64_t{0}, std::uint64_t{100}, std::uint64_t{50000}}) {
-    const auto hurt = world.disk().clone();
-    hurt->truncate(path, length);
+    const auto corrupted = world.disk().clone();
+    corrupted->truncate(path, length);
     Seen seen;
-    ScrubWorld::scrub(*hurt, seen);
+    VerifyFixture::scrub(*corrupted, seen);
     ASSERT_NE(seen.naming(path), nullptr);
     EXPECT_EQ(seen.naming(path)->byte, length);
-    expect_covered(*hurt, seen);
+    expect_covered(*corrupted, seen);
   }
 }
 
-TEST(Scrub, ADirectoryInUseIsRefused) {
-  ScrubWorld world;
+TEST(VerifyTest, ADirectoryInUseIsRefused) {
+  VerifyFixture world;
   const auto root = world.disk().root();
   const auto lock = root->lock();
   ASSERT_TRUE(lock.has_value());
   Seen seen;
-  const auto totals = scrub_directory(*world.disk().root(), {}, seen);
+  const auto totals = verify_data_directory(*world.disk().root(), {}, seen);
   ASSERT_FALSE(totals.has_value());
   EXPECT_EQ(totals.error().code(), Errc::kLocked);
   EXPECT_THAT(seen.maps, IsEmpty());
 }
 
-TEST(Scrub, WhatIsNoDataDirectoryIsRefused) {
+TEST(VerifyTest, WhatIsNoDataDirectoryIsRefused) {
   SimDisk disk;
   Seen seen;
-  const auto totals = scrub_directory(*disk.root(), {}, seen);
+  const auto totals = verify_data_directory(*disk.root(), {}, seen);
   ASSERT_FALSE(totals.has_value());
   EXPECT_EQ(totals.error().code(), Errc::kNotFound);
 }
 
-TEST(Scrub, LeftoversAndUnknownNamesAreNoDamage) {
-  ScrubWorld world;
+TEST(VerifyTest, LeftoversAndUnknownNamesAreNoDamage) {
+  VerifyFixture world;
   world.fill();
   const std::vector<std::byte> some(5000, std::byte{7});
   const std::vector<std::string> left = {"groups/3/00000000000000ff.seg", "groups/3/notes.txt",
                                          "identity.tmp", "shopping-list"};
   for (const std::string& path : left) world.disk().put(path, some);
   Seen seen;
-  const ScrubTotals totals = world.scrub(seen);
-  EXPECT_EQ(totals.count(FindingKind::kDamage), 0U);
+  const VerifyTotals totals = world.scrub(seen);
+  EXPECT_EQ(totals.count(FindingKind::kCorruption), 0U);
   EXPECT_EQ(totals.count(FindingKind::kLeftover), left.size());
   for (const std::string& path : left) EXPECT_NE(seen.naming(path), nullptr) << path;
   EXPECT_EQ(totals.unread_bytes(), some.size() * left.size());
@@ -406,16 +407,16 @@ TEST(Scrub, LeftoversAndUnknownNamesAreNoDamage) {
 }
 
 // After the switch to a snapshot it may be the only state that the log goes on from.
-TEST(Scrub, AnImageWithoutItsNameYetIsNotToBeRemoved) {
-  ScrubWorld world;
+TEST(VerifyTest, AnImageWithoutItsNameYetIsNotToBeRemoved) {
+  VerifyFixture world;
   world.fill();
-  world.write_image(Index(5));
+  world.write_snapshot_file(Index(5));
   const auto files = world.disk().files();
-  const auto image = std::ranges::find_if(files, [](const SimDisk::FileInfo& file) {
+  const auto snapshot_file = std::ranges::find_if(files, [](const SimDisk::FileInfo& file) {
     return file.path.starts_with("images/3/image-");
   });
-  ASSERT_NE(image, files.end());
-  world.disk().put("images/3/image.part", world.disk().contents(image->path));
+  ASSERT_NE(snapshot_file, files.end());
+  world.disk().put("images/3/image.part", world.disk().contents(snapshot_file->path));
   Seen seen;
   EXPECT_EQ(world.scrub(seen).count(FindingKind::kLeftover), 1U);
   const Finding* const finding = seen.naming("images/3/image.part");
@@ -424,10 +425,10 @@ TEST(Scrub, AnImageWithoutItsNameYetIsNotToBeRemoved) {
   EXPECT_THAT(finding->meaning, HasSubstr("do not remove"));
 }
 
-TEST(Scrub, ALogWhoseFilesWerePutBackIsFoundByItsImage) {
-  ScrubWorld world;
+TEST(VerifyTest, ALogWhoseFilesWerePutBackIsFoundByItsImage) {
+  VerifyFixture world;
   world.fill();
-  world.write_image(Index(1000));
+  world.write_snapshot_file(Index(1000));
   Seen seen;
   world.scrub(seen);
   ASSERT_NE(seen.naming("images/3"), nullptr);
@@ -435,11 +436,11 @@ TEST(Scrub, ALogWhoseFilesWerePutBackIsFoundByItsImage) {
 }
 
 // The log's first segment still begins after entry 0: with a skip.
-TEST(Scrub, ACleanedLogWithoutAnImageIsFoundWhereTheDirectoryOfImagesIsGoneToo) {
+TEST(VerifyTest, ACleanedLogWithoutAnImageIsFoundWhereTheDirectoryOfImagesIsGoneToo) {
   for (const bool directory : {true, false}) {
-    ScrubWorld world;
+    VerifyFixture world;
     world.fill();
-    world.write_image(world.log().log().durable());
+    world.write_snapshot_file(world.log().log().durable());
     SegmentedLog& log = world.log().log();
     log.set_shard_start(shard_key(0), Offset(UINT64_MAX), Index(0));
     auto job = log.take_clean(log.durable());
@@ -448,7 +449,7 @@ TEST(Scrub, ACleanedLogWithoutAnImageIsFoundWhereTheDirectoryOfImagesIsGoneToo) 
     log.complete_clean(std::move(job), true);
     ASSERT_GT(log.first_index(), Index(1));
     Seen whole;
-    EXPECT_EQ(world.scrub(whole).count(FindingKind::kDamage), 0U);
+    EXPECT_EQ(world.scrub(whole).count(FindingKind::kCorruption), 0U);
     for (const auto& file : world.disk().files()) {
       if (file.path.starts_with("images/")) world.disk().erase(file.path);
     }
@@ -456,7 +457,7 @@ TEST(Scrub, ACleanedLogWithoutAnImageIsFoundWhereTheDirectoryOfImagesIsGoneToo) 
       ASSERT_TRUE((*world.disk().root()->open_directory("images"))->remove("3").has_value());
     }
     Seen seen;
-    EXPECT_EQ(world.scrub(seen).count(FindingKind::kDamage), 1U);
+    EXPECT_EQ(world.scrub(seen).count(FindingKind::kCorruption), 1U);
     const Finding* const finding = seen.naming("images/3");
     ASSERT_NE(finding, nullptr);
     EXPECT_THAT(finding->what, HasSubstr("the log begins after entry " +
@@ -464,8 +465,8 @@ TEST(Scrub, ACleanedLogWithoutAnImageIsFoundWhereTheDirectoryOfImagesIsGoneToo) 
   }
 }
 
-TEST(Scrub, AnotherGroupsLogIsNotTakenForThisOne) {
-  ScrubWorld world;
+TEST(VerifyTest, AnotherGroupsLogIsNotTakenForThisOne) {
+  VerifyFixture world;
   world.fill();
   for (const auto& file : world.disk().files()) {
     if (!file.path.starts_with("groups/2/")) continue;
@@ -477,8 +478,8 @@ TEST(Scrub, AnotherGroupsLogIsNotTakenForThisOne) {
   EXPECT_THAT(seen.naming("groups/1/manifest")->what, StartsWith("it belongs to group 2"));
 }
 
-TEST(Scrub, AnotherSegmentIsNotTakenForThisOne) {
-  ScrubWorld world;
+TEST(VerifyTest, AnotherSegmentIsNotTakenForThisOne) {
+  VerifyFixture world;
   world.fill();
   const std::string path = "groups/3/0000000000000001.seg";
   world.disk().put(path, world.disk().contents("groups/3/0000000000000002.seg"));
@@ -489,8 +490,8 @@ TEST(Scrub, AnotherSegmentIsNotTakenForThisOne) {
   expect_covered(world.disk(), seen);
 }
 
-TEST(Scrub, BlocksThatTheDiskRefusesAreNamedAndTheRestIsRead) {
-  ScrubWorld world;
+TEST(VerifyTest, BlocksThatTheDiskRefusesAreNamedAndTheRestIsRead) {
+  VerifyFixture world;
   world.fill();
   const std::string path = "groups/3/0000000000000001.seg";
   world.disk().fail({.op = jepsen::DiskOp::kRead,
@@ -508,8 +509,8 @@ TEST(Scrub, BlocksThatTheDiskRefusesAreNamedAndTheRestIsRead) {
 
 // Of a small file all blocks are refused: whether it is whole nobody knows, and to replace it might
 // lose votes.
-TEST(Scrub, SmallFilesThatTheDiskRefusesAreNotCalledLost) {
-  ScrubWorld world;
+TEST(VerifyTest, SmallFilesThatTheDiskRefusesAreNotCalledLost) {
+  VerifyFixture world;
   world.fill();
   for (const std::string path : {"identity", "hard-state", "groups/3/manifest"}) {
     world.disk().fail(
@@ -530,8 +531,8 @@ TEST(Scrub, SmallFilesThatTheDiskRefusesAreNotCalledLost) {
   }
 }
 
-TEST(Scrub, AVoteThatMayStandInRefusedBlocksIsNotCalledLost) {
-  ScrubWorld world;
+TEST(VerifyTest, AVoteThatMayStandInRefusedBlocksIsNotCalledLost) {
+  VerifyFixture world;
   for (std::size_t copy = 0; copy < kHardStateSlotCopies; ++copy) {
     world.disk().fail({.op = jepsen::DiskOp::kRead,
                        .span = jepsen::FaultSpan::kUntilCleared,
@@ -544,19 +545,19 @@ TEST(Scrub, AVoteThatMayStandInRefusedBlocksIsNotCalledLost) {
   expect_covered(world.disk(), seen);
 }
 
-TEST(Scrub, TheDatabaseIsJudgedByItsOwnChecker) {
-  ScrubWorld world;
+TEST(VerifyTest, TheDatabaseIsJudgedByItsOwnChecker) {
+  VerifyFixture world;
   ASSERT_TRUE(world.disk().root()->open_directory("state").has_value());
   world.disk().put("state/000005.ldb", std::vector<std::byte>(10));
   for (const Errc code : {Errc::kCorrupt, Errc::kTooLarge}) {
     Seen seen;
-    const ScrubOptions options{
+    const VerifierOptions options{
         .check_database = [code](Directory&) -> Result<void> { return fail(code, "as told"); }};
-    const auto totals = scrub_directory(*world.disk().root(), options, seen);
+    const auto totals = verify_data_directory(*world.disk().root(), options, seen);
     ASSERT_TRUE(totals.has_value());
     ASSERT_NE(seen.naming("state"), nullptr);
     EXPECT_EQ(seen.naming("state")->kind,
-              code == Errc::kCorrupt ? FindingKind::kDamage : FindingKind::kUnchecked);
+              code == Errc::kCorrupt ? FindingKind::kCorruption : FindingKind::kUnchecked);
     EXPECT_EQ(seen.use_of("state/000005.ldb", 3), ByteUse::kDatabase);
   }
 }

@@ -344,14 +344,14 @@ class Evaluator {
     const auto right = self.operands.back().scalar();
     TRY_ASSIGN(matrix, run(left ? self.operands.back() : self.operands.front()));
     for (MetricVector& vector : matrix) {
-      MetricVector kept;
+      MetricVector retained;
       for (const MetricSample& sample : vector) {
         const auto value = combined(operation, {.left = left.value_or(sample.value),
                                                 .right = right.value_or(sample.value),
                                                 .compared = sample.value});
-        if (value) kept.push_back({.labels = sample.labels, .value = *value});
+        if (value) retained.push_back({.labels = sample.labels, .value = *value});
       }
-      vector = std::move(kept);
+      vector = std::move(retained);
     }
     return matrix;
   }

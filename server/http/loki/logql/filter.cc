@@ -39,7 +39,7 @@ namespace {
 
 using Kind = LabelFilter::Kind;
 
-re2::StringPiece piece(std::string_view text) { return {text.data(), text.size()}; }
+re2::StringPiece as_re2(std::string_view text) { return {text.data(), text.size()}; }
 
 // As in Go and on the nodes, a dot also matches bytes that are not UTF-8.
 bool has_match(const re2::RE2& regex, std::string_view text, query::RegexScope scope) {
@@ -87,7 +87,7 @@ Pushdown matches_regex(std::string_view name, std::string_view expression) {
 Pushdown line_contains(std::string_view text) {
   if (text.empty()) return exactly("");
   if (!is_utf8(text) || text.contains("\uFFFD")) return {};
-  return matches_regex(query::kLineName, re2::RE2::QuoteMeta(piece(text)));
+  return matches_regex(query::kLineName, re2::RE2::QuoteMeta(as_re2(text)));
 }
 
 // ---------------------------------------------------------------- line filters
@@ -105,7 +105,7 @@ bool is_like(std::string_view line, std::span<const std::string> literals) {
   return line.empty() != ends_with_placeholder;
 }
 
-Result<std::vector<std::string>> read_literals(LogqlScanner& in, std::string_view pattern) {
+Result<std::vector<std::string>> read_literals(LogqlLexer& in, std::string_view pattern) {
   auto parts = split_pattern(pattern);
   if (!parts) return in.refuse(parts.error().message());
   std::vector<std::string> literals;
@@ -117,7 +117,7 @@ Result<std::vector<std::string>> read_literals(LogqlScanner& in, std::string_vie
 }
 
 // What follows the word `ip`.
-Result<AddressRange> read_addresses(LogqlScanner& in) {
+Result<AddressRange> read_addresses(LogqlLexer& in) {
   const auto text = in.take("(") ? in.take_string() : std::nullopt;
   const auto range = text ? AddressRange::parse(*text) : std::nullopt;
   if (range && in.take(")")) return *range;
@@ -294,7 +294,7 @@ bool number_passes(const LabelFilter& filter, LokiLabels& labels) {
   return true;
 }
 
-Result<LabelFilter> text_filter(LogqlScanner& in, LabelFilter filter) {
+Result<LabelFilter> text_filter(LogqlLexer& in, LabelFilter filter) {
   if (filter.comparison.starts_with('>') || filter.comparison.starts_with('<')) {
     return in.refuse("only numbers can be compared like this, as in status >= 500");
   }
@@ -305,7 +305,7 @@ Result<LabelFilter> text_filter(LogqlScanner& in, LabelFilter filter) {
   return filter;
 }
 
-Result<LabelFilter> number_filter(LogqlScanner& in, LabelFilter filter) {
+Result<LabelFilter> number_filter(LogqlLexer& in, LabelFilter filter) {
   const std::string_view written = in.take_number();
   filter.kind = Kind::kNumber;
   // 5m is a duration, 5M a size.
@@ -320,7 +320,7 @@ Result<LabelFilter> number_filter(LogqlScanner& in, LabelFilter filter) {
   return in.refuse("a text in quotes, a number, a duration or a size comes here");
 }
 
-Result<LabelFilter> read_comparison(LogqlScanner& in) {
+Result<LabelFilter> read_comparison(LogqlLexer& in) {
   auto label = in.take_label();
   if (!label) return in.refuse("a label comes here, as in host=\"web1\"");
   LabelFilter filter{.label = *std::move(label)};
@@ -348,9 +348,9 @@ LabelFilter combined(Kind kind, std::vector<LabelFilter> parts) {
   return {.kind = kind, .parts = std::move(parts)};
 }
 
-Result<LabelFilter> read_any(LogqlScanner& in, std::size_t depth);
+Result<LabelFilter> read_any(LogqlLexer& in, std::size_t depth);
 
-Result<LabelFilter> read_term(LogqlScanner& in, std::size_t depth) {
+Result<LabelFilter> read_term(LogqlLexer& in, std::size_t depth) {
   if (!in.take("(")) return read_comparison(in);
   TRY_ASSIGN(filter, read_any(in, depth + 1));
   if (!in.take(")")) return in.refuse("a ')' comes here");
@@ -358,13 +358,13 @@ Result<LabelFilter> read_term(LogqlScanner& in, std::size_t depth) {
 }
 
 // True if a comparison follows without an operator before it.
-bool sees_term(LogqlScanner ahead) {
+bool sees_term(LogqlLexer ahead) {
   if (ahead.take_word("or") || ahead.take_word("and")) return false;
   return ahead.sees("(") || (ahead.take_name() && !ahead.take_one({"=", "!", "<", ">"}).empty());
 }
 
 // As in Loki, a comma or a space joins a term with all that follows: a, b or c is a and (b or c).
-Result<LabelFilter> read_all(LogqlScanner& in, std::size_t depth) {
+Result<LabelFilter> read_all(LogqlLexer& in, std::size_t depth) {
   std::vector<LabelFilter> parts;
   do {
     TRY_ASSIGN(part, read_term(in, depth));
@@ -378,7 +378,7 @@ Result<LabelFilter> read_all(LogqlScanner& in, std::size_t depth) {
   return combined(Kind::kAll, std::move(parts));
 }
 
-Result<LabelFilter> read_any(LogqlScanner& in, std::size_t depth) {
+Result<LabelFilter> read_any(LogqlLexer& in, std::size_t depth) {
   constexpr std::size_t kDepthMax = 64;
   if (depth > kDepthMax) {
     return in.refuse(fmt::format("a label filter has at most {} nested parts", kDepthMax));
@@ -393,7 +393,7 @@ Result<LabelFilter> read_any(LogqlScanner& in, std::size_t depth) {
 
 }  // namespace
 
-Result<std::shared_ptr<const re2::RE2>> compile_regex(LogqlScanner& in,
+Result<std::shared_ptr<const re2::RE2>> compile_regex(LogqlLexer& in,
                                                       const std::string& expression) {
   auto compiled = compile_regex(expression, in.memory());
   if (!compiled) return in.refuse(compiled.error().message());
@@ -415,7 +415,7 @@ Result<std::shared_ptr<const re2::RE2>> compile_regex(const std::string& express
   return compiled;
 }
 
-Result<LineFilter::Alternative> LineFilter::read_alternative(LogqlScanner& in, char kind) {
+Result<LineFilter::Alternative> LineFilter::read_alternative(LogqlLexer& in, char kind) {
   if (in.take_word("ip")) {
     if (kind != '=') return in.refuse("ip() follows |= or !=");
     TRY_ASSIGN(addresses, read_addresses(in));
@@ -434,7 +434,7 @@ Result<LineFilter::Alternative> LineFilter::read_alternative(LogqlScanner& in, c
   return alternative;
 }
 
-Result<LineFilter> LineFilter::read(LogqlScanner& in, std::string_view symbol) {
+Result<LineFilter> LineFilter::read(LogqlLexer& in, std::string_view symbol) {
   LineFilter filter;
   filter.excludes_ = symbol.front() == '!';
   do {
@@ -500,14 +500,14 @@ Pushdown LabelFilter::pushdown() const {
   return joined(kind, pushed);
 }
 
-Result<LabelFilter> read_matcher(LogqlScanner& in) {
-  LogqlScanner start(in);
+Result<LabelFilter> read_matcher(LogqlLexer& in) {
+  LogqlLexer start(in);
   TRY_ASSIGN(filter, read_comparison(in));
   if (filter.is_matcher()) return filter;
   return start.refuse("only =, !=, =~ or !~ with a text in quotes is allowed here");
 }
 
-Result<LabelFilter> read_label_filter(LogqlScanner& in) { return read_any(in, 0); }
+Result<LabelFilter> read_label_filter(LogqlLexer& in) { return read_any(in, 0); }
 
 std::optional<std::string> field_of_label(std::string_view label) {
   const std::string prefix(query::kLabelPrefix);

@@ -23,7 +23,7 @@ class RE2;
 namespace lignum::server::http {
 
 // Compiles an RE2 expression. The error names the position of `in`.
-[[nodiscard]] Result<std::shared_ptr<const re2::RE2>> compile_regex(LogqlScanner& in,
+[[nodiscard]] Result<std::shared_ptr<const re2::RE2>> compile_regex(LogqlLexer& in,
                                                                     const std::string& expression);
 // The same without a position. Charges `memory` until the request ends, for the program and for the
 // states that it caches while it runs.
@@ -47,7 +47,7 @@ class LineFilter {
  public:
   // Reads what follows `symbol`, which is one of |= != |~ !~ |> !>. kInvalidArgument if it is not
   // understood.
-  [[nodiscard]] static Result<LineFilter> read(LogqlScanner& in, std::string_view symbol);
+  [[nodiscard]] static Result<LineFilter> read(LogqlLexer& in, std::string_view symbol);
 
   [[nodiscard]] bool passes(std::string_view line) const;
   // Valid only if no earlier stage has changed the line.
@@ -62,7 +62,7 @@ class LineFilter {
     // The literal text around each <_>. Only the first and the last may be empty.
     std::vector<std::string> literals = {};
   };
-  [[nodiscard]] static Result<Alternative> read_alternative(LogqlScanner& in, char kind);
+  [[nodiscard]] static Result<Alternative> read_alternative(LogqlLexer& in, char kind);
 
   std::vector<Alternative> alternatives_;
   bool excludes_ = false;
@@ -99,10 +99,10 @@ struct LabelFilter {
 };
 
 // Reads one comparison with a string, as in a selector. kInvalidArgument for anything else.
-[[nodiscard]] Result<LabelFilter> read_matcher(LogqlScanner& in);
+[[nodiscard]] Result<LabelFilter> read_matcher(LogqlLexer& in);
 // Reads comparisons with `and`, `or`, commas, spaces and parentheses between them. kInvalidArgument
 // if they are not understood.
-[[nodiscard]] Result<LabelFilter> read_label_filter(LogqlScanner& in);
+[[nodiscard]] Result<LabelFilter> read_label_filter(LogqlLexer& in);
 
 // Returns the name that stands for exactly this label of a record in a query. Returns nothing for
 // the stream, the level, and labels whose value only the pipeline knows.

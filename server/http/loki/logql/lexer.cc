@@ -113,7 +113,7 @@ std::optional<double> duration_literal(std::string_view text) {
   return seconds_of(text, kDurations);
 }
 
-void LogqlScanner::skip_space() {
+void LogqlLexer::skip_space() {
   while (at_ < text_.size()) {
     const std::string_view rest = text_.substr(at_);
     if (rest.starts_with('#') || rest.starts_with("//")) {
@@ -128,23 +128,23 @@ void LogqlScanner::skip_space() {
   }
 }
 
-bool LogqlScanner::at_end() {
+bool LogqlLexer::at_end() {
   skip_space();
   return at_ == text_.size();
 }
 
-bool LogqlScanner::sees(std::string_view symbol) {
+bool LogqlLexer::sees(std::string_view symbol) {
   skip_space();
   return text_.substr(at_).starts_with(symbol);
 }
 
-bool LogqlScanner::take(std::string_view symbol) {
+bool LogqlLexer::take(std::string_view symbol) {
   if (!sees(symbol)) return false;
   at_ += symbol.size();
   return true;
 }
 
-bool LogqlScanner::take_word(std::string_view word) {
+bool LogqlLexer::take_word(std::string_view word) {
   skip_space();
   if (!std::ranges::equal(text_.substr(at_, word.size()), word, {}, to_lower)) return false;
   std::string_view rest = text_.substr(at_ + word.size());
@@ -155,26 +155,26 @@ bool LogqlScanner::take_word(std::string_view word) {
   return true;
 }
 
-std::string_view LogqlScanner::take_one(std::initializer_list<std::string_view> symbols) {
+std::string_view LogqlLexer::take_one(std::initializer_list<std::string_view> symbols) {
   for (const std::string_view symbol : symbols) {
     if (take(symbol)) return symbol;
   }
   return {};
 }
 
-std::optional<std::string_view> LogqlScanner::take_name() {
+std::optional<std::string_view> LogqlLexer::take_name() {
   if (at_end() || !is_letter(text_[at_])) return std::nullopt;
   const std::size_t begin = at_;
   while (at_ < text_.size() && in_name(text_[at_])) ++at_;
   return text_.substr(begin, at_ - begin);
 }
 
-std::optional<std::string> LogqlScanner::take_label() {
+std::optional<std::string> LogqlLexer::take_label() {
   const auto name = take_name();
   return name ? std::optional(query::label_name(*name)) : std::nullopt;
 }
 
-std::optional<std::string> LogqlScanner::take_string() {
+std::optional<std::string> LogqlLexer::take_string() {
   if (!sees("\"") && !sees("`")) return std::nullopt;
   const char quote = text_[at_++];
   std::string out;
@@ -193,7 +193,7 @@ std::optional<std::string> LogqlScanner::take_string() {
 }
 
 // What follows a backslash. https://go.dev/ref/spec#String_literals
-bool LogqlScanner::take_escape(std::string& out) {
+bool LogqlLexer::take_escape(std::string& out) {
   if (at_ == text_.size()) return false;
   constexpr std::string_view kLetters = "abfnrtv\\\"";
   constexpr std::string_view kMeanings = "\a\b\f\n\r\t\v\\\"";
@@ -207,7 +207,7 @@ bool LogqlScanner::take_escape(std::string& out) {
   return letter != std::string_view::npos;
 }
 
-bool LogqlScanner::take_code(std::size_t digits, int base, std::string& out) {
+bool LogqlLexer::take_code(std::size_t digits, int base, std::string& out) {
   const std::string_view written = text_.substr(at_, digits);
   std::uint32_t code = 0;
   const auto [rest, error] =
@@ -224,7 +224,7 @@ bool LogqlScanner::take_code(std::size_t digits, int base, std::string& out) {
   return taken == digits && code <= (digits < 4 ? 0xFFU : 0x10FFFFU);
 }
 
-std::string_view LogqlScanner::take_number() {
+std::string_view LogqlLexer::take_number() {
   if (at_end()) return {};
   const std::size_t begin = at_;
   if (text_[at_] == '-' || text_[at_] == '+') ++at_;
@@ -241,13 +241,13 @@ std::string_view LogqlScanner::take_number() {
   return text_.substr(begin, at_ - begin);
 }
 
-Result<void> LogqlScanner::check_escapes() {
+Result<void> LogqlLexer::check_escapes() {
   if (!invalid_escape_) return {};
   at_ = *invalid_escape_;
   return refuse("invalid escape in a string; double the backslash, or use `backticks`");
 }
 
-std::unexpected<Error> LogqlScanner::refuse(std::string_view why) {
+std::unexpected<Error> LogqlLexer::refuse(std::string_view why) {
   if (at_end()) return fail(Errc::kInvalidArgument, fmt::format("LogQL, at the end: {}", why));
   constexpr std::size_t kShownMax = 30;
   const std::string_view rest = text_.substr(at_, kShownMax);

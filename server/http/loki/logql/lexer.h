@@ -33,11 +33,11 @@ enum class LogqlUnit : std::uint8_t {
 //
 // Every method first skips space and comments (from '#' or "//" to the end of the line, and
 // /* */).
-class LogqlScanner {
+class LogqlLexer {
  public:
   // Both must outlive the scanner.
-  explicit LogqlScanner(std::string_view text,
-                        net::MemoryMeter& memory = net::MemoryMeter::unlimited())
+  explicit LogqlLexer(std::string_view text,
+                      net::MemoryMeter& memory = net::MemoryMeter::unlimited())
       : text_(text), memory_(memory) {}
 
   // Parsers charge it for the regular expressions in the text.

@@ -91,7 +91,7 @@ Result<void> add_stream_condition(std::string_view comparison, std::string_view 
 }
 
 // [5m] or `offset 5m`, without the syntax around the duration.
-std::optional<TimeUs> take_duration(LogqlScanner& in) {
+std::optional<TimeUs> take_duration(LogqlLexer& in) {
   constexpr double kCentury = 100 * 31536000.0;
   const auto seconds = duration_literal(in.take_number());
   if (!seconds || std::abs(*seconds) > kCentury) return std::nullopt;
@@ -100,7 +100,7 @@ std::optional<TimeUs> take_duration(LogqlScanner& in) {
 
 }  // namespace
 
-Result<void> LogqlLines::read() {
+Result<void> LogQueryParser::read() {
   std::size_t open = 0;
   while (in_.take("(")) ++open;
   TRY(read_selector());
@@ -131,7 +131,7 @@ Result<void> LogqlLines::read() {
                   query.error().message());
 }
 
-Result<void> LogqlLines::read_selector() {
+Result<void> LogQueryParser::read_selector() {
   if (!in_.take("{")) return in_.refuse("a selector comes here, such as {stream=\"app\"}");
   std::map<std::string, std::string> equal;
   while (!in_.take("}")) {
@@ -150,7 +150,7 @@ Result<void> LogqlLines::read_selector() {
 }
 
 // What follows a '['.
-Result<void> LogqlLines::read_range() {
+Result<void> LogQueryParser::read_range() {
   constexpr TimeUs kMillisecond = 1000;
   const auto range = take_duration(in_);
   if (!range || *range < kMillisecond || !in_.take("]")) {
@@ -164,7 +164,7 @@ Result<void> LogqlLines::read_range() {
   return {};
 }
 
-Result<void> LogqlLines::read_line_filter(std::string_view symbol) {
+Result<void> LogQueryParser::read_line_filter(std::string_view symbol) {
   if (!found_.unwrap.empty()) return in_.refuse("only label filters may follow 'unwrap'");
   TRY_ASSIGN(filter, LineFilter::read(in_, symbol));
   if (!line_changed_ && push_down(filter.pushdown())) return {};
@@ -174,7 +174,7 @@ Result<void> LogqlLines::read_line_filter(std::string_view symbol) {
 }
 
 // What follows a '|'.
-Result<void> LogqlLines::read_pipe() {
+Result<void> LogQueryParser::read_pipe() {
   if (in_.take_word("unwrap")) return read_unwrap();
   TRY_ASSIGN(stage, read_stage(in_));
   if (!stage.run) {
@@ -193,7 +193,7 @@ Result<void> LogqlLines::read_pipe() {
 }
 
 // status, duration(took), bytes(size)
-Result<void> LogqlLines::read_unwrap() {
+Result<void> LogQueryParser::read_unwrap() {
   if (!found_.unwrap.empty()) return in_.refuse("there is one 'unwrap' already");
   auto name = in_.take_label();
   LogqlUnit unit = LogqlUnit::kNone;
@@ -218,7 +218,7 @@ Result<void> LogqlLines::read_unwrap() {
   return {};
 }
 
-Result<void> LogqlLines::add(LabelFilter filter) {
+Result<void> LogQueryParser::add(LabelFilter filter) {
   // The streams are known before anything is read.
   if (!labels_changed_ && filter.label == "stream" && filter.is_matcher()) {
     return add_stream_condition(filter.comparison, filter.text, found_.lines, in_.memory());
@@ -234,7 +234,7 @@ Result<void> LogqlLines::add(LabelFilter filter) {
   return {};
 }
 
-bool LogqlLines::push_down(Pushdown pushdown) {
+bool LogQueryParser::push_down(Pushdown pushdown) {
   if (!pushdown.condition.empty()) conditions_.push_back(std::move(pushdown.condition));
   return pushdown.exact;
 }
@@ -249,7 +249,7 @@ bool LokiQuery::selects(std::string_view stream) const {
   });
 }
 
-void LokiQuery::look_into_fields(std::span<const std::string> existing) {
+void LokiQuery::fall_back_to_fields(std::span<const std::string> existing) {
   std::erase_if(stream_conditions, [&](const StreamCondition& condition) {
     // Every record has a stream, so {stream!=""} is true.
     const bool names_one =

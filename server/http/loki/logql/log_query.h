@@ -14,10 +14,10 @@
 namespace lignum::server::http {
 
 // Reads one log query, and decides for each filter whether the nodes or the pipeline apply it.
-class LogqlLines {
+class LogQueryParser {
  public:
   // Both outlive this object.
-  LogqlLines(LogqlScanner& in, LogRange& found) : in_(in), found_(found) {}
+  LogQueryParser(LogqlLexer& in, LogRange& found) : in_(in), found_(found) {}
 
   // Fills `found`, including a range and `unwrap` if the text has them. Call it once.
   // kInvalidArgument if any part is not understood.
@@ -33,7 +33,7 @@ class LogqlLines {
   // Returns false if the pipeline still has to apply the filter.
   [[nodiscard]] bool push_down(Pushdown pushdown);
 
-  LogqlScanner& in_;
+  LogqlLexer& in_;
   LogRange& found_;
   std::vector<std::string> conditions_;
   // The labels, or the line, are no longer those of the record.

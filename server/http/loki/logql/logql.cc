@@ -98,14 +98,15 @@ MetricExpression with_operand(MetricExpression expression, MetricExpression oper
   return expression;
 }
 
-// Precedence climbing over the grammar of metric queries. LogqlLines reads the log queries in them.
+// Precedence climbing over the grammar of metric queries. LogQueryParser reads the log queries in
+// them.
 class Parser {
  public:
   // `in` outlives the parser.
-  explicit Parser(LogqlScanner& in) : in_(in) {}
+  explicit Parser(LogqlLexer& in) : in_(in) {}
 
   Result<LokiQuery> run() {
-    LogqlScanner ahead(in_);
+    LogqlLexer ahead(in_);
     while (ahead.take("(")) {
     }
     TRY_ASSIGN(query, ahead.sees("{") ? read_log_query() : read_metric_query());
@@ -121,7 +122,7 @@ class Parser {
 
   Result<LokiQuery> read_log_query() {
     LogRange found;
-    TRY(LogqlLines(in_, found).read());
+    TRY(LogQueryParser(in_, found).read());
     if (found.range == 0 && found.unwrap.empty()) return std::move(found.lines);
     return in_.refuse("a range and 'unwrap' belong to a function, as in count_over_time(...)");
   }
@@ -135,7 +136,7 @@ class Parser {
 
   // For places where no offset may come.
   Result<void> refuse_offset() {
-    if (!LogqlScanner(in_).take_word("offset")) return {};
+    if (!LogqlLexer(in_).take_word("offset")) return {};
     return in_.refuse(
         "'offset' directly follows the range, as in count_over_time({stream=\"app\"}[5m] offset "
         "1h)");
@@ -220,7 +221,7 @@ class Parser {
     for (const auto& [name, function] : kFunctions) {
       if (in_.take_word(name)) return read_function(name, function);
     }
-    if (const auto name = LogqlScanner(in_).take_name()) {
+    if (const auto name = LogqlLexer(in_).take_name()) {
       return in_.refuse(fmt::format(
           "the function '{}' is not supported; docs/logql.md lists those that are", *name));
     }
@@ -232,7 +233,7 @@ class Parser {
 
   // The sign belongs to the number, so -2^2 is 4.
   std::optional<double> take_number() {
-    LogqlScanner ahead(in_);
+    LogqlLexer ahead(in_);
     const std::string_view sign = ahead.take_one({"-", "+"});
     const std::string_view digits = ahead.take_number();
     const auto number = measure(digits, LogqlUnit::kNone);
@@ -328,7 +329,7 @@ class Parser {
       }
       aggregation.quantile = *quantile;
     }
-    TRY(LogqlLines(in_, aggregation.source).read());
+    TRY(LogQueryParser(in_, aggregation.source).read());
     TRY(check_source(name, aggregation));
     TRY(expect(")"));
     TRY_ASSIGN(by, read_grouping());
@@ -359,7 +360,7 @@ class Parser {
     return labels;
   }
 
-  LogqlScanner& in_;
+  LogqlLexer& in_;
   std::size_t operands_ = 0;
   std::size_t depth_ = 0;
 };
@@ -420,7 +421,7 @@ Result<LokiQuery> read_logql(std::string_view text, net::MemoryMeter& memory) {
   // Two characters may become a node of a tree, which is copied once.
   constexpr std::size_t kBytesPerCharacter = 256;
   TRY(memory.add(kBytesPerCharacter * text.size()));
-  LogqlScanner in(text, memory);
+  LogqlLexer in(text, memory);
   auto query = Parser(in).run();
   TRY(memory.check());
   // It comes first, because it may be the cause of another error.

@@ -50,7 +50,7 @@ struct LokiQuery {
   [[nodiscard]] bool selects(std::string_view stream) const;
   // Agents of Kubernetes and Docker send a label `stream`, too: stdout or stderr. It is stored as a
   // field. So a condition that names no existing stream also looks at this field.
-  void look_into_fields(std::span<const std::string> existing);
+  void fall_back_to_fields(std::span<const std::string> existing);
   // Returns false if the line does not belong to the result.
   [[nodiscard]] bool run_stages(LokiRow& row) const;
 };

@@ -195,7 +195,7 @@ struct Step {
 };
 
 // What follows a '['.
-std::optional<Step> take_index(LogqlScanner& in) {
+std::optional<Step> take_index(LogqlLexer& in) {
   std::optional<Step> step;
   if (auto name = in.take_string()) {
     step = {.member = *std::move(name)};
@@ -211,7 +211,7 @@ std::optional<Step> take_index(LogqlScanner& in) {
 // a.b[0]["c d"]
 std::optional<std::vector<Step>> read_path(std::string_view text) {
   std::vector<Step> steps;
-  LogqlScanner in(text);
+  LogqlLexer in(text);
   while (!in.at_end()) {
     if (in.take("[")) {
       auto step = take_index(in);

@@ -137,15 +137,15 @@ RangeSamples::Slice RangeSamples::slice_at(TimeUs time) const {
 
 SeriesLabels RangeSamples::labels_of(const LokiLabels& labels) const {
   const auto& by = aggregation_.by;
-  SeriesLabels kept;
+  SeriesLabels retained;
   for (const LokiLabel& label : labels.all()) {
     if (label.value.empty() || (by && !by->keeps(label.name))) continue;
     // These differ in most lines, so they tell series apart only if `by` names them.
     const bool varies = label.name == aggregation_.source.unwrap || label.name == kPositionField;
-    if (!varies || (by && !by->without)) kept.emplace_back(label.name, label.value);
+    if (!varies || (by && !by->without)) retained.emplace_back(label.name, label.value);
   }
-  std::ranges::sort(kept);
-  return kept;
+  std::ranges::sort(retained);
+  return retained;
 }
 
 Result<void> RangeSamples::check_error(const LokiLabels& labels) const {

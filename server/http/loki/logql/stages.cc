@@ -25,7 +25,7 @@ namespace lignum::server::http {
 namespace {
 
 // Adds the place to an error.
-Result<LokiStage> placed(LogqlScanner& in, Result<LokiStage> stage) {
+Result<LokiStage> placed(LogqlLexer& in, Result<LokiStage> stage) {
   if (!stage) return in.refuse(stage.error().message());
   return stage;
 }
@@ -33,7 +33,7 @@ Result<LokiStage> placed(LogqlScanner& in, Result<LokiStage> stage) {
 // ---------------------------------------------------------------- parsers
 
 // first="hosts[0]", status. Empty if none is next.
-Result<Wanted> read_wanted(LogqlScanner& in) {
+Result<Wanted> read_wanted(LogqlLexer& in) {
   Wanted wanted;
   while (const auto name = in.take_name()) {
     std::string source(*name);
@@ -44,12 +44,12 @@ Result<Wanted> read_wanted(LogqlScanner& in) {
     }
     wanted.emplace_back(label_name(*name), std::move(source));
     if (!in.take(",")) break;
-    if (!LogqlScanner(in).take_name()) return in.refuse("a label comes here");
+    if (!LogqlLexer(in).take_name()) return in.refuse("a label comes here");
   }
   return wanted;
 }
 
-Result<LokiStage> read_logfmt(LogqlScanner& in) {
+Result<LokiStage> read_logfmt(LogqlLexer& in) {
   LogfmtRules rules;
   while (true) {
     if (in.take("--strict")) {
@@ -65,7 +65,7 @@ Result<LokiStage> read_logfmt(LogqlScanner& in) {
   return logfmt_stage(std::move(wanted), rules);
 }
 
-Result<LokiStage> read_patterns(LogqlScanner& in,
+Result<LokiStage> read_patterns(LogqlLexer& in,
                                 const std::function<Result<LokiStage>(std::string_view)>& stage) {
   const auto text = in.take_string();
   if (!text) return in.refuse("a text in quotes comes here");
@@ -74,7 +74,7 @@ Result<LokiStage> read_patterns(LogqlScanner& in,
 
 // ---------------------------------------------------------------- templates
 
-Result<LogqlTemplate> read_template(LogqlScanner& in) {
+Result<LogqlTemplate> read_template(LogqlLexer& in) {
   const auto text = in.take_string();
   if (!text) return in.refuse("a text in quotes comes here");
   auto parsed = LogqlTemplate::parse(*text, in.memory());
@@ -86,7 +86,7 @@ void set_template_error(const Error& error, LokiRow& row) {
   row.labels.set_error("TemplateFormatErr", error.message());
 }
 
-Result<LokiStage> read_line_format(LogqlScanner& in) {
+Result<LokiStage> read_line_format(LogqlLexer& in) {
   TRY_ASSIGN(format, read_template(in));
   const auto run = [format](LokiRow& row) {
     auto line = format.render(row.line, row.labels, row.formatted_bytes);
@@ -129,7 +129,7 @@ void change_labels(std::span<const LabelChange> changes, LokiRow& row) {
 }
 
 // code=status, where="{{.method}} {{.path}}"
-Result<LokiStage> read_label_format(LogqlScanner& in) {
+Result<LokiStage> read_label_format(LogqlLexer& in) {
   std::vector<LabelChange> changes;
   do {
     const auto label = in.take_label();
@@ -154,10 +154,10 @@ Result<LokiStage> read_label_format(LogqlScanner& in) {
 // ---------------------------------------------------------------- drop and keep
 
 // a, b="x". A name alone is a filter without parts, which every line passes.
-Result<std::vector<LabelFilter>> read_choice(LogqlScanner& in) {
+Result<std::vector<LabelFilter>> read_choice(LogqlLexer& in) {
   std::vector<LabelFilter> chosen;
   do {
-    LogqlScanner ahead(in);
+    LogqlLexer ahead(in);
     const auto label = ahead.take_label();
     if (!label) return in.refuse("a label comes here");
     if (ahead.take_one({"=", "!=", "!~"}).empty()) {
@@ -171,7 +171,7 @@ Result<std::vector<LabelFilter>> read_choice(LogqlScanner& in) {
   return chosen;
 }
 
-Result<LokiStage> read_drop(LogqlScanner& in) {
+Result<LokiStage> read_drop(LogqlLexer& in) {
   TRY_ASSIGN(chosen, read_choice(in));
   const auto run = [chosen](LokiRow& row) {
     for (const LabelFilter& filter : chosen) {
@@ -186,7 +186,7 @@ Result<LokiStage> read_drop(LogqlScanner& in) {
       .only_drops_errors = std::ranges::all_of(chosen, is_error_label, &LabelFilter::label)};
 }
 
-Result<LokiStage> read_keep(LogqlScanner& in) {
+Result<LokiStage> read_keep(LogqlLexer& in) {
   TRY_ASSIGN(chosen, read_choice(in));
   return LokiStage{.run = [chosen = std::move(chosen)](LokiRow& row) {
     for (std::size_t i = row.labels.all().size(); i-- > 0;) {
@@ -209,7 +209,7 @@ bool decolorize(LokiRow& row) {
 
 }  // namespace
 
-Result<LokiStage> read_stage(LogqlScanner& in) {
+Result<LokiStage> read_stage(LogqlLexer& in) {
   if (in.take_word("json")) {
     TRY_ASSIGN(wanted, read_wanted(in));
     return placed(in, json_stage(wanted));

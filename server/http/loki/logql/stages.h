@@ -40,6 +40,6 @@ struct LokiStage {
 
 // Reads a stage after its '|'. Empty if a filter for labels comes here. kInvalidArgument if the
 // stage is not understood.
-[[nodiscard]] Result<LokiStage> read_stage(LogqlScanner& in);
+[[nodiscard]] Result<LokiStage> read_stage(LogqlLexer& in);
 
 }  // namespace lignum::server::http

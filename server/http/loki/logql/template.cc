@@ -373,39 +373,42 @@ Result<Value> compare(const Call& call) {
 }
 
 // One verb of printf: flag, width, precision and letter.
-constexpr std::string_view kVerb = R"(%([-0]?)(\d{0,4})(?:\.(\d{1,2}))?([sdfv%]))";
+constexpr std::string_view kSpecifier = R"(%([-0]?)(\d{0,4})(?:\.(\d{1,2}))?([sdfv%]))";
 
-std::optional<std::string> format_verb(char verb, const std::string& precision,
-                                       const Value& value) {
+std::optional<std::string> format_specifier(char specifier, const std::string& precision,
+                                            const Value& value) {
   const auto digits = whole_number(precision);
   const auto* const text = std::get_if<std::string>(&value);
   const auto* const number = std::get_if<double>(&value);
-  if (verb == 'f' && number != nullptr) return fmt::format("{:.{}f}", *number, digits.value_or(6));
-  if (text != nullptr && (verb == 's' || verb == 'v')) {
+  if (specifier == 'f' && number != nullptr)
+    return fmt::format("{:.{}f}", *number, digits.value_or(6));
+  if (text != nullptr && (specifier == 's' || specifier == 'v')) {
     return digits ? characters(*text, 0, *digits) : *text;
   }
-  const bool fits = verb == 'v' || (verb == 'd' && std::holds_alternative<std::int64_t>(value));
+  const bool fits =
+      specifier == 'v' || (specifier == 'd' && std::holds_alternative<std::int64_t>(value));
   return fits && !digits ? std::optional(printed(value)) : std::nullopt;
 }
 
 // The parser has checked the format.
 Result<Value> print_formatted(const Call& call) {
-  static const re2::RE2 kPart(fmt::format("([^%]*){}", kVerb));
+  static const re2::RE2 kPart(fmt::format("([^%]*){}", kSpecifier));
   re2::StringPiece rest(call.text(0));
   std::string out;
   std::array<std::string, 5> groups;
-  auto& [literal, flag, width, precision, verb] = groups;
+  auto& [literal, flag, width, precision, specifier] = groups;
   std::size_t next = 1;
-  while (re2::RE2::Consume(&rest, kPart, &literal, &flag, &width, &precision, &verb)) {
+  while (re2::RE2::Consume(&rest, kPart, &literal, &flag, &width, &precision, &specifier)) {
     out += literal;
     std::optional<std::string> text;
-    if (verb == "%") text = verb;
+    if (specifier == "%") text = specifier;
     if (!text && next < call.values.size())
-      text = format_verb(verb[0], precision, call.values[next++]);
-    if (!text) return invalid(fmt::format("printf: no argument of the right type for %{}", verb));
+      text = format_specifier(specifier[0], precision, call.values[next++]);
+    if (!text)
+      return invalid(fmt::format("printf: no argument of the right type for %{}", specifier));
     const std::int64_t missing = whole_number(width).value_or(0) - characters_in(*text);
     std::size_t at = flag == "-" ? text->size() : 0;
-    if (flag == "0" && verb != "s" && text->starts_with('-')) at = 1;
+    if (flag == "0" && specifier != "s" && text->starts_with('-')) at = 1;
     text->insert(at, static_cast<std::size_t>(std::max<std::int64_t>(missing, 0)),
                  flag == "0" ? '0' : ' ');
     TRY(call.memory.allow((out += *text).size()));
@@ -497,7 +500,7 @@ Result<Node> checked_call(Node call, net::MemoryMeter& memory) {
     return invalid(fmt::format("the first argument of {} must be a text in quotes", call.name));
   }
   if (call.name == "printf") {
-    static const re2::RE2 kFormat(fmt::format("(?:[^%]|{})*", kVerb));
+    static const re2::RE2 kFormat(fmt::format("(?:[^%]|{})*", kSpecifier));
     if (re2::RE2::FullMatch(*text, kFormat)) return call;
     return invalid("printf supports only %s, %v, %d and %f, with a width and a precision");
   }
@@ -510,7 +513,7 @@ Result<Node> checked_call(Node call, net::MemoryMeter& memory) {
 class ActionParser {
  public:
   // `in` outlives the parser.
-  explicit ActionParser(LogqlScanner& in) : in_(in) {}
+  explicit ActionParser(LogqlLexer& in) : in_(in) {}
 
   // a | f b: the value on the left is the last argument of the call on the right.
   Result<Node> read_pipeline() {
@@ -528,7 +531,7 @@ class ActionParser {
   static constexpr std::size_t kCommandsMax = 100;
 
   Result<Node> read_command(std::optional<Node> piped) {
-    const std::string name(LogqlScanner(in_).take_name().value_or(""));
+    const std::string name(LogqlLexer(in_).take_name().value_or(""));
     const auto function = std::ranges::find_if(kBuiltins, [&](const Builtin& builtin) {
       return fmt::format(" {} ", builtin.names).contains(' ' + name + ' ');
     });
@@ -574,7 +577,7 @@ class ActionParser {
     return invalid("a label such as .status, a text, a number or a function is missing");
   }
 
-  LogqlScanner& in_;
+  LogqlLexer& in_;
   std::size_t commands_ = 0;
 };
 
@@ -600,7 +603,7 @@ class TemplateParser {
       sequence.children.push_back({.kind = Node::Kind::kConstant, .value = take_text()});
       if (rest_.empty()) return sequence;
       TRY_ASSIGN(action, take_action());
-      LogqlScanner in(action, memory_);
+      LogqlLexer in(action, memory_);
       // A comment.
       if (in.at_end() && action.contains("/*")) continue;
       if (in.take_word("else") || in.take_word("end")) {
@@ -612,21 +615,21 @@ class TemplateParser {
     }
   }
 
-  static Result<Node> read_value(LogqlScanner& in) {
+  static Result<Node> read_value(LogqlLexer& in) {
     TRY_ASSIGN(node, ActionParser(in).read_pipeline());
     if (!in.at_end()) return invalid("only a function takes arguments");
     if (!in.check_escapes()) return invalid("a string has an invalid escape; double the backslash");
     return node;
   }
 
-  Result<Node> read_if(LogqlScanner& in, std::size_t depth) {
+  Result<Node> read_if(LogqlLexer& in, std::size_t depth) {
     if (depth > kDepthMax) return invalid(fmt::format("more than {} nested 'if'", kDepthMax));
     Node node{.kind = Node::Kind::kIf};
     TRY_ASSIGN(condition, read_value(in));
     node.children.push_back(std::move(condition));
     TRY_ASSIGN(branch, read_sequence(depth));
     node.children.push_back(std::move(branch));
-    LogqlScanner closing(closing_, memory_);
+    LogqlLexer closing(closing_, memory_);
     const bool has_else = closing.take_word("else");
     const bool chained = has_else && closing.take_word("if");
     if (has_else && !chained && !closing.at_end()) return invalid("only 'if' may follow 'else'");
@@ -634,7 +637,7 @@ class TemplateParser {
                       : has_else ? read_sequence(depth)
                                  : Node());
     node.children.push_back(std::move(other));
-    LogqlScanner end(std::exchange(closing_, {}));
+    LogqlLexer end(std::exchange(closing_, {}));
     // The inner `if` of a chain has taken the only `end`.
     if (chained || (end.take_word("end") && end.at_end())) return node;
     return invalid("an 'if' has no 'end'");
