@@ -48,16 +48,16 @@ find_library(CCTZ_LIBRARY cctz REQUIRED)
 pkg_check_modules(CURL REQUIRED IMPORTED_TARGET libcurl>=7.88)
 pkg_check_modules(SYSTEMD REQUIRED IMPORTED_TARGET libsystemd)
 
-# What every target of the project compiles with.
+# Compile options shared by every target.
 add_library(lignum_flags INTERFACE)
 target_include_directories(lignum_flags INTERFACE
   $<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}> $<INSTALL_INTERFACE:include/lignum>)
 target_compile_options(lignum_flags INTERFACE
-  # Everywhere: a precompiled header serves only files that are compiled alike.
+  # Set globally, because a precompiled header requires identical compile options.
   -pthread
   -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wswitch-enum -Wnon-virtual-dtor -Wold-style-cast
   $<$<CXX_COMPILER_ID:Clang>:-Wthread-safety>
-  # Options are given by designated initialisers, which leave the others at their defaults.
+  # Options are given by designated initializers, which leave the others at their defaults.
   $<$<CXX_COMPILER_ID:Clang>:-Wno-missing-designated-field-initializers>
   $<$<BOOL:${LIGNUM_WERROR}>:-Werror>)
 if(LIGNUM_SANITIZE)
@@ -65,8 +65,8 @@ if(LIGNUM_SANITIZE)
     -fsanitize=${LIGNUM_SANITIZE} -fno-sanitize-recover=all -fno-omit-frame-pointer)
   target_link_options(lignum_flags INTERFACE -fsanitize=${LIGNUM_SANITIZE})
   if(LIGNUM_SANITIZE MATCHES "undefined")
-    # The check of dynamic types opens a pipe: where a test leaves no descriptor it calls every object
-    # wrong. A null pointer ends the process by itself, and that check is a tenth of a compilation.
+    # The vptr check opens a pipe, so it reports false errors when a test exhausts descriptors.
+    # A null dereference crashes anyway, and the null check costs a tenth of the compile time.
     target_compile_options(lignum_flags INTERFACE -fno-sanitize=vptr,null)
   endif()
   if(LIGNUM_SANITIZE MATCHES "thread")
@@ -75,12 +75,12 @@ if(LIGNUM_SANITIZE)
   endif()
 endif()
 if(LIGNUM_COVERAGE)
-  # Counted in the source, not in the object code: there every call has a branch for exceptions.
+  # Use source-based coverage: in object code, every call has an extra branch for exceptions.
   target_compile_options(lignum_flags INTERFACE -fprofile-instr-generate -fcoverage-mapping)
   target_compile_definitions(lignum_flags INTERFACE LIGNUM_COVERAGE)
   target_link_options(lignum_flags INTERFACE -fprofile-instr-generate)
 endif()
-# Of the fuzz preset only the libraries guide the fuzzer.
+# In the fuzz preset, only the libraries are instrumented for coverage.
 set(lignum_library_options "")
 set(lignum_test_options "")
 set(lignum_stress_options "")
@@ -92,13 +92,13 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release")
     -D_GLIBCXX_ASSERTIONS -fstack-protector-strong -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2)
   target_link_options(lignum_flags INTERFACE -Wl,-z,relro,-z,now)
 else()
-  # The tests' own code compiles twice as fast without optimisation. Stress tests repeat it so often that
-  # they would take up to ten times as long.
+  # Test code compiles twice as fast without optimization. Stress tests stay optimized, because
+  # they would otherwise run up to ten times as long.
   list(APPEND lignum_test_options -O0)
 endif()
 
-# Half of the time of a compilation without optimisation goes to headers of others. Only builds that
-# nobody keeps use this; files must compile without it, which the presets release and tsan show.
+# Third-party headers take half of the time of an unoptimized compilation. Only development builds
+# precompile them; the release and tsan presets verify that files compile without that.
 function(lignum_precompile name)
   cmake_parse_arguments(ARG "" "" "HEADERS;LIBRARIES;OPTIONS" ${ARGN})
   file(CONFIGURE OUTPUT ${CMAKE_BINARY_DIR}/${name}.cc CONTENT "")
@@ -121,15 +121,15 @@ if(LIGNUM_PCH)
     LIBRARIES Threads::Threads OPTIONS ${lignum_library_options})
 endif()
 
-# One static library per floor; sources are listed, so that the link graph is the include graph.
-# APART: sources with names of their own that others have too; see LIGNUM_UNITY.
+# One static library per layer; sources are listed, so that the link graph is the include graph.
+# APART: sources whose file-local names collide with those of others; see LIGNUM_UNITY.
 function(lignum_library name)
   cmake_parse_arguments(ARG "" "" "SOURCES;APART;PUBLIC;PRIVATE" ${ARGN})
   add_library(${name} STATIC ${ARG_SOURCES} ${ARG_APART})
   target_link_libraries(${name} PUBLIC lignum_flags ${ARG_PUBLIC} PRIVATE ${ARG_PRIVATE})
   target_compile_options(${name} PRIVATE ${lignum_library_options})
-  # The headers that a dozen files share are parsed once. Every file includes what it uses all the
-  # same, as clang-tidy shows.
+  # Unity builds parse shared headers once. Every file still includes what it uses, which
+  # clang-tidy verifies.
   set_target_properties(${name} PROPERTIES UNITY_BUILD ${LIGNUM_UNITY} UNITY_BUILD_BATCH_SIZE 12)
   set_source_files_properties(${ARG_APART} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
   if(LIGNUM_PCH)

@@ -1,6 +1,6 @@
 add_subdirectory(bench)
 
-# What was meant by a wrong word; jepsen asks it too.
+# Suggestions for mistyped commands and flags, which jepsen also uses.
 lignum_library(lignum_words
   SOURCES config/suggestions.cc
   PUBLIC lignum_base PRIVATE lignum_text CLI11::CLI11 fmt::fmt)

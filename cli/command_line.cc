@@ -27,14 +27,14 @@ namespace lignum::cli {
 namespace {
 
 constexpr const char* kGlobalHelp = R"(
-Offsets count within a shard: where an offset is needed, write STREAM/SHARD.
-Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 permission, 5 unavailable or timeout (no
-change happened), 6 conflict, 7 local input/output or damage, 8 a change may or may not have
-happened, 10 unhealthy, 130 interrupted.
-Nodes: the first of these that is set: --endpoints, --context, LOGCTL_ENDPOINTS, LOGCTL_CONTEXT, the
+Offsets are per shard: use STREAM/SHARD wherever an offset is required.
+Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 permission denied, 5 unavailable or timeout
+(nothing was changed), 6 conflict, 7 local I/O error or corruption, 8 outcome unknown (the change
+may have been applied), 10 unhealthy, 130 interrupted.
+Endpoints, in order of precedence: --endpoints, --context, LOGCTL_ENDPOINTS, LOGCTL_CONTEXT, the
 current context ('logctl context use'), 127.0.0.1:7400.
-Login: the first of these that is set: --token-file, --login-file, --context, LOGCTL_LOGIN (a login
-line), LOGCTL_CONTEXT, the current context ('logctl login').)";
+Credentials, in order of precedence: --token-file, --login-file, --context, LOGCTL_LOGIN (a
+connection string), LOGCTL_CONTEXT, the current context ('logctl login').)";
 
 // The parser for one command line, with the global flags and all commands declared.
 class CommandTree {
@@ -43,8 +43,8 @@ class CommandTree {
     global_.declare(app_);
     app_.footer(kGlobalHelp);
     app_.require_subcommand(1);
-    app_.set_version_flag("--version", "logctl " LIGNUM_VERSION, "Print the version and end");
-    // Global flags may stand behind the verb too.
+    app_.set_version_flag("--version", "logctl " LIGNUM_VERSION, "Print the version and exit");
+    // Global flags may also follow the command.
     app_.fallthrough();
 #define LOGCTL_ADD_COMMAND(factory) add(factory());
     LOGCTL_COMMANDS(LOGCTL_ADD_COMMAND)
@@ -89,7 +89,7 @@ Result<std::variant<CommandLine, HelpText>> parse_command_line(
     const std::vector<std::string>& arguments, TimeUs now) {
   if (arguments.size() >= 1 && arguments.front() == "__complete") {
     CommandLine line;
-    // A wrong variable only means that no names are offered.
+    // An invalid environment variable only means that no names are offered.
     if (auto access = environment_access()) line.global.access_flags = *std::move(access);
     auto first = arguments.begin() + 1;
     if (first != arguments.end() && *first == "--") ++first;

@@ -19,22 +19,23 @@ struct CommandLine {
   Action action;
 };
 
-// The command line asks for this text: print it and end.
+// Text to print before exiting, such as the output of --help or --version.
 struct HelpText {
   std::string text;
 };
 
-// Parses the words after the program's name. Relative times count from `now`. Flags override
-// variables such as LOGCTL_TIMEOUT. kInvalidArgument names the wrong word and the help to read.
+// Parses the arguments after the program name. Relative times count from `now`. Flags override
+// environment variables such as LOGCTL_TIMEOUT. kInvalidArgument names the invalid argument and the
+// relevant help.
 [[nodiscard]] Result<std::variant<CommandLine, HelpText>> parse_command_line(
     const std::vector<std::string>& arguments, TimeUs now);
 
-// Returns the completions of the last word, for shells: names of verbs and flags, and the values of
-// those that accept only certain values.
+// Returns the shell completions of the last argument: command names, flag names, and the values of
+// enumerated flags.
 [[nodiscard]] std::vector<std::string> complete_arguments(
     const std::vector<std::string>& arguments);
 
-// Returns what the last word may be the name of. The caller knows such names.
+// Returns the kind of object that the last argument names. The caller looks up the candidates.
 [[nodiscard]] NameKind name_that_follows(const std::vector<std::string>& arguments);
 
 }  // namespace lignum::cli

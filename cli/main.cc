@@ -7,7 +7,7 @@
 
 namespace {
 
-// As in logd: what a tail buffers is freed and taken again all the time.
+// As in logd, the heap is retained because a tail constantly frees and reallocates buffers.
 constexpr int kRetainedHeapBytes = 8 << 20;
 
 }  // namespace

@@ -30,9 +30,9 @@ namespace {
 
 std::atomic<bool> interrupt_requested{false};
 
-// timeout(1) signals a process and then its group: what follows at once is the same request.
+// timeout(1) signals a process and then its group, so signals within this interval count as one.
 constexpr std::int64_t kSameRequestMs = 200;
-// Of the last request to end; 0 before the first. The clock counts from the machine's start.
+// The time of the last termination request, in milliseconds since boot; 0 before the first.
 std::atomic<std::int64_t> asked_at_ms{0};
 
 // True if append reads a pipe. Ctrl-C reaches the writer too, so append ignores the first signal
@@ -54,7 +54,7 @@ void on_signal(int signal) {
   if (last_ms != 0 && now_ms - last_ms < kSameRequestMs) return;
   if (!asked_at_ms.compare_exchange_strong(last_ms, now_ms)) return;
   if (last_ms == 0 && outlasts_writer) return;
-  // The next signal ends the process at once.
+  // The next signal terminates the process immediately.
   if (interrupt_requested.exchange(true)) std::_Exit(static_cast<int>(ExitCode::kInterrupted));
 }
 
@@ -67,12 +67,12 @@ void catch_signals() {
   ::signal(SIGPIPE, SIG_IGN);
 }
 
-// A standard descriptor that is closed must not become that of a socket: what is printed would go
-// there. The null device, opened the wrong way round, fails what is done with it.
+// Occupies closed standard descriptors, so that a socket cannot reuse one and receive the output.
+// /dev/null is opened in the opposite direction, so I/O on the descriptor still fails.
 void hold_standard_descriptors() {
   for (const int descriptor : {STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO}) {
     if (::fcntl(descriptor, F_GETFD) >= 0) continue;
-    // The lowest that is free is this one.
+    // open() returns the lowest free descriptor, which is this one.
     if (::open("/dev/null", descriptor == STDIN_FILENO ? O_WRONLY : O_RDONLY) != descriptor) return;
   }
 }
@@ -94,7 +94,7 @@ std::optional<std::string> contexts_file() {
                       .home = environment("HOME")});
 }
 
-// Times without a zone are local. So with --utc the whole process is in UTC.
+// Times without a zone are local, so --utc switches the whole process to UTC.
 void choose_zone(const std::vector<std::string>& arguments) {
   const auto end = std::ranges::find(arguments, "--");
   if (std::find(arguments.begin(), end, "--utc") == end) return;

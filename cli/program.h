@@ -1,6 +1,8 @@
 #pragma once
 
-// The whole program: parses the arguments, connects, runs the verb.
+// The entry point of logctl.
+
+// Parses the arguments, runs the command and returns the exit code.
 
 #include <string>
 #include <vector>

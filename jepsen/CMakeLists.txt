@@ -3,19 +3,19 @@ lignum_library(lignum_sim
     sim/env/sim_directory.cc sim/env/sim_disk_state.cc
   PUBLIC lignum_base lignum_formats)
 
-# Every order of events of a small cluster of cores.
+# The model checker for small clusters of Raft cores.
 lignum_library(lignum_explore
   SOURCES explore/cluster_state.cc explore/model_checker.cc
   PUBLIC lignum_raft PRIVATE PkgConfig::XXHASH fmt::fmt)
 
-# The judge of what a run saw: pure, and apart from what it judges.
+# The history checker. Independent of the code that it checks.
 lignum_library(lignum_check
   SOURCES check/final_log.cc check/history.cc
           check/history_text.cc check/history_tokens.cc check/log_check.cc
           check/order_sweep.cc check/reader_check.cc check/violation.cc
   PUBLIC lignum_base)
 
-# Whole clusters in virtual time.
+# The deterministic cluster simulator.
 lignum_library(lignum_simulator
   SOURCES sim/nemesis/clock_skew.cc sim/checker/audit.cc sim/workload/invalid_batch.cc
     sim/nemesis/membership_churn.cc sim/nemesis/log_corruption.cc
@@ -33,12 +33,12 @@ lignum_library(lignum_simulator
   PUBLIC lignum_sim lignum_check lignum_restore lignum_service lignum_wire lignum_peer
     lignum_client lignum_routing lignum_formats fmt::fmt)
 
-# Real processes, which the tests start, too.
+# Child process control, shared with the tests.
 lignum_library(lignum_processes
   SOURCES live/node.cc live/process.cc
   PUBLIC lignum_base)
 
-# Clusters of real processes.
+# Fault injection into clusters of real processes.
 lignum_library(lignum_live
   SOURCES live/metadata_faults.cc live/corruption.cc live/fault.cc live/fault_plan.cc
     live/live_nemesis.cc live/live_run.cc live/devices.cc live/pipe_workload.cc live/reader.cc
@@ -47,18 +47,18 @@ lignum_library(lignum_live
   PUBLIC lignum_processes lignum_check lignum_client lignum_routing
   PRIVATE lignum_live_report lignum_simulator lignum_text CLI11::CLI11 fmt::fmt)
 
-# Preloaded into logd, so it must not need the rest.
+# Preloaded into logd, so it must not depend on the other libraries.
 add_library(lignum_faults SHARED live/fault_shim.cc)
 target_link_libraries(lignum_faults PRIVATE lignum_flags)
 set_target_properties(lignum_faults PROPERTIES
   LIBRARY_OUTPUT_DIRECTORY ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 
-# Runs in processes of their own, one or many, and what is told of them.
+# Runs seeds in subprocesses and reports the results.
 lignum_library(lignum_runs
   SOURCES seed_runner.cc seed_report.cc single_run.cc
   PUBLIC lignum_simulator)
 
-# The page about a run against a real cluster.
+# The HTML report of a live run.
 lignum_library(lignum_live_report
   SOURCES live/report.cc live/report_canvas.cc live/report_chart.cc
   PUBLIC lignum_base PRIVATE fmt::fmt)

@@ -13,7 +13,7 @@ constexpr int kCannotReport = 7;
 
 int main(int argc, char** argv) {
   const int verdict = lignum::jepsen::run_jepsen(argc, argv);
-  // A verdict whose report nobody has is none: a full disk must not look like a clean run.
+  // A lost report is a failure: a full disk must not look like a clean run.
   std::cout.flush();
   if (std::fflush(stdout) == 0 && std::ferror(stdout) == 0 && std::cout.good()) return verdict;
   // NOLINTNEXTLINE(concurrency-mt-unsafe): one thread

@@ -23,7 +23,7 @@ namespace lignum::jepsen {
 
 namespace {
 
-// A name is one word there.
+// Names are serialized as single tokens.
 std::string word_of(std::string_view name) {
   std::string word(name);
   std::ranges::replace(word, ' ', '_');
@@ -151,11 +151,10 @@ void print_summary(const SeedRunnerReport& report) {
   if (report.interrupted) fmt::print("interrupted, after ");
   fmt::print("{} seeds, {} failed, {:.0f} s simulated in {:.1f} s by {} processes: ", report.seeds,
              report.failed.size(), simulated, report.seconds, report.jobs);
-  fmt::print("{:.0f} simulated seconds a second and process, {:.0f} a second of a processor\n",
+  fmt::print("{:.0f} simulated seconds per second per process, {:.0f} per CPU second\n",
              simulated / report.seconds / report.jobs, simulated / report.cpu_seconds);
   fmt::print(
-      "  {} of the seeds with a crash or a partition, {} requests to append acknowledged in "
-      "those\n",
+      "  {} of the seeds with a crash or a partition, {} append requests acknowledged in those\n",
       report.disrupted_seeds, report.requests_in_disrupted);
   fmt::print("  {} events, traces {:016x}\n", report.steps, report.hash);
   print_counts(report.counts, report.snapshots);

@@ -1,6 +1,6 @@
 #pragma once
 
-// The results of simulated runs: their sum, and texts for the user.
+// Aggregates and prints the results of simulated runs.
 
 #include <cstdint>
 #include <map>
@@ -14,7 +14,7 @@
 
 namespace lignum::jepsen {
 
-// The line has no line feed, even if `what` has one.
+// Serializes a report as one line, without newlines even if `what` contains some.
 [[nodiscard]] std::string report_line(const RunReport& report);
 // Parses a line of report_line() (CHECKed).
 [[nodiscard]] RunReport parse_report(const std::string& line);
@@ -45,13 +45,13 @@ struct SeedRunnerReport {
   std::uint64_t requests_in_disrupted = 0;
   std::uint64_t snapshots = 0;
   std::map<std::string_view, std::uint64_t> faults;
-  // Rare paths that were taken deliberately (raft/base/buggify.h), by name.
+  // How often each buggify point (raft/base/buggify.h) fired, by name.
   std::map<std::string_view, std::uint64_t> buggify_points;
   // Digest of all seeds in their order. Two uninterrupted runs of the same seeds must have the same
   // one.
   std::uint64_t hash = 0;
   double seconds = 0;
-  // CPU time of all processors together.
+  // CPU time summed over all workers.
   double cpu_seconds = 0;
   unsigned jobs = 1;
 

@@ -44,7 +44,7 @@ bool disrupted(const std::map<std::string_view, std::uint64_t>& faults) {
   return std::ranges::any_of(kKinds, [&](std::string_view kind) { return faults.contains(kind); });
 }
 
-// Of the processes that have ended.
+// CPU time of the child processes that have exited.
 double cpu_seconds() {
   rusage usage{};
   CHECK(::getrusage(RUSAGE_CHILDREN, &usage) == 0);
@@ -54,13 +54,14 @@ double cpu_seconds() {
   return seconds(usage.ru_utime) + seconds(usage.ru_stime);
 }
 
-// Smaller pieces of memory lie in the heap; so much of that a worker keeps where it is free.
+// Allocations below this size come from the heap, and a worker retains a bounded amount of freed
+// heap.
 constexpr int kMappedBytesMin = 32 << 20;
 constexpr int kKeptBytes = 256 << 20;
-// How often the time is looked at.
+// How often the time limit is checked.
 constexpr int kPollIntervalMs = 100;
 
-// What a worker says before each run; then comes the report's line.
+// A worker sends this before each run, and the report line after it.
 constexpr std::string_view kBegin = "begin ";
 
 struct Worker {
@@ -100,8 +101,8 @@ class SeedRunner {
   }
 
   void work(std::size_t next, int pipe) const {
-    // What one run gives back serves the next: to the kernel it would go page by page. An allocator
-    // that does not know these limits has its own.
+    // Reuse the memory of one run for the next instead of returning it to the kernel page by page.
+    // Other allocators may ignore these limits.
     (void)::mallopt(M_MMAP_THRESHOLD, kMappedBytesMin);
     (void)::mallopt(M_TRIM_THRESHOLD, kKeptBytes);
 #ifdef LIGNUM_MUTANTS
@@ -200,7 +201,7 @@ class SeedRunner {
     Worker worker = std::move(workers_[index]);
     workers_.erase(workers_.begin() + static_cast<std::ptrdiff_t>(index));
     std::string death = worker.process.wait();
-    // Who is stopped while he dies of something else has failed all the same.
+    // A worker that was already dying when it was stopped still counts as failed.
     if (!worker.running || (stopping_ && !worker.process.has_fatal_message())) return;
     ++report_.seeds;
     fail({.seed = *worker.running, .verdict = Verdict::kCrash, .what = std::move(death)});
@@ -241,7 +242,7 @@ std::string expected_of(const MutantLine& line) {
   return all;
 }
 
-// What failed for a reason that the list does not name shows nothing, but is worth a look.
+// A failure of an unlisted check does not kill the mutant, but is worth investigating.
 struct MutantResult {
   SeedRunnerReport report;
   const FailedSeed* shown = nullptr;
@@ -265,7 +266,7 @@ void print_row(const MutantLine& line, const MutantResult& run_mutant) {
 }
 
 int report_interruption(std::size_t shown) {
-  fmt::print("interrupted: {} of {} bugs shown until then\n", shown, kMutantList.size());
+  fmt::print("interrupted: {} of {} mutants killed so far\n", shown, kMutantList.size());
   return kInterrupted;
 }
 
@@ -312,7 +313,7 @@ int kill_mutants(const std::vector<std::uint64_t>& seeds, const SeedRunnerOption
   const SeedRunnerReport control = run_seeds(same, clean);
   if (control.interrupted) return report_interruption(shown);
   const std::size_t survived = kMutantList.size() - shown;
-  fmt::print("{} of {} bugs shown, {} survive; without a bug {} of {} seeds fail\n", shown,
+  fmt::print("{} of {} mutants killed, {} survive; without a mutant {} of {} seeds fail\n", shown,
              kMutantList.size(), survived, control.failed.size(), control.seeds);
   return static_cast<int>(survived > 0 ? Verdict::kSafety : control.worst());
 }

@@ -1,9 +1,9 @@
 #pragma once
 
-// Runs many simulated runs in a few processes.
+// Runs many simulation seeds in parallel worker processes.
 //
-// Each worker is a fork of this process and takes every n-th seed. If a CHECK or a signal ends a
-// worker, its seed counts as crashed, and a new worker continues with the next seed.
+// Each worker is a fork of this process and takes every n-th seed. If a CHECK or a signal kills a
+// worker, its seed counts as crashed and a new worker continues with the next seed.
 
 #include <atomic>
 #include <cstdint>
@@ -24,9 +24,9 @@ inline constexpr int kInterrupted = 130;
 
 struct SeedRunnerOptions {
   unsigned jobs = 1;
-  // The deliberate bug of every run; only in builds with such bugs.
+  // The mutant to enable in every run. Requires a build with mutants.
   Mutant mutant = Mutant::kNone;
-  // Returns true if no run may follow this failed one. Null: always continue.
+  // Returns true to stop after this failure. If null, all seeds run.
   std::function<bool(const FailedSeed&)> last{};
   // Start no further runs after this many seconds; 0: no limit.
   double seconds_max = 0;
@@ -40,14 +40,14 @@ struct SeedRunnerOptions {
 [[nodiscard]] SeedRunnerReport run_seeds(const std::vector<std::uint64_t>& seeds,
                                          const SeedRunnerOptions& options);
 
-// Returns the check of the list that made the seed fail. Empty if the seed failed for another
-// reason, such as another crash: that does not prove that the check works.
+// Returns the expected check in `line.killers` that failed the seed. Empty if the seed failed for
+// another reason, such as an unrelated crash, which does not show that the check works.
 [[nodiscard]] std::string_view detected_by(const MutantLine& line, const FailedSeed& failed);
 
-// Runs the seeds in order with each bug, until a check that the list names fails, for at most
-// `seconds_max` of the options. Then runs the same seeds without a bug; they must be clean. Prints
-// a table. Returns 0 if every bug was detected and the runs without bugs are clean, otherwise
-// kInterrupted or an exit code of Verdict.
+// For each mutant, runs the seeds in order until one of its expected checks fails or
+// `options.seconds_max` has passed. Then runs the same seeds without a mutant, which must be clean.
+// Prints a table. Returns 0 if every mutant was killed and the control runs are clean; otherwise
+// kInterrupted or a Verdict exit code.
 [[nodiscard]] int kill_mutants(const std::vector<std::uint64_t>& seeds,
                                const SeedRunnerOptions& options);
 

@@ -39,10 +39,10 @@ constexpr int kUsage = 2;
 
 std::atomic<bool> interrupted{false};
 
-// The runs under way are killed at once, so that no second signal is needed to hurry it.
+// Running seeds are killed immediately, so no second signal is needed.
 void on_signal(int /*signal*/) { interrupted = true; }
 
-// Of many runs, what has run so far is worth telling.
+// After an interrupt, the results so far are still reported.
 void catch_signals() {
   ::signal(SIGINT, on_signal);
   ::signal(SIGTERM, on_signal);
@@ -69,10 +69,10 @@ std::optional<std::uint64_t> parse_seed(std::string_view text) {
   return seed;
 }
 
-// CLI11 itself takes -1 for the largest seed, and whatever is larger, too.
+// CLI11 would convert -1, and any overflowing value, to the largest seed.
 std::string refuse_seed(const std::string& text) {
   if (parse_seed(text)) return {};
-  return fmt::format("'{}' is no seed: write a number from 0 to {}", text,
+  return fmt::format("invalid seed '{}': expected a number from 0 to {}", text,
                      std::numeric_limits<std::uint64_t>::max());
 }
 
@@ -88,7 +88,7 @@ std::vector<std::uint64_t> parse_range(std::string_view text) {
   return seeds;
 }
 
-// One seed a line; what follows a '#' says why it is there.
+// One seed per line; '#' starts a comment.
 std::optional<std::vector<std::uint64_t>> read_corpus(const std::string& path) {
   std::ifstream file(path);
   if (!file) return std::nullopt;
@@ -114,16 +114,17 @@ int run_many(const std::vector<std::uint64_t>& seeds, const SeedRunnerOptions& o
   return static_cast<int>(report.worst());
 }
 
-// kNone for no name; none, and said why, for an unknown one or in a build without bugs.
+// Returns kNone for an empty name. Prints an error and returns nullopt for an unknown name or a
+// build without mutants.
 std::optional<Mutant> mutant_of(const SimOptions& options) {
   if (!kMutantsBuilt && (options.mutants || !options.mutant.empty())) {
-    fmt::print(stderr, "jepsen: this build has no bugs on purpose: build it with preset mutants\n");
+    fmt::print(stderr, "jepsen: this build has no mutants; build with the preset 'mutants'\n");
     return std::nullopt;
   }
   if (options.mutant.empty()) return Mutant::kNone;
   const auto found = find_mutant(options.mutant);
   if (!found) {
-    fmt::print(stderr, "jepsen: no bug is named '{}'; jepsen/mutants/mutant_list.h names them\n",
+    fmt::print(stderr, "jepsen: unknown mutant '{}'; see jepsen/mutants/mutant_list.h\n",
                options.mutant);
   }
   return found;
@@ -143,7 +144,7 @@ int run_sim(const SimOptions& options) {
   if (!options.corpus.empty()) {
     const auto corpus = read_corpus(options.corpus);
     if (!corpus) {
-      fmt::print(stderr, "jepsen: '{}' lists no seeds, one a line, or cannot be read\n",
+      fmt::print(stderr, "jepsen: cannot read seeds from '{}'; expected one seed per line\n",
                  options.corpus);
       return kUsage;
     }
@@ -151,7 +152,7 @@ int run_sim(const SimOptions& options) {
   } else {
     seeds = parse_range(options.seeds);
     if (seeds.empty()) {
-      fmt::print(stderr, "jepsen: '{}' are no seeds: write FIRST..LAST, at most {} of them\n",
+      fmt::print(stderr, "jepsen: invalid seed range '{}': expected FIRST..LAST with at most {} seeds\n",
                  options.seeds, kSeedsMax);
       return kUsage;
     }
@@ -171,17 +172,17 @@ void add_scope(CLI::App& explore, Scope& scope) {
   const auto budget = [&](const char* name, std::uint32_t& count, const char* help) {
     explore.add_option(name, count, help)->check(CLI::Range(0U, 10U))->capture_default_str();
   };
-  budget("--elections", scope.elections, "Campaigns that begin");
-  budget("--appends", scope.appends, "Entries that leaders are given");
-  budget("--crashes", scope.crashes, "Replicas that crash");
-  budget("--drops", scope.drops, "Messages that are lost");
-  budget("--duplicates", scope.duplicates, "Messages that come twice");
+  budget("--elections", scope.elections, "Number of elections");
+  budget("--appends", scope.appends, "Number of entries proposed to leaders");
+  budget("--crashes", scope.crashes, "Number of replica crashes");
+  budget("--drops", scope.drops, "Number of lost messages");
+  budget("--duplicates", scope.duplicates, "Number of duplicated messages");
   explore
-      .add_option("--states", scope.states_max, "Give up beyond so many states, of about 1 KB each")
+      .add_option("--states", scope.states_max, "Maximum number of states, about 1 KB each")
       ->capture_default_str();
 }
 
-// The exit code where the words end the program: they ask for help, or are wrong.
+// Returns an exit code if the arguments are invalid or request help.
 std::optional<int> parse(CLI::App& app, const std::vector<std::string>& words) {
   try {
     app.parse(std::vector<std::string>(words.rbegin(), words.rend()));
@@ -203,50 +204,48 @@ int run_jepsen(int argc, char** argv) {
   SimOptions options;
   CLI::App* const sim = app.add_subcommand(
       "sim",
-      "Runs whole clusters in virtual time, from seeds.\n"
-      "Exit codes: 0 clean, 2 usage, 3 a promise was broken, 4 something did not come right after\n"
-      "everything was healed, 5 the simulated program crashed, 7 the report could not be written,\n"
-      "130 interrupted, and nothing had failed until then.");
+      "Simulates whole clusters in virtual time, deterministically from seeds.\n"
+"Exit codes: 0 clean, 2 usage, 3 an invariant was violated, 4 the cluster did not recover after\n"
+"all faults were healed, 5 the simulated program crashed, 7 the report could not be written,\n"
+"130 interrupted before any failure.");
   CLI::Option* const seed =
-      sim->add_option("--seed", options.seed, "Run this one")->check(refuse_seed);
+      sim->add_option("--seed", options.seed, "Run a single seed")->check(refuse_seed);
   CLI::Option* const seeds =
       sim->add_option("--seeds", options.seeds, "Run FIRST..LAST, and print a summary");
   CLI::Option* const corpus =
-      sim->add_option("--corpus", options.corpus, "Run the seeds listed in a file, one a line");
+      sim->add_option("--corpus", options.corpus, "Run the seeds listed in a file, one per line");
   seed->excludes(seeds)->excludes(corpus);
   seeds->excludes(corpus);
-  sim->add_option("--jobs", options.jobs, "Processes side by side")
+  sim->add_option("--jobs", options.jobs, "Number of worker processes")
       ->check(CLI::Range(1U, kJobsMax))
       ->capture_default_str();
-  sim->add_flag("--trace", options.trace, "Tell every event of the run, or of what --shrink finds")
+  sim->add_flag("--trace", options.trace, "Print every event of the run, or of the run that --shrink finds")
       ->needs(seed);
-  sim->add_flag("--shrink", options.shrink, "Of a run that fails: find the least that fails")
+  sim->add_flag("--shrink", options.shrink, "Reduce a failing run to a minimal set of faults")
       ->needs(seed);
   CLI::Option* const mutant =
       sim->add_option("--mutant", options.mutant,
-                      "With this bug on purpose (jepsen/mutants/mutant_list.h; preset mutants)");
+                      "Enable this deliberate bug (jepsen/mutants/mutant_list.h; preset mutants)");
   CLI::Option* const mutants =
       sim->add_flag("--mutants", options.mutants,
-                    "Each of the bugs on purpose, until a seed of --seeds shows it")
+                    "Run --seeds with each mutant until a check detects it")
           ->needs(seeds)
           ->excludes(mutant);
   sim->add_option("--mutant-seconds", options.mutant_seconds,
-                  "Give up each of them after so long by the clock, whatever --jobs; the seeds "
-                  "without a bug that follow take as long as they take")
+                  "Wall-clock time limit per mutant, regardless of --jobs; does not apply to the final runs without a mutant")
       ->needs(mutants)
       ->check(CLI::PositiveNumber)
       ->capture_default_str();
   std::vector<std::string> history;
   CLI::App* const check = app.add_subcommand(
       "check",
-      "Judges a history that was kept as text. Exit codes: 0 clean, 2 no history, "
-      "3 a promise was broken.");
-  check->add_option("file", history, "The file; - for standard input")->required()->expected(1);
+      "Checks a saved history. Exit codes: 0 clean, 2 invalid history, 3 an invariant was violated.");
+  check->add_option("file", history, "The history file; - for standard input")->required()->expected(1);
   Scope scope;
   CLI::App* const explore = app.add_subcommand(
       "explore",
-      "Tries every order of events of a small cluster of consensus cores.\n"
-      "Exit codes: 0 complete and clean, 2 usage, 3 a promise was broken, 4 too many states.");
+      "Model-checks the Raft core: explores every interleaving of events in a small cluster.\n"
+"Exit codes: 0 complete and clean, 2 usage, 3 an invariant was violated, 4 too many states.");
   add_scope(*explore, scope);
   const auto run_live =
       live::add_live_command(app, fmt::format("{}", fmt::join(argv, argv + argc, " ")));

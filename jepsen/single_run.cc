@@ -40,7 +40,7 @@ namespace {
 
 constexpr std::string_view kFatalMessage = "last words: ";
 
-// Of this process, where it is a child.
+// The pipe to the parent, if this process is a child.
 int pipe_to_parent = -1;
 
 void send_fatal_message(std::string_view text) {
@@ -64,20 +64,20 @@ void send_line(int pipe, std::string_view line) {
 RunProcess::RunProcess(FunctionRef<void(int pipe)> work) {
   std::array<int, 2> ends{};
   CHECK(::pipe(ends.data()) == 0);
-  // Or both processes write what waits there.
+  // Otherwise both processes would write the buffered output.
   std::fflush(nullptr);
   id_ = ::fork();
   CHECK(id_ >= 0);
   if (id_ == 0) {
     ::close(ends[0]);
     CHECK(::prctl(PR_SET_PDEATHSIG, SIGKILL) == 0);
-    // A terminal asks all of them to stop; it is the parent that decides.
+    // Ctrl-C reaches the whole process group, but only the parent handles it.
     ::signal(SIGINT, SIG_IGN);
     ::signal(SIGTERM, SIG_IGN);
     pipe_to_parent = ends[1];
     set_fatal_message_writer(&send_fatal_message);
     work(ends[1]);
-    // Coverage and the search for leaks have their say at this end of a process only.
+    // Coverage data is written and leaks are checked only on a normal exit.
     std::exit(0);  // NOLINT(concurrency-mt-unsafe): one thread
   }
   ::close(ends[1]);
@@ -136,7 +136,7 @@ struct CloseFile {
   void operator()(std::FILE* file) const { std::fclose(file); }
 };
 
-// A line of a story (world.h): "   12.345678   2 fault    power cut".
+// Parses a trace line (world.h): "   12.345678   2 fault    power cut".
 void take_injection(const std::string& line, RunReport& report) {
   std::istringstream in(line);
   double seconds = 0;
@@ -150,7 +150,7 @@ void take_injection(const std::string& line, RunReport& report) {
   report.injected.push_back(injection);
 }
 
-// Who crashes leaves no report: what struck before is heard from its story, in a second run.
+// A crashed run leaves no report, so its injections are recovered from the trace of a second run.
 void parse_injections(const RunPlan& plan, RunReport& report) {
   const std::unique_ptr<std::FILE, CloseFile> trace_output(std::tmpfile());
   CHECK(trace_output != nullptr);
@@ -179,7 +179,7 @@ RunReport run_and_collect(const RunPlan& plan) {
 
 int run_and_print(const RunPlan& plan, const SingleRunOptions& options) {
   fmt::print("{}\n", plan.describe());
-  // Should the run die, what was told so far is there.
+  // Ensures that the trace so far survives a crash.
   if (options.trace) std::setvbuf(stdout, nullptr, _IOLBF, 0);
   RunReport report = run_in_subprocess(plan, options.trace && !options.shrink ? stdout : nullptr);
   print_report(report);

@@ -44,14 +44,14 @@ class RunProcess {
   std::string fatal_message_;
 };
 
-// Called in the child: sends a line to the parent. Ends the child if nobody reads any more.
+// Sends a line from the child to the parent. Exits the child if the parent has closed the pipe.
 void send_line(int pipe, std::string_view line);
 
 // Runs run_plan() in a separate process. If that process dies, the report has only seed, verdict
 // and reason.
 [[nodiscard]] RunReport run_in_subprocess(const RunPlan& plan, std::FILE* trace_output);
 
-// Runs one simulated run and prints it.
+// Options of run_and_print().
 
 struct SingleRunOptions {
   // Print every event to stdout as it happens. With `shrink`, only those of the smallest failing

@@ -1,4 +1,4 @@
-# One library for each part of the net floor; sources are listed.
+# One library for each part of the net layer; sources are listed explicitly.
 
 # The wire schema. Generated headers are included as "net/proto/<name>.pb.h".
 function(lignum_schema_library name)
@@ -28,7 +28,7 @@ endfunction()
 lignum_schema_library(lignum_wire_schema access client cluster consumers counts moves)
 lignum_schema_library(lignum_peer_schema peer)
 
-# Who is who: keys, and encrypted connections.
+# Cluster keys and TLS.
 lignum_library(lignum_tls
   SOURCES
     tls/cluster_keys.cc
@@ -53,7 +53,7 @@ lignum_library(lignum_wire
   PUBLIC lignum_base lignum_wire_schema lignum_tls
   PRIVATE lignum_formats fmt::fmt)
 
-# What nodes say to one another.
+# Messages between nodes.
 lignum_library(lignum_peer
   SOURCES
     peer/peer_fields.cc
@@ -109,7 +109,7 @@ add_library(lignum::client ALIAS lignum_client)
 
 lignum_schema_library(lignum_schema backup commands)
 
-# Where things are: the ring, the partitioner, the routing table.
+# The hash ring, the partitioner and the routing table.
 lignum_library(lignum_routing
   SOURCES
     routing/hash_ring.cc
@@ -117,7 +117,7 @@ lignum_library(lignum_routing
   PUBLIC lignum_base
   PRIVATE lignum_formats PkgConfig::XXHASH)
 
-# From lines and JSON to records, and back.
+# Conversion between records and lines or JSON.
 lignum_library(lignum_ingest
   SOURCES
     client/ingest/item_reader.cc
@@ -128,7 +128,7 @@ lignum_library(lignum_ingest
   PUBLIC lignum_client lignum_parse Boost::json
   PRIVATE lignum_text fmt::fmt)
 
-# Ways to read streams that stand on the client's tail.
+# Stream readers built on the client's tail.
 lignum_library(lignum_tail
   SOURCES
     client/tail/event_time_tail.cc
@@ -142,14 +142,14 @@ lignum_library(lignum_tail
   PUBLIC lignum_client lignum_text lignum_wire Boost::json
   PRIVATE lignum_formats lignum_query lignum_parse fmt::fmt)
 
-# The state of all nodes, taken together.
+# The combined state of all nodes.
 lignum_library(lignum_cluster_view
   SOURCES
     client/admin/cluster_view.cc
   PUBLIC lignum_client Boost::json
   PRIVATE lignum_text fmt::fmt)
 
-# Copies of a cluster in another place.
+# Cluster backup and restore.
 lignum_library(lignum_backup
   SOURCES
     client/backup/verify.cc

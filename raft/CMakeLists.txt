@@ -1,4 +1,4 @@
-# The vocabulary that every floor stands on, and the pure consensus core.
+# Base types used by every layer, and the Raft core.
 lignum_library(lignum_base SOURCES base/check.cc base/error.cc)
 
 lignum_library(lignum_raft

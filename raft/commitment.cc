@@ -1,5 +1,5 @@
-// How a leader's entries are committed, and how reads are confirmed without an entry (Raft thesis
-// 3.6, 6.4). Part of Core; see core_state.h.
+// Advancing the leader's commit index, and ReadIndex (thesis 3.6, 6.4). Part of Core; see
+// core_state.h.
 
 #include <cstdint>
 #include <optional>
@@ -19,10 +19,10 @@ namespace lignum::raft {
 
 Result<LogId> Core::State::propose(Entry entry) {
   const Leader* const leader = leading();
-  if (leader == nullptr) return fail(Errc::kNotLeader, "this replica does not lead its group");
-  if (leader->transferring()) return fail(Errc::kNotLeader, "the leader is handing its group over");
+  if (leader == nullptr) return fail(Errc::kNotLeader, "this replica is not the leader of its group");
+  if (leader->transferring()) return fail(Errc::kNotLeader, "leadership transfer is in progress");
   if (!leader->has_capacity(options, entry.payload.size())) {
-    return fail(Errc::kOverloaded, "too many bytes of this group wait to be committed; retry");
+    return fail(Errc::kOverloaded, "the group's limit on uncommitted bytes is reached; retry");
   }
   return accept(std::move(entry));
 }
@@ -46,7 +46,7 @@ void Core::State::on_append_reply(const ReplicaId& from, const AppendEntriesRepl
   if (outcome == Leader::Reply::kIgnored) return;
   const bool match_advanced = outcome == Leader::Reply::kMatchAdvanced;
   if (match_advanced) maybe_commit();
-  // It may have committed its own removal.
+  // The leader may have committed its own removal and stepped down.
   Leader* const leader = leading();
   if (leader == nullptr) return;
   leader->advance_transfer(context());
@@ -74,11 +74,11 @@ void Core::State::maybe_commit() {
   on_membership_committed();
 }
 
-// ---------------------------------------------------------------- linearizable reads
+// ---------------------------------------------------------------- ReadIndex
 
 Result<std::uint64_t> Core::State::read_index() {
   if (reads.size() >= options.reads_max) {
-    return fail(Errc::kOverloaded, "too many reads wait for their confirmation; retry");
+    return fail(Errc::kOverloaded, "too many ReadIndex requests are pending; retry");
   }
   const auto leader = known_leader();
   if (corrupt || !leader) return fail(Errc::kNotLeader, "the group has no leader yet");
@@ -106,8 +106,8 @@ void Core::State::on_read_index_reply(const ReplicaId& from, const ReadIndexRepl
   read_states.push_back({.id = reply.id, .index = reply.index});
 }
 
-// Begins one round for all collected reads. A leader that has not committed an entry of its own
-// term does not know the newest commit index, so the reads wait until it has.
+// Starts one round for all pending reads. A new leader does not know the latest commit index until
+// it has committed an entry of its own term, so reads wait until then (thesis 6.4).
 void Core::State::begin_read_index_round() {
   const Leader* const leader = leading();
   if (leader == nullptr || !reads.has_pending()) return;

@@ -23,7 +23,7 @@ auto after(const std::vector<ConfigAt>& configs, Index index) {
 
 ConfigHistory::ConfigHistory(std::vector<ConfigAt> configs) : configs_(std::move(configs)) {
   CHECK(!configs_.empty());
-  // Indexes rise strictly: there are no neighbours with left >= right.
+  // Indexes must be strictly increasing.
   CHECK(std::ranges::adjacent_find(configs_, std::greater_equal<>(), &ConfigAt::index) ==
         configs_.end());
 }

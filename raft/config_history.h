@@ -1,10 +1,10 @@
 #pragma once
 
-// The configurations in a log: the one in force at the commit index, and every later one.
+// Tracks the configurations in the log: the one in effect at the commit index, and every later one.
 //
-// A configuration is in force as soon as its entry is in the log (thesis 4.1), so cutting the log
-// can revert several of them. Only one change is open at a time, so there are few. Owned by Core;
-// same thread.
+// A configuration takes effect as soon as its entry is appended (thesis 4.1), so truncating the log
+// can revert several of them. Only one membership change is in progress at a time, so the history
+// is short. Owned by Core; not thread-safe.
 
 #include <cstddef>
 #include <vector>
@@ -23,19 +23,19 @@ struct ConfigAt {
 
 class ConfigHistory {
  public:
-  // `configs` is not empty and rises by index (CHECKed).
+  // `configs` must be non-empty and sorted by strictly increasing index (CHECKed).
   explicit ConfigHistory(std::vector<ConfigAt> configs);
 
-  // The newest configuration, which is in force.
+  // Returns the latest configuration, which is the one in effect.
   [[nodiscard]] const ConfigAt& latest() const { return configs_.back(); }
-  // The configuration in force at `index`, which is not below oldest_index() (CHECKed). Valid until
-  // the next change.
+  // Returns the configuration in effect at `index`, which must be at least oldest_index()
+  // (CHECKed). The reference is valid until the next modification.
   [[nodiscard]] const ConfigAt& at(Index index) const;
   [[nodiscard]] Index oldest_index() const { return configs_.front().index; }
   [[nodiscard]] std::size_t size() const { return configs_.size(); }
 
-  // True if `replica` is a voter in the configuration in force at `index` or in any later one.
-  // Below oldest_index(), the oldest configuration counts.
+  // True if `replica` is a voter in the configuration in effect at `index` or in any later one. An
+  // index below oldest_index() selects the oldest configuration.
   [[nodiscard]] bool is_voter_since(Index index, const ReplicaId& replica) const;
 
   // Adds the newest configuration. `index` is above latest().index (CHECKed).
@@ -43,10 +43,10 @@ class ConfigHistory {
   // Removes configurations above `last_kept`, which is not below oldest_index() (CHECKed). Returns
   // true if there were any.
   bool truncate_after(Index last_kept);
-  // Removes configurations that ended before `index`. The one in force at `index` becomes the
+  // Discards configurations superseded before `index`. The one in effect at `index` becomes the
   // oldest.
   void compact_before(Index index);
-  // Replaces all configurations by that of a snapshot, which replaced the log.
+  // Replaces the history with the configuration of an installed snapshot.
   void reset(Index index, Membership membership);
 
  private:

@@ -186,9 +186,9 @@ void Core::step(Message message) {
 
 bool Core::State::counts(const Message& message) {
   if (message.recovery < hard_state.recovery) {
-    // Tell the sender of the recovery. Otherwise it would continue to campaign, and could form a
-    // majority with other replicas that do not know of it. Any message does that; this one is no
-    // reply to any request, because sessions start at 1.
+    // Notify the sender of the recovery. Otherwise it would keep campaigning, and could form a
+    // quorum with other replicas that are unaware of it. Any message will do; this one matches no
+    // request, because sessions start at 1.
     if (recovery_known) {
       send(message.from, HeartbeatReply{.term = hard_state.term, .session = 0});
     }
@@ -207,7 +207,7 @@ bool Core::State::counts(const Message& message) {
 }
 
 void Core::State::dispatch(Message& message) {
-  // Vote requests compare terms themselves, because a pre-vote must not change this replica's term.
+  // on_vote_request() compares terms itself, because a PreVote must not change this replica's term.
   if (const auto* request = std::get_if<RequestVote>(&message.body)) {
     on_vote_request(message.from, *request);
     return;
@@ -222,7 +222,7 @@ void Core::State::dispatch(Message& message) {
     return;
   }
   if (from_leader(message)) {
-    // A term has one leader, which is this replica: never follow another one.
+    // Election Safety: this replica is the only leader of this term, so it follows no other.
     if (term == hard_state.term && leading() != nullptr) return;
     become_follower(term, message.from);
     election_elapsed = 0;

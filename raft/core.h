@@ -1,14 +1,15 @@
 #pragma once
 
-// The Raft consensus of one group as a pure state machine: inputs in, Output out.
+// The Raft consensus algorithm for one group, as a deterministic state machine in the style of
+// etcd/raft.
 //
-// The group's replica owns the Core and calls it from its lane only. A Core never blocks and never
-// copies payloads. It has no clock (time is ticks), no thread, no disk and no socket. take_output()
-// returns the work for the host; output.h states the order in which the host must do it. The same
-// calls give the same outputs, and the simulator relies on that.
+// The group's replica (the "host") owns the Core and calls it only from its reactor thread. A Core
+// never blocks and never copies payloads. It has no clock (time advances in ticks), thread, disk or
+// socket. take_output() returns the work for the host; output.h specifies the order in which the
+// host must perform it. The same inputs produce the same outputs, which the simulator relies on.
 //
 // Source: D. Ongaro, "Consensus: Bridging Theory and Practice" (2014), cited as "thesis".
-// docs/raft.md maps its sections to the functions here and lists every departure.
+// docs/raft.md maps its sections to the functions here and lists every deviation.
 
 #include <cstddef>
 #include <cstdint>
@@ -29,24 +30,24 @@
 
 namespace lignum::raft {
 
-// What a replica reads from its disk at boot.
+// The persistent state that a replica reads from disk at startup.
 struct InitialState {
   ReplicaId self;
   GroupIncarnation group;
-  // Its term is at least that of the last entry (rule B9).
+  // Its term is at least that of the last entry (invariant B9).
   HardState hard_state;
   // The entry before the first one in the log: index 0, or the end of the snapshot.
   LogId base;
   // Last entry in the log, or base if the log is empty. The whole log is durable.
   LogId last;
-  // Terms of the entries in (base, last], rising. Empty only if the log is empty.
+  // Terms of the entries in (base, last], in ascending order. Empty only if the log is empty.
   std::vector<TermRun> terms;
   // Entries up to here are known to be committed: the index that the state machine has applied. Not
   // below base.
   Index commit;
-  // Oldest first: the configuration in force at `commit`, then those of later entries. The first
-  // may have index 0 (the bootstrap configuration). A replica that waits to be invited has one
-  // configuration, without members.
+  // Oldest first: the configuration in effect at `commit`, then those of later entries. The first
+  // may have index 0 (the bootstrap configuration). A replica that is waiting to be added to its
+  // group has a single, empty configuration.
   std::vector<ConfigAt> configs;
 };
 
@@ -55,16 +56,16 @@ struct PeerStatus {
   Index match;
   Index next;
   ProgressState state = ProgressState::kProbe;
-  // It has replied within the last election timeout, or the one before.
+  // The follower replied during the current or the previous election timeout.
   bool recently_active = false;
 };
 
-// What Options bounds; all zero if nothing is under way.
+// Current usage of the resources that Options limits; all zero when the core is idle.
 struct CoreLoad {
-  // Leader only: uncommitted entries, and messages that followers have not answered.
+  // Leader only: bytes in uncommitted entries, and in unacknowledged AppendEntries requests.
   std::size_t uncommitted_bytes = 0;
   std::size_t inflight_bytes = 0;
-  // Reads that wait for a majority or for the leader.
+  // ReadIndex requests waiting for a quorum or for the leader's reply.
   std::size_t reads = 0;
 };
 
@@ -82,10 +83,10 @@ class Core {
   // campaign.
   void tick();
 
-  // Handles a message from another replica. Messages for other replicas, and replies to requests
-  // that are no longer open, are ignored. So is a message from before a recovery
-  // (Membership::recovery); its sender is told of the recovery if knows_recovery(). A message from
-  // after a newer recovery makes this replica follow, and ignore everything older from then on.
+  // Handles a message from another replica. Misaddressed messages and stale replies are ignored. So
+  // is a message that predates a quorum-loss recovery (Membership::recovery); its sender is
+  // notified of the recovery if knows_recovery(). A message with a newer recovery number makes this
+  // replica a follower, which ignores all older messages from then on.
   void step(Message message);
 
   // Leader only. Appends `entry` to the log and returns its id. Fills in the header fields group,
@@ -93,15 +94,15 @@ class Core {
   // Errors: kNotLeader (not the leader, or leadership is being transferred), kOverloaded (more than
   // Options::uncommitted_bytes_max would be uncommitted).
   Result<LogId> propose(Entry entry);
-  // False if propose() would fail with kOverloaded for an entry with a payload of this size. The
-  // next commit makes room.
+  // False if propose() would fail with kOverloaded for a payload of this size. Committing entries
+  // frees capacity.
   [[nodiscard]] bool has_capacity(std::size_t payload_bytes) const;
 
-  // Leader only. Appends a configuration, which is in force at once (thesis 4.1). A change of
-  // learners takes one entry. A change of voters takes a joint configuration, and a second entry
-  // that leaves it. Errors: kNotLeader; kUnavailable (retry later: an earlier change is open,
-  // nothing of this term is committed yet, or a learner to be promoted lacks too many entries);
-  // kInvalidArgument (also for a new replica that must first join as a learner, see
+  // Leader only. Appends a configuration entry, which takes effect immediately (thesis 4.1).
+  // Changing learners takes one entry. Changing voters uses joint consensus (thesis 4.3) and takes
+  // two: C_old,new and then C_new. Errors: kNotLeader; kUnavailable (retry later: an earlier change
+  // is in progress, no entry of this term is committed yet, or a learner to be promoted lags too
+  // far); kInvalidArgument (also for a new replica that must first join as a learner, see
   // Options::promotion_lag_max).
   Result<LogId> change_membership(std::span<const MemberChange> changes,
                                   LeaveJoint leave = LeaveJoint::kAutomatic);
@@ -112,7 +113,7 @@ class Core {
   // once for each token, in token order (CHECKed).
   void on_persisted(const WriteToken& token);
 
-  // Delivers the entries that a Fetch asked for, from fetch.first on. Ignored if the follower's
+  // Delivers the entries requested by `fetch`, starting at fetch.first. Ignored if the follower's
   // session has ended.
   void supply(const Fetch& fetch, std::vector<Entry> entries);
   // The log no longer holds fetch.first, so the follower needs a snapshot.
@@ -121,33 +122,35 @@ class Core {
   // failed; the core then requests another one if the follower still needs it. Ignored if a newer
   // request for this follower exists.
   void on_snapshot_sent(const SendSnapshot& request, std::optional<LogId> sent);
-  // The host removed the entries up to `base`, which is not above the commit index (CHECKed).
+  // Reports that the host compacted the log up to `base`, which must be committed (CHECKed).
   void on_compacted(LogId base);
 
-  // Starts a campaign now, without waiting for the election timeout. kPreVote asks first, if
-  // Options::pre_vote is on. Does nothing if this replica leads or may not campaign.
+  // Starts an election without waiting for the election timeout. kPreVote runs the PreVote phase
+  // first, if Options::pre_vote is set. Does nothing if this replica is the leader or may not
+  // campaign.
   void campaign(Campaign kind = Campaign::kPreVote);
-  // Leader only. Hands leadership to `to`, which is told to campaign once it has the whole log.
-  // Meanwhile proposals are refused, for at most an election timeout. Errors: kNotLeader,
-  // kInvalidArgument (`to` is not a voter).
+  // Leader only. Starts a leadership transfer (thesis 3.10): `to` is sent TimeoutNow once its log
+  // is up to date. Proposals are rejected meanwhile, for at most one election timeout. Errors:
+  // kNotLeader, kInvalidArgument (`to` is not a voter).
   Result<void> transfer_leadership(ReplicaId to);
-  // The host's disk is stuck. This replica gives up leadership but keeps its term and vote, and
-  // does not campaign before resume_campaigning(), even if the leader asks it to. It still follows
-  // and votes; its promises wait for the disk, as always.
+  // Called when the host's disk stalls. This replica steps down, keeping its term and vote, and
+  // does not campaign until resume_campaigning(), even on TimeoutNow. It still follows and votes;
+  // as always, its votes and acknowledgments wait until they are durable.
   void suspend_campaigning();
   void resume_campaigning();
-  // Follower only. Forgets the leader, whose process is gone, and so grants votes at once.
+  // Follower only. Forgets a leader whose process is known to be gone, so that this replica grants
+  // votes without waiting for the leader lease to expire.
   void forget_leader();
   // The connection to `peer` broke, so messages in flight to it are lost.
   void on_unreachable(ReplicaId peer);
 
-  // Requests an index at which a read is linearizable (thesis 6.4). The result comes in
-  // Output::reads with the returned id. A follower asks its leader. Errors: kNotLeader (no leader
-  // is known), kOverloaded.
+  // Starts a ReadIndex request for a linearizable read (thesis 6.4). The result appears in
+  // Output::reads under the returned id. A follower forwards the request to its leader. Errors:
+  // kNotLeader (no leader is known), kOverloaded.
   Result<std::uint64_t> read_index();
 
-  // Entries from `from` on cannot be read. This replica gives up leadership, and no longer votes,
-  // acknowledges or campaigns. After the repair the host creates a new Core.
+  // Reports that the entries starting at `from` are unreadable. This replica steps down and no
+  // longer votes, acknowledges or campaigns. After the repair the host creates a new Core.
   void on_corrupt(Index from);
 
   // ---- Output.
@@ -156,9 +159,9 @@ class Core {
   [[nodiscard]] bool has_output() const;
   // Returns the work that was collected since the last call.
   [[nodiscard]] Output take_output();
-  // The same, but reuses the memory of `output`. If the host always passes the same object, and
-  // gives each PersistOp back with reuse() after its on_persisted(), then a busy leader and its
-  // followers do not allocate (tests/bench/core_bench.cc).
+  // Like take_output(), but reuses the memory of `output`. If the host always passes the same
+  // object, and returns each PersistOp with reuse() after its on_persisted(), then a busy leader
+  // and its followers do not allocate (tests/bench/core_bench.cc).
   void take_output(Output& output);
   void reuse(PersistOp spent);
 
@@ -169,7 +172,8 @@ class Core {
   [[nodiscard]] Term term() const;
   [[nodiscard]] std::optional<ReplicaId> vote() const;
   [[nodiscard]] std::optional<ReplicaId> leader() const;
-  // Index of the no-op entry that this leader appended first; none if this replica does not lead.
+  // Index of the no-op entry that this leader appended at the start of its term; nullopt if this
+  // replica is not the leader.
   [[nodiscard]] std::optional<Index> leadership_start() const;
   // The entry before the first one in the log.
   [[nodiscard]] LogId base() const;
@@ -178,29 +182,30 @@ class Core {
   [[nodiscard]] Index durable() const;
   // Term of an entry in [base, last]; none for other indexes.
   [[nodiscard]] std::optional<Term> term_at(Index index) const;
-  // recovery() is the newest recovery from a lost quorum that this replica has heard of.
-  // missed_recovery() is true if its log does not contain that recovery: then it does not campaign,
-  // and listens only to members that have it. A replica that is not one of the survivors stays left
-  // behind for ever.
+  // recovery() is the latest quorum-loss recovery that this replica has seen. missed_recovery() is
+  // true if its log does not contain that recovery; it then does not campaign, and accepts messages
+  // only from members that have the recovery. A replica that is not one of the survivors is
+  // excluded permanently.
   [[nodiscard]] std::uint64_t recovery() const;
   [[nodiscard]] bool missed_recovery() const;
-  // True if some log is known to contain that recovery. Otherwise it may have been abandoned; then
-  // this replica tells nobody of it, and the others continue.
+  // True if some log is known to contain that recovery. Otherwise the recovery may have been
+  // abandoned, so this replica does not announce it and the other replicas continue.
   [[nodiscard]] bool knows_recovery() const;
-  // The configuration in force: the newest in the log, committed or not.
+  // The configuration in effect: the latest in the log, whether or not it is committed.
   [[nodiscard]] const Membership& membership() const;
-  // The configuration in force at `index`, which is not below base() or the commit index at boot.
+  // The configuration in effect at `index`, which must not be below base() or the commit index at
+  // startup.
   [[nodiscard]] const Membership& membership_at(Index index) const;
-  // This replica is the only member of its group.
+  // True if this replica is the only member of its group.
   [[nodiscard]] bool alone() const;
   [[nodiscard]] bool corrupt() const;
-  // Leader only: every other member, in rising order.
+  // Leader only: the replication progress of every other member, sorted by id.
   [[nodiscard]] std::vector<PeerStatus> peers() const;
   [[nodiscard]] CoreLoad load() const;
-  // True while a transfer of leadership is under way.
+  // True while a leadership transfer is in progress.
   [[nodiscard]] bool transferring() const;
 
-  // An independent copy, for exploring what different events lead to.
+  // Returns an independent copy, for state space exploration.
   [[nodiscard]] Core clone() const;
 
   // Defined in core_state.h; for raft/ only.

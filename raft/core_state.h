@@ -1,9 +1,9 @@
 #pragma once
 
-// The state of a Core. Private to raft/: election.cc, commitment.cc, follower.cc and
-// reconfiguration.cc each implement one part of the protocol on it. What a leader knows of its
-// followers and sends them is in leader.h. core.cc connects them to the interface, and
-// invariants.cc checks the state.
+// The internal state of a Core, private to raft/. election.cc, commitment.cc, follower.cc and
+// reconfiguration.cc each implement one part of the protocol on it. Leader-only state and log
+// replication are in leader.h. core.cc implements the public interface, and invariants.cc checks
+// the state.
 
 #include <cstddef>
 #include <cstdint>
@@ -25,7 +25,7 @@
 
 namespace lignum::raft {
 
-// Messages collected for one Output. Further ones are dropped, as a network might do.
+// Maximum number of messages in one Output. Excess messages are dropped; Raft tolerates the loss.
 inline constexpr std::size_t kMessagesMax = 1024;
 
 // `leader` is none until this replica hears from one.
@@ -33,7 +33,7 @@ struct Follower {
   std::optional<ReplicaId> leader;
 };
 
-// Asks for votes, or (kPreVote) whether it would get them.
+// A candidate, or a pre-candidate if `kind` is kPreVote.
 struct Candidate {
   Campaign kind = Campaign::kElection;
   // The first reply of each voter. In an election the replica's own vote is added once it is
@@ -45,20 +45,21 @@ struct Core::State {
   State(const Options& tuning, InitialState boot);
 
   // ---- core.cc
-  // True if `message` is not from before the newest recovery that this replica has heard of. The
-  // sender of an older message is told of the recovery, unless it may have been abandoned
-  // (recovery_known). After a message from a newer recovery this replica ignores everything older.
+  // Returns false if `message` predates the latest recovery that this replica has seen. Its sender
+  // is then notified of the recovery, unless the recovery may have been abandoned (recovery_known).
+  // Adopts the recovery number of a newer message.
   bool counts(const Message& message);
   void dispatch(Message& message);
   // Called after the terms were compared.
   void dispatch_current(Message& message);
-  // True for a granted pre-vote, which is accepted whatever term its sender is in.
+  // True for a granted PreVote, which is accepted regardless of the sender's term.
   [[nodiscard]] static bool is_granted_pre_vote(const Message& message);
 
-  // ---- election.cc: timers, votes, leadership.
+  // ---- election.cc: timers, leader election and leadership transfer.
   void tick();
   void campaign(Campaign kind);
-  // Follows `leader` (none: not known yet) in `term`, which is not below the current one (CHECKed).
+  // Becomes a follower of `leader` (nullopt if unknown) in `term`, which must be at least the
+  // current term (CHECKed).
   void become_follower(Term term, std::optional<ReplicaId> leader);
   void become_leader();
   void on_vote_request(const ReplicaId& from, const RequestVote& request);
@@ -71,7 +72,7 @@ struct Core::State {
   // True if this replica leads, or heard from its leader within an election timeout (thesis 4.2.3).
   [[nodiscard]] bool in_leader_lease() const;
 
-  // ---- commitment.cc: how entries are committed, and reads confirmed (thesis 3.6, 6.4).
+  // ---- commitment.cc: advancing the commit index, and ReadIndex (thesis 3.6, 6.4).
   Result<LogId> propose(Entry entry);
   // Leader only.
   LogId accept(Entry entry);
@@ -85,40 +86,41 @@ struct Core::State {
   void release_confirmed_reads();
   void fail_reads();
 
-  // ---- follower.cc: how a follower handles a leader's messages.
+  // ---- follower.cc: AppendEntries, heartbeats and InstallSnapshot on a follower.
   void on_append(const ReplicaId& from, AppendEntries& request);
   void on_heartbeat(const ReplicaId& from, const Heartbeat& heartbeat);
   void on_snapshot(const ReplicaId& from, const InstallSnapshot& install);
-  // Keeps the entries that match and appends the rest. False if they contradict committed entries.
+  // Skips matching entries, truncates the log at the first conflict and appends the rest. Returns
+  // false if an entry conflicts with a committed one.
   bool accept_entries(std::vector<Entry>& entries);
   void commit_to(Index index);
-  // Tells the leader of an earlier term that a newer term exists (thesis 3.3).
+  // Sends the current term to a stale leader, so that it steps down (thesis 3.3).
   void reply_to_stale_leader(const Message& message);
 
-  // ---- reconfiguration.cc: changes of membership.
+  // ---- reconfiguration.cc: membership changes (thesis chapter 4).
   Result<LogId> change_membership(std::span<const MemberChange> changes, LeaveJoint leave);
   Result<LogId> leave_joint_membership();
   Result<void> may_reconfigure() const;
-  // Checks that replicas which `joint` makes voters have caught up (Options::promotion_lag_max).
+  // Checks that the replicas that `joint` promotes have caught up (Options::promotion_lag_max).
   Result<void> check_promotions(const Membership& joint) const;
   LogId append_membership(const Membership& membership);
-  // If the newest configuration is committed: leaves it if it is joint, and gives up leadership if
-  // this replica is no longer a voter.
+  // Once the latest configuration is committed, leaves joint consensus, or steps down if this
+  // replica is no longer a voter (thesis 4.2.2).
   void on_membership_committed();
 
   // ---- Shared.
   [[nodiscard]] const Membership& membership() const { return configs.latest().membership; }
   [[nodiscard]] Leader* leading() { return std::get_if<Leader>(&role); }
   [[nodiscard]] const Leader* leading() const { return std::get_if<Leader>(&role); }
-  // For a call of the Leader.
+  // Builds the context argument for Leader's methods.
   [[nodiscard]] Leader::Context context();
   [[nodiscard]] std::optional<ReplicaId> known_leader() const;
   [[nodiscard]] Role role_name() const;
   [[nodiscard]] Message message_to(const ReplicaId& to, MessageBody body) const;
-  // Sends a message that promises nothing about entries or votes. It names term and recovery
-  // number, so it waits until these are durable.
+  // Sends a message that acknowledges no entries and grants no vote. It carries the term and the
+  // recovery number, so it waits until those are durable.
   void send(const ReplicaId& to, MessageBody body);
-  // Sends a message that promises that everything accepted so far is durable, once that is true.
+  // Sends a message once everything accepted so far is durable.
   void send_when_durable(const ReplicaId& to, MessageBody body);
   void push(Message message);
   void record_role_change();
@@ -140,21 +142,23 @@ struct Core::State {
   Random random;
   Session last_session = 0;
   bool corrupt = false;
-  // The host's disk is stuck (Core::suspend_campaigning).
+  // The host's disk is stalled (Core::suspend_campaigning).
   bool campaigning_suspended = false;
-  // This learner refused a vote because its log is newer. The candidate counts it as a voter, by a
-  // promotion that a later leader overwrote, and may be unable to win without it. So the learner
-  // campaigns until it loses or hears from a leader. If it wins, it commits its log and hands over.
+  // This learner rejected a vote because its log is more up to date. The candidate still counts it
+  // as a voter, through a promotion that a later leader overwrote, and may be unable to win without
+  // it. The learner therefore campaigns until it loses or hears from a leader. If it wins, it
+  // commits its log and transfers leadership.
   bool blocks_election = false;
-  // True if some log is known to contain the recovery of hard_state: this replica's own, or that of
-  // a replica that it heard from since this core was created. Otherwise the recovery may have been
-  // abandoned, and this replica tells nobody of it: the others would stop and wait for a recovery
-  // that nobody can complete.
+  // True if some log is known to contain the recovery in hard_state: this replica's own, or that of
+  // a peer it has heard from since this core was created. Otherwise the recovery may have been
+  // abandoned, and this replica does not announce it, because its peers would stop and wait for a
+  // recovery that can never complete.
   bool recovery_known = false;
 
   Ticks election_elapsed = 0;
   Ticks election_timeout = 0;
-  // True after a campaign until the next Output is taken: a burst of late ticks campaigns once.
+  // Set from a campaign until the next Output is taken, so that a burst of late ticks starts only
+  // one election.
   bool campaigned = false;
 
   ReadIndexTracker reads;

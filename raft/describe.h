@@ -1,7 +1,8 @@
 #pragma once
 
-// A core, a message or a persist operation as one line of text, for reading traces and comparing
-// states. Cores that differ only in timers, random numbers and token numbers have the same text.
+// Formats a core, message or persist operation as one line of text, for reading traces and
+// comparing states. Cores that differ only in timers, random state and token numbers produce the
+// same text.
 
 #include <string>
 

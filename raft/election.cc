@@ -1,5 +1,5 @@
-// Elections: timers, votes, pre-votes, check-quorum and transfer (Raft thesis 3.4, 3.10, 4.2.3,
-// 6.2, 9.6). Part of Core; see core_state.h.
+// Leader election: timers, RequestVote, PreVote, CheckQuorum and leadership transfer (thesis 3.4,
+// 3.10, 4.2.3, 6.2, 9.6). Part of Core; see core_state.h.
 
 #include <optional>
 #include <utility>
@@ -30,10 +30,10 @@ void Core::State::reset_election_timer() {
   if (buggify(Buggify::kRaftEarlyElection)) election_timeout = options.election_ticks;
 }
 
-// A replica may campaign if any configuration since its commit index has it as a voter. If an
+// A replica may campaign if it is a voter in any configuration since its commit index. If an
 // uncommitted change removes the replica with the longest log, that replica may be needed to commit
 // the change (thesis 4.2.2); it then does not count its own vote. The same holds for a learner that
-// blocks an election. A replica that a recovery left behind may not campaign.
+// blocks an election. A replica that missed a recovery may not campaign.
 bool Core::State::may_campaign() const {
   return !corrupt && !campaigning_suspended && !missed_recovery() &&
          (blocks_election || configs.is_voter_since(commit, self));
@@ -58,7 +58,7 @@ void Core::State::tick() {
     return leader->tick(context());
   }
   if (campaigned || !may_campaign()) return;
-  // The only voter of a group has nobody to wait for, and its own vote is never lost.
+  // A sole voter need not wait for the election timeout, and its own vote cannot be lost.
   const bool alone = !membership().joint() && membership().voters.size() == 1 &&
                      membership().voters.front() == self;
   const bool due = alone ? role_name() == Role::kFollower : election_elapsed >= election_timeout;
@@ -70,7 +70,7 @@ void Core::State::become_follower(Term term, std::optional<ReplicaId> leader) {
   const bool was_leader = leading() != nullptr;
   const bool changed =
       role_name() != Role::kFollower || term > hard_state.term || known_leader() != leader;
-  // The vote is kept as long as the term.
+  // votedFor is reset only when the term changes.
   if (term > hard_state.term) save_vote(term, std::nullopt);
   role = Follower{.leader = leader};
   blocks_election = false;
@@ -89,7 +89,7 @@ void Core::State::campaign(Campaign kind) {
   reset_election_timer();
   const bool is_pre_vote = kind == Campaign::kPreVote;
   role = Candidate{.kind = kind, .votes = {}};
-  // A new term begins when it is saved, with this replica's vote for itself.
+  // Increment the term and vote for this replica.
   if (!is_pre_vote) save_vote(hard_state.term.next(), self);
   record_role_change();
   const Term candidacy = is_pre_vote ? hard_state.term.next() : hard_state.term;
@@ -157,7 +157,7 @@ void Core::State::become_leader() {
 void Core::State::on_vote_request(const ReplicaId& from, const RequestVote& request) {
   const bool is_pre_vote = request.kind == Campaign::kPreVote;
   if (request.term < hard_state.term) {
-    // Reply only to a pre-vote: its sender learns the current term without raising any term.
+    // Reply only to a stale PreVote, whose sender learns the current term without raising any term.
     if (is_pre_vote) {
       send(from, RequestVoteReply{.term = hard_state.term,
                                   .candidacy = request.term,
@@ -166,8 +166,8 @@ void Core::State::on_vote_request(const ReplicaId& from, const RequestVote& requ
     }
     return;
   }
-  // A replica that hears from a leader ignores candidates, unless that leader asked for the
-  // election.
+  // Ignore disruptive candidates while the leader lease holds (thesis 4.2.3), except during a
+  // leadership transfer.
   if (request.term > hard_state.term && options.check_quorum && in_leader_lease() &&
       request.kind != Campaign::kTransfer) {
     return;
@@ -191,7 +191,7 @@ void Core::State::on_vote_request(const ReplicaId& from, const RequestVote& requ
 }
 
 void Core::State::on_timeout_now() {
-  // The leader of this term asks for it, so it does not matter that it was heard recently.
+  // The current leader requested this election, so the leader lease does not apply.
   campaign(Campaign::kTransfer);
 }
 
@@ -202,9 +202,9 @@ void Core::State::suspend_campaigning() {
 
 Result<void> Core::State::transfer_leadership(ReplicaId to) {
   Leader* const leader = leading();
-  if (leader == nullptr) return fail(Errc::kNotLeader, "this replica does not lead its group");
+  if (leader == nullptr) return fail(Errc::kNotLeader, "this replica is not the leader of its group");
   if (!membership().is_voter(to)) {
-    return fail(Errc::kInvalidArgument, "leadership can only go to a voter of the group");
+    return fail(Errc::kInvalidArgument, "leadership can be transferred only to a voter of the group");
   }
   if (to != self) leader->transfer_to(context(), to);
   return {};

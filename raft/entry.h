@@ -1,12 +1,12 @@
 #pragma once
 
-// One entry of a group's Raft log: a fixed header and a payload.
+// One entry of a group's Raft log: a fixed-size header and a payload.
 //
-// All replicas have the same header: it is replicated and hashed into the group chain. The payload
-// of a kBatch entry is a Kafka record batch, version 2, with its base offset filled in; between the
-// front door and the reader nothing parses it. The Raft core reads only the payloads of kMembership
-// entries. docs/log_format.md describes the bytes on disk, storage/log/frame_codec.h encodes them.
-// Rules such as F1 are in docs/rules.md.
+// The header is identical on all replicas: it is replicated and included in the group's hash chain.
+// The payload of a kBatch entry is a Kafka record batch (version 2) with its base offset filled in;
+// it is not parsed between batch validation and the reader. The Raft core reads only the payloads
+// of kMembership entries. docs/log_format.md describes the on-disk format, and
+// storage/log/frame_codec.h implements it. Invariants such as F1 are listed in docs/rules.md.
 
 #include <cstdint>
 
@@ -17,7 +17,7 @@ namespace lignum {
 
 // These numbers are stored on disk: never reuse one.
 enum class EntryKind : std::uint8_t {
-  kNoOp = 1,        // a leader's first entry; also a mark, which advances closed time (rule F2)
+  kNoOp = 1,        // a leader's first entry, or a closed-time entry (invariant F2)
   kMembership = 2,  // a Raft configuration (raft/membership.h)
   kBatch = 3,       // a record batch of one shard
   kCommand = 4,     // a state machine command (net/proto/commands.proto)
@@ -33,7 +33,7 @@ struct EntryHeader {
   // First offset and number of records of a kBatch; zero for other kinds.
   Offset base_offset;
   std::uint32_t record_count = 0;
-  // Set by the leader from its wall clock; strictly rising along the log of a group (rule F1).
+  // Set by the leader from its wall clock; strictly increasing within a group's log (invariant F1).
   TimeUs append_time = 0;
   // Bit n (1 to 24) is set if a record has severity number n, bit 0 if a record has none. Other
   // bits are zero. kLevelMaskAll: not known.

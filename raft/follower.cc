@@ -1,5 +1,5 @@
-// How a follower handles a leader's messages: it keeps what matches, appends the rest, and
-// acknowledges what is durable (Raft thesis 3.5, 5). Part of Core; see core_state.h.
+// The follower side of log replication: AppendEntries, heartbeats and InstallSnapshot (thesis 3.5,
+// 5.1). Part of Core; see core_state.h.
 
 #include <algorithm>
 #include <cstdint>
@@ -21,8 +21,8 @@ namespace lignum::raft {
 
 namespace {
 
-// True if indexes are consecutive, terms do not fall and are not above the leader's, and each
-// membership can be decoded and has no later recovery than its sender has heard of.
+// True if indexes are consecutive, terms are non-decreasing and at most the leader's, and each
+// configuration decodes and has a recovery number no higher than `recovery`.
 bool well_formed(const AppendEntries& request, std::uint64_t recovery) {
   LogId last = request.previous;
   for (const Entry& entry : request.entries) {
@@ -46,9 +46,8 @@ void Core::State::commit_to(Index index) {
 }
 
 void Core::State::reply_to_stale_leader(const Message& message) {
-  // A leader that was cut off has not seen the new term and must be told. These messages have
-  // session 0, which no request has: the sender may have restarted, and now use a session with the
-  // same number as the old one.
+  // A partitioned leader must learn of the new term. These replies use session 0, which matches no
+  // request, because the sender may have restarted and reused the old session number.
   if (const auto* append = std::get_if<AppendEntries>(&message.body)) {
     send(message.from, AppendEntriesReply{.term = hard_state.term,
                                           .session = 0,
@@ -97,14 +96,13 @@ bool Core::State::accept_entries(std::vector<Entry>& entries) {
   if (first == entries.end()) return true;
   const Index index = first->header.index;
   if (index <= commit) {
-    // Committed entries are never cut. One of the two logs is wrong, so this replica halts.
+    // Committed entries are never truncated. One of the two logs is wrong, so this replica halts.
     divergence = index;
     corrupt = true;
     become_follower(hard_state.term, std::nullopt);
     return false;
   }
-  // Cut the log only at a conflict: an append that arrives late may have fewer entries than the
-  // log.
+  // Truncate only at a conflict: a delayed AppendEntries may end before the log does.
   if (index <= log.last().index) {
     const Index retained(index.value() - 1);
     log.truncate_after(retained);

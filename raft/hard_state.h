@@ -1,5 +1,7 @@
 #pragma once
 
+// The persistent Raft state of a replica, other than its log.
+
 #include <cstdint>
 #include <optional>
 
@@ -7,12 +9,12 @@
 
 namespace lignum::raft {
 
-// What a replica must not lose in a crash (Raft thesis, figure 3.1). Stored as one record.
+// currentTerm and votedFor (thesis figure 3.1), and the recovery number. Stored as one record.
 struct HardState {
   Term term;
   std::optional<ReplicaId> vote;
-  // The newest recovery from a lost quorum (recovery.h) that this replica has heard of; not below
-  // that of its configuration. Messages from before it are ignored for ever.
+  // The latest quorum-loss recovery (recovery.h) that this replica has seen; at least that of its
+  // configuration. Messages that predate it are ignored permanently.
   std::uint64_t recovery = 0;
   friend bool operator==(const HardState&, const HardState&) = default;
 };

@@ -79,7 +79,7 @@ void check_invariants(const Observation& before, const Core& core) {
     CHECK(state.log.term_at(leader->start()) == now.term);
     return;
   }
-  // A leader only appends to its log, and its leadership lasts for one term.
+  // Leader Append-Only (thesis figure 3.2); a leadership also lasts for exactly one term.
   CHECK(now.term == before.hard_state.term);
   CHECK(state.log.truncation() == before.truncation);
   CHECK(leader->start() == before.leadership_start);

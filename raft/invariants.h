@@ -1,8 +1,8 @@
 #pragma once
 
-// Invariants of a core: those that hold between any two calls, and those that compare one call with
-// the next. They are CHECKed after every input, also in release builds, because they cost only a
-// few comparisons. The simulator checks what must hold between replicas (jepsen/sim).
+// Invariant checks for a single core, covering both its state and its transitions. They cost only a
+// few comparisons, so they run after every input, even in release builds. The simulator checks the
+// safety properties that span replicas (jepsen/sim).
 
 #include <cstdint>
 #include <optional>
@@ -13,7 +13,7 @@
 
 namespace lignum::raft {
 
-// State that an input may only move forward.
+// The state that must advance monotonically from one input to the next.
 struct Observation {
   HardState hard_state;
   LogId last;
@@ -29,8 +29,8 @@ struct Observation {
 // CHECKs `core` as it is now, and against `before`, its state before the last input.
 void check_invariants(const Observation& before, const Core& core);
 
-// CHECKs what a leader knows of its followers. Core::propose, the most frequent input, changes
-// nothing of that and skips this check.
+// CHECKs the leader's Progress for each follower. Core::propose, the most frequent input, does not
+// modify it and skips this check.
 void check_followers(const Core& core);
 
 }  // namespace lignum::raft

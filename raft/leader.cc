@@ -76,8 +76,8 @@ void plan_send(const Context& core, const ReplicaId& to, Progress& progress,
     if (has_updates || probes) send_append(core, to, progress, {});
     return;
   }
-  // After a reply to a heartbeat, a full window lets one message through. It asks whether the
-  // messages in flight have arrived.
+  // After a heartbeat reply, a full window admits one empty request, which checks whether the
+  // in-flight requests have arrived.
   if (progress.state() == ProgressState::kReplicate && progress.inflights().full()) {
     return send_append(core, to, progress, {});
   }
@@ -94,7 +94,7 @@ void plan_send(const Context& core, const ReplicaId& to, Progress& progress,
 
 }  // namespace
 
-// ---------------------------------------------------------------- entries that are not committed
+// ---------------------------------------------------------------- uncommitted entries
 
 bool Leader::has_capacity(const Options& options, std::size_t payload_bytes) const {
   const bool full =
@@ -116,7 +116,7 @@ void Leader::on_committed(Index commit) {
     uncommitted_bytes_ -= uncommitted_.front().bytes;
     uncommitted_.pop_front();
   }
-  // Tell the followers at once, so that the next leader already knows.
+  // Send the new commit index immediately, so that the next leader already has it.
   sends_due_ = true;
 }
 
@@ -132,7 +132,7 @@ bool Leader::within_uncommitted_limit(const Options& options, Index configuratio
 Index Leader::quorum_match_index(const Context& core) const {
   const LogView& log = core.log;
   const auto match = [&](const ReplicaId& replica) {
-    // A leader counts itself like any other voter: by what is on its disk.
+    // The leader counts toward the quorum only with its durable index (thesis 10.2.1).
     if (replica == core.self) return std::optional<Index>(log.durable());
     const auto found = followers_.find(replica);
     return found == followers_.end() ? std::nullopt : std::optional<Index>(found->second.match());
@@ -164,7 +164,7 @@ void Leader::supply(const Context& core, const Fetch& fetch, std::vector<Entry> 
   if (buggify(Buggify::kRaftShortSupply)) entries.resize(1);
   Index index = fetch.first;
   for (const Entry& entry : entries) {
-    // Never send entries with a gap, or entries that were cut from the log meanwhile.
+    // Never send entries with a gap, or entries that were removed from the log meanwhile.
     CHECK(entry.header.index == index);
     if (core.log.term_at(index) != entry.header.term) return;
     index = index.next();
@@ -227,7 +227,7 @@ bool Leader::on_heartbeat_reply(const Context& core, const ReplicaId& from,
   sends_due_ = true;
   const Index last = core.log.last().index;
   const bool all_sent = progress->state() == ProgressState::kReplicate && progress->next() > last;
-  // Everything in flight may be lost. An empty message finds out: the follower rejects it if so.
+  // All in-flight requests may have been lost. If so, the follower rejects this empty one.
   if (all_sent && progress->match() < last && !progress->paused()) {
     send_append(core, from, *progress, {});
   }
@@ -256,7 +256,7 @@ bool Leader::check_quorum_active(const Context& core) {
   return active == VoteResult::kWon;
 }
 
-// ---------------------------------------------------------------- members
+// ---------------------------------------------------------------- membership changes
 
 void Leader::update_progress_map(const Context& core, Session& last_session) {
   const Membership& members = core.membership();
@@ -282,7 +282,7 @@ void Leader::update_progress_map(const Context& core, Session& last_session) {
     } else {
       continue;
     }
-    // It has an election timeout to reply before it counts as silent.
+    // Allow the follower one election timeout to reply before CheckQuorum counts it as inactive.
     followers_.at(replica).set_recently_active();
   }
   if (transfer_ && !members.is_voter(transfer_->to)) transfer_.reset();
@@ -330,7 +330,7 @@ std::optional<ReplicaId> Leader::best_transferee(const Context& core) const {
   return found;
 }
 
-// ---------------------------------------------------------------- transfer of leadership
+// ---------------------------------------------------------------- leadership transfer
 
 void Leader::transfer_to(const Context& core, const ReplicaId& to) {
   if (transfer_ && transfer_->to == to) return;

@@ -1,5 +1,7 @@
 #pragma once
 
+// Leader-only state and the leader's side of log replication.
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -20,15 +22,16 @@
 
 namespace lignum::raft {
 
-// A replica while it leads one term: what it knows of its followers, and what it sends them (Raft
-// thesis 3.5, 3.6, 3.10, 4.2).
+// The leader's volatile state for one term: log replication, follower progress and leadership
+// transfer (thesis 3.5, 3.6, 3.10, 4.2).
 //
-// Private to raft/. The core makes one when it wins an election and drops it when it steps down. It
-// changes nothing outside itself: the core appends to the log, commits and changes roles. It keeps
-// no reference to the core, so that a core can be copied; each call gets a Context instead.
+// Private to raft/. The core creates a Leader when it wins an election and destroys it when it
+// steps down. A Leader modifies only its own state; the core appends to the log, commits and
+// changes roles. It holds no reference to the core, so that a core can be copied; each call
+// receives a Context instead.
 class Leader {
  public:
-  // What a leader sees of its core, and where its messages go. Valid during one call.
+  // A read-only view of the core, and the sinks for outgoing messages. Valid for one call.
   struct Context {
     const Options& options;
     const ReplicaId& self;
@@ -36,7 +39,7 @@ class Leader {
     const LogView& log;
     const ConfigHistory& configs;
     Index commit;
-    // The round of reads that a heartbeat confirms.
+    // The ReadIndex round that a heartbeat confirms.
     std::uint64_t read_sequence = 0;
     std::function<void(const ReplicaId& to, MessageBody body)> send;
     std::vector<SendSnapshot>& snapshots;
@@ -48,10 +51,10 @@ class Leader {
   explicit Leader(Index start) : start_(start) {}
 
   [[nodiscard]] Index start() const { return start_; }
-  // Every other member. A removed member stays until it knows that it was removed.
+  // Progress of every other member. A removed member stays until it learns of its removal.
   [[nodiscard]] const std::map<ReplicaId, Progress>& followers() const { return followers_; }
 
-  // ---- Entries that are not committed. They are bounded by Options::uncommitted_bytes_max.
+  // ---- Uncommitted entries, bounded by Options::uncommitted_bytes_max.
 
   [[nodiscard]] bool has_capacity(const Options& options, std::size_t payload_bytes) const;
   void on_appended(const Entry& entry);
@@ -60,17 +63,17 @@ class Leader {
   // A single entry may exceed the bound, and so may a configuration, of which at most one is
   // uncommitted. `configuration` is the index of the newest one.
   [[nodiscard]] bool within_uncommitted_limit(const Options& options, Index configuration) const;
-  // The highest index that a majority has on disk.
+  // Returns the highest index that is durable on a quorum.
   [[nodiscard]] Index quorum_match_index(const Context& core) const;
 
   // ---- Replication. Replies and entries of a session that has ended are ignored.
 
   // True if there may be something new to send to a follower.
   [[nodiscard]] bool sends_due() const { return sends_due_; }
-  // Makes it true.
+  // Sets sends_due().
   void schedule_sends() { sends_due_ = true; }
-  // Sends messages without entries at once, and adds to `fetch` the entries that the host must
-  // read.
+  // Sends empty AppendEntries requests immediately, and adds to `fetch` the entries that the host
+  // must read for the others.
   void plan_sends(const Context& core, std::vector<Fetch>& fetch);
   void supply(const Context& core, const Fetch& fetch, std::vector<Entry> entries);
   void on_fetch_failed(const Context& core, const Fetch& fetch);
@@ -87,31 +90,30 @@ class Leader {
 
   // ---- Time.
 
-  // Ends a transfer that takes too long, and sends heartbeats.
+  // Sends heartbeats when due, and aborts a leadership transfer after one election timeout.
   void tick(const Context& core);
-  // Called once in every election timeout. True if a majority of voters has replied since the last
-  // call (thesis 6.2).
+  // CheckQuorum (thesis 6.2), called once per election timeout. Returns true if a quorum of voters
+  // has replied since the last call.
   [[nodiscard]] bool check_quorum_active(const Context& core);
 
-  // ---- Members.
+  // ---- Membership changes.
 
-  // Makes the followers match the configuration in force. New ones get sessions after
-  // `last_session`, which is counted on.
+  // Updates followers() to match the current configuration. Each new follower gets a session by
+  // incrementing `last_session`.
   void update_progress_map(const Context& core, Session& last_session);
-  // A removed member is sent the log until it knows that it was removed. This ends that for members
-  // that know it or are far behind.
+  // Stops replicating to removed members that have received their removal or lag far behind.
   void drop_removed_members(const Context& core);
-  // Of the voters that have everything committed, the one with the longest log.
+  // Returns the voter with the longest log among those that have all committed entries.
   [[nodiscard]] std::optional<ReplicaId> best_transferee(const Context& core) const;
 
-  // ---- Transfer of leadership (thesis 3.10).
+  // ---- Leadership transfer (thesis 3.10).
 
   [[nodiscard]] bool transferring() const { return transfer_.has_value(); }
   [[nodiscard]] std::optional<ReplicaId> lead_transferee() const {
     return transfer_ ? std::optional(transfer_->to) : std::nullopt;
   }
   void transfer_to(const Context& core, const ReplicaId& to);
-  // Tells the successor to campaign, once it has every entry.
+  // Sends TimeoutNow to the transferee once its log is up to date.
   void advance_transfer(const Context& core);
 
  private:

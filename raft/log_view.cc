@@ -44,7 +44,7 @@ std::optional<Term> LogView::term_at(Index index) const {
 
 LogId LogView::find_conflict_by_term(Index index, Term term) const {
   const Index top = std::min(index, last_.index);
-  // Both fields of the runs rise.
+  // Runs are sorted by both index and term.
   const auto above = std::ranges::partition_point(
       runs_, [&](const TermRun& run) { return run.first <= top && run.term <= term; });
   if (above == runs_.begin()) return base_;

@@ -1,14 +1,14 @@
 #pragma once
 
-// What the core knows of its log: the term of each index, and how far the log is durable. It holds
-// no payload and does no input or output.
+// The core's view of its log: the term of each index, and how much of the log is durable. It holds
+// no payloads and performs no I/O.
 //
 //     base  <=  durable  <=  submitted to a flush  <=  accepted = last
 //
-// Terms are kept as runs {first index, term}, so a log of millions of entries needs only a few.
-// After restore() a snapshot counts as durable before it is. That is safe, because every promise
-// waits for the operation that installs it (output.h). Thesis 3.5 and 5.1. Owned by Core; same
-// thread.
+// Terms are run-length encoded as {first index, term}, so millions of entries need only a few runs.
+// After restore() a snapshot counts as durable before it is. That is safe because every
+// acknowledgment waits for the operation that installs it (output.h). See thesis 3.5 and 5.1. Owned
+// by Core; not thread-safe.
 
 #include <cstddef>
 #include <cstdint>
@@ -30,8 +30,8 @@ struct TermRun {
 
 class LogView {
  public:
-  // Everything up to `last` is durable. `runs` cover (base, last]: both fields rise, and the first
-  // run begins at base.index + 1 (CHECKed).
+  // Everything up to `last` is durable. `runs` must cover (base, last] with both fields increasing,
+  // starting at base.index + 1 (CHECKed).
   LogView(LogId base, LogId last, std::span<const TermRun> runs);
 
   // The entry before the first one.
@@ -40,7 +40,7 @@ class LogView {
   // The last entry that was submitted to a flush, and the last durable one.
   [[nodiscard]] Index submitted() const { return submitted_; }
   [[nodiscard]] Index durable() const { return durable_; }
-  // How often the log was cut (truncate_after, restore).
+  // Number of truncations so far (truncate_after, restore).
   [[nodiscard]] std::uint64_t truncation() const { return truncation_; }
 
   // Term of an entry in [base, last]; none for other indexes. Logarithmic in runs().
@@ -59,12 +59,12 @@ class LogView {
   // Removes the entries up to `base`, a durable entry of this log (CHECKed).
   void compact(LogId base);
 
-  // Everything accepted so far was submitted to a flush.
+  // Records that everything accepted so far was submitted to a flush.
   void submit() { submitted_ = last_.index; }
-  // A flush completed. `truncation` and `last` are truncation() and last() from when it was
-  // submitted. A flush from before a cut is ignored, because its entries may have been replaced
-  // since (ABA); the flush of the cut covers the entries that remained. CHECKs that `last` was
-  // submitted.
+  // Records a completed flush. `truncation` and `last` are the values of truncation() and last()
+  // when it was submitted. A flush that predates a truncation is ignored, because its entries may
+  // have been replaced since (ABA); the truncation's own flush covers the remaining entries. CHECKs
+  // that `last` was submitted.
   void on_durable(std::uint64_t truncation, LogId last);
 
   [[nodiscard]] std::size_t runs() const { return runs_.size(); }

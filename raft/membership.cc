@@ -123,18 +123,18 @@ Result<void> validate(const Membership& membership) {
       return refuse("a list has more than " + std::to_string(kMembersMax) + " members");
     }
     if (std::ranges::adjacent_find(*list, std::greater_equal<>()) != list->end()) {
-      return refuse("a list is not in rising order");
+      return refuse("a member list is not in ascending order");
     }
   }
-  if (voters.empty()) return refuse("nobody would be left to vote");
+  if (voters.empty()) return refuse("the configuration would have no voters");
   if (overlap(learners, voters) || overlap(learners, outgoing)) {
-    return refuse("a learner is a voter too");
+    return refuse("a replica is both a learner and a voter");
   }
   TRY(validate_joint(membership));
   if (!std::ranges::includes(outgoing, learners_next)) {
-    return refuse("a learner to be is no voter of the old set");
+    return refuse("a member of learners_next is not an outgoing voter");
   }
-  if (overlap(learners_next, voters)) return refuse("a learner to be is a voter of the new set");
+  if (overlap(learners_next, voters)) return refuse("a member of learners_next is an incoming voter");
   if (membership.members().size() > kMembersMax) {
     return refuse("there are more than " + std::to_string(kMembersMax) + " members");
   }
@@ -148,7 +148,7 @@ Result<Membership> apply_simple_change(const Membership& current,
   Replicas altered;
   std::ranges::set_symmetric_difference(current.voters, next.voters, std::back_inserter(altered));
   if (altered.size() > 1) {
-    return refuse("more than one voter altered: that takes a joint configuration");
+    return refuse("changing more than one voter requires a joint configuration");
   }
   return next;
 }
@@ -156,7 +156,7 @@ Result<Membership> apply_simple_change(const Membership& current,
 Result<Membership> enter_joint(const Membership& current, std::span<const MemberChange> changes,
                                LeaveJoint leave) {
   if (current.joint()) return refuse("the configuration is joint already: leave it first");
-  if (current.voters.empty()) return refuse("nobody votes yet: a joint configuration has two sets");
+  if (current.voters.empty()) return refuse("cannot enter a joint configuration without existing voters");
   Membership next = current;
   next.outgoing = current.voters;
   next.auto_leave = leave == LeaveJoint::kAutomatic;
@@ -220,7 +220,7 @@ std::uint32_t crc32c(Bytes bytes) {
 }
 
 std::unexpected<Error> corrupt(const std::string& why) {
-  return fail(Errc::kCorrupt, "not a configuration of a group: " + why);
+  return fail(Errc::kCorrupt, "invalid group configuration: " + why);
 }
 
 // The lists, in the order in which they are encoded.
@@ -232,20 +232,20 @@ auto lists_of(Value& membership) {
 
 // Checks everything except the lists.
 Result<void> check_frame(Bytes bytes) {
-  if (bytes.size() < kMembersAt) return corrupt("it is shorter than its head");
-  if (load<std::uint32_t>(bytes, 0) != kMagic) return corrupt("the first four bytes are others");
+  if (bytes.size() < kMembersAt) return corrupt("truncated header");
+  if (load<std::uint32_t>(bytes, 0) != kMagic) return corrupt("bad magic number");
   if (load<std::uint32_t>(bytes, kCrcAt) != crc32c(bytes.subspan(kCrcFrom))) {
-    return corrupt("the checksum is another");
+    return corrupt("checksum mismatch");
   }
   const auto version = load<std::uint8_t>(bytes, kVersionAt);
   if (version > kVersion) {
-    return fail(Errc::kUnsupported, "a configuration of a group in version " +
-                                        std::to_string(version) + "; this build knows " +
-                                        std::to_string(kVersion) + ": upgrade it");
+    return fail(Errc::kUnsupported, "unsupported group configuration version " +
+                                        std::to_string(version) + "; this build supports version " +
+                                        std::to_string(kVersion) + ": upgrade this node");
   }
   if (version != kVersion || load<std::uint8_t>(bytes, kFlagsAt) > kAutoLeave ||
       load<std::uint16_t>(bytes, kZerosAt) != 0) {
-    return corrupt("version, flags or zeros are others");
+    return corrupt("invalid version, flags or reserved bytes");
   }
   return {};
 }
@@ -286,7 +286,7 @@ Result<Membership> decode_membership(Bytes bytes) {
   for (auto* list : lists_of(membership)) {
     const auto count = load<std::uint8_t>(bytes, count_at++);
     if ((bytes.size() - member_at) / kMemberBytes < count) {
-      return corrupt("it is shorter than its lists");
+      return corrupt("truncated member list");
     }
     for (std::size_t i = 0; i < count; ++i) {
       const NodeId node(load<std::uint32_t>(bytes, member_at));
@@ -296,7 +296,7 @@ Result<Membership> decode_membership(Bytes bytes) {
       member_at += kMemberBytes;
     }
   }
-  if (member_at != bytes.size()) return corrupt("bytes follow its lists");
+  if (member_at != bytes.size()) return corrupt("trailing bytes after the member lists");
   if (const Result<void> valid = validate(membership); !valid) {
     return corrupt(valid.error().message());
   }

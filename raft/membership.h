@@ -1,9 +1,10 @@
 #pragma once
 
-// The members of a group, and how they change (Raft thesis, chapter 4).
+// Group configurations and membership changes (thesis chapter 4).
 //
-// A change of voters goes through a joint configuration (thesis 4.3): first the old and the new
-// voters decide together, then the new ones alone. Pure values; any thread.
+// Voters change through joint consensus (thesis 4.3): first decisions need majorities of both the
+// old and the new voters (C_old,new), then of the new voters alone (C_new). These are plain values,
+// usable from any thread.
 //
 //     {voters}  --enter_joint-->  {voters = new, outgoing = old}  --leave_joint-->  {voters = new}
 
@@ -18,7 +19,7 @@
 
 namespace lignum::raft {
 
-// Members of one configuration, all roles together.
+// Maximum number of members in one configuration, across all roles.
 inline constexpr std::size_t kMembersMax = 64;
 
 // Each list is sorted and has no duplicates. A learner is not a voter, old or new. `learners_next`
@@ -26,16 +27,16 @@ inline constexpr std::size_t kMembersMax = 64;
 // `outgoing`, none in `voters`.
 struct Membership {
   std::vector<ReplicaId> voters;
-  // The old voters. Not empty: the configuration is joint, and decisions need a majority of both
-  // sets.
+  // The old voters (C_old). If non-empty, the configuration is joint, and decisions need a majority
+  // of both sets.
   std::vector<ReplicaId> outgoing;
-  // Receive the log but count for no majority. They vote if asked, because a replica may become a
-  // voter before it receives the configuration that says so.
+  // Non-voting members (thesis 4.2.1), which receive the log but do not count toward a quorum. They
+  // still grant votes, because a replica may be promoted before it receives that configuration.
   std::vector<ReplicaId> learners;
   std::vector<ReplicaId> learners_next;
-  // The leader leaves the joint configuration by itself once it is committed.
+  // If set, the leader leaves the joint configuration automatically once it is committed.
   bool auto_leave = false;
-  // Increases by one with each recovery from a lost quorum (recovery.h).
+  // Incremented by each quorum-loss recovery (recovery.h).
   std::uint64_t recovery = 0;
 
   [[nodiscard]] bool joint() const { return !outgoing.empty(); }
@@ -62,21 +63,22 @@ struct MemberChange {
 
 enum class LeaveJoint : std::uint8_t { kAutomatic, kExplicit };
 
-// Returns kInvalidArgument and names the broken rule: order, overlap, size, or no voter.
+// Returns kInvalidArgument if a list is unsorted or too long, lists overlap, or there is no voter.
 Result<void> validate(const Membership& membership);
 
-// Applies `changes` without a joint configuration. At most one voter may change; the product uses
-// it for learners only, where majorities stay the same. kInvalidArgument: `current` is joint, more
-// than one voter changes, no voter would remain, or there are more than kMembersMax members.
+// Applies `changes` without joint consensus (thesis 4.1). At most one voter may change; Core uses
+// this only for learners, which do not affect quorums. Returns kInvalidArgument if `current` is
+// joint, more than one voter changes, no voter would remain, or there would be more than
+// kMembersMax members.
 Result<Membership> apply_simple_change(const Membership& current,
                                        std::span<const MemberChange> changes);
 
-// The joint configuration that leads to `changes`. kInvalidArgument: `current` is joint or has no
-// voters, no voter would remain, or there are more than kMembersMax members.
+// Returns the joint configuration C_old,new for `changes`. Returns kInvalidArgument if `current` is
+// joint or has no voters, no voter would remain, or there would be more than kMembersMax members.
 Result<Membership> enter_joint(const Membership& current, std::span<const MemberChange> changes,
                                LeaveJoint leave);
 
-// The configuration that follows a joint one. kInvalidArgument: `current` is not joint.
+// Returns C_new for a joint configuration, or kInvalidArgument if `current` is not joint.
 Result<Membership> leave_joint(const Membership& current);
 
 // The payload of a kMembership entry (docs/log_format.md). Precondition: validate() succeeds

@@ -1,10 +1,10 @@
 #pragma once
 
-// The messages of the Raft protocol as plain values. net/raft_codec encodes them.
+// The Raft RPCs as plain values. net/raft_codec encodes them.
 //
-// Every body has the sender's term. Every reply names its request (by candidacy, session and
-// previous index, or read sequence), so a late or duplicate reply, or one from before a change of
-// membership, is never taken for the reply to another request.
+// Every body carries the sender's term. Every reply identifies its request (by candidacy, by
+// session and previous index, or by read sequence), so a delayed or duplicate reply, or one that
+// predates a membership change, is never mistaken for the reply to another request.
 
 #include <cstdint>
 #include <optional>
@@ -18,13 +18,13 @@
 namespace lignum::raft {
 
 enum class Campaign : std::uint8_t {
-  kPreVote,   // asks for a promise to vote; changes nothing at the receiver (thesis 9.6)
-  kElection,  // asks for a vote (thesis 3.4)
-  kTransfer,  // the same at the leader's request: voters that hear a leader vote, too (thesis 3.10)
+  kPreVote,   // PreVote; changes no state at the receiver (thesis 9.6)
+  kElection,  // a regular election (thesis 3.4)
+  kTransfer,  // leadership transfer; voters ignore the leader lease (thesis 3.10)
 };
 
-// `term` is the term of the candidacy; for a pre-vote that is one above the sender's own. `last` is
-// the candidate's last entry. In an election it is durable before the request is sent.
+// `term` is the term of the candidacy; for a PreVote it is the sender's term plus one. `last` is
+// the candidate's last entry. In a real election it is durable before the request is sent.
 struct RequestVote {
   Term term;
   LogId last;
@@ -39,12 +39,12 @@ struct RequestVoteReply {
   bool granted = false;
 };
 
-// Identifies one follower within one leadership. A replica that leaves and joins again gets a new
-// session, so replies to the earlier one are recognised.
+// Identifies one follower's replication session with one leader. A replica that leaves and rejoins
+// gets a new session, so that stale replies can be detected.
 using Session = std::uint64_t;
 
-// Thesis 3.5. `commit` is not above the last index of the message, because a follower commits only
-// what this message verifies.
+// Thesis 3.5. `previous` is prevLogIndex and prevLogTerm. `commit` is leaderCommit, capped at the
+// last index of the message, because a follower commits only what this message verifies.
 struct AppendEntries {
   Term term;
   Session session = 0;
@@ -53,23 +53,23 @@ struct AppendEntries {
   std::vector<Entry> entries;
 };
 
-// An acceptance is sent when everything up to `match` is durable, a rejection at once.
+// A success is sent once everything up to `match` is durable; a rejection is sent immediately.
 struct AppendEntriesReply {
   Term term;
   Session session = 0;
-  // Of the request: the index of its previous entry, or of its snapshot.
+  // The index of the request's previous entry, or of its snapshot.
   Index previous;
   // If accepted: up to here the replica's log equals the leader's, and is durable. Not above the
   // last index of the request; if the replica did not need a snapshot, its commit index. Unused if
   // rejected.
   Index match;
-  // Set if rejected: the log does not contain the previous entry of the request. Between this entry
-  // and that one nothing matches the leader's log; this entry or an earlier one may match.
+  // Set if the consistency check failed: the log does not contain the request's previous entry.
+  // This is the last entry that may match the leader's log; later ones up to `previous` do not.
   std::optional<LogId> conflict;
 };
 
-// Prevents elections. Carries the newest read sequence (thesis 6.4), and the commit index for a
-// follower that has received everything.
+// Maintains leadership. Carries the latest ReadIndex sequence number (thesis 6.4), and the commit
+// index for a follower that is up to date.
 struct Heartbeat {
   Term term;
   Session session = 0;
@@ -84,7 +84,7 @@ struct HeartbeatReply {
   std::uint64_t read_sequence = 0;
 };
 
-// The state at one index, and the configuration in force there (thesis 5).
+// Snapshot metadata: the last included entry and the configuration as of that entry (thesis 5.1).
 struct Snapshot {
   LogId id;
   Membership membership;
@@ -100,12 +100,12 @@ struct InstallSnapshot {
   Snapshot snapshot;
 };
 
-// Tells a follower to campaign now, without a pre-vote (thesis 3.10).
+// Makes the target of a leadership transfer campaign immediately, without PreVote (thesis 3.10).
 struct TimeoutNow {
   Term term;
 };
 
-// A follower asks the leader for an index at which a read is linearizable (thesis 6.4).
+// A ReadIndex request that a follower forwards to the leader (thesis 6.4).
 struct ReadIndexRequest {
   Term term;
   std::uint64_t id = 0;
@@ -124,13 +124,12 @@ using MessageBody =
 struct Message {
   ReplicaId from;
   ReplicaId to;
-  // HardState::recovery of the sender. After a recovery from a lost quorum, messages from before it
-  // are ignored.
+  // The sender's HardState::recovery. Messages that predate a quorum-loss recovery are ignored.
   std::uint64_t recovery = 0;
   MessageBody body;
 };
 
-// The sender's term; for a pre-vote request, the term of its candidacy.
+// Returns the sender's term; for a PreVote request, the term of its candidacy.
 [[nodiscard]] Term term_of(const Message& message);
 
 }  // namespace lignum::raft

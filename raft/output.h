@@ -1,21 +1,21 @@
 #pragma once
 
-// The work that a Core gives to its host, and the only order in which to do it.
+// The work that a Core hands to its host, comparable to Ready in etcd/raft.
 //
-// The order of durability (Raft thesis 3.8 and 10.2.1), executed only in server/replica/replica.cc:
-//   1. `persist`: give hard state, then restore or truncation, then entries to one flush, in this
-//      order. The flush may run on another thread while the core continues. Flushes of one group
-//      complete in the order of their tokens.
+// The host (server/replica/replica.cc) must process it in this order (thesis 3.8 and 10.2.1):
+//   1. `persist`: submit the hard state, then the restore or truncation, then the entries, in one
+//      flush. The flush may run on another thread while the core continues. Flushes of one group
+//      complete in token order.
 //   2. `fetch`: look up the entries (they may be in this `persist`) and pass them to Core::supply.
-//      The messages with these entries come in the next Output. So a leader sends entries to its
-//      followers while its own flush is still running.
-//   3. `send_now`: send at once. These messages promise nothing about this replica's disk.
-//   4. When the flush has completed: send `persist->send_after_persist` (votes, requests for votes
-//      and append replies: these are promises), then call Core::on_persisted(token). Only then does
-//      the replica count itself.
+//      The messages that carry them appear in the next Output, so a leader replicates in parallel
+//      with its own disk write.
+//   3. `send_now`: send immediately. These messages do not depend on this replica's disk.
+//   4. When the flush completes, send `persist->send_after_persist` (votes, vote requests and
+//      append acknowledgments), then call Core::on_persisted(token). Only then does the replica
+//      count itself toward a quorum.
 //   5. Apply committed entries up to min(commit, own durable index). Then wake the waiters, and
 //      serve the `reads` whose index is applied.
-// A failure to send is not an error. A failure to store ends the process.
+// A failed send is not an error. A failed write terminates the process.
 
 #include <cstddef>
 #include <cstdint>
@@ -29,9 +29,9 @@
 
 namespace lignum::raft {
 
-// Identifies one persist operation. Vote and log are one ordered stream, so one token covers both.
-// `truncation` is the number of times the log was cut: a flush of entries that were cut and
-// replaced since does not count for their replacements (ABA).
+// Identifies one persist operation. Hard state and log writes form one ordered stream, so one token
+// covers both. `truncation` counts log truncations, so that a flush of entries that have since been
+// replaced is not credited to their replacements (ABA).
 struct WriteToken {
   std::uint64_t sequence = 0;
   std::uint64_t truncation = 0;
@@ -42,7 +42,7 @@ struct WriteToken {
 
 struct PersistOp {
   std::optional<HardState> hard_state;
-  // Install the staged snapshot. The log is then empty after it.
+  // Install the staged snapshot, which leaves the log empty.
   std::optional<Snapshot> restore;
   // Keep entries up to this index and remove the rest, before `append`. Never set together with
   // `restore`.
@@ -55,9 +55,9 @@ struct PersistOp {
   WriteToken token;
 };
 
-// Entries that a follower needs. The host calls Core::supply with entries from `first` on: at least
-// one, as many as fit in `bytes_max`, none above `last`. If the log no longer holds `first`, it
-// calls Core::on_fetch_failed. The core sends no other Fetch for this session before that.
+// A request to read entries for a follower. The host calls Core::supply with entries starting at
+// `first`: at least one, as many as fit in `bytes_max`, and none above `last`. If `first` has been
+// compacted, it calls Core::on_fetch_failed. Each session has at most one outstanding Fetch.
 struct Fetch {
   ReplicaId to;
   Session session = 0;
@@ -66,9 +66,10 @@ struct Fetch {
   std::size_t bytes_max = 0;
 };
 
-// A follower needs a snapshot. The host sends its newest image with this session, and reports the
-// end with Core::on_snapshot_sent. Each follower has at most one open transfer: a later request
-// replaces the earlier one, whose end need not be reported.
+// A request to send a snapshot to a follower. The host sends its latest snapshot file under this
+// session and reports the outcome with Core::on_snapshot_sent. Each follower has at most one
+// transfer in progress: a later request supersedes the earlier one, whose outcome need not be
+// reported.
 struct SendSnapshot {
   ReplicaId to;
   Session session = 0;
@@ -85,8 +86,9 @@ struct RoleChange {
   std::optional<ReplicaId> leader;
 };
 
-// The result of the Core::read_index() that returned `id`: the read is linearizable at `index`.
-// None: it failed (leadership changed, or the leader did not reply); ask again.
+// The result of the Core::read_index() call that returned `id`: the read is linearizable at
+// `index`. If `index` is unset, leadership changed or the leader did not reply, and the caller
+// should retry.
 struct ReadState {
   std::uint64_t id = 0;
   std::optional<Index> index;
@@ -98,11 +100,12 @@ struct Output {
   std::vector<SendSnapshot> send_snapshot;
   std::vector<Message> send_now;
   std::vector<ReadState> reads;
-  // Set if role, term or known leader changed. The host then forgets what it had admitted in flight
-  // (rule A2).
+  // Set if the role, term or known leader changed. The host then discards its in-flight admission
+  // state (invariant A2).
   std::optional<RoleChange> role_change;
-  // Set if a leader's log contradicts what is committed here, from this index on. The host halts
-  // this replica and raises the alarm. The core has already stopped, as after Core::on_corrupt.
+  // Set to the first index at which a leader's log conflicts with locally committed entries. The
+  // host halts this replica and raises an alert. The core has already stopped, as after
+  // Core::on_corrupt.
   std::optional<Index> divergence;
   // Every entry up to here is committed. Never decreases.
   Index commit;

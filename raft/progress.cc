@@ -107,7 +107,7 @@ bool Progress::on_accepted(Index match, Index base) {
 }
 
 bool Progress::on_rejected(Index previous, Index retry_after) {
-  // Messages in flight have a previous index in [match, next), so this reply is old.
+  // In-flight messages have a previous index in [match, next), so this reply is stale.
   if (previous <= match_ || previous >= next_ || state_ == ProgressState::kSnapshot) return false;
   // After a snapshot no probe is in flight yet, even if next() is where an earlier one began.
   if (state_ == ProgressState::kProbe && (previous.next() != next_ || !probe_sent_)) return false;
@@ -120,8 +120,8 @@ bool Progress::on_rejected(Index previous, Index retry_after) {
 void Progress::on_heartbeat_ack() { waiting_ = false; }
 
 void Progress::on_unreachable() {
-  // In kProbe the open probe stays open until the follower replies to a heartbeat. Otherwise an
-  // unreachable peer would be sent one probe after another.
+  // In kProbe the probe stays outstanding until the follower replies to a heartbeat. Otherwise an
+  // unreachable peer would be probed continuously.
   if (state_ == ProgressState::kReplicate) become_probe();
 }
 
@@ -163,7 +163,7 @@ void Progress::reset(ProgressState state) {
 
 void Progress::probe_from(Index next) {
   next_ = next;
-  // Messages with later entries may be lost, and the commit index that they named with them.
+  // Messages with later entries may have been lost, along with the commit index that they carried.
   sent_commit_ = std::min(sent_commit_, Index(next.value() - 1));
 }
 

@@ -1,10 +1,10 @@
 #pragma once
 
-// What a leader knows of one follower's log, and what it has in flight to it.
+// The leader's replication state and flow control for one follower, as in etcd/raft.
 //
 //   kProbe      match unknown: one message at a time, until the follower accepts one
 //   kReplicate  messages are pipelined: `next` runs ahead of `match` within the window
-//   kSnapshot   the log no longer holds what the follower needs: a snapshot is being sent
+//   kSnapshot   the entries that the follower needs were compacted: a snapshot is being sent
 //
 //              accepted                        rejected, unreachable
 //     kProbe -----------> kReplicate   kReplicate -----------> kProbe
@@ -12,9 +12,9 @@
 //              the log begins above next               sent, or failed
 //     either ----------------------------> kSnapshot -----------------> kProbe
 //
-// match() is always below next(), and never decreases: a follower keeps what it has acknowledged,
-// so a reply with a lower match is old. Thesis 3.5 (nextIndex, matchIndex) and 10.2.2. Owned by
-// Core; same thread.
+// match() is always below next() and never decreases: a follower keeps what it has acknowledged, so
+// a reply with a lower match is stale. See thesis 3.5 (nextIndex, matchIndex) and 10.2.2. Owned by
+// Core; not thread-safe.
 
 #include <cstddef>
 #include <cstdint>
@@ -26,8 +26,8 @@
 
 namespace lignum::raft {
 
-// The AppendEntries messages that a follower has not replied to: a queue of (last index, bytes),
-// bounded in messages and in bytes (thesis 10.2.2). Owned by Progress; same thread.
+// The sliding window of unacknowledged AppendEntries requests: a queue of (last index, bytes),
+// bounded in messages and in bytes (thesis 10.2.2). Owned by Progress; not thread-safe.
 
 class Inflights {
  public:
@@ -55,7 +55,7 @@ class Inflights {
 
   // For invariants: the messages in the window respect the limits.
   [[nodiscard]] bool within_limits() const;
-  // For tests: bytes(), counted again.
+  // For tests: recomputes bytes() from the queue.
   [[nodiscard]] std::size_t recount_bytes() const;
 
  private:
@@ -88,31 +88,31 @@ class Progress {
   // True if nothing but heartbeats may be sent now: a probe has no reply yet, the window is full, a
   // snapshot is being sent, or the host has not delivered the entries of a Fetch.
   [[nodiscard]] bool paused() const;
-  // The host was asked for entries (Fetch) and has not delivered them yet. A change of state does
-  // not end that, because the host ends each Fetch exactly once.
+  // True while a Fetch is outstanding. State transitions do not clear this, because the host
+  // completes each Fetch exactly once.
   [[nodiscard]] bool fetching() const { return fetching_; }
   void set_fetching(bool fetching) { fetching_ = fetching; }
 
-  // A message was sent that names `commit` and has `entries` entries from next() on, of `bytes`
-  // bytes. In kProbe next() does not move. Preconditions (CHECKed): !paused(), and the window is
-  // not full if there are entries.
+  // Records an AppendEntries request with commit index `commit` and `entries` entries starting at
+  // next(), totaling `bytes`. In kProbe, next() does not advance. Preconditions (CHECKed):
+  // !paused(), and the window is not full if there are entries.
   void on_sent(std::uint64_t entries, std::size_t bytes, Index commit);
-  // A heartbeat was sent that names `commit`.
+  // Records a heartbeat that carried `commit`.
   void on_commit_sent(Index commit);
 
   // The follower has everything up to `match`. Frees the window, and goes from kProbe to
   // kReplicate; also from kSnapshot, if `match` is not below `base`, the index before the leader's
   // first entry. Returns true if match() or state() changed.
   bool on_accepted(Index match, Index base);
-  // The follower rejected the message after `previous`. Goes to kProbe and continues after
-  // `retry_after`, the follower's hint (kept below `previous` and not below match()). Returns false
-  // and changes nothing if the reply is old: it contradicts match(), was not caused by anything
-  // sent since, answers another probe, or arrives in kSnapshot.
+  // The follower rejected the request following `previous`. Enters kProbe and resumes after
+  // `retry_after`, the follower's hint (clamped below `previous` and to at least match()). Returns
+  // false and changes nothing if the reply is stale: it contradicts match(), matches nothing sent
+  // since, belongs to another probe, or arrives in kSnapshot.
   bool on_rejected(Index previous, Index retry_after);
 
-  // The follower replied to a heartbeat, so an earlier message without a reply may be lost. A probe
-  // may be repeated. A full window lets one message without entries through; the reply to it shows
-  // what is lost.
+  // The follower replied to a heartbeat, so earlier unacknowledged requests may have been lost.
+  // Allows a probe to be repeated. A full window admits one empty request, whose reply reveals any
+  // loss.
   void on_heartbeat_ack();
   // The connection broke, so messages in flight are lost. kReplicate becomes kProbe. In kProbe the
   // next reply to a heartbeat repeats the probe; in kSnapshot the host reports how the transfer
@@ -135,7 +135,8 @@ class Progress {
   void set_recently_active() { recently_active_ = true; }
   [[nodiscard]] bool recently_active() const { return recently_active_; }
   bool take_recently_active();
-  // The same since the last call but one. A follower that replies regularly is never silent.
+  // True if the follower replied in the current or the previous CheckQuorum interval, so it stays
+  // true for a follower that replies regularly.
   [[nodiscard]] bool is_responsive() const { return recently_active_ || was_active_; }
 
  private:

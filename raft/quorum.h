@@ -1,10 +1,11 @@
 #pragma once
 
-// Majorities of one set of voters, and of the two sets of a joint configuration.
+// Quorum computations for simple and joint configurations.
 //
-// The empty set wins every vote and commits everything. So the joint decision is simply the
-// agreement of both sets, and the smaller of their indexes (thesis 4.3). A group always has voters,
-// so the empty set never decides alone. Pure; allocates nothing; any thread.
+// The empty set wins every vote and commits every index. A joint decision is therefore the
+// conjunction of both votes, and the minimum of both commit indexes (thesis 4.3). A group always
+// has voters, so the empty set never decides alone. The functions are pure, thread-safe and do not
+// allocate.
 
 #include <cstddef>
 #include <cstdint>
@@ -20,8 +21,8 @@ namespace lignum::raft {
 
 enum class VoteResult : std::uint8_t {
   kPending,  // not decided yet
-  kWon,      // a majority said yes
-  kLost,     // a majority can no longer say yes
+  kWon,      // a majority granted the vote
+  kLost,     // a majority is no longer possible
 };
 
 // Size of a majority of `voters`; 0 for no voters.

@@ -1,13 +1,15 @@
 #pragma once
 
-// Reads that wait for the proof that the leader still leads (Raft thesis 6.4).
+// Tracks pending ReadIndex requests while the leader confirms its leadership (thesis 6.4).
 //
-// Reads are collected until a round begins. A round has the commit index of that moment and a
-// sequence number, which heartbeats carry and their replies return. When a majority has returned
-// this number or a later one, the round is confirmed: they all followed this leader after the reads
-// had arrived. Numbers only rise within a leadership, so a late reply never confirms a later round.
+// Requests are batched into rounds. A round records the commit index at its start and a sequence
+// number, which heartbeats carry and their replies echo. It is confirmed once a quorum has echoed
+// this number or a later one, which proves that the quorum followed this leader after the requests
+// arrived. Sequence numbers only increase within a term, so a delayed reply never confirms a later
+// round.
 //
-// A follower's own requests to its leader are kept here, too. Owned by Core; same thread.
+// Also tracks the requests that a follower has forwarded to its leader. Owned by Core; not
+// thread-safe.
 
 #include <cstddef>
 #include <cstdint>
@@ -27,7 +29,7 @@ class ReadIndexTracker {
  public:
   struct Read {
     std::uint64_t id = 0;
-    // The follower that asked; none if this replica's host did.
+    // The follower that forwarded the request; nullopt for a local request.
     std::optional<ReplicaId> from;
   };
   struct Confirmed {
@@ -59,9 +61,9 @@ class ReadIndexTracker {
 
   // ---- Follower.
   void add_forwarded(std::uint64_t id) { forwarded_.push_back({.id = id, .age = 0}); }
-  // Ends a request; false if `id` is not open.
+  // Completes a forwarded request. Returns false if `id` is not pending.
   bool close(std::uint64_t id);
-  // Fails requests without a reply after `patience` ticks.
+  // Fails forwarded requests that have had no reply for `timeout` ticks.
   void tick(Ticks timeout, std::vector<ReadState>& ready);
 
   // Removes all reads, and adds this replica's own to `ready` as failed.

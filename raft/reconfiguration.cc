@@ -1,4 +1,4 @@
-// Changes of membership by joint consensus (Raft thesis 4.1, 4.2.1, 4.2.2, 4.3). Part of Core; see
+// Membership changes by joint consensus (thesis 4.1, 4.2.1, 4.2.2, 4.3). Part of Core; see
 // core_state.h.
 
 #include <cstdint>
@@ -22,15 +22,15 @@ namespace lignum::raft {
 Result<void> Core::State::may_reconfigure() const {
   const Leader* const leader = leading();
   if (leader == nullptr || leader->transferring()) {
-    return fail(Errc::kNotLeader, "this replica does not lead its group");
+    return fail(Errc::kNotLeader, "this replica is not the leader of its group");
   }
   // Until an entry of this term is committed, an earlier leader's change may still be in progress
-  // (the correction of 2015 to the thesis).
+  // (Ongaro's 2015 correction to the thesis).
   if (commit < leader->start()) {
     return fail(Errc::kUnavailable, "the new leader has committed nothing yet; retry");
   }
   if (configs.latest().index > commit) {
-    return fail(Errc::kUnavailable, "an earlier change of membership is not committed yet; retry");
+    return fail(Errc::kUnavailable, "an earlier membership change is not committed yet; retry");
   }
   return {};
 }
@@ -47,8 +47,7 @@ Result<void> Core::State::check_promotions(const Membership& joint) const {
     const std::string entries = std::to_string(lacks) + " entries";
     if (!membership().contains(replica)) {
       return fail(Errc::kInvalidArgument, "a new replica lacks " + entries +
-                                              ": take it in as a learner first, and make it a "
-                                              "voter once it has caught up");
+                                              ": add it as a learner first, and promote it once it has caught up");
     }
     return fail(Errc::kUnavailable, "the learner still lacks " + entries + "; retry later");
   }
@@ -59,7 +58,7 @@ Result<LogId> Core::State::change_membership(std::span<const MemberChange> chang
                                              LeaveJoint leave) {
   TRY(may_reconfigure());
   if (membership().joint()) {
-    return fail(Errc::kUnavailable, "the group is between two memberships; retry");
+    return fail(Errc::kUnavailable, "the group is in a joint configuration; retry");
   }
   TRY_ASSIGN(joint, enter_joint(membership(), changes, leave));
   TRY(check_promotions(joint));
@@ -97,14 +96,15 @@ void Core::State::on_membership_committed() {
     auto left = leave_joint(membership());
     CHECK(left.has_value());
     append_membership(*left);
-    // The new voters may already hold the entry. (A group of one does not: its own flush is open.)
+    // The new voters may already have the entry. (A single-voter group does not, because its own
+    // flush is still pending.)
     maybe_commit();
     return;
   }
   leader->drop_removed_members(context());
   if (membership().is_voter(self)) return;
-  // A removed leader leads until the configuration without it is committed. It tells the others
-  // that it is, and asks the voter with the longest log to campaign (thesis 4.2.2).
+  // A removed leader keeps leading until C_new is committed (thesis 4.2.2). It then broadcasts the
+  // commit index and sends TimeoutNow to the voter with the longest log.
   leader->send_heartbeats(context());
   if (const auto best_transferee = leader->best_transferee(context())) {
     send(*best_transferee, TimeoutNow{.term = hard_state.term});

@@ -32,32 +32,33 @@ const Survivor* find(std::span<const Survivor> survivors, const ReplicaId& repli
   return found == survivors.end() ? nullptr : &*found;
 }
 
-// The log that ends highest. A log with an earlier recovery ends in a later term than one without.
+// Picks the most up-to-date log. A log that contains an earlier recovery ends in a later term than
+// one that does not.
 const Survivor& choose_seed(std::span<const Survivor> survivors) {
   return *std::ranges::max_element(survivors, [](const Survivor& left, const Survivor& right) {
     if (left.last != right.last) return left.last < right.last;
-    // Of equal logs, the replica with the lowest id.
+    // Break ties by the lowest replica id.
     return left.self > right.self;
   });
 }
 
 Result<void> check_survivors(std::span<const Survivor> survivors) {
-  if (survivors.empty()) return fail(Errc::kInvalidArgument, "no survivor is named");
+  if (survivors.empty()) return fail(Errc::kInvalidArgument, "no survivors were specified");
   std::uint64_t newest = 0;
   for (const Survivor& each : survivors) newest = std::max(newest, each.membership.recovery);
   for (const Survivor& each : survivors) {
     const auto same = [&](const Survivor& other) { return other.self.node == each.self.node; };
-    if (std::ranges::count_if(survivors, same) > 1) return refuse(each.self, "is named twice");
+    if (std::ranges::count_if(survivors, same) > 1) return refuse(each.self, "is listed twice");
     if (each.group != survivors.front().group) {
-      return refuse(each.self, "belongs to a group of another cluster than " +
+      return refuse(each.self, "belongs to a different cluster than " +
                                    name_of(survivors.front().self));
     }
     if (each.hard_state.recovery < newest) {
-      return refuse(each.self, "was left behind by recovery " + std::to_string(newest) +
-                                   " of its group: leave it out");
+      return refuse(each.self, "was excluded by recovery " + std::to_string(newest) +
+                                   " of its group; omit it from the survivors");
     }
     if (each.commit > each.last.index) {
-      return refuse(each.self, "knows of more than its log holds");
+      return refuse(each.self, "has a commit index beyond the end of its log");
     }
   }
   return {};
@@ -69,8 +70,8 @@ Result<RecoveryPlan> plan_recovery(std::span<const Survivor> survivors) {
   TRY(check_survivors(survivors));
   const Survivor& seed = choose_seed(survivors);
   const Membership& before = seed.membership;
-  // A survivor that has written down a recovery which no log contains (it was abandoned) cannot
-  // help to elect a leader.
+  // A survivor that has persisted an abandoned recovery, which no log contains, cannot help to
+  // elect a leader.
   const VoteResult left = vote_result(before, [&](const ReplicaId& voter) {
     const Survivor* const survivor = find(survivors, voter);
     return std::optional<bool>(survivor != nullptr &&
@@ -78,15 +79,15 @@ Result<RecoveryPlan> plan_recovery(std::span<const Survivor> survivors) {
   });
   if (left == VoteResult::kWon) {
     return fail(Errc::kInvalidArgument,
-                "the survivors are a majority of the voters: nothing is lost, start them");
+                "the survivors are a majority of the voters and need no recovery; start them normally");
   }
   RecoveryPlan plan{.seed = seed.self};
   Term highest;
   std::uint64_t recovery = 0;
   for (const Survivor& each : survivors) {
     if (!before.contains(each.self)) {
-      return refuse(each.self, "is no member of the group as " + name_of(seed.self) +
-                                   " knows it, whose log ends highest: leave it out");
+      return refuse(each.self, "is not a member of the group according to " + name_of(seed.self) +
+                                   ", which has the most up-to-date log; omit it from the survivors");
     }
     plan.membership.voters.push_back(each.self);
     plan.proven = std::max(plan.proven, each.commit);
@@ -122,7 +123,7 @@ Entry recovery_entry(const RecoveryPlan& plan, GroupIncarnation group) {
 
 HardState recovered_hard_state(const RecoveryPlan& plan, const Survivor& survivor) {
   const std::uint64_t recovery = plan.membership.recovery;
-  // As if the seed had won an election in this term, so it votes for nobody else in it.
+  // Act as if the seed had won an election in this term, so that no other replica gets this vote.
   if (survivor.self == plan.seed) {
     return {.term = plan.entry.term, .vote = plan.seed, .recovery = recovery};
   }

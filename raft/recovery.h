@@ -1,20 +1,21 @@
 #pragma once
 
-// Recovery of a group that has lost a majority of its voters for ever.
+// Quorum-loss recovery: forces a new configuration on a group that has permanently lost a majority
+// of its voters.
 //
-// One survivor becomes the seed: the one whose last entry is highest by (term, index), as in an
-// election. It appends a configuration with the survivors as voters and the next recovery number,
-// in a term far above all terms that they know. Once that entry is durable, every replica that
-// hears of the number (HardState::recovery) ignores messages from before it, and replicas outside
-// the new configuration no longer take part.
+// The survivor with the most up-to-date log (thesis 3.6.1) becomes the seed. It appends a
+// configuration with the survivors as voters and the next recovery number, in a term far above any
+// term they have seen. Once that entry is durable, every replica that sees the number
+// (HardState::recovery) ignores older messages, and replicas outside the new configuration no
+// longer participate.
 //
-// The other survivors only write the number down. From then on they cannot form an old majority
-// with the lost replicas. They tell nobody of the number before they hear from the seed, which they
-// elect, and which brings their logs up to its own.
+// The other survivors only persist the number, which prevents them from forming an old quorum with
+// the lost replicas. They do not announce it until they hear from the seed. They then elect the
+// seed, which brings their logs up to date.
 //
-// The operator decides whether the lost replicas are really gone; this code cannot know. Pure
-// values: the same facts give the same plan on every node. server/group/host/offline_node.h
-// executes the plan on a data directory that no server uses.
+// The operator must establish that the lost replicas are really gone; this code cannot. Planning is
+// deterministic: the same inputs give the same plan on every node. server/group/host/offline_node.h
+// executes the plan on the data directory of a stopped node.
 
 #include <cstdint>
 #include <optional>
@@ -29,12 +30,12 @@
 
 namespace lignum::raft {
 
-// How far the term of a recovery is above all known ones. The lost replicas may have reached later
-// terms, and no entry of theirs may have the same id as a later one. With pre-vote each term takes
-// a majority, so this is more than enough.
+// How far the recovery term exceeds all known terms. The lost replicas may have reached later
+// terms, and none of their entries may share an id with a post-recovery entry. With PreVote every
+// term increment needs a majority, so this margin is ample.
 inline constexpr std::uint64_t kRecoveryTermStep = 1'000'000;
 
-// What a surviving replica has on its disk.
+// The persistent state of a surviving replica.
 struct Survivor {
   ReplicaId self;
   GroupIncarnation group;
@@ -64,9 +65,9 @@ struct RecoveryPlan {
   bool may_lose_acknowledged = false;
 };
 
-// kInvalidArgument with the reason: there are no survivors; one is named twice, belongs to another
-// group, is not in the seed's configuration, or was left behind by an earlier recovery; or the
-// survivors still have a majority and need no recovery.
+// Returns kInvalidArgument if there are no survivors; if one is listed twice, belongs to another
+// group, is not in the seed's configuration, or was excluded by an earlier recovery; or if the
+// survivors still form a quorum and need no recovery.
 [[nodiscard]] Result<RecoveryPlan> plan_recovery(std::span<const Survivor> survivors);
 
 // Number of entries above `proven` in this survivor's log, which the seed's log may replace.
@@ -78,12 +79,12 @@ struct RecoveryPlan {
 // The hard state that `survivor` writes.
 [[nodiscard]] HardState recovered_hard_state(const RecoveryPlan& plan, const Survivor& survivor);
 
-// How far the plan was executed on one replica. `told` is its state from when the plan was made,
-// `now` its present state.
+// Progress of the plan on one replica. recovery_step() compares `reported`, the replica's state
+// when the plan was made, with `now`, its current state.
 enum class RecoveryStep : std::uint8_t {
   kTodo,     // nothing has changed
   kDone,     // this replica's part is done
-  kChanged,  // the replica has changed otherwise, and the plan no longer fits it
+  kChanged,  // the replica changed in another way, and the plan no longer applies
 };
 [[nodiscard]] RecoveryStep recovery_step(const RecoveryPlan& plan, const Survivor& reported,
                                          const Survivor& now);

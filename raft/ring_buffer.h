@@ -1,7 +1,7 @@
 #pragma once
 
-// A queue that keeps its memory. Unlike std::deque it allocates only if it becomes longer than ever
-// before.
+// A growable FIFO ring buffer. Unlike std::deque, it allocates only when it exceeds its previous
+// maximum size.
 
 #include <algorithm>
 #include <cstddef>

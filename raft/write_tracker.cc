@@ -30,8 +30,8 @@ void WriteTracker::save(const HardState& hard_state) {
   CHECK(hard_state.term > hard_state_.term || !hard_state_.vote ||
         hard_state.vote == hard_state_.vote);
   CHECK(hard_state.recovery >= hard_state_.recovery);
-  // Entries of an earlier term that were collected before may be flushed with this newer hard
-  // state. That is safe, because the host writes the hard state first.
+  // Pending entries of an earlier term may be flushed with this newer hard state. That is safe
+  // because the host writes the hard state first.
   pending_op().hard_state = hard_state;
   hard_state_ = hard_state;
 }
@@ -47,7 +47,7 @@ void WriteTracker::append(Entry entry) {
 void WriteTracker::truncate_after(Index last_kept) {
   PersistOp& op = pending_op();
   if (!op.append.empty()) {
-    // The entry before the first collected one. It was handed over earlier.
+    // The entry before the first pending one; it belongs to an earlier operation.
     const Index before(op.append.front().header.index.value() - 1);
     if (last_kept >= before) {
       CHECK(last_kept - before < op.append.size());
@@ -56,7 +56,7 @@ void WriteTracker::truncate_after(Index last_kept) {
     }
     op.append.clear();
   }
-  // A snapshot is never cut.
+  // A snapshot is never truncated.
   CHECK(!op.restore);
   CHECK(!op.truncate_after || last_kept < *op.truncate_after);
   op.truncate_after = last_kept;

@@ -1,11 +1,12 @@
 #pragma once
 
-// The persist operations of one core, in order, and which of them are durable.
+// Batches a core's writes into persist operations and tracks which of them are durable.
 //
-// Vote and log are one stream (output.h). An operation collects hard state, restore, truncation,
-// entries, and the messages that promise them. take() hands it over with the next token, and
-// operations complete in token order. After each one, the disk holds the log and the hard state as
-// they were when it was handed over. Thesis 3.8 and 10.2.1. Owned by Core; same thread.
+// Hard state and log writes form one ordered stream (output.h). An operation accumulates hard
+// state, restore, truncation, entries, and the messages that depend on them. take() hands it to the
+// host with the next token, and operations complete in token order. After each one, the disk holds
+// the log and the hard state as of its take(). See thesis 3.8 and 10.2.1. Owned by Core; not
+// thread-safe.
 
 #include <cstddef>
 #include <cstdint>
@@ -24,25 +25,25 @@ class WriteTracker {
  public:
   explicit WriteTracker(HardState durable) : durable_hard_state_(durable), hard_state_(durable) {}
 
-  // Each of these adds to the operation that is being collected.
+  // The following methods add to the pending operation.
 
   // The term never decreases, and the vote does not change within a term (CHECKed).
   void save(const HardState& hard_state);
   // `entry` follows the last collected one, and its term was saved before (CHECKed).
   void append(Entry entry);
-  // Removes the entries above `last_kept`, which is below the log's last one: collected ones at
-  // once, those handed over earlier by PersistOp::truncate_after. The operation is handed over even
-  // if nothing is left in it, because its token names the new end of the log and makes earlier
-  // tokens invalid for it.
+  // Removes the entries above `last_kept`, which is below the last index: pending entries
+  // immediately, and entries already taken through PersistOp::truncate_after. The operation is
+  // emitted even if it ends up empty, because its token records the new end of the log and
+  // supersedes earlier tokens.
   void truncate_after(Index last_kept);
   // Replaces the log by a snapshot. Removes everything collected for the log so far.
   void restore(const Snapshot& snapshot);
-  // Sends `message` when everything saved and appended so far is durable. A later truncation or
-  // restore does not withdraw it: for the receiver it looks like a message that arrived late.
+  // Sends `message` once everything saved and appended so far is durable. A later truncation or
+  // restore does not withdraw it: to the receiver it is just a delayed message.
   void send_after(Message message);
 
-  // True if no operation is being collected or flushed. Then a promise about everything accepted
-  // may be sent at once.
+  // True if no operation is pending or in progress, so that an acknowledgment of everything
+  // accepted may be sent immediately.
   [[nodiscard]] bool idle() const { return !pending_op_ && outstanding_.empty(); }
   [[nodiscard]] bool has_op() const { return pending_op_.has_value(); }
   // Hands the operation over with its token; none if nothing was collected. `last` is the last

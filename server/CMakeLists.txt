@@ -1,6 +1,6 @@
-# One library for each part of the server floor; sources are listed.
+# One library for each component of the server layer; sources are listed explicitly.
 
-# The state machines: shards of a data group, the catalogue of group 0.
+# The state machines: the shards of a data group, and the cluster metadata.
 lignum_library(lignum_state
   SOURCES
     access/access_table.cc
@@ -73,7 +73,7 @@ lignum_library(lignum_group
   PUBLIC lignum_state lignum_raft lignum_log lignum_files lignum_formats lignum_routing lignum_schema
     lignum_wire lignum_wire_schema fmt::fmt)
 
-# Queries and counts on the records of a shard, with finders where there are some.
+# Queries and counts on the records of a shard, using search indexes where they exist.
 lignum_library(lignum_search
   SOURCES
     search/column_counter.cc
@@ -225,13 +225,13 @@ lignum_library(lignum_process
   PUBLIC lignum_options Boost::headers Threads::Threads
   PRIVATE lignum_client lignum_formats lignum_service CLI11::CLI11 tomlplusplus::tomlplusplus)
 
-# The data directory of a new cluster from a backup.
+# Scheduled backups, and restoring a backup into a new data directory.
 lignum_library(lignum_restore
   SOURCES
     backup/restore.cc
   PUBLIC lignum_backup lignum_group)
 
-# The process: what is made in which order.
+# The logd process: startup and shutdown.
 lignum_library(lignum_app
   SOURCES
     app/app.cc

@@ -1,4 +1,4 @@
-// logd: from the command line to a running App, and from signals to its end.
+// The entry point of logd: parses the command line, runs the App and handles signals.
 
 #include <signal.h>  // NOLINT(modernize-deprecated-headers): SIGPIPE
 #include <unistd.h>
@@ -35,10 +35,9 @@ using lignum::Errc;
 using lignum::Result;
 using namespace lignum::server;  // NOLINT(google-build-using-namespace): this file is its main
 
-// What a stop may take beyond the time it gives itself: together below the five seconds that are
-// promised.
+// Grace period beyond App::kStopMax. The sum stays below the documented five seconds.
 constexpr std::chrono::milliseconds kStopMargin{250};
-// For whoever reads stderr to take the last words of a process.
+// How long to wait for the reader of stderr to accept a fatal message.
 constexpr std::chrono::milliseconds kFatalWriteTimeout{1000};
 CommandInput gather_input(int argc, char** argv) {
   CommandInput input{.arguments = std::vector<std::string>(argv + 1, argv + argc),
@@ -55,8 +54,8 @@ CommandInput gather_input(int argc, char** argv) {
 
 void print_fatal(std::string_view text) { write_fatal_message(text, kFatalWriteTimeout); }
 
-// Nobody caught an exception. Where there is no memory for something that cannot be refused, what
-// was acknowledged is on disk, and the next start recovers.
+// The std::terminate handler. Exiting is safe if an allocation that cannot be refused fails:
+// acknowledged records are on disk, and the next start recovers.
 [[noreturn]] void end_for_exception() {
   try {
     if (const auto thrown = std::current_exception()) std::rethrow_exception(thrown);
@@ -70,7 +69,7 @@ void print_fatal(std::string_view text) { write_fatal_message(text, kFatalWriteT
   std::abort();
 }
 
-// A thread, or the queue of one, could not be made.
+// Explains a failure to create a thread or its event queue.
 lignum::Error start_error(const std::error_code& code, std::string_view what) {
   if (code == std::errc::too_many_files_open || code == std::errc::too_many_files_open_in_system) {
     return {Errc::kTooManyFiles,
@@ -78,7 +77,7 @@ lignum::Error start_error(const std::error_code& code, std::string_view what) {
   }
   if (code == std::errc::resource_unavailable_try_again) {
     return {Errc::kOverloaded,
-            "no thread can be started: raise TasksMax= of the service, or 'ulimit -u'"};
+            "cannot start a thread: raise TasksMax= of the service, or 'ulimit -u'"};
   }
   return {Errc::kInternal, fmt::format("unexpected: {}", what)};
 }
@@ -93,7 +92,7 @@ int recover(const Command& command) {
       command.recover,
       {.data = command.settings.options.data,
        .now = read_clocks(),
-       .read_file = [](const std::string& file) { return read_small_file(file, "file of facts"); },
+       .read_file = [](const std::string& file) { return read_small_file(file, "recovery report"); },
        .print = [](const std::string& text) { fmt::print("{}", text); },
        .warn = [](const std::string& text) { fmt::print(stderr, "logd: {}\n", text); }});
   return done ? 0 : complain(done.error());
@@ -105,7 +104,7 @@ int restore(const Command& command) {
   if (::isatty(STDERR_FILENO) == 1) {
     progress = [](const std::string& text) { fmt::print(stderr, "\r\033[K{}", text); };
   }
-  // Each line appears at once, also in a file.
+  // Line-buffer stdout even if it is redirected to a file.
   std::setvbuf(stdout, nullptr, _IOLBF, 0);
   const auto done =
       run_restore(command.restore,
@@ -119,7 +118,7 @@ int restore(const Command& command) {
                    .warn = [](const std::string& text) { fmt::print(stderr, "logd: {}\n", text); },
                    .progress = progress});
   if (done) return 0;
-  // The place of the backups may be what is refused.
+  // A permission error may concern the backup location instead of the data directory.
   const std::string& why = done.error().message();
   const bool is_own = why.contains(options.data) && !why.contains(command.restore.url + "/");
   return complain(is_own ? explain_permission(done.error(), options.data) : done.error());
@@ -130,7 +129,7 @@ Result<Settings> read_settings(const CommandInput& input) {
   return std::move(command.settings);
 }
 
-// Until SIGTERM or SIGINT.
+// Runs until SIGTERM or SIGINT.
 void serve(App& app, Signals& signals, const CommandInput& input) {
   constexpr std::chrono::seconds kTickInterval{1};
   while (true) {
@@ -159,12 +158,13 @@ int run(int argc, char** argv) {
   signal(SIGPIPE, SIG_IGN);
   if (command->action == Action::kRecover) return recover(*command);
   if (command->action == Action::kRestore) return restore(*command);
-  // Before any other thread, and longer than the App, so that its end is watched too.
+  // Must be created before any other thread, and outlive the App so that its destruction is also
+  // time-limited.
   Signals signals(App::kStopMax + kStopMargin);
   App app(std::move(command->settings));
   if (const auto started = app.start(); !started) return complain(started.error());
   serve(app, signals, input);
-  // A stop that hangs ends here: everything acknowledged is on disk.
+  // Exit without cleanup if the shutdown timed out. All acknowledged records are on disk.
   if (!app.stop()) std::_Exit(0);
   return 0;
 }

@@ -1,6 +1,6 @@
 
-# Pure codecs: checksums, chains, compression, record batches, levels; and the seam to the file
-# system.
+# Codecs (checksums, hash chains, compression, record batches, levels) and the file system
+# interface.
 lignum_library(lignum_formats
   SOURCES
     format/checksums.cc
@@ -18,7 +18,7 @@ lignum_library(lignum_formats
   PRIVATE PkgConfig::ISAL PkgConfig::XXHASH PkgConfig::ZSTD PkgConfig::LZ4 PkgConfig::SNAPPY
           ZLIB::ZLIB fmt::fmt)
 
-# The file system, and the small self-checking files of a node.
+# The POSIX file system, and the checksummed state files of a node.
 lignum_library(lignum_files
   SOURCES
     node/hard_state_block.cc
@@ -34,7 +34,7 @@ lignum_library(lignum_files
   PUBLIC lignum_formats
   PRIVATE leveldb::leveldb PkgConfig::XXHASH fmt::fmt)
 
-# What a search knows of a segment without reading it.
+# Per-segment search indexes, which let a search skip data.
 lignum_library(lignum_search_index
   SOURCES
     search/search_index.cc
@@ -69,7 +69,7 @@ lignum_library(lignum_log
   PUBLIC lignum_search_index lignum_formats
   PRIVATE fmt::fmt)
 
-# The offline checker of a data directory.
+# The offline verifier of a data directory.
 lignum_library(lignum_verify
   SOURCES
     verify/verify.cc
@@ -91,7 +91,7 @@ lignum_library(lignum_text
   PUBLIC lignum_base
   PRIVATE lignum_formats fmt::fmt ${CCTZ_LIBRARY})
 
-# What records of other programs mean: their levels, times and messages.
+# Extracts levels, timestamps and messages from third-party log formats.
 lignum_library(lignum_parse
   SOURCES
     parse/container_line.cc

@@ -41,28 +41,28 @@ namespace lignum::cli {
 
 namespace {
 
-// Counts how far the records of each file are in the log.
+// Tracks the acknowledged position of each file.
 //
 // Thread-safe: one thread sends, and outcomes arrive on the client's thread. All records go to one
 // shard, in the order in which they were sent.
 class Delivery {
  public:
-  // By the number of the file.
+  // Keyed by file number.
   using Positions = std::unordered_map<std::uint32_t, std::uint64_t>;
   struct State {
-    // Where records that positions() does not count may be. Empty before the first one is in the
-    // log.
+    // The offset from which the log may hold records that positions() does not cover. Empty until
+    // the first record is acknowledged.
     std::optional<ShardOffset> next;
     // The last record that was acknowledged.
     std::optional<AppendAck> last;
     std::uint64_t acknowledged = 0;
     std::uint64_t on_their_way = 0;
-    // Why a record is not in the log. None is sent after it.
+    // The first append error. No record is sent after it.
     std::optional<Error> failure;
   };
 
   void start() EXCLUDES(mutex_);
-  // Takes back the last start().
+  // Undoes the last start().
   void withdraw() EXCLUDES(mutex_);
   // As in FollowedRecord.
   struct Sent {
@@ -72,11 +72,11 @@ class Delivery {
   };
   void finish(const Sent& sent, const Result<AppendAck>& outcome) EXCLUDES(mutex_);
   [[nodiscard]] State state() EXCLUDES(mutex_);
-  // Records that were acknowledged since state() may count, too.
+  // May include records that were acknowledged since state() was called.
   [[nodiscard]] Positions positions() EXCLUDES(mutex_);
-  // The file with this number has no more records.
+  // Drops the position of a file that has no more records.
   void forget(std::uint32_t file) EXCLUDES(mutex_);
-  // Keeps only the number of acknowledged records. No record may be on its way.
+  // Resets everything but the count of acknowledged records. No record may be in flight.
   void restart() EXCLUDES(mutex_);
 
  private:
@@ -105,7 +105,7 @@ void Delivery::finish(const Sent& sent, const Result<AppendAck>& outcome) {
   ++state_.acknowledged;
   state_.last = *outcome;
   positions_[sent.file] = sent.position;
-  // Only the record itself says how far it is ahead.
+  // Only the record itself stores how far it extends past the position, so `next` must not pass it.
   if (sent.is_ahead) return;
   state_.next = {.shard = outcome->shard.value(), .offset = outcome->offset.value() + 1};
 }
@@ -131,16 +131,16 @@ void Delivery::restart() {
   positions_.clear();
 }
 
-// The agent: reads the files and the journal, appends their records, and stores how far it came.
+// Reads the files and the journal, appends their records, and persists its positions.
 //
-// Nothing blocks it for long, so that it notices rotations during an outage, too. Then it reads
-// nothing more, but keeps the files open. The state is stored before the first record of a file is
-// sent, and every second after that. Its positions count only acknowledged records. After a crash
-// it asks the log which later ones arrived.
+// The agent never blocks for long, so it notices rotations even during an outage, when it stops
+// reading but keeps the files open. The state is stored before the first record of a file is sent,
+// and every second after that. Stored positions cover only acknowledged records. After a crash, the
+// agent reads the log to find out which later records arrived.
 //
-// A restore, or a recovery from a lost quorum, can take acknowledged records away. The shard then
+// A restore, or a recovery from a lost quorum, can remove acknowledged records. The shard then
 // refuses the producer's next batch, or a periodic check finds the anchor missing. The agent
-// connects again and rewinds the files to the last records that the log has kept.
+// reconnects and rewinds the files to the last records that the log still has.
 class Agent {
  public:
   // `state` was loaded from `file`. All arguments but `state` outlive the object.
@@ -163,7 +163,7 @@ class Agent {
   // Finds or creates the stream, and skips what an earlier run has appended.
   [[nodiscard]] Result<void> open_log();
   [[nodiscard]] Result<void> skip_sent_records();
-  // The same without the state of that run.
+  // Recovers the positions from the log when the state of the earlier run is lost.
   [[nodiscard]] Result<void> find_lost_positions();
   // Checks the anchors, and rewinds the files and the journal if the log has lost one.
   [[nodiscard]] Result<void> check_anchors();
@@ -177,15 +177,15 @@ class Agent {
   // files open.
   [[nodiscard]] Result<void> reconnect();
   [[nodiscard]] ClientOptions client_options() const;
-  // Fails no append after another one.
+  // Connects a separate client, on which a failed append does not fail later ones.
   [[nodiscard]] Result<std::unique_ptr<Client>> connect_reader() const;
-  // Finds new files.
+  // Scans for new files.
   void look();
-  // Reads a piece of each file and of the journal. False if there was nothing to do.
+  // Reads one chunk from each file and from the journal. Returns false if there was nothing to do.
   [[nodiscard]] bool read(Clock::time_point now);
   [[nodiscard]] bool read_files(Clock::time_point now);
   void close_quiet_files(Clock::time_point now);
-  // False if the client has no room for all records.
+  // Sends the pending records. Returns false if the client's buffer is full.
   [[nodiscard]] bool send();
   [[nodiscard]] Outcome finish();
   [[nodiscard]] FollowState snapshot();
@@ -199,18 +199,18 @@ class Agent {
   Session& session_;
   const FollowOptions& options_;
   const StateFile& state_file_;
-  // That of the session, or own_client_ after reconnect().
+  // The session's client, or own_client_ after reconnect().
   Client* client_;
   std::unique_ptr<Client> own_client_;
   // The id of the cluster when the log was opened.
   std::string cluster_;
-  // From before the present client's first record, the oldest first.
+  // The anchors that predate the current client's first record, oldest first.
   std::vector<Anchor> anchors_;
   // The periodic check; it uses client_.
   std::future<bool> probe_;
   Clock::time_point probe_at_;
   std::vector<ShardOffset> unsure_;
-  // Until the log was asked for them.
+  // True until lost positions have been recovered from the log.
   bool positions_lost_;
   FileSet files_;
   std::optional<JournalSet> journal_;
@@ -221,7 +221,7 @@ class Agent {
   bool log_is_open_ = false;
   // An append has failed, and a new client would not help.
   bool failed_ = false;
-  // The files were looked at since they were read.
+  // A scan has run since the last read.
   bool looked_ = false;
   // Files were added or closed since the state was stored.
   bool files_changed_ = false;
@@ -236,7 +236,7 @@ class Agent {
 };
 
 constexpr std::chrono::milliseconds kScanEvery{100};
-// While the client has no room for more records.
+// The retry interval while the client's buffer is full.
 constexpr std::chrono::milliseconds kRetryEvery{10};
 constexpr std::chrono::milliseconds kStoreEvery{1000};
 // Shorter interruptions, such as a change of leader, are not reported.
@@ -260,8 +260,8 @@ FileSet::PositionOf position_in(const Delivery::Positions& positions) {
   };
 }
 
-// True if another cluster answers than `cluster`, or the log has lost the anchor. Errors count as
-// false. Nearly always it costs two small requests.
+// Returns true if the client reaches a cluster other than `cluster`, or if the log has lost the
+// anchor. Errors count as false. It normally costs two small requests.
 bool has_changed(Client& client, const std::string& name, const std::string& cluster,
                  const std::optional<Anchor>& anchor) {
   const auto stat = client.stat();
@@ -271,13 +271,13 @@ bool has_changed(Client& client, const std::string& name, const std::string& clu
   const auto stream = client.describe_stream(name);
   if (!stream || anchor->location.shard >= stream->shards.size()) return false;
   const StreamDescription::Shard& shard = stream->shards[anchor->location.shard];
-  // The node that has answered may be behind, so a short shard proves nothing yet.
+  // The responding node may be lagging, so a short shard proves nothing yet.
   if (shard.unavailable || shard.next > Offset(anchor->location.offset)) return false;
   return check_anchor(client, *stream, cluster, *anchor) == AnchorStatus::kLost;
 }
 
-// Lets the process open as many files as it may. Returns how many log files it can have open beside
-// its connections and its own files.
+// Raises the descriptor limit to its maximum. Returns the number of descriptors available for log
+// files, after reserving some for connections and state files.
 std::size_t log_files_max() {
   constexpr rlim_t kOthersMax = 64;
   rlimit limit{};
@@ -308,7 +308,7 @@ Agent::Agent(Session& session, const FollowOptions& options, const StateFile& fi
       quiet_since_(Clock::now()) {
   if (state.anchor) anchors_.push_back(*state.anchor);
   if (positions_lost_) {
-    session.terminal.status(state.corruption + "; the positions are looked for in the log");
+    session.terminal.status(state.corruption + "; recovering the positions from the log");
   }
   if (!options.journal) return;
   journal_.emplace(
@@ -317,7 +317,7 @@ Agent::Agent(Session& session, const FollowOptions& options, const StateFile& fi
       [&terminal = session.terminal](const std::string& text) { terminal.status(text); });
 }
 
-// Outcomes still arrive otherwise, and are counted here.
+// Closing the client stops callbacks that would access this object.
 Agent::~Agent() {
   if (probe_.valid()) probe_.wait();
   client_->close();
@@ -329,14 +329,14 @@ Outcome Agent::run() {
     const auto now = Clock::now();
     if (now >= look_at) {
       look();
-      // With thousands of files a look takes longer. It gets a tenth of the time.
+      // A scan of thousands of files is slow, so scans are limited to 10% of the time.
       const auto done = Clock::now();
       look_at = done + std::max<Clock::duration>(kScanEvery, 9 * (done - now));
     }
     if (std::exchange(files_changed_, false)) store();
     if (!log_is_open_) {
       TRY(try_to_open_log());
-      // Meanwhile files may have been truncated.
+      // Files may be truncated during the outage.
       if (!log_is_open_) static_cast<void>(read_files(now));
       continue;
     }
@@ -416,7 +416,8 @@ Result<std::unique_ptr<Client>> Agent::connect_reader() const {
 bool Agent::suspects_loss(Clock::time_point now) {
   if (const std::optional<Error> failure = delivery_.state().failure) {
     const Errc code = failure->code();
-    // After a restore the stream may be missing, and a batch that was under way ends as unknown.
+    // After a restore the stream may be missing, and a batch in flight ends with an unknown
+    // outcome.
     const bool suspect =
         code == Errc::kOutOfSequence || code == Errc::kUnknownProducer ||
         (!options_.once && has_changed(*client_, options_.stream, cluster_, snapshot().anchor));
@@ -442,8 +443,8 @@ Result<void> Agent::reconnect() {
   own_client_ = std::move(client);
   client_ = own_client_.get();
   const FollowState state = snapshot();
-  // The first batch of a session is accepted by any log. So the older anchor may be lost although
-  // the newer one is there.
+  // Any log accepts the first batch of a new producer, so the older anchor may be lost even if the
+  // newer one is present.
   if (state.anchor) anchors_.push_back(*state.anchor);
   unsure_ = state.unsure;
   delivery_.restart();
@@ -519,9 +520,7 @@ Result<void> Agent::resend_lost(Client& client, const StreamDescription& stream,
   anchors_.clear();
   if (kept.newest) anchors_.emplace_back(*kept.newest).cluster = cluster_;
   session_.terminal.status(fmt::format(
-      "stream '{}' {} lost acknowledged records, for example in a restore. The agent goes back by "
-      "{} bytes of files{}; lines that were deleted, truncated or compressed meanwhile cannot be "
-      "sent again{}",
+      "stream '{}' {} lost acknowledged records, for example in a restore. The agent rewinds by {} bytes of files{}; lines that were deleted, truncated or compressed meanwhile cannot be sent again{}",
       options_.stream, denied ? "may have" : "has", bytes,
       journal_ ? fmt::format(" and {} entries of the journal", entries) : "",
       denied ? ". This user may not read the stream, so the lines that it has kept are repeated"
@@ -569,7 +568,7 @@ Result<void> Agent::find_lost_positions() {
 bool Agent::read_files(Clock::time_point now) {
   const bool looked = std::exchange(looked_, false);
   const auto take = [this] { return log_is_open_ && send(); };
-  // Without room for records, files are only looked at.
+  // While the client's buffer is full, files are only checked for truncation.
   if (!take() && !looked) return false;
   const auto progress = files_.read(buffer_, now, records_, take);
   files_changed_ = files_changed_ || progress.added;
@@ -601,7 +600,7 @@ Outcome Agent::finish() {
   const auto until = Clock::now() + kShutdownTimeout;
   bool done = !log_is_open_;
   while (!done && (options_.once || Clock::now() < until)) {
-    // Without once, the last records have a limited time.
+    // Without --once, the wait for the last records is limited.
     done = send() && client_->flush_for(kScanEvery);
   }
   const Delivery::State state = delivery_.state();
@@ -611,7 +610,7 @@ Outcome Agent::finish() {
   store();
   if (state.failure) {
     return fail(state.failure->code(),
-                fmt::format("{}; start it again to continue behind the last record in the log",
+                fmt::format("{}; restart it to resume after the last record in the log",
                             state.failure->message()));
   }
   session_.terminal.status(
@@ -647,7 +646,7 @@ void Agent::store() {
   const auto done = state_file_.store(stored);
   if (!done && !store_failed_) {
     session_.terminal.status(
-        fmt::format("the positions are not stored: {}; records may be repeated after a restart",
+        fmt::format("cannot store the positions: {}; records may be repeated after a restart",
                     done.error().message()));
   }
   store_failed_ = !done;
@@ -683,19 +682,19 @@ void Agent::monitor_outage(Clock::time_point now) {
 
 void Agent::tell_waiting(std::string_view reason) {
   if (!std::exchange(waiting_, true)) {
-    session_.terminal.status(fmt::format("follow waits, and keeps the files open: {}", reason));
+    session_.terminal.status(fmt::format("follow is waiting and keeps the files open: {}", reason));
   }
 }
 
 void Agent::tell_resumed() {
-  if (std::exchange(waiting_, false)) session_.terminal.status("records are appended again");
+  if (std::exchange(waiting_, false)) session_.terminal.status("appending resumed");
 }
 
 }  // namespace
 
 // Without --once, an outage only delays the agent.
 void configure_follow(const FollowOptions& follow, ClientOptions& options) {
-  // The files are the buffer.
+  // The buffer can be small, because unread data stays in the files.
   constexpr std::size_t kAppendBufferBytes = std::size_t{16} << 20;
   constexpr std::chrono::milliseconds kRequestTimeout{2000};
   options.compression = follow.compression;

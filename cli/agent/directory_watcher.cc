@@ -27,7 +27,7 @@ namespace fs = std::filesystem;
 
 constexpr std::string_view kAnyDirectories = "/**";
 
-// The path as a pattern that finds nothing else.
+// Escapes a path so that, as a glob pattern, it matches only itself.
 std::string literal(std::string_view path) {
   std::string pattern;
   for (const char c : path) {
@@ -37,7 +37,7 @@ std::string literal(std::string_view path) {
   return pattern;
 }
 
-// Where "/**" stands as a whole part of the path.
+// Returns the position of the first "/**" that is a complete path component.
 std::size_t find_any_directories(std::string_view pattern) {
   std::size_t at = pattern.find(kAnyDirectories);
   while (at != std::string_view::npos) {
@@ -71,7 +71,7 @@ std::vector<std::string> find_files(const std::string& pattern) {
   find(pattern.substr(0, at) + "/", directories);
   for (std::size_t i = 0; i < directories.size(); ++i) {
     std::error_code error;
-    // Links to folders are not followed: they may lead back.
+    // Symbolic links to directories are not followed, because they may form cycles.
     for (fs::directory_iterator next(directories[i], error), end; !error && next != end;
          next.increment(error)) {
       const fs::path& path = next->path();
@@ -99,20 +99,22 @@ namespace {
 
 namespace fs = std::filesystem;
 
-// A rotation renames a few files. A folder that changes all the time is taken as it is.
+// A rotation renames only a few files. After this many attempts, a directory that keeps changing is
+// accepted as it is.
 constexpr int kAttemptsMax = 20;
 constexpr std::size_t kDirectoriesMax = 1000;
-// Two changes within one tick of the kernel's clock leave the same time on a folder.
+// Two changes within one tick of the kernel clock leave a directory with the same modification
+// time.
 constexpr std::chrono::milliseconds kTick{10};
 
-// Where the file is that a symbolic link leads to.
+// Resolves symbolic links.
 fs::path real_path(const std::string& path) {
   std::error_code error;
   fs::path real = fs::canonical(path, error);
   return error ? fs::path(path) : real;
 }
 
-// True for what a rotation adds to a name, with the separator: .1, .old, -20261123, _2026-11-23.
+// Returns true for a rotation suffix, including its separator: .1, .old, -20261123, _2026-11-23.
 bool is_rotation(std::string_view added) {
   static constexpr std::array<std::string_view, 5> kWords = {".old", ".bak", ".prev", ".save",
                                                              ".last"};
@@ -193,7 +195,7 @@ bool DirectoryWatcher::open_rotated(const fs::path& path, const IsWanted& is_wan
     if (!is_rotated_name(path, other) || is_compressed(*name)) continue;
     const auto file_stat = stat_path(other);
     if (!file_stat || !is_wanted(*file_stat)) continue;
-    // A rotation may have renamed it since it was opened under the name before.
+    // A rotation may have renamed a file that was already opened under its previous name.
     const auto is_same = [&](const Found& earlier) {
       return earlier.file_stat.id == file_stat->id;
     };

@@ -36,12 +36,13 @@ using Clock = FollowedFile::Clock;
 constexpr std::int64_t kRememberedNs = std::int64_t{24} * 3600 * 1'000'000'000;
 // A program may write to a renamed file until it opens the new one.
 constexpr std::chrono::minutes kQuietBeforeClose{5};
-// The same if descriptors are short, or if so many files were at its path since.
+// The shorter delay that applies if descriptors are scarce, or if kNewerFilesMax newer files have
+// been at the same path.
 constexpr std::chrono::seconds kQuietBeforeEarlyClose{2};
 constexpr std::size_t kNewerFilesMax = 3;
 // How long a file that always has new lines keeps its descriptor while others wait for one.
 constexpr std::chrono::seconds kTurn{2};
-// How often closed files are looked at that no pattern finds.
+// How often closed files that no pattern matches are checked.
 constexpr std::chrono::seconds kCheckEvery{60};
 constexpr std::chrono::seconds kCheckOftenEvery{2};
 
@@ -49,10 +50,10 @@ bool has_new_lines(const TrackedFile& tracked, const FileStat& file_stat) {
   return file_stat.bytes != tracked.position || file_stat.written_ns != tracked.written_ns;
 }
 
-// A renamed file that was written before that is not opened at a start.
+// At startup, a renamed file is not reopened if its last write is older than this.
 constexpr std::int64_t kRecentNs = std::int64_t{300} * 1'000'000'000;
 
-// A rotation truncates a file so soon after it has copied it.
+// A rotation truncates a file within this time after copying it.
 constexpr std::int64_t kTruncatedWithinNs = 2'000'000'000;
 constexpr std::uint64_t kTellingBytes = std::uint64_t{64} << 10;
 
@@ -61,12 +62,12 @@ std::string random_name() {
   return fmt::format("{:06x}{:06x}", random() & 0xFFFFFFU, random() & 0xFFFFFFU);
 }
 
-// When a copy had all its content.
+// Returns the time at which a copy was complete.
 std::int64_t finished_ns(const FileStat& file_stat) {
   return std::max(file_stat.born_ns, file_stat.written_ns);
 }
 
-// Of the first KiB only.
+// Returns the trace of the first KiB only.
 FileTrace head_of(const FileTrace& trace) {
   if (trace.end <= FileTrace::kPartBytes || !trace.head) return trace;
   return {.end = FileTrace::kPartBytes,
@@ -85,7 +86,7 @@ FileSet::FileSet(Options options, const FollowState& state, std::int64_t now_ns,
 }
 
 void FileSet::load(std::vector<TrackedFile> tracked_files) {
-  // All of them are known before the first one is looked for: none is mistaken for a copy.
+  // Registers all files before searching for any, so that none is mistaken for a copy.
   std::unordered_map<std::string, std::int64_t> last_seen;
   for (TrackedFile& tracked : tracked_files) {
     if (tracked.id.born_ns == 0) {
@@ -112,12 +113,12 @@ bool FileSet::look(std::int64_t now_ns) {
   undecided_ = false;
   for (const auto& [id, file] : open_) file->is_listed = false;
   std::vector<std::string> found = find_all();
-  // Those that got no descriptor are the first ones now.
+  // The files that got no descriptor last time go first.
   const auto first = std::ranges::find(found, std::exchange(first_visited_, {}));
   if (first != found.end()) std::ranges::rotate(found, first);
   const auto listed = std::exchange(listed_, {});
   for (const std::string& path : found) visit(path);
-  // They were renamed, perhaps with new lines.
+  // Files that no longer match were renamed, possibly with new lines.
   for (const FileId& id : listed) {
     if (!listed_.contains(id)) check_closed(id);
   }
@@ -129,16 +130,16 @@ std::vector<std::string> FileSet::find_all() {
   std::error_code error;
   for (const std::string& pattern : options_.patterns) {
     std::vector<std::string> found = find_files(pattern);
-    // Its name may have a character that means something in a pattern.
+    // The name may contain glob characters.
     if (found.empty() && stat_path(pattern)) found.push_back(pattern);
     if (found.empty()) {
       tell_unread(options_.once
                       ? fmt::format("there is no file '{}'", pattern)
                       : fmt::format("no file '{}' yet; it is read once it exists", pattern));
     } else if (std::ranges::all_of(found, is_compressed)) {
-      tell_unread(fmt::format("'{}' is compressed, and not read; unpack it first", pattern));
+      tell_unread(fmt::format("'{}' is compressed and was skipped; decompress it first", pattern));
     } else if (fs::is_directory(pattern, error)) {
-      tell_unread(fmt::format("'{0}' is a folder; name its files: '{0}/*'", pattern));
+      tell_unread(fmt::format("'{0}' is a directory; specify its files: '{0}/*'", pattern));
     }
     std::ranges::move(found, std::back_inserter(all));
   }
@@ -177,7 +178,7 @@ void FileSet::visit(const std::string& path) {
     if (open_.contains(file_stat->id)) return;
   }
   auto file = open(path);
-  // It was renamed in this moment: the next look finds both.
+  // The file was just renamed; the next scan finds both files.
   if (!file || file->file_stat().id != file_stat->id) return;
   if (!is_copy(path, *file)) arrive(path, *std::move(file));
 }
@@ -222,7 +223,7 @@ FileSet::Progress FileSet::read_path(PathFiles& at, std::span<char> buffer, Cloc
       return {.busy = true, .added = true};
     }
     progress.busy = progress.busy || got == FollowedFile::Progress::kRead;
-    // A file is read when the one before it is at its end, and has no record left.
+    // A file is read only after its predecessor is at its end and has no pending record.
     if (!file.at_end()) {
       buffer = {};
     } else if (i + 1 < at.files.size()) {
@@ -249,7 +250,7 @@ bool FileSet::is_closable(const FollowedFile& file, std::size_t newer, Clock::ti
   if (!file.at_end()) return file.is_listed && file.age(now) > kTurn;
   const auto quiet = now - file.grown_at();
   if (quiet >= kQuietBeforeClose) return true;
-  // A part of a record is held.
+  // A partial record is buffered.
   if (file.records_to() != file.read_to()) return false;
   if (file.is_listed) return true;
   return quiet >= kQuietBeforeEarlyClose && (crowded_ || newer >= kNewerFilesMax);
@@ -292,7 +293,7 @@ void FileSet::check_closed(const FileId& id) {
       reopen(std::move(tracked));
     } else {
       crowded_ = true;
-      // The next look comes back to it.
+      // The next scan revisits it.
       listed_.insert(id);
     }
   } else if ((!found && !is_last) || now_ns_ - tracked.seen_ns > kRememberedNs) {
@@ -303,7 +304,7 @@ void FileSet::check_closed(const FileId& id) {
 void FileSet::check_all_closed() {
   std::vector<FileId> ids;
   for (const auto& [id, tracked] : closed_) {
-    // visit() looks at the others.
+    // visit() checks the others.
     if (!listed_.contains(id)) ids.push_back(id);
   }
   for (const FileId& id : ids) check_closed(id);
@@ -378,8 +379,8 @@ void FileSet::skip_sent(const std::unordered_map<std::string, FilePosition>& sen
   }
 }
 
-// How a FileSet finds the content of a file again after it was renamed, copied, truncated or
-// replaced.
+// Rotation handling: the following functions locate the content of a file after it was renamed,
+// copied, truncated or replaced.
 
 void FileSet::reopen(TrackedFile tracked) {
   auto file = find_content(tracked);
@@ -405,16 +406,17 @@ void FileSet::reopen(TrackedFile tracked) {
 }
 
 std::optional<LogFile> FileSet::find_original(const TrackedFile& tracked) {
-  // The log does not know the number of a file.
+  // Positions recovered from the log do not include the inode.
   const bool is_unknown = tracked.id.device == 0;
   const auto at_path = stat_path(tracked.path);
   if (at_path && (is_unknown || may_be_same(at_path->id, tracked.id))) {
     auto file = open(tracked.path);
-    // Otherwise it was renamed in this moment.
+    // Otherwise the file was just renamed.
     if (file && file->file_stat().id == at_path->id) return file;
   }
   auto found = directories_.numbered(tracked.path, tracked.id);
-  // Nothing else may tell an empty file from another one with its number.
+  // An empty file without a birth time cannot be distinguished from another file that reuses its
+  // inode.
   const bool is_certain = tracked.trace.end > 0 || tracked.id.born_ns != 0;
   if (!found || (!is_certain && !is_rotated_name(tracked.path, found->path))) return std::nullopt;
   return std::move(found->file);
@@ -430,10 +432,11 @@ std::optional<LogFile> FileSet::find_content(TrackedFile& tracked) {
     const bool is_at_path = at_path && at_path->id == file_stat.id;
     if (original && (!is_at_path || file_stat.written_ns == tracked.written_ns)) return original;
   }
-  // The file may have been truncated, and have the same first lines again.
+  // The file may have been truncated and then rewritten with the same first lines.
   auto copy = find_copy(tracked, tracked.position, original ? &*original : nullptr);
   if (!copy) return original;
-  // Or nothing happened to it, and another service began with the same lines. Both are read again.
+  // Alternatively the file is unchanged, and another service started with the same lines. Both
+  // files are then read again.
   if (original && !copy->is_certain && tracked.trace.end < kTellingBytes) {
     // No content has this trace.
     tracked.trace = {.end = tracked.trace.end, .head = std::nullopt, .tail = ~tracked.trace.tail};
@@ -454,7 +457,7 @@ std::optional<DirectoryWatcher::Found> FileSet::find_copy(const TrackedFile& tra
   std::erase_if(found, [&](const DirectoryWatcher::Found& other) {
     return knows(other.file) || (original != nullptr && original->begins_with(other.file));
   });
-  // Of several, the first one after the last look: later ones are copies of later content.
+  // Prefers the first copy made after the last scan, because later copies hold later content.
   const auto order = [&](const DirectoryWatcher::Found& other) {
     const std::int64_t after = finished_ns(other.file_stat) + kClockLagNs - tracked.seen_ns;
     return std::pair(after < 0, std::abs(after));
@@ -468,8 +471,8 @@ std::optional<DirectoryWatcher::Found> FileSet::find_copy(const TrackedFile& tra
     }
   }
   if (original != nullptr) return std::nullopt;
-  // The program wrote between the copy and the truncation, and this was seen. So the copy is older
-  // than the last write.
+  // The agent saw the program write between the copy and the truncation, so the copy is older than
+  // the last write.
   for (DirectoryWatcher::Found& other : found) {
     const bool is_older = finished_ns(other.file_stat) <= tracked.written_ns;
     if (!is_older || !other.file.holds(head_of(tracked.trace))) continue;
@@ -491,7 +494,7 @@ void FileSet::arrive(const std::string& path, LogFile file) {
   PathFiles& at = paths_[path];
   if (const auto closed = at.last ? closed_.find(*at.last) : closed_.end();
       closed != closed_.end()) {
-    // It may have grown between its last look and its renaming.
+    // The file may have grown between the last scan and its rename.
     TrackedFile tracked = std::move(closed->second);
     closed_.erase(closed);
     reopen(std::move(tracked));
@@ -511,8 +514,8 @@ bool FileSet::continues_last(PathFiles& at, LogFile& file) {
   if (const auto open = open_.find(*at.last); open != open_.end()) {
     FollowedFile& before = *open->second;
     const FileStat old = before.file().file_stat();
-    // rsync and editors write the copy first, and then put it in the place of the file. A service
-    // that starts again removes its old log first.
+    // rsync and editors write the copy first and then rename it over the file. A restarting service
+    // removes its old log first.
     const bool was_replaced = old.names == 0 && file_stat.id.born_ns < old.changed_ns;
     if (!was_replaced || old.bytes == 0 || !file.begins_with(before.file())) return false;
     open_.erase(open);
@@ -525,7 +528,7 @@ bool FileSet::continues_last(PathFiles& at, LogFile& file) {
   const auto closed = closed_.find(*at.last);
   if (closed == closed_.end()) return false;
   TrackedFile tracked = closed->second;
-  // With the same number, the old file was removed first.
+  // A reused inode means that the old file was removed first.
   const bool is_longer = tracked.trace.end > 0 && tracked.id.inode != file_stat.id.inode &&
                          file_stat.bytes >= tracked.position && file.holds(tracked.trace) &&
                          file.holds(tracked.prefix);
@@ -553,7 +556,7 @@ void FileSet::restart(PathFiles& at, std::size_t index, std::deque<FollowedRecor
     at.files.erase(at.files.begin() + static_cast<std::ptrdiff_t>(index));
   }
   auto again = LogFile::open(old.path);
-  // Otherwise another file is there by now, which look() finds.
+  // Otherwise another file is at the path by now, and the next scan finds it.
   const bool is_there = again && again->file_stat().id == old.id;
   index += add_missed(old.path, index, old.seen_ns, is_there ? &*again : nullptr);
   if (is_there && !open_.contains(old.id)) {
@@ -572,7 +575,7 @@ std::size_t FileSet::add_missed(const std::string& path, std::size_t index, std:
       });
   const PathFiles& at = paths_[path];
   std::erase_if(missed, [&](const DirectoryWatcher::Found& other) {
-    // A copy may have taken the place of an older one.
+    // A copy may have overwritten an older one.
     const bool is_new = other.file_stat.born_ns + kClockLagNs >= since_ns;
     if (!is_new && !other.is_certain && !truncated_.contains(other.file_stat.id)) return true;
     // restart() finds the copy of a file that was truncated.
@@ -599,7 +602,7 @@ bool FileSet::is_copy(const std::string& path, const LogFile& other) {
     const bool is_certain = path.starts_with(original) || file_stat.bytes >= kTellingBytes;
     for (const auto& file : at->second.files) {
       if (file->is_saved_in(other)) return true;
-      // What the same look finds was there before.
+      // A file found by the same scan as the original already existed.
       const std::int64_t found_ns = file->tracked().found_ns;
       const bool is_younger = found_ns < now_ns_ && file_stat.born_ns + kClockLagNs > found_ns;
       if (!is_younger || !file->file().begins_with(other)) continue;
@@ -656,7 +659,7 @@ void FileSet::tell_lost() const {
 void FileSet::tell_lost(const TrackedFile& tracked, std::uint64_t position) const {
   if (position >= tracked.trace.end) return;
   notify_(
-      fmt::format("{} bytes of '{}' were not read: it was truncated, deleted or compressed before",
+      fmt::format("{} bytes of '{}' were not read: the file was truncated, deleted or compressed first",
                   tracked.trace.end - position, tracked.path));
 }
 
@@ -667,24 +670,21 @@ void FileSet::tell_if_foreign(const FollowedFile& file) {
       return;
     case FileContent::kUtf16:
       return tell_unread(
-          fmt::format("'{0}' is UTF-16, and not read; append it with: iconv -f UTF-16 -t UTF-8 "
-                      "'{0}' | logctl append STREAM",
+          fmt::format("'{0}' is UTF-16 and was skipped; append it with: iconv -f UTF-16 -t UTF-8 '{0}' | logctl append STREAM",
                       path));
     case FileContent::kJournal:
       return tell_unread(
-          fmt::format("'{}' is a journal of systemd, and not read as text; read its folder with: "
-                      "--journal-directory '{}'",
+          fmt::format("'{}' is a systemd journal and was skipped; read its directory with: --journal-directory '{}'",
                       path, fs::path(path).parent_path().native()));
     case FileContent::kCompressed:
-      return tell_unread(fmt::format("'{}' is compressed, and not read; unpack it first", path));
+      return tell_unread(fmt::format("'{}' is compressed and was skipped; decompress it first", path));
   }
 }
 
 void FileSet::tell_if_other_text(const FollowedFile& file) {
   if (!file.has_other_text()) return;
   tell_once(
-      fmt::format("'{}' has text that is not UTF-8; it is stored as it is, but searches do not "
-                  "find words with such letters",
+      fmt::format("'{}' has text that is not UTF-8; it is stored unchanged, but searches do not match words with such characters",
                   file.tracked().path));
 }
 
@@ -714,7 +714,7 @@ std::optional<std::int64_t> FileSet::last_seen(const PathFiles& at) const {
 std::optional<LogFile> FileSet::open(const std::string& path) {
   auto file = LogFile::open(path);
   if (file) return *std::move(file);
-  tell_unread(file.error().message() + (options_.once ? "" : "; it is read once this is possible"));
+  tell_unread(file.error().message() + (options_.once ? "" : "; it is read once it becomes accessible"));
   return std::nullopt;
 }
 

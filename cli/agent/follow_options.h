@@ -11,15 +11,15 @@
 
 namespace lignum::cli {
 
-// Which part of the journal of systemd `follow` reads.
+// Selects the part of the systemd journal that `follow` reads.
 struct JournalOptions {
-  // With its subfolders. Empty: the journal of this machine.
+  // Includes subdirectories. Empty: the system journal.
   std::string directory;
   // Names or patterns with *, ? and [...]. Empty: all.
   std::vector<std::string> units;
-  // For the messages. A journal field gives way to a field of this name.
+  // How messages are parsed. These fields override journal fields of the same name.
   ingest::InputOptions input;
-  // For lines that a program wrote to its output.
+  // Applies to lines that a program wrote to its standard output or error.
   JoinRule rule;
   // Also the fields that journald and logging libraries add to every entry.
   bool all_fields = false;

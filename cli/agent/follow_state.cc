@@ -75,7 +75,7 @@ class Members {
   bool whole_ = true;
 };
 
-// Versions without "seen_bytes", "tail_hash", "read_bytes" and "read_hash" read this, too.
+// Versions that predate "seen_bytes", "tail_hash", "read_bytes" and "read_hash" can also read this.
 json::object file_object(const TrackedFile& file) {
   json::object object = {{"path", file.path},
                          {"position", file.position},
@@ -100,7 +100,7 @@ json::object file_object(const TrackedFile& file) {
 FileTrace trace_of(Members& file) {
   const auto head_bytes = file.number("head_bytes");
   const auto head = file.number("head_hash");
-  // What was known of a file was its head.
+  // Older versions stored only the head of a file.
   if (!file.has("seen_bytes")) {
     return {.end = head_bytes, .head = head, .tail = static_cast<std::uint32_t>(head)};
   }
@@ -217,7 +217,7 @@ Result<FollowState> parse_state(std::string_view text) {
     state.anchor = anchor_of(anchor);
     complete = complete && anchor.whole();
   }
-  if (!whole.whole() || !complete) return fail(Errc::kCorrupt, "a member is missing or wrong");
+  if (!whole.whole() || !complete) return fail(Errc::kCorrupt, "a member is missing or invalid");
   return state;
 }
 
@@ -254,7 +254,7 @@ Result<FollowState> StateFile::load() const {
   auto state = parse_state(*text);
   if (state) return state;
   return FollowState{.corruption =
-                         fmt::format("'{}' is damaged: {}", path_, state.error().message())};
+                         fmt::format("'{}' is corrupt: {}", path_, state.error().message())};
 }
 
 Result<void> StateFile::store(const FollowState& state) const {
@@ -275,7 +275,7 @@ Result<std::string> default_state_path(std::string_view stream) {
   }
   if (directory.empty()) {
     return fail(Errc::kInvalidArgument,
-                "HOME is not set; name a file for the positions with --state");
+                "HOME is not set; specify a file for the positions with --state");
   }
   return fmt::format("{}/follow-{}.json", directory, stream);
 }

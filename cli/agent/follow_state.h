@@ -1,5 +1,7 @@
 #pragma once
 
+// The state that `logctl follow` persists between runs, and the file that stores it.
+
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -11,16 +13,16 @@
 
 namespace lignum::cli {
 
-// What `logctl follow` remembers of a log file.
+// The persistent state of one log file.
 struct TrackedFile {
-  // Random; names the file in its records. A file gets another one after it was truncated.
+  // A random name that identifies the file in its records. A truncated file gets a new name.
   std::string name;
   // Where it was found first. The file may have been renamed since.
   std::string path;
   FileId id;
-  // Of all content that was seen, read or not.
+  // The fingerprint of all content that was seen, whether or not it was read.
   FileTrace trace;
-  // Of what was read.
+  // The hash of the content that was read.
   FilePrefix prefix;
   // Everything before it is in the log.
   std::uint64_t position = 0;
@@ -32,7 +34,7 @@ struct TrackedFile {
   std::uint64_t start = 0;
 };
 
-// What it remembers of a file of the journal.
+// The persistent state of one journal file.
 struct TrackedJournal {
   // As TrackedFile::name. Begins with the first digits of `id`.
   std::string name;
@@ -46,13 +48,14 @@ struct TrackedJournal {
   std::uint64_t start = 1;
 };
 
-// A place in the log.
+// A position in the stream.
 struct ShardOffset {
   std::uint32_t shard = 0;
   std::uint64_t offset = 0;
 };
 
-// An acknowledged record. While the log has it, it also has all that the positions count.
+// An acknowledged record. As long as the log has it, the log also has all records that the stored
+// positions cover.
 struct Anchor {
   // NodeStat::cluster_id, and the id of the stream.
   std::string cluster;
@@ -62,18 +65,18 @@ struct Anchor {
   std::int64_t time_us = 0;
 };
 
-// What `logctl follow` remembers between two runs.
+// The complete state of the agent.
 struct FollowState {
   std::vector<TrackedFile> files;
   std::vector<TrackedJournal> journals;
-  // The log may have records from here on that the positions do not count yet. Empty after a run
-  // that ended in order.
+  // From these offsets on, the log may hold records that the positions do not cover yet. Empty
+  // after a clean shutdown.
   std::vector<ShardOffset> unsure;
-  // When the files were looked at last. 0: never.
+  // The time of the last scan, or 0 if there was none.
   std::int64_t looked_ns = 0;
-  // Why the file with the state could not be understood. Then only the log has the positions.
+  // Why the state file could not be parsed. If set, the positions must be recovered from the log.
   std::string corruption;
-  // The newest one. Empty before the first record.
+  // The newest anchor. Empty before the first record.
   std::optional<Anchor> anchor{};
 };
 
@@ -81,17 +84,17 @@ struct FollowState {
 // kCorrupt says what is wrong.
 [[nodiscard]] Result<FollowState> parse_state(std::string_view text);
 
-// The file with the state. It belongs to one process at a time.
+// The state file, which one process at a time holds locked.
 class StateFile {
  public:
-  // Creates the folder of `path` if it is missing. kLocked if another process uses the file. kIo if
-  // it cannot be written.
+  // Creates the directory of `path` if necessary. Returns kLocked if another process uses the file,
+  // and kIo if it cannot be written.
   [[nodiscard]] static Result<StateFile> open(std::string path);
   StateFile(StateFile&& other) noexcept;
   StateFile& operator=(StateFile&&) = delete;
   ~StateFile();
 
-  // An empty state if there is no file, or a damaged one.
+  // Returns an empty state if the file is missing or corrupt; the latter sets `corruption`.
   [[nodiscard]] Result<FollowState> load() const;
   // Replaces the file atomically, and syncs it.
   [[nodiscard]] Result<void> store(const FollowState& state) const;

@@ -55,7 +55,7 @@ void LineCutter::skip_nul_bytes() {
   const std::size_t bytes = std::min(rest.find_first_not_of('\0'), rest.size());
   drop(bytes);
   after_nul_ = bytes == rest.size();
-  // A line of NUL bytes only is no line.
+  // A line that consists only of NUL bytes is dropped.
   if (!after_nul_ && rest[bytes] == '\n') drop(1);
 }
 
@@ -97,7 +97,7 @@ std::optional<LineCutter::Line> LineCutter::rest() {
 
 namespace {
 
-// Programs of Windows begin a file with it.
+// The UTF-8 byte order mark, with which Windows programs start a file.
 constexpr std::string_view kUtf8Mark = "\xEF\xBB\xBF";
 
 std::string position_text(std::string_view name, const FilePosition& position) {
@@ -110,7 +110,7 @@ std::string position_text(std::string_view name, const FilePosition& position) {
   return text;
 }
 
-// Takes a number after this sign from the front of `text`.
+// Consumes `sign` and the number after it from the front of `text`.
 std::optional<std::uint64_t> take_number(std::string_view& text, char sign = ':', int base = 10) {
   std::uint64_t number = 0;
   if (!text.starts_with(sign)) return std::nullopt;
@@ -121,7 +121,7 @@ std::optional<std::uint64_t> take_number(std::string_view& text, char sign = ':'
   return number;
 }
 
-// As long as the longest one: records have room for it.
+// Returns the longest possible position text, to reserve space in records.
 std::string longest_position(std::string_view name) {
   constexpr std::uint64_t kMost = std::numeric_limits<std::uint64_t>::max();
   return position_text(name, {.position = kMost - 1, .tail = 0, .ends = {kMost}});
@@ -190,8 +190,8 @@ bool FollowedFile::begins() {
 }
 
 bool FollowedFile::holds_prefix(const FileStat& file_stat, Clock::time_point now) {
-  // A quiet file is compared as a whole, one that always grows only by its trace: this reads no
-  // more than a MiB per second.
+  // An idle file is compared in full, a constantly growing one only by its trace. This reads at
+  // most 1 MiB per second.
   constexpr std::uint64_t kBytesPerMs = 1 << 10;
   const std::chrono::milliseconds pause(tracked_.prefix.end / kBytesPerMs);
   if (file_stat.written_ns == tracked_.written_ns) return true;
@@ -202,7 +202,7 @@ bool FollowedFile::holds_prefix(const FileStat& file_stat, Clock::time_point now
 
 bool FollowedFile::is_intact(const FileStat& file_stat, std::size_t got, Clock::time_point now) {
   const FileTrace present = file_.present_trace(read_to() + got);
-  // Looked at last: everything before is of the content that had this trace.
+  // The trace is checked last, so everything read above belongs to the content with this trace.
   if (file_stat.bytes < std::max(read_to(), tracked_.trace.end) || !file_.holds(tracked_.trace))
     return false;
   if (!holds_prefix(file_stat, now)) return false;
@@ -215,7 +215,7 @@ bool FollowedFile::is_intact(const FileStat& file_stat, std::size_t got, Clock::
 std::size_t FollowedFile::read_next(std::span<char> buffer) const {
   std::size_t got = file_.read(read_to(), buffer);
   if (got == 0 || buffer[got - 1] != '\0' || file_.has_data_after(read_to() + got)) return got;
-  // Room that a program has reserved, and fills later.
+  // Trailing NUL bytes are space that the program has preallocated and will fill later.
   while (got > 0 && buffer[got - 1] == '\0') --got;
   return got;
 }
@@ -313,7 +313,7 @@ void FollowedFile::add_record(const ingest::Item& item, const FilePosition& next
                               std::deque<FollowedRecord>& records) {
   if (input_.format == ingest::InputFormat::kJson && is_blank(item.text)) return;
   auto taken = intake_.take(item);
-  // Only strict input is refused.
+  // Only strict mode rejects input.
   CHECK(taken.has_value());
   has_other_text_ = has_other_text_ || taken->invalid_utf8;
   std::size_t left = taken->records.size();
@@ -341,7 +341,7 @@ void FollowedFile::skip_to(const FilePosition& sent) {
   for (std::size_t i = 0; i < sent.ends.size(); ++i) lines_.skip(i, sent.ends.at(i));
   if (sent.position <= tracked_.position) return;
   if (sent.tail && file_.tail_before(sent.position) != sent.tail) {
-    // The content was replaced since. The next read() says so.
+    // The content has been replaced since, which the next read() reports.
     tracked_.trace = {.end = sent.position, .head = std::nullopt, .tail = *sent.tail};
   }
   tracked_.position = sent.position;

@@ -1,6 +1,6 @@
 #pragma once
 
-// One file that `logctl follow` reads: FollowedFile, and the cutting of its bytes into lines.
+// Reads one growing file for `logctl follow`, and splits it into lines and records.
 
 #include <array>
 #include <chrono>
@@ -25,22 +25,22 @@
 
 namespace lignum::cli {
 
-// Cuts a growing file into lines, and knows where in the file each of them ends.
+// Splits a growing file into lines and tracks the file position of each.
 //
-// Runs of NUL bytes are left out, and end the line before them. They appear in a file that was
-// truncated while a program wrote to it, or that lost its last writes in a crash. Holds the
-// incomplete last line, at most kLineBytesMax and what add() got last.
+// Runs of NUL bytes are skipped and end the preceding line. They appear in a file that was
+// truncated while a program wrote to it, or that lost its last writes in a crash. Buffers the
+// incomplete last line: at most kLineBytesMax plus the input of the last add().
 class LineCutter {
  public:
-  // A longer line is returned in pieces.
+  // A longer line is returned in chunks.
   static constexpr std::size_t kLineBytesMax = std::size_t{8} << 20;
 
   struct Line {
     // Without its newline, which may be CR LF; valid until the next call of add().
     std::string_view text;
     std::uint64_t begin = 0;
-    // Where reading continues after this line. For a piece that is not the last one: where the line
-    // begins.
+    // The position at which reading resumes after this line. For any chunk but the last, this is
+    // the start of the line.
     std::uint64_t next = 0;
     // The next line continues this one.
     bool continues = false;
@@ -55,7 +55,7 @@ class LineCutter {
 
   void add(std::string_view bytes);
   [[nodiscard]] std::optional<Line> next();
-  // The last line, although it has no newline.
+  // Returns the last line even if it has no newline.
   [[nodiscard]] std::optional<Line> rest();
   // Where the bytes for the next add() begin in the file.
   [[nodiscard]] std::uint64_t end() const { return begin_ + (buffer_.size() - used_); }
@@ -75,12 +75,12 @@ class LineCutter {
   std::size_t searched_ = 0;
   // Where buffer_[used_] is in the file.
   std::uint64_t begin_;
-  // Where the line began whose pieces were returned. Empty if it has ended.
+  // The start of the line that is being returned in chunks. Empty once it has ended.
   std::optional<std::uint64_t> chunk_of_;
   bool after_nul_ = false;
 };
 
-// The fields that say where a record comes from.
+// The field that holds the path of a record's source file.
 inline constexpr std::string_view kFileField = "file";
 // "NAME:POSITION/HASH": TrackedFile::name, where the next record begins in the file, and
 // tail_hash() of what is before it, if known. With ":OUTPUT:END", the lines of this output
@@ -101,25 +101,25 @@ struct FollowedRecord {
   Record record;
   std::uint32_t file = 0;      // FollowedFile::number()
   std::uint64_t position = 0;  // everything before it is in the log once the record is
-  // A part of the record is behind `position`.
+  // Part of the record lies after `position`.
   bool is_ahead = false;
 };
 
-// A log file that is read as it grows, and the records made of its lines.
+// A log file that is read as it grows, and the records built from its lines.
 //
-// One thread uses it. It never blocks. The owner says where to read next when the content has been
-// replaced, because the rest may be in another file.
+// When the content has been replaced, the owner decides where to continue, because the rest may be
+// in another file. Never blocks; not thread-safe.
 class FollowedFile {
  public:
   using Clock = std::chrono::steady_clock;
   // A last line without a newline becomes a record after this time. Programs write the rest of a
   // line late if they buffer their output.
   static constexpr std::chrono::minutes kLineEndsAfter{1};
-  // A line is new if everything before it had been read this short a time ago. During an outage
-  // nothing is read.
+  // A line counts as new if the reader had caught up within this time before it. Nothing is read
+  // during an outage.
   static constexpr std::chrono::seconds kNewFor{5};
 
-  // `mark.position`: where reading begins. `input`: without the fields of the file.
+  // Reading starts at `tracked.position`. `input` excludes the fields that describe the file.
   FollowedFile(std::uint32_t number, TrackedFile tracked, LogFile file, ingest::InputOptions input,
                const JoinRule& rule);
   FollowedFile(const FollowedFile&) = delete;
@@ -129,8 +129,9 @@ class FollowedFile {
   // The position is where reading began.
   [[nodiscard]] const TrackedFile& tracked() const { return tracked_; }
 
-  // True if a file that was empty has content, or was written since it was last seen: to be called
-  // before read(). It may have had other content, so the owner looks for copies of that.
+  // Returns true if a previously empty file has content, or was written since it was last seen.
+  // Call before read(). The file may have had other content in between, so the owner searches for
+  // copies of it.
   [[nodiscard]] bool begins();
   // Only text is read.
   [[nodiscard]] FileContent content() const { return content_; }
@@ -142,26 +143,27 @@ class FollowedFile {
     kRead,
     kReplaced,  // the file was truncated: the next bytes are not where they were
   };
-  // Reads at most `buffer.size()` bytes, and adds the records that are complete. With an empty
-  // buffer it only looks whether the content was replaced.
+  // Reads at most `buffer.size()` bytes and adds the complete records. With an empty buffer, only
+  // checks whether the content was replaced.
   [[nodiscard]] Progress read(std::span<char> buffer, Clock::time_point now,
                               std::deque<FollowedRecord>& records);
-  // Adds the record that waits for more lines. With `last_line` also a line without a newline.
+  // Completes the record that is waiting for more lines. With `last_line`, also a line without a
+  // newline.
   struct Ending {
     bool last_line = false;
   };
   void end_record(Ending ending, std::deque<FollowedRecord>& records);
 
-  // Begins here instead, if it is further. Only before the first read().
+  // Advances the start to `sent` if that is further. Must precede the first read().
   void skip_to(const FilePosition& sent);
   // Continues in a copy of the file that was made before it was truncated.
   void continue_in(LogFile copy);
-  // Where the next bytes are.
+  // Returns the position of the next read.
   [[nodiscard]] std::uint64_t read_to() const { return cutter_.end(); }
   [[nodiscard]] bool at_end() const { return at_end_; }
   // The last time at which there was something to read.
   [[nodiscard]] Clock::time_point grown_at() const { return grown_at_; }
-  // How long it has been read.
+  // Returns the time since the first read().
   [[nodiscard]] Clock::duration age(Clock::time_point now) const {
     return first_read_at_ ? now - *first_read_at_ : Clock::duration::zero();
   }
@@ -169,15 +171,16 @@ class FollowedFile {
   // True if the file was truncated, and `other` has a copy of what it had before.
   [[nodiscard]] bool is_saved_in(const LogFile& other) const;
   [[nodiscard]] const LogFile& file() const { return file_; }
-  // Gives up the descriptor. Only the destructor may follow.
+  // Releases the file. Only the destructor may be called afterwards.
   [[nodiscard]] LogFile take_file() { return std::move(file_); }
-  // Everything before it is in records.
+  // Returns the position up to which the content has been converted to records.
   [[nodiscard]] std::uint64_t records_to() const { return record_begin_; }
-  // The file is at its path at this time. The mark says so once read() finds its content unchanged.
+  // Notes that the file is at its path at this time. tracked() reflects it once read() finds the
+  // content unchanged.
   void set_seen(std::int64_t now_ns) { seen_ns_ = now_ns; }
 
-  // A pattern still finds the file. Otherwise it was renamed or deleted, and soon nothing more
-  // comes.
+  // True if a pattern still matches the file. Otherwise it was renamed or deleted, and will soon
+  // stop growing.
   bool is_listed = true;
 
  private:
@@ -197,7 +200,8 @@ class FollowedFile {
   const std::uint32_t number_;
   TrackedFile tracked_;
   LogFile file_;
-  // The value of kPositionField in `input_`. The longest one: records have room for the real one.
+  // A placeholder for kPositionField in `input_`. It has the maximum length, so the real value
+  // always fits.
   const std::string reserved_position_;
   ingest::InputOptions input_;
   ingest::RecordBuilder intake_;
@@ -208,11 +212,11 @@ class FollowedFile {
   RecordLines lines_;
   // The last time at which everything in the file was read.
   std::optional<Clock::time_point> caught_up_at_;
-  // Of the lines that were read last.
+  // The age of the most recently read lines.
   ingest::LineAge age_;
   // Where the record begins that is added next.
   std::uint64_t record_begin_;
-  // The last line was a piece that the next one continues.
+  // The last line was a chunk that the next one continues.
   bool in_chunks_ = false;
   FileStat last_stat_;
   std::int64_t seen_ns_;

@@ -108,7 +108,7 @@ Result<JournalReader> JournalReader::open(const std::string& path, const Journal
     return fail(code, fmt::format("cannot read the journal '{}': {}", path, error_text(result)));
   }
   JournalReader reader{Handle(opened)};
-  // Looked at after it was opened: it may have been renamed just before.
+  // Checks the header after opening, because the file may have been renamed just before.
   const auto present = read_journal_header(path);
   if (!present || present->id != header.id) {
     return fail(Errc::kNotFound, fmt::format("'{}' was renamed", path));
@@ -122,7 +122,7 @@ Result<JournalReader> JournalReader::open(const std::string& path, const Journal
 std::optional<TimeUs> JournalReader::next_time() {
   if (next_time_) return next_time_;
   std::uint64_t time = 0;
-  // After an error, too, there is nothing more to read.
+  // An error is treated as the end of the file.
   if (::sd_journal_next(journal_.get()) <= 0) return std::nullopt;
   if (::sd_journal_get_realtime_usec(journal_.get(), &time) < 0) return std::nullopt;
   next_time_ = static_cast<TimeUs>(time);

@@ -1,5 +1,7 @@
 #pragma once
 
+// Reads the header and the entries of one systemd journal file.
+
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -12,18 +14,18 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 
-struct sd_journal;  // NOLINT(readability-identifier-naming): libsystemd calls it so
+struct sd_journal;  // NOLINT(readability-identifier-naming): third-party name
 
 namespace lignum::cli {
 
 // An entry of the journal, with its fields as journald wrote them: MESSAGE, _PID ...
 struct JournalEntry {
-  // Rises in a file. Some numbers may be missing.
+  // The sequence number, which increases within a file but may have gaps.
   std::uint64_t number = 0;
-  // When journald got it.
+  // The time at which journald received the entry.
   TimeUs time = 0;
-  // The same by the clock of this boot, which is never set; and a hash of the fields. Copies of an
-  // entry agree in all three.
+  // The boot ID, the monotonic time since that boot, and a hash of the fields. Copies of an entry
+  // agree in all three.
   std::string boot;
   std::uint64_t since_boot_us = 0;
   std::string hash;
@@ -34,11 +36,12 @@ struct JournalEntry {
   [[nodiscard]] std::string_view value(std::string_view name) const;
 };
 
-// The facts in the header of a journal file (https://systemd.io/JOURNAL_FILE_FORMAT).
+// The header of a journal file (https://systemd.io/JOURNAL_FILE_FORMAT).
 struct JournalHeader {
   // Random, 32 hexadecimal digits. A file keeps it when it is renamed.
   std::string id;
-  // What the numbers of its entries belong to; as `id`. Several files may share it.
+  // The ID of the sequence that numbers the entries, formatted like `id`. Several files may share
+  // it.
   std::string numbering;
   // 0: the file is empty.
   std::uint64_t last_number = 0;
@@ -49,14 +52,13 @@ struct JournalHeader {
 // kIo if the file cannot be opened, kCorrupt if it is not a journal.
 [[nodiscard]] Result<JournalHeader> read_journal_header(const std::string& path);
 
-// Reads one journal file from an entry to its end, with libsystemd. Used by one thread.
+// Reads one journal file from a given entry to its end, using libsystemd. Not thread-safe.
 //
-// libsystemd can also merge all files of a folder. But then it skips each entry that is older than
-// the last one it returned: those of other hosts that arrive late, and all after a clock was set
-// back.
+// libsystemd can also merge all files in a directory, but it then skips entries older than the last
+// one returned: late entries from other hosts, and all entries after the clock was set back.
 class JournalReader {
  public:
-  // A longer value of a field is cut. journald takes one from privileged programs only.
+  // Longer field values are truncated. journald accepts them only from privileged programs.
   static constexpr std::size_t kValueBytesMax = std::size_t{32} << 20;
 
   // Begins at the first entry that has at least this number. kNotFound if the file is no longer
@@ -65,7 +67,7 @@ class JournalReader {
                                                   const JournalHeader& header,
                                                   std::uint64_t number);
 
-  // When journald got the next entry; empty at the present end of the file.
+  // Returns the receive time of the next entry, or nothing at the current end of the file.
   [[nodiscard]] std::optional<TimeUs> next_time();
   // The entry that next_time() has found.
   [[nodiscard]] JournalEntry take();

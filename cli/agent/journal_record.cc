@@ -32,7 +32,8 @@ namespace lignum::cli {
 
 namespace {
 
-// What wrote this line to which output. Empty for an entry that is a whole message.
+// Identifies the program and output stream that wrote a line. Empty for an entry that is a complete
+// message.
 std::string source_of_line(const JournalEntry& entry) {
   if (!entry.has("MESSAGE")) return {};
   if (entry.value("_TRANSPORT") == "stdout") {
@@ -89,7 +90,7 @@ std::optional<JournalJoiner::Joined> JournalJoiner::next() {
 
 namespace {
 
-// Names in a record that only `follow` gives. A program that uses one gets another.
+// Field names that `follow` reserves. A program's field with such a name is renamed.
 constexpr std::array<std::string_view, 8> kTaken = {
     kLevelHeader, kFileField, kPositionField, ingest::kParseErrorField,
     "host",       "unit",     "user_unit",    "pid"};
@@ -102,7 +103,7 @@ constexpr std::array<std::string_view, 20> kConstant = {
     "JOB_TYPE",         "MESSAGE_ID",         "SYSLOG_FACILITY",     "SYSLOG_PID",
     "SYSLOG_TIMESTAMP", "USER_INVOCATION_ID", "SYSLOG_RAW",          "TID"};
 
-// Those that a record always shows, if an entry has them.
+// The fields that a record always includes if the entry has them.
 constexpr std::array<std::string_view, 6> kShown = {"MESSAGE",   "PRIORITY", "SYSLOG_IDENTIFIER",
                                                     "_HOSTNAME", "_PID",     "_SYSTEMD_USER_UNIT"};
 
@@ -139,7 +140,7 @@ std::optional<Level> priority_of(const JournalEntry& entry) {
   return level_from_syslog(static_cast<std::uint8_t>(text[0] - '0'));
 }
 
-// The time that the program gave, if it did; that is the one which journalctl shows.
+// Returns the program's own timestamp if there is one, as journalctl does.
 TimeMs time_of(const JournalEntry& entry) {
   TimeUs time = 0;
   const std::string_view source = entry.value("_SOURCE_REALTIME_TIMESTAMP");
@@ -148,7 +149,7 @@ TimeMs time_of(const JournalEntry& entry) {
   return std::chrono::floor<std::chrono::milliseconds>(known).count();
 }
 
-// Value, level and the members of a JSON object.
+// Parses a message into the value, the level and, for a JSON object, its members.
 Record read_message(std::string_view message, const ingest::InputOptions& input) {
   ingest::InputOptions options = input;
   options.syslog = false;
@@ -198,7 +199,7 @@ std::vector<Field> others_of(const JournalEntry& entry, bool all) {
   return fields;
 }
 
-// Fields of the command line count more than others of the same name.
+// Fields from the command line override others of the same name.
 void add_fields(std::vector<Field> fields, const ingest::InputOptions& input, Record& record) {
   for (Field& field : fields) {
     if (std::ranges::find(input.fields, field.name, &Field::name) == input.fields.end()) {
@@ -238,7 +239,8 @@ std::vector<Record> journal_records(const JournalEntry& entry, const JournalOpti
                                     const Field& position, ingest::RecordSplitter& parts) {
   Record record = read_message(entry.value("MESSAGE"), options.input);
   const auto priority = priority_of(entry);
-  // journald gives this one to every line of a standard output. A level in the line says more.
+  // journald assigns this priority to every line of standard output, so a level in the line takes
+  // precedence.
   const bool is_default =
       priority == Level::kInfo && entry.value("_TRANSPORT") == "stdout" && record.level;
   if (priority && !is_default) record.level = priority;

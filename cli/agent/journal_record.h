@@ -1,6 +1,6 @@
 #pragma once
 
-// Makes records of the entries of the journal.
+// Converts systemd journal entries to records.
 
 #include <cstdint>
 #include <deque>
@@ -20,11 +20,11 @@ namespace lignum::cli {
 
 // Joins the entries of a journal file that are lines of one record, such as a stack trace.
 //
-// journald makes an entry of each line that a service writes to its standard output, and so does
-// Docker. A record ends where an entry of another program comes between: then each entry is in one
-// record only, and the records have the order of the entries.
+// journald and Docker create one entry per line of a service's standard output. An entry from
+// another program ends the record, so each entry is in exactly one record and the records keep the
+// order of the entries.
 //
-// One thread uses it. Holds at most one record, as LineJoiner does.
+// Holds at most one record, like LineJoiner. Not thread-safe.
 class JournalJoiner {
  public:
   explicit JournalJoiner(JoinRule rule) : rule_(std::move(rule)), lines_(rule_) {}
@@ -34,7 +34,7 @@ class JournalJoiner {
   void end();
 
   struct Joined {
-    // The first entry, with the message of all.
+    // The first entry, with the joined message of all entries.
     JournalEntry entry;
     // The number after that of the last entry.
     std::uint64_t end = 0;
@@ -53,7 +53,7 @@ class JournalJoiner {
   LineJoiner lines_;
   // The program and its output that lines_ belong to; empty for an entry that stands alone.
   std::string source_;
-  // Those of the lines in lines_.
+  // The entries of the lines in lines_.
   std::deque<JournalEntry> entries_;
   std::deque<Joined> complete_;
 };
@@ -62,9 +62,9 @@ class JournalJoiner {
 // reports, as with `journalctl --unit`. Empty if there is none.
 [[nodiscard]] std::string_view unit_of(const JournalEntry& entry);
 
-// One record, or several parts if the entry is over the limit. `position`: the last field of each.
-// Nothing is left out of an entry without a message, or with too many fields for a record: its
-// value lists them, and the field parse_error has the reason.
+// Returns one record, or several parts if the entry exceeds the size limit. `position` becomes the
+// last field of each. If an entry has no message or too many fields, the value lists its fields and
+// the field parse_error gives the reason.
 [[nodiscard]] std::vector<Record> journal_records(const JournalEntry& entry,
                                                   const JournalOptions& options,
                                                   const Field& position,

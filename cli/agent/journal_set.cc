@@ -47,17 +47,18 @@ namespace fs = std::filesystem;
 constexpr std::array<const char*, 2> kDirectories = {"/var/log/journal", "/run/log/journal"};
 // FileSet numbers its files from 0.
 constexpr std::uint32_t kFirstNumber = std::uint32_t{1} << 31U;
-// What read() returns at once, so that the follower can look after other things.
+// The limits of one read(), so that the agent can do other work in between.
 constexpr std::size_t kEntriesMax = 1000;
 constexpr std::size_t kBytesMax = std::size_t{1} << 20;
 constexpr std::int64_t kSecondNs = 1'000'000'000;
 constexpr std::int64_t kTrackedForNs = std::int64_t{24} * 3600 * kSecondNs;
-// Of a file's id in the names of its positions.
+// The number of digits of a file's ID that appear in its position name.
 constexpr std::size_t kIdDigits = 8;
 constexpr std::string_view kWhoMayRead =
     "run follow as root or as a member of the group systemd-journal";
 
-// journald writes to the folder of this machine. Files beside it are read by journalctl, too.
+// journald writes to the directory named after the machine ID. journalctl also reads the files next
+// to it.
 std::vector<std::string> local_directories() {
   sd_id128_t machine{};
   if (::sd_id128_get_machine(&machine) < 0) return {kDirectories.begin(), kDirectories.end()};
@@ -72,12 +73,12 @@ std::vector<std::string> local_directories() {
   return directories;
 }
 
-// journald renames a damaged file to NAME.journal~.
+// journald renames a corrupt file to NAME.journal~.
 bool is_journal(const std::string& path) {
   return path.ends_with(".journal") || path.ends_with(".journal~");
 }
 
-// Nothing is written to a file that has the name of an old one.
+// Returns true for the name of an archived file, which is no longer written.
 bool has_old_name(const std::string& path) {
   return path.ends_with('~') || fs::path(path).filename().native().contains('@');
 }
@@ -131,10 +132,10 @@ Result<void> check_journal(const FollowOptions& options) {
   if (!directory.empty() && candidates.empty()) {
     if (fs::exists(directory, ignored)) {
       return fail(Errc::kInvalidArgument,
-                  fmt::format("--journal-directory takes a folder, and '{}' is a file; write '{}'",
+                  fmt::format("--journal-directory takes a directory, but '{}' is a file; use '{}'",
                               directory, fs::absolute(directory).parent_path().native()));
     }
-    return fail(Errc::kNotFound, fmt::format("there is no folder '{}'", directory));
+    return fail(Errc::kNotFound, fmt::format("directory '{}' does not exist", directory));
   }
   const std::vector<std::string> files = journal_paths(directory);
   if (!std::ranges::all_of(files, is_forbidden)) return {};
@@ -142,16 +143,15 @@ Result<void> check_journal(const FollowOptions& options) {
   if (const auto found = std::ranges::find_if(candidates, is_forbidden);
       found != candidates.end()) {
     return fail(Errc::kPermissionDenied,
-                fmt::format("the journal '{}' may not be read; {}", *found, kWhoMayRead));
+                fmt::format("no permission to read the journal '{}'; {}", *found, kWhoMayRead));
   }
   if (!directory.empty()) {
-    // Another program may be about to write to this folder.
+    // Another program may be about to write to this directory.
     if (!options.once) return {};
     return fail(Errc::kNotFound, fmt::format("there is no journal in '{}'", directory));
   }
   return fail(Errc::kNotFound,
-              fmt::format("this machine has no journal in {} or {}; in a container, mount that of "
-                          "the host and name it with --journal-directory",
+              fmt::format("this machine has no journal in {} or {}; in a container, mount the host's journal and specify it with --journal-directory",
                           kDirectories[0], kDirectories[1]));
 }
 
@@ -194,7 +194,7 @@ void JournalSet::visit(const std::string& path) {
   if (!header) {
     if (is_forbidden(path)) {
       tell_once(std::string(kWhoMayRead),
-                fmt::format("a part of the journal may not be read, such as '{}'; {}", path,
+                fmt::format("no permission to read part of the journal, such as '{}'; {}", path,
                             kWhoMayRead));
     } else if (fs::exists(path)) {
       tell_once(path, header.error().message());
@@ -237,7 +237,7 @@ void JournalSet::add(const std::string& path, JournalHeader header) {
 }
 
 void JournalSet::report_if_deleted(Journal& journal) {
-  // A file that is renamed in the moment of a look may be missed once.
+  // A file that is renamed during a scan may be missed once.
   const bool is_gone = now_ns_ - journal.tracked.seen_ns > kSecondNs;
   if (!is_gone || journal.reader || !journal.has_more()) return;
   notify_(
@@ -251,7 +251,7 @@ JournalSet::Journal* JournalSet::oldest() {
   TimeUs first_time = 0;
   for (const auto& journal : journals_) {
     if (!journal->has_more()) continue;
-    // All its entries are younger.
+    // All of its entries are newer.
     if (first != nullptr && !journal->reader && journal->header.first_time > first_time) continue;
     const auto time = next_time(*journal);
     if (!time || (first != nullptr && *time >= first_time)) continue;
@@ -276,12 +276,12 @@ std::optional<TimeUs> JournalSet::next_time(Journal& journal) {
   }
   const auto time = journal.reader->next_time();
   if (time) return time;
-  // The header has the number of an entry shortly before the entry can be read. But libsystemd also
-  // stops at an error, and only a new reader continues after it.
+  // The header announces an entry shortly before the entry can be read. libsystemd also stops at an
+  // error, and only a new reader continues after it.
   journal.reader.reset();
   journal.waits = true;
   if (journal.header.is_archived && !journal.advances) {
-    notify_(fmt::format("'{}' is damaged: its entries {} to {} cannot be read", journal.path,
+    notify_(fmt::format("'{}' is corrupt: its entries {} to {} cannot be read", journal.path,
                         journal.next, journal.header.last_number));
     journal.next = journal.header.last_number + 1;
   }
@@ -306,7 +306,7 @@ bool JournalSet::Volatile::has(const JournalEntry& entry) const {
 }
 
 void JournalSet::recall_volatile(const Journal& journal) {
-  // Entries that journald got at once have the same time.
+  // Entries that journald received together have the same timestamp.
   constexpr std::uint64_t kAtOnceMax = 1000;
   const auto recall = [&](std::uint64_t from, std::uint64_t entries_max) {
     auto reader = JournalReader::open(journal.path, journal.header, from);
@@ -429,7 +429,7 @@ std::vector<TrackedJournal> JournalSet::tracked_files(const PositionOf& position
   for (const auto& journal : journals_) {
     TrackedJournal tracked = journal->tracked;
     tracked.position = position_of(journal->number).value_or(tracked.position);
-    // Behind the last record, other entries that were read are held or not wanted.
+    // Entries read after the last record are either buffered or filtered out.
     if (tracked.position == journal->sent) {
       tracked.position = journal->joiner.held_from().value_or(journal->next);
     }

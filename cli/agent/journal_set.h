@@ -1,5 +1,7 @@
 #pragma once
 
+// Reads the systemd journal for `logctl follow`.
+
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -23,46 +25,51 @@
 
 namespace lignum::cli {
 
-// kNotFound or kPermissionDenied if there is nothing to read, with what to do. Needs
-// `options.journal`. Its folder may be empty if the follower waits for files.
+// Checks that there is a journal to read. Returns kNotFound or kPermissionDenied with the next
+// step. Requires `options.journal`. An explicit directory may be empty if the agent waits for
+// files.
 [[nodiscard]] Result<void> check_journal(const FollowOptions& options);
 
-// The journal of systemd: a folder of files that journald renames, and deletes, as they grow old.
+// The systemd journal: a directory of files that journald renames and deletes as they age.
 //
-// Each file has a position of its own: the number of the next entry. So nothing depends on clocks,
-// or on the order in which entries of several files or hosts arrive. Entries are read in the order
-// of their times as far as they are there. A file that is deleted before it was read is reported.
+// Each file has its own position, the number of its next entry, so nothing depends on clocks or on
+// the order in which entries of several files or hosts arrive. The available entries are read in
+// timestamp order. A file that is deleted before it was read is reported.
 //
-// One thread uses it.
+// Not thread-safe.
 class JournalSet {
  public:
-  // Gets a line for each trouble.
+  // Receives a message for each error.
   using Notify = std::function<void(const std::string&)>;
 
   struct Start {
-    // Of the last run.
+    // The state of the last run.
     std::vector<TrackedJournal> tracked_files;
-    // Without marks: skip what is there now.
+    // Skip the existing entries if there is no stored state.
     bool from_end = false;
   };
   JournalSet(JournalOptions options, Start start, Notify tell);
 
-  // Finds new, renamed and longer files. `now_ns`: the wall clock. True if a file was added: its
-  // mark must be stored before its records are sent.
+  // Scans for new, renamed and grown files. `now_ns` is the wall clock time. Returns true if a file
+  // was added; the caller must then store its TrackedJournal before sending its records.
   [[nodiscard]] bool look(std::int64_t now_ns);
-  // Adds the records of the next entries, up to a limit. False at the end of what look() has found.
+  // Adds the records of the next entries, up to a limit. Returns false at the end of what the last
+  // scan found.
   [[nodiscard]] bool read(std::deque<FollowedRecord>& records);
-  // Adds the records that wait for more lines.
+  // Completes the records that are waiting for more lines, and adds them to `records`.
   void end_records(std::deque<FollowedRecord>& records);
-  // Leaves out what an earlier run has sent: positions by TrackedJournal::name. Only before read().
+  // Skips what an earlier run has sent. The positions are keyed by TrackedJournal::name. Must
+  // precede read().
   void skip_sent(const std::unordered_map<std::string, FilePosition>& sent);
-  // The same if the marks of that run are lost: knows the files by the beginnings of their names.
+  // Like skip_sent(), for when the state of that run is lost. Identifies files by the prefix of
+  // their names.
   void recall(const std::unordered_map<std::string, FilePosition>& sent);
 
   // When the file with this TrackedJournal::name was last written, as in FileStat. 0 if it is gone.
   [[nodiscard]] std::int64_t written_ns(const std::string& name) const;
 
-  // How far the records of a file are in the log; empty if there were none.
+  // Returns the acknowledged position of a file, or nothing if none of its records was
+  // acknowledged.
   using PositionOf = std::function<std::optional<std::uint64_t>(std::uint32_t number)>;
   [[nodiscard]] std::vector<TrackedJournal> tracked_files(const PositionOf& position_of) const;
 
@@ -84,9 +91,9 @@ class JournalSet {
     // The reader has returned an entry.
     bool advances = false;
     JournalJoiner joiner;
-    // When `joiner` got an entry.
+    // The time at which `joiner` last received an entry.
     std::int64_t last_entry_ns = 0;
-    // Nothing can be read before the next look.
+    // Nothing can be read before the next scan.
     bool waits = false;
 
     [[nodiscard]] bool has_more() const { return !waits && header.last_number >= next; }
@@ -99,11 +106,11 @@ class JournalSet {
     [[nodiscard]] bool has(const JournalEntry& entry) const;
 
    private:
-    // They follow each other in one boot.
+    // The entries form a contiguous range within one boot.
     std::string boot_;
     std::uint64_t first_us_ = 0;
     std::uint64_t last_us_ = 0;
-    // Of the entries at last_us_.
+    // The hashes of the entries at last_us_.
     std::set<std::string> last_hashes_;
   };
 
@@ -117,7 +124,7 @@ class JournalSet {
   [[nodiscard]] std::optional<TimeUs> next_time(Journal& journal);
   // Adds the records that are complete.
   void add_records(Journal& journal, std::deque<FollowedRecord>& records);
-  // Returns the bytes of the entry.
+  // Processes the next entry and returns its size in bytes.
   std::size_t take(Journal& journal, std::deque<FollowedRecord>& records);
   [[nodiscard]] bool is_wanted(const JournalEntry& entry) const;
   void tell_once(const std::string& about, const std::string& text);
@@ -126,7 +133,7 @@ class JournalSet {
   const Notify notify_;
   // Sorted by the time of their first entry.
   std::vector<std::unique_ptr<Journal>> journals_;
-  // Of files that were not found.
+  // The state of files that were not found.
   std::vector<TrackedJournal> missing_;
   ingest::RecordSplitter deps_;
   std::uint32_t next_number_;
@@ -135,7 +142,7 @@ class JournalSet {
   bool has_read_ = false;
   std::int64_t now_ns_ = 0;
   bool added_ = false;
-  // What was reported.
+  // The subjects that were already reported.
   std::set<std::string> told_;
 };
 

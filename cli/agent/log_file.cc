@@ -95,7 +95,7 @@ FilePrefix PrefixHash::value() const {
 }
 
 Result<LogFile> LogFile::open(const std::string& path) {
-  // A pipe without a writer would block.
+  // Without O_NONBLOCK, opening a pipe that has no writer would block.
   const int descriptor = ::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK);
   if (descriptor >= 0) return LogFile(descriptor);
   return fail(Errc::kIo,
@@ -122,7 +122,7 @@ FileTrace LogFile::trace(std::uint64_t end) const {
   FileTrace trace{.end = bytes.size(), .head = XXH3_64bits(bytes.data(), bytes.size())};
   if (end > part.size() && bytes.size() == part.size()) {
     bytes = bytes.first(read(end - part.size(), part));
-    // Less if the file was truncated meanwhile.
+    // The end is smaller if the file was truncated in the meantime.
     trace.end = end - part.size() + bytes.size();
   }
   trace.tail = tail_hash(bytes);

@@ -1,5 +1,8 @@
 #pragma once
 
+// Read access to log files, and the identities and content fingerprints that track them across
+// rotations.
+
 #include <xxhash.h>
 
 #include <cstddef>
@@ -14,16 +17,16 @@
 
 namespace lignum::cli {
 
-// A file for the operating system.
+// The identity of a file in the file system.
 struct FileId {
   std::uint64_t device = 0;
   std::uint64_t inode = 0;
-  // Nanoseconds since 1970. The number of a deleted file is soon used again; the time of creation
-  // differs then. 0 if the file system does not know it.
+  // The birth time in nanoseconds since 1970, or 0 if the file system does not record it. It
+  // distinguishes files that reuse an inode.
   std::int64_t born_ns = 0;
   friend bool operator==(const FileId&, const FileId&) = default;
 };
-// True if both can be the same file. A time of creation that is unknown counts as equal.
+// Returns true if both may be the same file. An unknown birth time matches any other.
 [[nodiscard]] bool may_be_same(const FileId& one, const FileId& other);
 
 enum class FileContent : std::uint8_t { kText, kUtf16, kJournal, kCompressed };
@@ -31,25 +34,26 @@ enum class FileContent : std::uint8_t { kText, kUtf16, kJournal, kCompressed };
 struct FileStat {
   FileId id;
   std::uint64_t bytes = 0;
-  // 0 if the file was deleted and is still open.
+  // The link count, which is 0 if the file was deleted but is still open.
   std::uint64_t names = 0;
-  // Nanoseconds since 1970: the last write; the creation (or the last write if the file system does
-  // not know it); the last time at which the file was written, renamed or deleted.
+  // Nanoseconds since 1970: the modification time; the birth time, or the modification time if it
+  // is unknown; and the time of the last write, rename or deletion.
   std::int64_t written_ns = 0;
   std::int64_t born_ns = 0;
   std::int64_t changed_ns = 0;
 };
 
-// File systems take their times from a clock that is a few milliseconds behind.
+// File systems take their timestamps from a coarse clock that lags by a few milliseconds.
 inline constexpr std::int64_t kClockLagNs = 20'000'000;
 
-// Facts of a regular file; empty if this path has no such file. Follows symbolic links.
+// Returns the status of a regular file, or nothing if there is none at this path. Follows symbolic
+// links.
 [[nodiscard]] std::optional<FileStat> stat_path(const std::string& path);
 
-// What is known of the content of a file: hashes of its first and its last KiB before `end`.
+// A fingerprint of a file's content: the hashes of its first KiB and of the last KiB before `end`.
 //
-// It tells the content from that of another file with the same number or the same first lines, and
-// from new content after a truncation. A copy has the same trace.
+// It distinguishes the content from that of another file with the same inode or the same first
+// lines, and from new content after a truncation. A copy has the same trace.
 struct FileTrace {
   static constexpr std::size_t kPartBytes = 1024;
   std::uint64_t end = 0;
@@ -58,13 +62,13 @@ struct FileTrace {
   std::uint32_t tail = 0;
   friend bool operator==(const FileTrace&, const FileTrace&) = default;
 };
-// FileTrace::tail for the last bytes before a place, at most kPartBytes.
+// Computes FileTrace::tail from the last kPartBytes of `bytes`, or from all if there are fewer.
 [[nodiscard]] std::uint32_t tail_hash(std::span<const char> bytes);
 
-// Hash of the first `end` bytes of a file. It tells new content from the old one where a FileTrace
-// is the same: if only the middle differs.
+// The hash of the first `end` bytes of a file. It detects replaced content that has the same
+// FileTrace because only the middle differs.
 struct FilePrefix {
-  // Files are compared up to here: a check reads that much.
+  // The maximum length of a prefix, which bounds the bytes that a check reads.
   static constexpr std::uint64_t kBytesMax = std::uint64_t{4} << 20;
   std::uint64_t end = 0;
   std::uint64_t hash = 0;
@@ -77,7 +81,7 @@ class LogFile;
 class PrefixHash {
  public:
   PrefixHash();
-  // The next bytes of the file. Those after kBytesMax are ignored.
+  // Adds the next bytes of the file. Bytes after kBytesMax are ignored.
   void add(std::span<const char> bytes);
   // Adds what is missing up to `end`.
   void add_from(const LogFile& file, std::uint64_t end);
@@ -104,20 +108,21 @@ class LogFile {
   // Returns the number of bytes read, 0 at the end. An error counts as the end, because the next
   // attempt may succeed.
   [[nodiscard]] std::size_t read(std::uint64_t position, std::span<char> buffer) const;
-  // Of the present content up to `end`, or of all if there is less.
+  // Returns the trace of the content up to `end`, or of all content if the file is shorter.
   [[nodiscard]] FileTrace trace(std::uint64_t end) const;
-  // Of all content. If it ends with room that a program has reserved: up to `position`.
+  // Returns the trace of all content, or only up to `position` if the file ends with preallocated
+  // space.
   [[nodiscard]] FileTrace present_trace(std::uint64_t position) const;
   // FileTrace::tail at `end`. Empty if the file is shorter.
   [[nodiscard]] std::optional<std::uint32_t> tail_before(std::uint64_t end) const;
-  // True if the present content has this trace. Every file has an empty one.
+  // Returns true if the current content has this trace. An empty trace matches every file.
   [[nodiscard]] bool holds(const FileTrace& trace) const;
   // True if the file has this prefix.
   [[nodiscard]] bool holds(const FilePrefix& prefix) const;
   // True if the file begins with everything that is in `other`. Compares the first and the last 64
   // KiB of that.
   [[nodiscard]] bool begins_with(const LogFile& other) const;
-  // What the first bytes say.
+  // Detects the type of content from the first bytes.
   [[nodiscard]] FileContent content() const;
   // False if there is nothing after `position`, or only zeros.
   [[nodiscard]] bool has_data_after(std::uint64_t position) const;

@@ -57,8 +57,8 @@ void note(const ReadRecord& record, Positions& positions) {
   }
 }
 
-// The log ends before the place, or is another one. So the stream was created again, or its node
-// got an older copy: nothing of this agent is behind that place.
+// Returns true if the log ends before the position or has another history. The stream was then
+// recreated or rolled back, so it has no records of this agent after that position.
 bool is_other_log(const Error& error) {
   return error.code() == Errc::kOffsetOutOfRange || error.code() == Errc::kOtherHistory;
 }
@@ -87,10 +87,10 @@ std::string_view field_of(const ReadRecord& record, std::string_view name) {
   return field == record.fields.end() ? std::string_view() : field->value;
 }
 
-// The next file may be there so long before the last record of a file is in the log.
+// The next file may exist this long before the last record of its predecessor is in the log.
 constexpr TimeUs kSlack = 1'000'000;
 
-// What a record of a followed file says about it.
+// Reconstructs the state of a followed file from one of its records.
 std::optional<TrackedFile> tracked_in(const ReadRecord& record) {
   constexpr std::int64_t kNsPerUs = 1000;
   const auto found = parse_file_position(field_of(record, kPositionField));
@@ -106,7 +106,7 @@ std::optional<TrackedFile> tracked_in(const ReadRecord& record) {
                      .seen_ns = (record.append_time - kSlack) * kNsPerUs};
 }
 
-// The bytes of NodeStat::cluster_id.
+// Decodes the hexadecimal NodeStat::cluster_id.
 std::string cluster_bytes(std::string_view hex) {
   std::string bytes;
   for (; hex.size() >= 2; hex.remove_prefix(2)) {
@@ -216,7 +216,7 @@ Result<LastPositions> find_last_positions(Client& client, LostAgent agent) {
     const bool is_complete = agent.paths.empty() && !agent.has_journal;
     if (is_complete) oldest = std::max(oldest, record->append_time - 2 * kSlack);
     if (!names.insert(tracked->name).second) continue;
-    // A file without a number of its own in the list of files.
+    // The real inode is unknown, so assign a unique placeholder.
     tracked->id.inode = names.size();
     last.files.push_back(*std::move(tracked));
   }

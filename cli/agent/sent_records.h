@@ -1,5 +1,8 @@
 #pragma once
 
+// Reads the log to determine which records of an earlier agent run are stored, after a crash, the
+// loss of the state file, or a restore.
+
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -16,15 +19,15 @@
 
 namespace lignum::cli {
 
-// Finds out how far the log has the records of an earlier run that was killed: reads the shards
-// from `locations` to their ends, and returns the last position for each TrackedFile::name there.
+// Determines which records of a killed run reached the log. Reads the shards from `locations` to
+// their ends, and returns the last position for each TrackedFile::name found.
 //
-// First appends to each shard at an impossible offset. The leader refuses that only after
-// everything that it had accepted before is readable (rule A3). So only a request that reaches the
-// leader later than this one is missed. `client` must not have stop_at_failure.
+// It first appends to each shard at an impossible offset. The leader refuses that append only after
+// everything it accepted earlier is readable (invariant A3), so only a request that reaches the
+// leader later can be missed. `client` must not have stop_at_failure.
 //
-// A place that the stream does not have is skipped: the stream was created again since, and has
-// nothing of that run.
+// A position that the stream does not have is skipped, because the stream was recreated and holds
+// nothing from that run.
 [[nodiscard]] Result<std::unordered_map<std::string, FilePosition>> find_sent_records(
     Client& client, std::string_view stream, const std::vector<ShardOffset>& locations);
 
@@ -33,7 +36,7 @@ struct LostAgent {
   std::string stream;
   // The value of the field "host" in its records.
   std::string host;
-  // Of its files.
+  // The paths of its files.
   std::set<std::string> paths;
   bool has_journal = false;
 };
@@ -42,24 +45,25 @@ struct LastPositions {
   // As find_sent_records() returns them.
   std::unordered_map<std::string, FilePosition> sent;
 };
-// Finds out from the log alone how far an agent came: reads the newest records first, until it has
-// found one of each path. With a journal, or if a path is not in the log, it searches the newest
-// kSearchedMax records. `client` as above.
+// Recovers an agent's positions from the log alone. Reads from the newest record backwards until it
+// has found one for each path. With a journal, or if a path is not in the log, it searches the
+// newest kSearchedMax records. `client` must not have stop_at_failure.
 inline constexpr std::size_t kSearchedMax = 2'000'000;
 [[nodiscard]] Result<LastPositions> find_last_positions(Client& client, LostAgent agent);
 
-// What has become of an Anchor.
+// The result of check_anchor().
 enum class AnchorStatus : std::uint8_t {
   kPresent,      // or deleted by retention
   kLost,         // in a restore, a recovery from a lost quorum, or a rollback of all nodes
   kOtherStream,  // the stream was deleted and created again, or belongs to an unrelated cluster
 };
-// Looks for the record. `cluster` is the id of the cluster that `client` talks to. For a user that
-// may not read the stream, kLost also means that a restore may have lost the record.
+// Checks whether the log still has the record. `cluster` is the ID of the cluster that `client` is
+// connected to. For a user that may not read the stream, kLost also means that a restore may have
+// lost the record.
 [[nodiscard]] Result<AnchorStatus> check_anchor(Client& client, const StreamDescription& stream,
                                                 const std::string& cluster, const Anchor& anchor);
 
-// What a log has kept of an agent whose anchor it has lost.
+// The records of an agent that remain in a log that has lost its anchor.
 struct SurvivingRecords {
   // As find_sent_records() returns them.
   std::unordered_map<std::string, FilePosition> sent{};

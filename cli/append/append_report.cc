@@ -157,9 +157,9 @@ std::string AppendReport::explain(const InputError& input_error, std::uint64_t a
                                   std::span<const std::string> left) const {
   const InputPosition& position = input_error.position;
   std::string text = fmt::format("{}: {}; ", position.describe(), input_error.error.message());
-  text += appended == 0   ? "nothing is appended"
-          : appended == 1 ? "the 1 record before it is appended"
-                          : fmt::format("the {} records before it are appended", appended);
+  text += appended == 0   ? "nothing was appended"
+          : appended == 1 ? "the 1 record before it was appended"
+                          : fmt::format("the {} records before it were appended", appended);
   if (position.item > 1) {
     text += fmt::format(". Correct it and {} (with the same flags)",
                         position.how_to_go_on(options.stream));
@@ -200,17 +200,17 @@ std::string AppendReport::explain_missing(const AppendStats::Counts& counts) con
   const std::string text = fmt::format("{}. ", fmt::join(parts, "; "));
   if (counts.unknown.empty() && !counts.has_hole)
     return text + go_on_from(counts.failed.front(), why);
-  // What is not named cannot be appended again.
+  // The user cannot resend items that are not listed.
   if (unknown.cut || failed.cut || counts.forgotten > 0) return text + say_what_is_appended(counts);
   if (!counts.unknown.empty()) return text + look_first(counts, unknown.text);
-  // Of several shards one may have taken what another did not.
+  // With several shards, one may have accepted later records while another failed.
   return text + fmt::format("Append {} again{}", counts.failed.size() == 1 ? "it" : "them",
                             unread ? ", and then what was not read" : "");
 }
 
-// `first`: it and all behind it is missing.
+// `first` and all items after it are missing.
 std::string AppendReport::go_on_from(const SentItem& first, const Error& why) const {
-  // Until somebody has acted, the same command fails the same way.
+  // The same command keeps failing until an operator repairs the group.
   const bool halted = why.code() == Errc::kHalted;
   const InputPosition position{
       .file = options.files.at(first.file), .item = first.item, .format = options.input.format};
@@ -238,11 +238,11 @@ std::string AppendReport::say_what_is_appended(const AppendStats::Counts& counts
                             counts.newest_unsure, options.stream);
 }
 
-// `unknown`: the items that may be appended, all of them named.
+// `unknown` lists all items whose outcome is unknown.
 std::string AppendReport::look_first(const AppendStats::Counts& counts,
                                      std::string_view unknown) const {
   const bool one = counts.unknown.size() == 1;
-  std::string text = fmt::format("See with 'logctl tail -n {} {}' {} {} {} there, and append ",
+  std::string text = fmt::format("Check with 'logctl tail -n {} {}' {} {} {} there, and append ",
                                  counts.newest_unsure, options.stream, one ? "whether" : "which of",
                                  unknown, one ? "is" : "are");
   // A shard has a prefix of the records of a file. With several shards, or a pipe, later records
@@ -293,12 +293,11 @@ void OutageMonitor::look(std::chrono::steady_clock::time_point now) {
   const AppendStats::Progress progress = stats_.progress();
   if (progress.first_error && !std::exchange(gave_up_, true)) {
     notify_(
-        fmt::format("a record could not be appended: {}; append continues, and lists the missing "
-                    "records at its end",
+        fmt::format("a record could not be appended: {}; append continues, and lists the missing records on exit",
                     progress.first_error->message()));
   }
   const bool advances = progress.acknowledged != acknowledged_;
-  if (advances && std::exchange(waiting_, false)) notify_("records are appended again");
+  if (advances && std::exchange(waiting_, false)) notify_("appending resumed");
   if (advances || progress.without_outcome == 0) {
     acknowledged_ = progress.acknowledged;
     quiet_since_ = now;
@@ -307,7 +306,7 @@ void OutageMonitor::look(std::chrono::steady_clock::time_point now) {
   if (waiting_ || now - quiet_since_ < kTimeout) return;
   if (const auto append_error = client_.append_error()) {
     waiting_ = true;
-    notify_(fmt::format("append waits: {}", append_error->message()));
+    notify_(fmt::format("append is waiting: {}", append_error->message()));
   }
 }
 
@@ -333,7 +332,7 @@ void InputNotes::note(const ingest::RecordBuilder::Taken& taken, const InputPosi
   if (taken.warning) odd_.add(position, taken.warning->message());
   if (taken.unscaled) unscaled_.add(position, taken.unscaled->message());
   if (taken.invalid_utf8) {
-    other_text_.add(position, "searches do not find words with such letters; iconv converts them");
+    other_text_.add(position, "searches do not match words with such characters; convert the input with iconv");
   }
   if (taken.cut) {
     cut_.add(position, "");
@@ -357,7 +356,7 @@ std::vector<std::string> InputNotes::lines() const {
     lines.push_back(odd_.text("with an unknown level or time, stored as a field"));
   if (unscaled_.count > 0) {
     lines.push_back(
-        unscaled_.text("whose level is a number of an unknown logger, stored as a field"));
+        unscaled_.text("with a numeric level from an unknown logger, stored as a field"));
   }
   if (other_text_.count > 0) {
     lines.push_back(other_text_.text("with text that is not UTF-8, stored unchanged"));
@@ -367,7 +366,7 @@ std::vector<std::string> InputNotes::lines() const {
   }
   if (nul_bytes_ > 0) {
     const InputPosition& first = left_out_.first;
-    lines.push_back(fmt::format("{} NUL bytes left out; first: {}", nul_bytes_,
+    lines.push_back(fmt::format("{} NUL bytes skipped; first: {}", nul_bytes_,
                                 describe_range(first.file, first.format, first.item, first.item)));
   }
   return lines;

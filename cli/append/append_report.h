@@ -1,7 +1,7 @@
 #pragma once
 
-// What `logctl append` tells its user: it counts the outcomes of its records, explains what is
-// missing, and reports outages and odd input.
+// Reporting for `logctl append`: counts the outcomes of records, explains which are missing, and
+// reports outages and malformed input.
 
 #include <chrono>
 #include <cstddef>
@@ -53,7 +53,7 @@ class AppendStats {
     // True if an item after the first failed one is acknowledged, because it went to another shard.
     bool has_hole = false;
     // The number of items from the first unknown one to the last one that may be in the log. The
-    // user must look at this many of the newest records to find the unknown ones.
+    // user must inspect this many of the newest records to find the unknown ones.
     std::uint64_t newest_unsure = 0;
   };
 
@@ -67,7 +67,7 @@ class AppendStats {
   // Waits until fewer than `most` records are without an outcome. Returns false after `timeout`.
   [[nodiscard]] bool wait_below(std::uint64_t most, std::chrono::milliseconds timeout)
       EXCLUDES(mutex_);
-  // Numbers an item that is about to be sent. Returns the tag that stands for it until it is
+  // Numbers an item that is about to be sent. Returns a tag that identifies it until it is
   // withdrawn or finished.
   [[nodiscard]] std::uint64_t start(std::size_t file, std::size_t item) EXCLUDES(mutex_);
   [[nodiscard]] SentItem item(std::uint64_t tag) EXCLUDES(mutex_);
@@ -89,7 +89,7 @@ class AppendStats {
   std::uint64_t finished_ GUARDED_BY(mutex_) = 0;
   std::uint64_t last_acknowledged_ GUARDED_BY(mutex_) = 0;
   Counts counts_ GUARDED_BY(mutex_);
-  // By tag, and the tags that stand for nothing now.
+  // The items, indexed by tag, and the unused tags.
   std::vector<SentItem> items_ GUARDED_BY(mutex_);
   std::vector<std::uint64_t> free_tags_ GUARDED_BY(mutex_);
 };
@@ -112,7 +112,7 @@ struct ItemList {
 [[nodiscard]] std::string ack_json(std::string_view stream, const AppendAck& ack,
                                    std::optional<std::size_t> line);
 
-// An error in the input, and its place.
+// An error in the input, and its position.
 struct InputError {
   InputPosition position;
   Error error;
@@ -129,7 +129,7 @@ struct AppendReport {
   };
   std::optional<Unread> unread = std::nullopt;
 
-  // Names the place and the error, and says how to continue. `left`: the files after it.
+  // Describes the position and the error, and how to resume. `left` lists the remaining files.
   [[nodiscard]] std::string explain(const InputError& input_error, std::uint64_t appended,
                                     std::span<const std::string> left) const;
   // Names the missing items and the reason, and says how to continue.
@@ -177,7 +177,7 @@ class OutageMonitor {
   std::thread thread_;
 };
 
-// Counts odd input that append stored, and remembers the first item of each kind.
+// Counts malformed input that append stored anyway, and remembers the first item of each kind.
 class InputNotes {
  public:
   void note(const ingest::RecordBuilder::Taken& taken, const InputPosition& position);
@@ -187,7 +187,7 @@ class InputNotes {
   [[nodiscard]] std::vector<std::string> lines() const;
 
  private:
-  // Counts an item once, even if it arrives in pieces.
+  // Counts an item once, even if it arrives in chunks.
   struct Kind {
     std::uint64_t count = 0;
     InputPosition first;
@@ -204,7 +204,7 @@ class InputNotes {
   Kind other_text_;
   Kind cut_;
   std::uint64_t deps_ = 0;
-  // Of NUL bytes.
+  // Items in which NUL bytes were skipped.
   Kind left_out_;
   std::uint64_t nul_bytes_ = 0;
 };

@@ -26,15 +26,14 @@ namespace {
 
 using Clock = std::chrono::steady_clock;
 
-// Whether --expect-offset can succeed in a stream that is yet to be made. If not, none is made.
+// Checks that --expect-offset can succeed on a new stream. Otherwise the stream is not created.
 Result<void> check_new_shard(std::string_view stream, ShardNumber shard, std::uint64_t expected) {
   if (expected != 0) {
     return fail(Errc::kOffsetMismatch,
-                fmt::format("stream '{}' does not exist: its next offset would be 0, not {}; "
-                            "nothing is appended",
+                fmt::format("stream '{}' does not exist: its next offset would be 0, not {}; nothing was appended",
                             stream, expected));
   }
-  // The node decides how many shards a stream gets whose creator does not say.
+  // The node chooses the default number of shards, so only shard 0 is certain to exist.
   if (shard != ShardNumber(0)) {
     return fail(Errc::kNotFound,
                 fmt::format("stream '{0}' does not exist, and --create cannot give it a shard {1}; "
@@ -57,7 +56,7 @@ Result<std::size_t> ask_for_stream(Session& session, const AppendOptions& option
       return shards;
     }
     if (!told) {
-      session.terminal.status(fmt::format("append waits for a node: {}", shards.error().message()));
+      session.terminal.status(fmt::format("append is waiting for a node: {}", shards.error().message()));
     }
     told = true;
   }
@@ -87,7 +86,7 @@ Result<std::size_t> open_stream(Session& session, const AppendOptions& options,
   const auto created = session.client.create_stream(stream, {});
   if (created) return created->shards.size();
   return explain(created.error(),
-                 {.what = fmt::format("nothing is appended: stream '{}'", stream), .done = "made"});
+                 {.what = fmt::format("nothing was appended: stream '{}'", stream), .done = "created"});
 }
 
 Result<std::size_t> await_stream(Session& session, const AppendOptions& options,
@@ -107,7 +106,7 @@ Result<std::size_t> await_stream(Session& session, const AppendOptions& options,
   }
   auto shards = asking.get();
   if (shards || !shards.error().may_retry()) return shards;
-  return fail(shards.error().code(), "nothing is appended: " + shards.error().message());
+  return fail(shards.error().code(), "nothing was appended: " + shards.error().message());
 }
 
 }  // namespace lignum::cli

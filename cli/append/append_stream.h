@@ -13,15 +13,17 @@
 
 namespace lignum::cli {
 
-// A name that differs between processes. The ids of records that are stored in parts begin with it.
+// Returns a name that is unique to this process. It prefixes the IDs of records that are stored in
+// parts.
 [[nodiscard]] std::string writer_name();
 
 // Returns the number of shards. With --create, creates the stream if it does not exist.
 [[nodiscard]] Result<std::size_t> open_stream(Session& session, const AppendOptions& options,
                                               const ShardName& name);
 
-// The same, but waits for a node, and reads ahead meanwhile. Gives up when the deadline has passed
-// after the end of the input. Reports the start and the end of the wait on standard error.
+// Like open_stream(), but waits for a node and reads ahead in the meantime. Fails when the deadline
+// has passed after the end of the input. Reports the start and the end of the wait on standard
+// error.
 [[nodiscard]] Result<std::size_t> await_stream(Session& session, const AppendOptions& options,
                                                const ShardName& name, ReadAhead& ahead);
 

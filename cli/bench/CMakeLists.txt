@@ -1,4 +1,4 @@
-# What `logctl bench` measures with, and the bare limit it measures against.
+# The load generator of `logctl bench`, and the baseline that it compares against.
 lignum_library(lignum_bench
   SOURCES
     baseline_disk.cc

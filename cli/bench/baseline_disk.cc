@@ -29,7 +29,7 @@ namespace lignum::cli {
 
 namespace {
 
-// The largest flush: what a window of batches holds, and then some.
+// The largest flush: a full window of batches plus a margin.
 constexpr std::size_t kFlushBytesMax = std::size_t{8} << 20;
 constexpr std::size_t kFillBytes = std::size_t{1} << 20;
 
@@ -52,7 +52,7 @@ Result<std::unique_ptr<storage::File>> open_file(storage::Directory& directory, 
       return opened;
     }
   }
-  return fail(Errc::kInternal, "no such mode of the limit");
+  return fail(Errc::kInternal, "unknown baseline mode");
 }
 
 Result<double> flushes_per_second(storage::Directory& directory, BaselineMode mode,
@@ -90,10 +90,10 @@ std::string_view baseline_mode_name(BaselineMode mode) {
 
 struct BaselineDisk::FileQueue {
   std::unique_ptr<storage::File> file;
-  // Both by the one worker that flushes this queue.
+  // Used only by the worker that is flushing this queue.
   storage::AlignedBuffer buffer;
   std::uint64_t position = 0;
-  // These under the disk's lock.
+  // Guarded by BaselineDisk::mutex_.
   std::vector<Write> waiting;
   bool flushing = false;
 };

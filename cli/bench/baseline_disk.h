@@ -1,14 +1,14 @@
 #pragma once
 
-// The disk half of `logctl bench limit`, which measures what the hardware allows without a log:
-// writes bytes to files by group commit.
+// The disk side of the baseline (`logctl bench limit`), which measures what the hardware achieves
+// without a log. Writes bytes to files with group commit.
 //
-//     write(file, bytes) ---> waiting of that file ---> a worker takes all of it: one write, one
-//                                                       fdatasync ---> completed, wake()
+//     write(file, bytes) ---> queue of that file ---> a worker takes all of it: one write, one
+//                                                     fdatasync ---> completed, wake()
 //
-// Each file has one flush at a time; bytes that arrive meanwhile share the next one. Several files
-// are flushed in parallel by a few workers. Files either exist in full size and are overwritten
-// from the start again and again, or grow. There is no format and no recovery.
+// Each file has one flush in progress at a time; bytes that arrive meanwhile share the next one. A
+// few workers flush different files in parallel. Files are either preallocated and overwritten
+// cyclically, or grow. There is no format and no recovery.
 
 #include <atomic>
 #include <cstddef>
@@ -29,6 +29,8 @@
 
 namespace lignum::cli {
 
+
+// How the baseline writes its files.
 enum class BaselineMode : std::uint8_t {
   kDirect,    // pre-written, O_DIRECT
   kBuffered,  // pre-written, through the page cache
@@ -36,6 +38,7 @@ enum class BaselineMode : std::uint8_t {
 };
 [[nodiscard]] std::string_view baseline_mode_name(BaselineMode mode);
 
+// Writes to a set of files with group commit, using a pool of worker threads.
 class BaselineDisk {
  public:
   struct Options {

@@ -1,4 +1,4 @@
-// Measures the limit: starts its servers and sends them the load.
+// Measures the baseline: starts its servers and sends them the load.
 
 #include "cli/bench/baseline_rig.h"
 
@@ -42,12 +42,12 @@ namespace lignum::cli {
 
 namespace {
 
-// The client of the limit. It forms batches like the client library.
+// The baseline client, which forms batches like the client library.
 //
-// It has one thread, one connection, and one lane of batches for each file. A batch is sent at once
-// while fewer than two of its lane are in flight, or when it is full and fewer than five are. Later
+// It has one thread, one connection, and one shard for each file. A batch is sent immediately while
+// fewer than two of its shard are in flight, or when it is full and fewer than five are. Later
 // records go into the next batch. In a closed loop each acknowledgement starts the next record on
-// the same lane. With a rate, records start on a schedule.
+// the same shard. With a rate, records start on a schedule.
 
 class BaselineLoad {
  public:
@@ -139,7 +139,7 @@ Result<RunResult> BaselineLoad::run(const ServerCpu& cpu, const std::atomic<bool
     if (!ending_) TRY(start_due(now));
     for (std::size_t shard = 0; shard < shards_.size(); ++shard) TRY(pump(shard));
     TRY(socket_.flush());
-    // On schedule the end may find nothing to wait for.
+    // With a schedule, nothing may be outstanding at the end.
     if (ending_ && outstanding_ == 0) break;
     TRY(wait(cpu_begin ? stats_.end() : stats_.begin()));
   }
@@ -215,21 +215,21 @@ Result<void> BaselineLoad::wait(BenchClock::time_point until) {
   if (::ppoll(&polled, 1, ending_ ? nullptr : &timeout, nullptr) < 0 && errno != EINTR) {
     return std::unexpected(socket_error("poll"));
   }
-  // Readable, or broken: reading tells which.
+  // The socket is readable or has failed; the read reports which.
   if ((polled.revents & ~POLLOUT) != 0) return hear();
   return {};
 }
 
 Result<void> BaselineLoad::hear() {
   TRY_ASSIGN(open, socket_.receive());
-  if (!open) return fail(Errc::kUnavailable, "the server of the limit has stopped");
+  if (!open) return fail(Errc::kUnavailable, "the baseline server has stopped");
   while (true) {
     TRY_ASSIGN(message, socket_.next());
     if (!message) return {};
     wire::Response response;
     if (!response.ParseFromArray(message->header.data(),
                                  static_cast<int>(message->header.size()))) {
-      return fail(Errc::kProtocol, "the server of the limit sent a header that cannot be read");
+      return fail(Errc::kProtocol, "the baseline server sent an invalid header");
     }
     TRY(on_ack(response.id()));
   }
@@ -237,13 +237,13 @@ Result<void> BaselineLoad::hear() {
 
 Result<void> BaselineLoad::on_ack(std::uint64_t request) {
   const auto found = sent_.find(request);
-  if (found == sent_.end()) return fail(Errc::kProtocol, "an answer to no request");
+  if (found == sent_.end()) return fail(Errc::kProtocol, "received a reply to an unknown request");
   const Sent sent = std::move(found->second);
   sent_.erase(found);
   --shards_[sent.shard].on_their_way;
   const auto now = BenchClock::now();
   outstanding_ -= sent.started.size();
-  // Fewer records in flight than lanes would leave some lanes without any.
+  // With fewer records in flight than shards, rotate so that every shard gets load.
   const std::size_t step = workload_.in_flight < shards_.size() ? 1 : 0;
   const bool restart = !schedule_ && !ending_ && now < stats_.end();
   for (const BenchClock::time_point started : sent.started) {
@@ -259,7 +259,7 @@ std::string copy_name(std::size_t copy) { return fmt::format("copy-{}", copy); }
 
 Result<std::unique_ptr<BaselineRig>> BaselineRig::make(Options options) {
   CHECK(options.replicas >= 1 && options.replicas <= kReplicasMax);
-  // To make it would measure another disk where the name of a mount point is mistyped.
+  // Does not create the directory, because a mistyped mount point would then measure another disk.
   if (std::error_code error; !std::filesystem::is_directory(options.directory, error)) {
     return fail(Errc::kNotFound, fmt::format("'{}' is not a directory", options.directory));
   }
@@ -280,7 +280,7 @@ Result<std::unique_ptr<BaselineRig>> BaselineRig::make(Options options) {
 }
 
 BaselineRig::~BaselineRig() {
-  // What cannot be removed stays behind under a name that says whose it is.
+  // Errors are ignored; the directory name identifies any leftover files.
   for (std::size_t copy = 0; copy < copies_.size(); ++copy) {
     [[maybe_unused]] const auto emptied = BaselineDisk::remove(*copies_[copy]);
     [[maybe_unused]] const auto removed = scratch_->remove(copy_name(copy));
@@ -291,7 +291,7 @@ BaselineRig::~BaselineRig() {
 
 Result<BaselineMode> BaselineRig::mode_for(const Workload& workload) {
   if (options_.kind == Files::kFresh) return BaselineMode::kGrowing;
-  // About half of what is in flight is flushed while the other half gathers.
+  // About half of the bytes in flight are being flushed while the other half accumulates.
   const std::size_t flush_bytes =
       std::clamp(workload.record_bytes * workload.in_flight / workload.groups / 2,
                  storage::kBlockBytes, kBenchBatchBytes * 2);

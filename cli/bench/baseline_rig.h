@@ -1,7 +1,9 @@
 #pragma once
 
-// Creates and removes everything that `bench limit` needs: for each copy a directory with files and
-// a server, and a client. Used by one thread.
+// Sets up and runs the baseline benchmark (`logctl bench limit`).
+
+// Owns everything that the baseline needs: a directory with files and a server for each replica,
+// and a client. Not thread-safe.
 
 #include <atomic>
 #include <cstddef>

@@ -156,14 +156,14 @@ constexpr std::size_t kConnectionsMax = 64;
 
 void ring(int wake) {
   const std::uint64_t one = 1;
-  // Full means rung already.
+  // A full counter means that a wakeup is already pending.
   [[maybe_unused]] const auto written = ::write(wake, &one, sizeof one);
 }
 
 Result<wire::Response> parse_response(const net::ReceivedMessage& message) {
   wire::Response response;
   if (!response.ParseFromArray(message.header.data(), static_cast<int>(message.header.size()))) {
-    return fail(Errc::kProtocol, "a follower of the limit sent a header that cannot be read");
+    return fail(Errc::kProtocol, "a baseline follower sent an invalid header");
   }
   return response;
 }
@@ -200,7 +200,7 @@ BaselineServer::~BaselineServer() {
   stopping_ = true;
   ring(wake_.get());
   if (thread_.joinable()) thread_.join();
-  // Its workers ring wake_.
+  // The disk's workers write to wake_, so stop them first.
   disk_.reset();
 }
 
@@ -218,7 +218,7 @@ void BaselineServer::run() {
   if (served) return;
   const MutexLock lock(mutex_);
   failure_ = served.error();
-  // Whoever waits for an answer learns that none will come.
+  // Closing the connections tells waiting clients that no reply will come.
   connections_.clear();
 }
 
@@ -238,7 +238,7 @@ Result<void> BaselineServer::turn() {
   for (const BaselineSocket& follower : followers_) watch(follower.fd(), follower.wants_write());
   const std::size_t connections = connections_.size();
   for (const auto& connection : connections_) {
-    // poll() passes over a negative descriptor.
+    // poll() ignores negative descriptors.
     watch(connection ? connection->fd() : -1, connection && connection->wants_write());
   }
   if (::poll(polled.data(), polled.size(), -1) < 0) {
@@ -287,7 +287,7 @@ Result<void> BaselineServer::admit(std::size_t connection, const net::ReceivedMe
   wire::Request request;
   if (!request.ParseFromArray(message.header.data(), static_cast<int>(message.header.size())) ||
       !request.has_append() || request.append().stream() >= files_) {
-    return fail(Errc::kProtocol, "the limit takes appends to its files and nothing else");
+    return fail(Errc::kProtocol, "the baseline server accepts only appends to its files");
   }
   const Bytes batch = message.payload.bytes();
   TRY_ASSIGN(header, parse_batch_header(batch));
@@ -302,7 +302,7 @@ Result<void> BaselineServer::admit(std::size_t connection, const net::ReceivedMe
 
 Result<void> BaselineServer::hear(BaselineSocket& follower) {
   TRY_ASSIGN(open, follower.receive());
-  if (!open) return fail(Errc::kUnavailable, "a follower of the limit has stopped");
+  if (!open) return fail(Errc::kUnavailable, "a baseline follower has stopped");
   while (true) {
     TRY_ASSIGN(message, follower.next());
     if (!message) return {};

@@ -1,6 +1,6 @@
 #pragma once
 
-// The server of the limit, and the sockets that it shares with its client.
+// The baseline server, and the socket classes that it shares with its client.
 
 #include <atomic>
 #include <cstddef>
@@ -22,10 +22,6 @@
 
 namespace lignum::cli {
 
-// A non-blocking TCP connection on loopback that sends and receives messages (net/wire/message.h).
-// Queued messages are sent with one system call.
-//
-// Used by one thread, which polls fd().
 
 // Owns a file descriptor.
 class Descriptor {
@@ -47,6 +43,10 @@ class Descriptor {
 // Returns kUnavailable or kIo with the text "what: text of errno".
 [[nodiscard]] Error socket_error(const char* what);
 
+// A non-blocking TCP connection on loopback that sends and receives messages (net/wire/message.h).
+// Queued messages are sent with one system call.
+//
+// Used by one thread, which polls fd().
 class BaselineSocket {
  public:
   // Takes a connected stream socket, and sets it to non-blocking and TCP_NODELAY.

@@ -45,7 +45,7 @@ void AckVerifier::found(std::size_t shard, std::uint64_t offset,
   auto& acks = shards_[shard];
   const auto promise = std::ranges::lower_bound(acks, Ack{.offset = offset, .number = *number});
   if (promise == acks.end() || promise->offset != offset || promise->number != *number) return;
-  // A second record at this offset counts as none.
+  // A duplicate of this record is not counted again.
   if (!std::exchange(promise->kept, true)) ++kept_;
 }
 
@@ -107,7 +107,7 @@ Result<BenchStreams> BenchStreams::pinned(Client& client, std::string_view prefi
                               streams.made_.size(), taken.size(), groups));
   }
   if (!failed) {
-    // The reason matters more than what could not be cleaned up after it.
+    // The original error takes precedence over a failed cleanup.
     [[maybe_unused]] const auto removed = streams.remove(client);
     return std::unexpected(failed.error());
   }
@@ -150,7 +150,7 @@ Result<RunResult> AppendLoad::run(const ServerCpu& cpu, const std::atomic<bool>&
   }
   Schedule* const on_schedule = schedule ? &*schedule : nullptr;
   go_on_until(clock.begin(), on_schedule, interrupted);
-  // The answer takes a round trip, and what is due meanwhile must not wait for it.
+  // The query takes a round trip, which must not delay the records that are due meanwhile.
   std::future<std::optional<double>> asked = std::async(std::launch::async, cpu);
   go_on_until(clock.end(), on_schedule, interrupted);
   const std::optional<double> cpu_end = cpu();
@@ -181,7 +181,7 @@ void AppendLoad::start_all() {
 
 void AppendLoad::go_on_until(BenchClock::time_point deadline, Schedule* schedule,
                              const std::atomic<bool>& interrupted) {
-  // Often enough to see an interruption.
+  // The interval of checks for an interruption.
   constexpr std::chrono::milliseconds kGlance{50};
   while (!interrupted) {
     const auto now = BenchClock::now();
@@ -212,7 +212,7 @@ void AppendLoad::start_due(Schedule& schedule, BenchClock::time_point now) {
 
 bool AppendLoad::wait_until(BenchClock::time_point deadline) {
   const MutexLock lock(mutex_);
-  // On schedule with a full window: what is due already starts as soon as a slot is free.
+  // With a schedule and a full window, overdue records start as soon as a slot is free.
   const bool starved = workload_.rate && free_.empty();
   if (starved) deadline = std::max(deadline, BenchClock::now() + std::chrono::milliseconds(1));
   while (!failure_ && BenchClock::now() < deadline) {
@@ -258,14 +258,14 @@ void AppendLoad::on_appended(std::span<const std::uint64_t> tags, const Result<A
     }
     if (!restart) {
       outstanding_ -= tags.size();
-      // On schedule the starter has to be woken only where it waits for a slot.
+      // With a schedule, the starting thread needs a wakeup only if it is waiting for a slot.
       const bool awaited = free_.empty() || ending_;
       free_.insert(free_.end(), tags.begin(), tags.end());
       if (awaited) changed_.notify_all();
     }
   }
   if (!restart) return;
-  // Fewer records in flight than lanes would leave some lanes without any.
+  // With fewer records in flight than shards, rotate so that every shard gets load.
   const std::size_t step = slots_.size() < streams_.size() ? 1 : 0;
   for (const std::uint64_t tag : tags) {
     start(tag, (slots_[tag].shard + step) % streams_.size(), now, callbacks_value_);
@@ -275,7 +275,7 @@ void AppendLoad::on_appended(std::span<const std::uint64_t> tags, const Result<A
 namespace {
 
 constexpr std::chrono::milliseconds kTimeout{1000};
-// Glances at the interruption are not free.
+// Checks for an interruption only once per this many items, to keep the loop fast.
 constexpr std::uint64_t kGlanceEvery = 4096;
 
 Result<void> for_each_record(Client& client, const std::string& stream,

@@ -1,7 +1,7 @@
 #pragma once
 
-// The load on a real cluster: its streams, appends and reads, and the check of what was
-// acknowledged.
+// Generates load on a real cluster: creates streams, appends and reads, and verifies acknowledged
+// records.
 
 #include <atomic>
 #include <compare>
@@ -55,8 +55,8 @@ class AckVerifier {
     auto operator<=>(const Ack&) const = default;
   };
 
-  // The records of each lane, in the order of their acknowledgements; sorted when the first record
-  // is read back. In deques, because adding to a vector would sometimes copy all of it.
+  // The records of each shard in acknowledgement order, sorted when the first record is read back.
+  // Deques avoid the pauses of a growing vector.
   std::vector<std::deque<Ack>> shards_;
   bool sorted_ = false;
   std::uint64_t acknowledged_ = 0;
@@ -100,7 +100,7 @@ class AppendLoad final : public AppendListener {
   // Returns the CPU seconds of the server so far; empty if they are unknown.
   using ServerCpu = std::function<std::optional<double>()>;
 
-  // One lane for each stream, which has one shard. `verifier` may be null.
+  // Each of `streams` must have one shard. `verifier` may be null.
   AppendLoad(Client& client, std::vector<std::string> streams, const Workload& workload,
              AckVerifier* verifier);
 
@@ -154,7 +154,7 @@ class AppendLoad final : public AppendListener {
 [[nodiscard]] Result<RunResult> run_read_load(Client& client, const std::string& stream,
                                               const std::atomic<bool>& interrupted);
 
-// Reads the streams, each with one shard, and compares them with the lanes of the ledger.
+// Reads the streams, each with one shard, and passes their records to `verifier`.
 [[nodiscard]] Result<void> read_back(Client& client, const std::vector<std::string>& streams,
                                      AckVerifier& verifier, const std::atomic<bool>& interrupted);
 

@@ -101,7 +101,7 @@ Medians medians_of(const std::vector<RunResult>& runs) {
 
 BenchValue::BenchValue(std::size_t bytes) : bytes_(bytes) {
   CHECK(bytes >= kBytesMin);
-  // Letters and blanks at random: about as compressible as log lines without their repetition.
+  // Random letters and spaces compress about as well as log lines without their repetition.
   constexpr std::uint64_t kSeed = 7400;
   constexpr std::uint64_t kLetters = 26;
   constexpr std::uint64_t kBlankEvery = 6;

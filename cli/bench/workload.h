@@ -1,6 +1,6 @@
 #pragma once
 
-// What all benchmarks share: the load, the values of its records, and the results.
+// Types shared by all benchmarks: the workload, record values and results.
 
 #include <array>
 #include <chrono>
@@ -51,7 +51,7 @@ class Histogram {
   std::int64_t max_ = 0;
 };
 
-// The workload of a benchmark and its results, for a node and for the limit.
+// The clock of all benchmarks.
 
 using BenchClock = std::chrono::steady_clock;
 
@@ -63,9 +63,9 @@ struct Workload {
   std::size_t in_flight = 64;
   std::size_t groups = 1;
   std::chrono::milliseconds duration{3000};
-  // Time before the measured time.
+  // The unmeasured time before the measurement starts.
   std::chrono::milliseconds warmup{300};
-  // Records a second that are started on a schedule. Empty: closed loop.
+  // Records per second, started on a schedule. Empty: closed loop.
   std::optional<double> rate;
   Codec compression = Codec::kNone;
 };

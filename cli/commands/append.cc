@@ -61,25 +61,24 @@ Examples:
   logctl append app/0 --expect-offset 42 event   # only if 42 is the next offset
   journalctl -o json | logctl append journal --json
 
-Levels and times of the common loggers and servers are recognised, in JSON and at the beginning of
-lines, which are stored unchanged. A level that is a number counts only if the record shows whose it
-is, or with --levels. A time without a zone is local.
-Odd lines: a line that cannot be parsed is stored as text, with the reason in the field parse_error.
-A record over 1 MiB is stored in parts, with the fields partial_id, partial_ordinal and
-partial_last. With --strict append stops at such a line instead, and shows how to continue.
-Input from a file: append stops after a record that could not be stored, and names the missing
-lines. If no node can be reached at the start, it ends at once with exit code 5.
+The level and timestamp formats of common loggers and servers are recognized in JSON and at the
+start of text lines, which are stored unchanged. A numeric level is used only if the record
+identifies its logger, or with --levels. A timestamp without a time zone is local time.
+Invalid lines: a line that cannot be parsed is stored as text, with the reason in the field
+parse_error. A record over 1 MiB is split into parts with the fields partial_id, partial_ordinal
+and partial_last. With --strict, append stops at such a line and shows how to resume.
+Input from a file: append stops after the first record that fails and lists the missing lines. If
+no node is reachable at startup, it exits immediately with code 5.
 Input from a pipe: append waits for a node as long as the pipe is open. If a record is not stored
-within --deadline, it continues with the next one and lists the missing records at the end. The
-first Ctrl-C does not end it before the end of the input.)";
+within --deadline, append continues with the next one and lists the missing records on exit.
+After the first Ctrl-C, it still reads to the end of the input.)";
 
 }  // namespace
 
 void JoinArguments::declare(CLI::App& command, const std::string& usual) {
   command.add_option(
       "--multiline", multiline,
-      "auto: stack traces and indented lines belong to the line before them; off: each "
-      "line is a record [" +
+      "auto: join stack traces and indented lines to the preceding line; off: one record per line [" +
           usual + "]");
   command.add_option("--record-starts", record_starts,
                      "A record starts at each line that matches this RE2 pattern: '^\\d{4}-'");
@@ -121,17 +120,17 @@ namespace {
 Result<void> append_tuning(const AppendArguments& arguments, AppendOptions& options) {
   if (arguments.batch) {
     TRY_ASSIGN(bytes, flag_value("--batch", parse_size(*arguments.batch)));
-    // Where one record more must still fit.
+    // Leaves space for one more record of maximum size.
     constexpr std::size_t kMost = kBatchBytesMax - kRecordBytesMax;
     if (bytes < 1 || bytes > kMost) {
       return fail(Errc::kInvalidArgument,
-                  fmt::format("--batch: '{}' is out of range; it goes from 1 byte to {}",
+                  fmt::format("--batch: '{}' is out of range (1 byte to {})",
                               *arguments.batch, human_bytes(kMost)));
     }
     options.batch_bytes = bytes;
   }
   if (arguments.linger) {
-    // Not to wait is what linger begins with.
+    // Unlike other timeouts, linger may be zero, which is its default.
     const bool none = parse_duration(*arguments.linger) == std::chrono::microseconds(0);
     if (!none) TRY(flag_value("--linger", parse_wait(*arguments.linger)));
     TRY_ASSIGN(linger, parse_duration(*arguments.linger));
@@ -161,7 +160,7 @@ Result<ingest::InputFormat> input_format(const AppendArguments& arguments) {
   return arguments.null ? ingest::InputFormat::kNull : ingest::InputFormat::kLines;
 }
 
-// A name, or a syslog number as -p takes it.
+// Parses a level name or a syslog number, as for -p.
 Result<Level> parse_level(const std::string& text) {
   if (const auto level = level_from_name(text)) return *level;
   if (text.size() == 1 && text[0] >= '0' && text[0] <= '7') {
@@ -173,7 +172,7 @@ Result<Level> parse_level(const std::string& text) {
                           text));
 }
 
-// The members of JSON objects that are no fields; nothing else has members.
+// Sets the JSON members that supply the key, level, time and message. Requires --json.
 Result<void> name_members(const AppendArguments& arguments, ingest::InputOptions& input) {
   const std::array<std::pair<std::string_view, const std::optional<std::string>*>, 4> flags = {
       {{"--key-field", &arguments.key_field},
@@ -192,7 +191,7 @@ Result<void> name_members(const AppendArguments& arguments, ingest::InputOptions
   return {};
 }
 
-// How levels are recognised.
+// Validates --raw and --levels, and sets the scale of numeric levels.
 Result<void> name_levels(const AppendArguments& arguments, ingest::InputOptions& input) {
   if (input.raw && (arguments.json || arguments.records || input.syslog || arguments.levels)) {
     return fail(Errc::kInvalidArgument,
@@ -221,7 +220,7 @@ Result<void> check_keep_shards(const AppendArguments& arguments) {
               "original's number of shards first");
 }
 
-// The fields and the key of every record must leave room for its value.
+// Checks that the key and fields added to every record leave space for its value.
 Result<void> check_common_fields(const ingest::InputOptions& input) {
   constexpr std::size_t kCommonBytesMax = kRecordBytesMax / 4;
   constexpr std::size_t kFieldsMax = kRecordHeadersMax / 2;
@@ -246,7 +245,7 @@ void AppendArguments::declare(CLI::App& app) {
 }
 
 void AppendArguments::declare_flags(CLI::App* command) {
-  command->add_flag("-0,--null", null, "Items end with NUL instead of newline");
+  command->add_flag("-0,--null", null, "Items are terminated by NUL instead of newline");
   command->add_flag("--json", json,
                     "Each line is a JSON object: message, level and time are "
                     "taken from it, other members become fields");
@@ -268,22 +267,22 @@ void AppendArguments::declare_flags(CLI::App* command) {
       ->take_all()
       ->allow_extra_args(false);
   command->add_flag("--raw", options.input.raw,
-                    "Keep lines as they are: recognise no level, no time and no container runtime");
+                    "Store lines verbatim: do not detect levels, timestamps or container log formats");
   command->add_option("--levels", levels,
-                      "Whose numbers the levels are: pino, python, syslog or otel [recognised]");
+                      "Scale of numeric levels: pino, python, syslog or otel [auto-detected]");
   command->add_option("--level-field", level_field,
-                      "With --json: the member with the level [the usual names]");
+                      "With --json: the member with the level [auto-detected]");
   command->add_option("--time-field", time_field,
-                      "With --json: the member with the time [the usual names]");
+                      "With --json: the member with the time [auto-detected]");
   command->add_option("--message-field", message_field,
-                      "With --json: the member with the message [the usual names]");
+                      "With --json: the member with the message [auto-detected]");
   command->add_option("--expect-offset", expect_offset,
                       "Append the input as one batch, only if this is the shard's next offset");
   command->add_option("-z,--compress", options.compression, "none, gzip, snappy, lz4 or zstd");
-  command->add_option("--batch", batch, "Largest batch, at most 7MiB [256KiB]");
+  command->add_option("--batch", batch, "Maximum batch size, up to 7MiB [256KiB]");
   command->add_option("--linger", linger, "Wait this long for a batch to fill [0s]");
   command->add_option("--deadline", deadline,
-                      "Give up a record that is not stored after this time [30s; pipe: no limit]");
+                      "Fail a record that is not stored within this time [30s; pipe: no limit]");
   command->add_flag("--create", options.create, "Create the stream if it does not exist");
   command->add_flag("--tee", options.tee, "Copy the appended items to standard output");
   command->add_option("-o,--output", output, "json: print an acknowledgement for each record");
@@ -343,8 +342,8 @@ std::size_t bytes_of(const Record& record) {
   return bytes;
 }
 
-// Reads the records of one batch. The batch is appended whole or not at all, so every error says
-// that nothing is appended.
+// Reads the records of one batch. The batch is appended atomically, so every error states that
+// nothing was appended.
 class BatchInput {
  public:
   BatchInput(const AppendOptions& options, const std::atomic<bool>& interrupted)
@@ -386,14 +385,14 @@ class BatchInput {
 
   [[nodiscard]] std::vector<Record> take() { return std::move(records_); }
   [[nodiscard]] std::size_t count() const { return records_.size(); }
-  // Of the largest record.
+  // Returns the size of the largest record.
   [[nodiscard]] std::size_t record_bytes() const { return record_bytes_; }
   [[nodiscard]] const InputNotes& notes() const { return notes_; }
 
  private:
   static std::unexpected<Error> located(const InputPosition& position, const Error& error) {
     return fail(error.code(),
-                fmt::format("{}: {}; nothing is appended", position.describe(), error.message()));
+                fmt::format("{}: {}; nothing was appended", position.describe(), error.message()));
   }
 
   Result<void> add(std::vector<Record> records) {
@@ -414,7 +413,7 @@ class BatchInput {
   ingest::RecordBuilder intake_;
   InputNotes notes_;
   std::vector<Record> records_;
-  // Without the overhead of the batch.
+  // Excludes the batch overhead.
   std::size_t bytes_ = 0;
   std::size_t record_bytes_ = 0;
 };
@@ -430,7 +429,7 @@ Outcome append_batch(Session& session, const AppendOptions& options, Offset expe
   for (const std::string& file : options.files) TRY(input.read(file));
   // Ctrl-C also stops the program that writes into the pipe, so the input may be incomplete.
   if (session.interrupted.load()) {
-    session.terminal.status("interrupted; nothing is appended");
+    session.terminal.status("interrupted; nothing was appended");
     return ExitCode::kInterrupted;
   }
   const std::size_t count = input.count();
@@ -439,21 +438,20 @@ Outcome append_batch(Session& session, const AppendOptions& options, Offset expe
   const auto ack =
       session.client.append_expecting(name.stream, *name.shard, expected, input.take());
   if (!ack && ack.error().code() == Errc::kTooLarge) {
-    // A record near its own limit may be what is too large: the client's words tell.
+    // A single record may exceed its own limit. In that case the client's message is more precise.
     const std::string why =
         input.record_bytes() > kRecordBytesMax / 2
             ? ack.error().message()
             : fmt::format("{} records do not fit in one batch of at most {} MiB", count,
                           kBatchBytesMax >> 20U);
-    return fail(Errc::kTooLarge, why + "; nothing is appended");
+    return fail(Errc::kTooLarge, why + "; nothing was appended");
   }
   if (!ack && ack.error().outcome_unknown()) {
     return fail(Errc::kUnknownOutcome,
-                fmt::format("the batch may or may not be appended: {}. You can safely repeat the "
-                            "command: it appends only if offset {} is still the next one",
+                fmt::format("the batch may or may not have been appended: {}. You can safely repeat the command: it appends only if offset {} is still the next one",
                             ack.error().message(), expected.value()));
   }
-  if (!ack) return fail(ack.error().code(), ack.error().message() + "; nothing is appended");
+  if (!ack) return fail(ack.error().code(), ack.error().message() + "; nothing was appended");
   if (options.json_acks) session.terminal.data(ack_json(name.stream, *ack, std::nullopt));
   session.terminal.status(fmt::format("{} appended to {} at offset {}", counted_records(count),
                                       options.stream, ack->offset.value()));
@@ -461,7 +459,7 @@ Outcome append_batch(Session& session, const AppendOptions& options, Offset expe
   return ExitCode::kOk;
 }
 
-// Records read ahead of their acknowledgement; the client's own bound is in bytes.
+// The maximum number of unacknowledged records. The client has its own limit in bytes.
 constexpr std::uint64_t kOutstandingMax = 100'000;
 // Interval of checks for a signal while append waits for outcomes.
 constexpr std::chrono::milliseconds kInputPollInterval{100};
@@ -496,7 +494,7 @@ class Output {
 
 class Appender final : AppendListener {
  public:
-  // `shards`: how many the stream has.
+  // `shards` is the number of shards in the stream.
   Appender(Session& session, const AppendOptions& options, std::size_t shards)
       : session_(session),
         options_(options),
@@ -509,11 +507,11 @@ class Appender final : AppendListener {
     }
   }
 
-  // `file`: which of the options' files.
+  // `file` is an index into the files of the options.
   std::optional<InputError> append_file(std::size_t file) {
     InputFile input(options_.files.at(file));
     const auto opened = input.open();
-    // A signal ends the wait for whoever writes a pipe.
+    // A signal interrupts the wait for the writer of a pipe.
     if (session_.interrupted.load()) return std::nullopt;
     if (!opened) return InputError{.position = position(file, 0), .error = opened.error()};
     fetch_login_info(input);
@@ -538,10 +536,10 @@ class Appender final : AppendListener {
     return input_error;
   }
 
-  // A record has failed for good, and the rest of the input is left unread.
+  // Returns true if a record failed permanently and the rest of the input was left unread.
   [[nodiscard]] bool stopped() const { return report_.unread.has_value(); }
 
-  // Waits for every outcome. `left`: the files behind the one that is in trouble.
+  // Waits for all outcomes. `left` lists the files after the one that failed.
   Outcome finish(const std::optional<InputError>& input_error, std::span<const std::string> left) {
     const std::optional<Error> late = await_outcomes();
     watch_.reset();
@@ -583,7 +581,7 @@ class Appender final : AppendListener {
       const std::chrono::milliseconds timeout =
           session_.interrupted.load() ? kFinalFlushTimeout : deadline_of(options_);
       std::optional<Error> append_error = client.append_error();
-      // A halted group needs a repair, and no writer is waiting any more.
+      // A halted group needs a repair, and the writer of the pipe has finished, so stop waiting.
       const bool halted = append_error && append_error->code() == Errc::kHalted;
       if (!halted && std::chrono::steady_clock::now() - ended < timeout) continue;
       client.close();
@@ -613,7 +611,7 @@ class Appender final : AppendListener {
     return std::nullopt;
   }
 
-  // kCancelled after an interruption.
+  // Returns kCancelled after an interruption.
   Result<void> append_item(const ingest::Item& item, std::size_t file, const JoinedItems& items) {
     TRY_ASSIGN(taken, intake_.take(item));
     notes_.note(taken, position(file, items.number()));
@@ -634,17 +632,17 @@ class Appender final : AppendListener {
                             options_.stream, record.shard->value()));
   }
 
-  // A record of a file has failed, so nothing more is appended.
+  // Returns true if a record from a file has failed, after which nothing more is appended.
   [[nodiscard]] bool gives_up() { return !options_.from_pipe && stats_.broken(); }
 
-  // Tells whoever types the input how it ends.
+  // If the input is a terminal, explains how to end it.
   void fetch_login_info(const InputFile& input) {
     typed_ = input.is_terminal();
-    // Through the lock: acks of the file before this one may still be on their way to the output.
-    if (typed_) output_.status("appending what you type, line by line; Ctrl-D ends it");
+    // Takes the lock, because acknowledgements of the previous file may still be printed.
+    if (typed_) output_.status("appending each line that you type; press Ctrl-D to finish");
   }
 
-  // To standard output, at once where nothing follows yet.
+  // Copies an item to standard output, and flushes if no more input is buffered.
   void copy(const ingest::Item& item, const JoinedItems& items) {
     output_.data(item.text);
     if (!item.continues)
@@ -655,7 +653,7 @@ class Appender final : AppendListener {
 
   void tell_progress() {
     constexpr std::chrono::milliseconds kEvery{200};
-    // It would be written into what is being typed.
+    // The progress line would overwrite what the user is typing.
     if (typed_ || !session_.terminal.status_is_tty()) return;
     const auto now = std::chrono::steady_clock::now();
     if (now - told_ < kEvery) return;
@@ -677,7 +675,7 @@ class Appender final : AppendListener {
     for (const std::string& line : notes_.lines()) session_.terminal.status(line);
   }
 
-  // kCancelled: a signal arrived before there was room for the record.
+  // Returns kCancelled if a signal arrives before there is buffer space for the record.
   Result<void> send(const Record& record, std::size_t file, std::size_t item) {
     const auto interrupted = [this] { return session_.interrupted.load(); };
     while (!stats_.wait_below(kOutstandingMax, kInputPollInterval)) {
@@ -704,7 +702,7 @@ class Appender final : AppendListener {
     return queued;
   }
 
-  // On the client's thread.
+  // Runs on the client's thread.
   void on_appended(std::span<const std::uint64_t> tags, const Result<AppendAck>& first) override {
     if (first && options_.json_acks) {
       AppendAck ack = *first;
@@ -713,7 +711,7 @@ class Appender final : AppendListener {
         ack.offset = ack.offset + 1;
       }
     }
-    // Before it is counted: nobody waits for more than the last outcome.
+    // Signals before finish(), because this object may be destroyed after the last outcome.
     if (!first) failure_.ring();
     const bool idle = stats_.finish(tags, first);
     // All records have an outcome, and the writer of the input may wait for these lines.
@@ -730,12 +728,13 @@ class Appender final : AppendListener {
   // The input is a terminal.
   bool typed_ = false;
   AppendStats stats_;
-  // An input that is idle would hold back the news.
+  // Wakes the reader after a failure, which an idle input would otherwise delay.
   Alarm failure_;
   std::unique_ptr<OutageMonitor> watch_;
 };
 
-// Appends the files from `next` on, and reports the outcome. `input_error`: of the file before.
+// Appends the files from `next` on and reports the outcome. `input_error` belongs to the previous
+// file.
 Outcome append_files(const Session& session, const AppendOptions& options, Appender& appender,
                      std::size_t next, std::optional<InputError> input_error) {
   while (next < options.files.size() && !input_error && !appender.stopped() &&
@@ -765,7 +764,7 @@ Outcome append_pipe(Session& session, const AppendOptions& options, const ShardN
 }  // namespace
 
 Outcome run_append(Session& session, const AppendOptions& options) {
-  // Exit code 0 says that all records are on disk, whoever reads what is told of them.
+  // Exit code 0 means that all records are on disk, so a closed output must not exit with 0.
   if (options.tee || options.json_acks) session.terminal.require_reader();
   if (options.expected_offset) {
     return append_batch(session, options, Offset(*options.expected_offset));

@@ -12,16 +12,16 @@
 #include "net/client/ingest/item_reader.h"
 #include "raft/base/error.h"
 
-namespace CLI {  // NOLINT(readability-identifier-naming): CLI11 is called so
+namespace CLI {  // NOLINT(readability-identifier-naming): third-party name
 class App;
 }
 
 namespace lignum::cli {
 
-// The arguments that say which lines make up a record.
+// The flags that control how lines are joined into records.
 
 struct JoinArguments {
-  // "auto" or "off". Empty: the verb's default.
+  // "auto" or "off". Empty: the command's default.
   std::string multiline;
   std::optional<std::string> record_starts;
 
@@ -29,7 +29,7 @@ struct JoinArguments {
   void declare(CLI::App& command, const std::string& usual);
 };
 
-// kInvalidArgument names the wrong argument.
+// Validates the flags. kInvalidArgument names the invalid one.
 [[nodiscard]] Result<JoinRule> resolve(const JoinArguments& arguments, JoinRule::Kind usual,
                                        ingest::InputFormat format);
 
@@ -42,7 +42,7 @@ struct AppendArguments {
   std::string level;
   std::string key;
   std::vector<std::string> fields;
-  // The scale of levels that are numbers.
+  // The scale of numeric levels.
   std::optional<std::string> levels;
   // Members of JSON objects.
   std::optional<std::string> key_field;
@@ -57,16 +57,16 @@ struct AppendArguments {
   std::optional<std::string> expect_offset;
   std::string output;
   JoinArguments join;
-  AppendOptions options;  // those that need no conversion
+  AppendOptions options;  // Options that need no conversion.
 
-  // Adds the verb to `app`, which keeps references to this object.
+  // Adds the command to `app`, which keeps references to this object.
   void declare(CLI::App& app);
-  // Adds only the flags to another verb, without those of `join`.
+  // Adds the flags, except those of `join`, to another command.
   void declare_flags(CLI::App* command);
 };
 
-// kInvalidArgument names the wrong argument. `usual`: which lines make up a record if no flag says
-// so.
+// Validates the flags. kInvalidArgument names the invalid one. `usual` is the default multiline
+// mode.
 [[nodiscard]] Result<AppendOptions> resolve(const AppendArguments& arguments,
                                             JoinRule::Kind usual = JoinRule::Kind::kOff);
 

@@ -51,27 +51,27 @@ namespace lignum::cli {
 namespace {
 
 constexpr const char* kBackupHelp = R"(
-Each backup has all records that were acknowledged before it began, but copies only what the last
-one lacks. It has the users and the settings of streams, and never the cluster's token: keep a copy
-of that elsewhere. An interrupted backup is continued by the next one.
-If a backup lacks records, the first line begins with INCOMPLETE, and the exit code is 10. Only
-'create' needs a cluster. Exit code 7 means damage.
-With the setting backup.to, logd makes a backup every day by itself. 'logd restore' brings it back.
+Backups are incremental. Each contains all records acknowledged before it started, the users and
+the stream settings. It never contains the cluster token: keep a separate copy of that. The next
+backup resumes an interrupted one.
+If a backup is missing records, the first line starts with INCOMPLETE and the exit code is 10.
+Exit code 7 indicates corruption. Only 'create' needs a running cluster.
+If backup.to is set, logd creates a backup every day. Use 'logd restore' to restore one.
 
 The cluster signs each backup. 'ls' and 'verify' trust the cluster of your login or --token-file,
 and those of --cluster-key. With --key-file, or the setting backup.key_file, a backup is also
 encrypted. Without that key it cannot be restored.
 
-S3 needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and AWS_ENDPOINT_URL unless it is Amazon's:
-in the environment, or as lines NAME=VALUE in /etc/lignum/backup.env.
+S3 requires AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and AWS_ENDPOINT_URL for providers other
+than Amazon. Set them in the environment or as NAME=VALUE lines in /etc/lignum/backup.env.
 
 Examples:
-  logctl backup create /mnt/backup/lignum    # now, before an upgrade
+  logctl backup create /mnt/backup/lignum    # for example, before an upgrade
   logctl backup ls s3://backups/lignum
   logctl backup verify s3://backups/lignum   # on any machine
   (umask 077; logctl backup key > backup.key))";
 
-// The URL of each is where the backups are.
+// In these options, `url` is the backup location.
 struct BackupCreateOptions {
   std::string url;
   // The file of backup keys. Empty: the backup is not encrypted.
@@ -116,7 +116,8 @@ Result<void> check_interrupted(const std::atomic<bool>& interrupted) {
   return {};
 }
 
-// On a terminal the line changes all the time; otherwise there is one a minute.
+// Returns a meter that updates continuously on a terminal, and prints one line per minute
+// otherwise.
 net::ProgressMeter meter_on(Terminal& terminal, std::string activity) {
   if (terminal.status_is_tty()) {
     return {std::move(activity), net::ProgressMeter::kOnTerminal,
@@ -143,8 +144,7 @@ Result<std::unique_ptr<storage::ObjectStore>> open_for_reading(
 Result<net::BackupKeys> keys_for_reading(const GlobalOptions& global, const BackupReadKeys& given) {
   if (!std::ranges::all_of(given.clusters, net::is_public_key)) {
     return fail(Errc::kInvalidArgument,
-                "--cluster-key needs a cluster's public key: the 43 characters after the last '/' "
-                "of a login line");
+                "--cluster-key needs a cluster's public key: the 43 characters after the last '/' of a connection string");
   }
   TRY_ASSIGN(encryption, net::read_backup_keys(given.key_file));
   net::BackupKeys keys{.clusters = given.clusters, .encryption = std::move(encryption)};
@@ -181,12 +181,12 @@ void print_outcome(Terminal& terminal, const GlobalOptions& global, ListFormat f
     json::object line = to_json(outcome.name, backup);
     line["copied_records"] = outcome.copied.records_done;
     line["copied_bytes"] = outcome.copied.bytes_done;
-    line["remarks"] = json::array(outcome.warnings.begin(), outcome.warnings.end());
+    line["warnings"] = json::array(outcome.warnings.begin(), outcome.warnings.end());
     return terminal.data(json::serialize(line) + "\n");
   }
   if (!outcome.complete()) {
     terminal.data(fmt::format("INCOMPLETE: {}\n", net::missing_in(backup)));
-    // Before the remarks.
+    // This line must precede the warnings.
     terminal.flush();
   }
   for (const std::string& remark : outcome.warnings) terminal.status("warning: " + remark);
@@ -195,8 +195,8 @@ void print_outcome(Terminal& terminal, const GlobalOptions& global, ListFormat f
                             human_bytes(backup.bytes()), human_bytes(outcome.copied.bytes_done)));
 }
 
-// Estimates how long a restore takes on this machine. Reads, checks and unpacks some bundles of one
-// backup, for about half a second. The disk that a restore would write to is not known.
+// Estimates the restore time on this machine by reading, verifying and decompressing bundles of one
+// backup for about half a second. The speed of the target disk is assumed.
 class RestoreSpeed {
  public:
   RestoreSpeed(net::BackupRepository& repository, const schema::BackupRecord& backup) {
@@ -218,7 +218,7 @@ class RestoreSpeed {
   static constexpr double kDiskBytesPerSecond = 300e6;
 
   void sample(net::BackupRepository& repository, const schema::BundleList& list) {
-    // The largest first: they have most of the bytes.
+    // Samples the largest bundles first, because they hold most of the bytes.
     std::vector<schema::BundleRecord> bundles(list.bundles().begin(), list.bundles().end());
     std::ranges::sort(bundles, std::greater(), [](const auto& it) { return it.object().bytes(); });
     for (const schema::BundleRecord& bundle : bundles) {
@@ -253,7 +253,7 @@ std::string backup_state(const storage::StoredObject& file, const schema::Backup
          (backup.key_id().empty() ? "" : ", encrypted with key " + backup.key_id());
 }
 
-// Lists a backup that the keys refuse. Its objects are not read.
+// Lists a backup that cannot be verified with the given keys. Its objects are not read.
 void list_unverified(const net::BackupRepository& repository, const std::string& name,
                      const schema::BackupRecord& backup, Zone zone, Listing& listing) {
   const std::string why = repository.keys().check(backup).error().message();
@@ -270,17 +270,17 @@ Result<void> list_corrupt(net::BackupRepository& repository, const std::string& 
                           const storage::StoredObject& file, const std::string& why,
                           Listing& listing) {
   if (!file.deleted) {
-    // A backup that has expired since the listing began is not damaged.
+    // A backup that has expired since the listing began is not corrupt.
     TRY_ASSIGN(remaining, repository.objects(net::BackupRepository::Part::kBackups));
     if (!remaining.contains(name)) return {};
   }
   // The versions of an expired backup disappear one by one.
   listing.corrupt = listing.corrupt || !file.deleted;
   listing.table.add({name.substr(0, name.find('-')), "-", "-", "-", "-", repository.cluster(),
-                     (file.deleted ? "deleted: " : "damaged: ") + why});
+                     (file.deleted ? "deleted: " : "corrupt: ") + why});
   const json::object line{{"cluster", repository.cluster()},
                           {"name", name},
-                          {"damage", why},
+                          {"corruption", why},
                           {"deleted", file.deleted}};
   listing.lines += json::serialize(line) + "\n";
   return {};
@@ -333,13 +333,13 @@ void print_check(Terminal& terminal, ListFormat format, const net::BackupVerific
         {"objects", found.objects},
         {"bytes", found.bytes},
         {"authenticated", !keys.empty() && found.unverified.empty()},
-        {"damage", json::array(found.corruption.begin(), found.corruption.end())},
+        {"corruption", json::array(found.corruption.begin(), found.corruption.end())},
         {"unverified", json::array(found.unverified.begin(), found.unverified.end())},
         {"incomplete", json::array(found.incomplete.begin(), found.incomplete.end())}};
     return terminal.data(json::serialize(line) + "\n");
   }
   for (const std::string& corruption : found.corruption)
-    terminal.data("DAMAGED: " + corruption + "\n");
+    terminal.data("CORRUPT: " + corruption + "\n");
   for (const std::string& why : found.unverified) terminal.data("UNVERIFIED: " + why + "\n");
   for (const std::string& lack : found.incomplete) terminal.data("INCOMPLETE: " + lack + "\n");
   terminal.data(fmt::format("{} of {} backups can be restored ({} read)\n",
@@ -347,7 +347,8 @@ void print_check(Terminal& terminal, ListFormat format, const net::BackupVerific
                             found.backups, human_bytes(found.bytes)));
 }
 
-// kUnhealthy if the backup lacks records. Connects by itself, with `global.access`.
+// Returns kUnhealthy if the backup is missing records. Opens its own connection with
+// `global.access`.
 Result<ExitCode> run_backup_create(Terminal& terminal, const GlobalOptions& global,
                                    const BackupCreateOptions& options,
                                    const std::atomic<bool>& interrupted) {
@@ -379,14 +380,14 @@ Result<ExitCode> run_backup_create(Terminal& terminal, const GlobalOptions& glob
                                            std::chrono::microseconds(*options.keep).count());
   // The exit code is about the new backup.
   const std::string error = expired ? expired->error : expired.error().message();
-  if (!error.empty()) terminal.error("old backups stay for now: " + error);
+  if (!error.empty()) terminal.error("could not delete old backups: " + error);
   if (expired && !net::describe(*expired).empty()) terminal.status(net::describe(*expired));
   return ExitCode::kOk;
 }
 
-// `ls` and `verify` need no cluster. kNotFound if there is no backup; kLocal if one is damaged, and
-// for `verify` also if one cannot be authenticated or decrypted. They trust the cluster keys of the
-// login or token in `global.access`.
+// `ls` and `verify` need no cluster. They return kNotFound if there is no backup, and kLocal if one
+// is corrupt; `verify` also returns kLocal if one cannot be authenticated or decrypted. They trust
+// the cluster keys of the login or token in `global.access`.
 Result<ExitCode> run_backup_list(Terminal& terminal, const GlobalOptions& global,
                                  const BackupListOptions& options,
                                  const std::atomic<bool>& interrupted) {
@@ -435,8 +436,7 @@ Result<ExitCode> run_backup_verify(Terminal& terminal, const GlobalOptions& glob
   }
   if (!found->corruption.empty()) {
     terminal.status(
-        "delete the damaged files, but not archived ones, and make a new backup: it copies them "
-        "again, if the cluster still has the records");
+        "delete the corrupt files, except archived ones, and create a new backup; it copies the records again if the cluster still has them");
   }
   if (!found->corruption.empty() || !found->unverified.empty()) return ExitCode::kLocal;
   return found->incomplete.empty() ? ExitCode::kOk : ExitCode::kUnhealthy;
@@ -499,7 +499,7 @@ struct BackupArguments {
   std::string cluster;
   bool yes = false;
 
-  // Adds the verb to `app`, which keeps references to this object.
+  // Adds the command to `app`, which keeps references to this object.
   void declare(CLI::App& app);
   // Returns the action after `app` has parsed `backup`.
   [[nodiscard]] Result<Action> prepare(const CLI::App& backup) const;
@@ -507,23 +507,23 @@ struct BackupArguments {
 
 void BackupArguments::declare(CLI::App& app) {
   CLI::App* backup =
-      app.add_subcommand("backup", "Make, list, check and delete backups of the cluster");
+      app.add_subcommand("backup", "Create, list, verify and delete cluster backups");
   backup->require_subcommand(1);
   backup->footer(kBackupHelp);
   const auto add_command = [&](const char* name, const char* help) {
     CLI::App* activity = backup->add_subcommand(name, help);
     activity
         ->add_option("URL", url,
-                     "Where the backups are: a directory that exists, or s3://BUCKET/PATH")
+                     "Backup location: an existing directory, or s3://BUCKET/PATH")
         ->required();
     return activity;
   };
-  CLI::App* create = add_command("create", "Copy what is new since the last backup");
-  create->add_option("--rate", rate, "Read at most so much in a second, or 'unlimited' [20MiB/s]");
+  CLI::App* create = add_command("create", "Create an incremental backup");
+  create->add_option("--rate", rate, "Maximum read rate, or 'unlimited' [20MiB/s]");
   create->add_option("--keep", keep,
-                     "Then delete the backups that are older than this, such as 30d");
+                     "Afterwards, delete backups older than this, such as 30d");
   for (CLI::App* activity :
-       {create, add_command("ls", "List the backups: when, how large, complete or not"),
+       {create, add_command("ls", "List backups with their time, size and state"),
         add_command("verify", "Read every backup and check that it can be restored")}) {
     activity->add_option("-o,--output", output, "table or json [table]");
     activity
@@ -538,7 +538,7 @@ void BackupArguments::declare(CLI::App& app) {
   }
   backup->add_subcommand("key", "Print a new key for encrypting backups");
   CLI::App* remove = add_command("rm", "Delete all backups of one cluster");
-  remove->add_option("CLUSTER", cluster, "Its id, as 'logctl backup ls' shows it")->required();
+  remove->add_option("CLUSTER", cluster, "The cluster ID, as shown by 'logctl backup ls'")->required();
   remove->add_flag("-y,--yes", yes, "Do not ask for confirmation");
 }
 

@@ -46,16 +46,18 @@ namespace lignum::cli {
 namespace {
 
 constexpr const char* kBenchHelp = R"(
-An append is in flight from its start until its acknowledgement, which means that the record is on
-the disk. Figures are medians of the runs. Between machines, compare only ratios of runs that were
-made one after the other.)";
+An append is in flight from its start until it is acknowledged, at which point the record is on
+disk. Results are medians over the runs. Across machines, compare only the ratios of consecutive
+runs.)";
 
 constexpr const char* kBenchAppendHelp = R"(
-Runs of the node alternate with runs of `bench limit --replicas 1` with the same load, and the ratio
-of the two is printed. --size, --in-flight and --groups accept lists: every combination is measured.
+Runs against the node alternate with baseline runs (`bench limit --replicas 1`) under the same
+load, and their ratio is printed. --size, --in-flight and --groups accept lists; every
+combination is measured.
 
-Without --rate each acknowledgement starts the next append. With --rate appends start on a schedule,
-and latency counts from the scheduled moment. So a stall shows in every append that it delays.
+Without --rate, each acknowledgement starts the next append. With --rate, appends start on a
+schedule and latency is measured from the scheduled time, so a stall affects every append that it
+delays.
 
 Examples:
   logctl bench append --size 1KiB --in-flight 1024
@@ -64,10 +66,10 @@ Examples:
   logctl bench append --stream load --verify   keeps the stream, reads every record back)";
 
 constexpr const char* kBenchBaselineHelp = R"(
-Measures what this disk and loopback allow without a log. The same batches are sent, checked and
-written by group commit to existing files, and synced before the acknowledgement. With --replicas N
-an append is acknowledged after a majority of N copies.
-Needs no node. Writes 64 MiB for each file and replica, and removes them.
+Measures the baseline: what this disk and the loopback interface achieve without a log. The same
+batches are sent, validated, written to existing files with group commit, and synced before they
+are acknowledged. With --replicas N, a majority of N copies must be synced.
+Requires no node. Writes 64 MiB per file and replica, and removes the files afterwards.
 
 Examples:
   logctl bench limit --dir /var/lib/lignum --size 1KiB --in-flight 1024
@@ -95,7 +97,7 @@ Result<std::vector<std::size_t>> list_of(
 
 Result<std::uint64_t> parse_count(std::string_view text) { return parse_whole_number(text); }
 
-// Any finite number; check_matrix refuses those that are not positive.
+// Accepts any finite number; check_matrix rejects rates that are not positive.
 Result<double> parse_append_rate(std::string_view text) {
   double rate = 0;
   const auto [end, error] =
@@ -144,14 +146,14 @@ Result<BenchMatrix> matrix_of(const MatrixFlags& flags) {
 }
 
 void declare_matrix(CLI::App& command, MatrixFlags& flags, const char* groups, const char* help) {
-  command.add_option("--size", flags.sizes, "Bytes of a record's value, or a list [100]");
+  command.add_option("--size", flags.sizes, "Record value size in bytes, or a list [100]");
   command.add_option("--in-flight", flags.in_flight, "Appends in flight, or a list [64]");
   flags.groups_flag = groups;
   command.add_option(groups, flags.groups, help);
   command.add_option("--duration", flags.duration, "Length of each run [3s]");
-  command.add_option("--warmup", flags.warmup, "Time before each run that is not measured [300ms]");
+  command.add_option("--warmup", flags.warmup, "Unmeasured warm-up time before each run [300ms]");
   command.add_option("--repeat", flags.repeat, "Number of runs; the median is printed [5]");
-  command.add_option("--rate", flags.rate, "Start this many appends a second, on a schedule");
+  command.add_option("--rate", flags.rate, "Start this many appends per second, on a schedule");
   command.add_option("-z,--compress", flags.compression, "none, gzip, snappy, lz4 or zstd [none]");
   command.add_option("-o,--output", flags.output, "table or json [table]");
 }
@@ -159,7 +161,7 @@ void declare_matrix(CLI::App& command, MatrixFlags& flags, const char* groups, c
 }  // namespace
 
 void BenchArguments::declare(CLI::App& app) {
-  CLI::App* bench = app.add_subcommand("bench", "Measure a node, and the limit of this machine");
+  CLI::App* bench = app.add_subcommand("bench", "Benchmark a node against this machine's baseline");
   bench->require_subcommand(1);
   bench->footer(kBenchHelp);
   CLI::App* append_command =
@@ -168,14 +170,14 @@ void BenchArguments::declare(CLI::App& app) {
                  "Raft groups to spread the load over, or a list [1]");
   append_command->add_option(
       "--stream", append.stream,
-      "Append to this stream and keep it [streams of its own, deleted afterwards]");
+      "Append to this stream and keep it [temporary streams]");
   append_command->add_option("--direct-dir", append.direct_dir,
-                             "Directory that the limit writes to [beside the node's data]");
-  append_command->add_flag("--no-limit", no_baseline, "Measure the node alone");
+                             "Directory for the baseline's files [next to the node's data]");
+  append_command->add_flag("--no-limit", no_baseline, "Skip the baseline");
   append_command->add_flag("--verify", append.verify, "Read back every acknowledged record");
   append_command->footer(kBenchAppendHelp);
   CLI::App* baseline_command =
-      bench->add_subcommand("limit", "Measure the limit: disk and loopback without a log");
+      bench->add_subcommand("limit", "Measure the baseline: disk and loopback, no log");
   declare_matrix(*baseline_command, baseline_matrix, "--files",
                  "Files to spread the load over, or a list [1]");
   baseline_command->add_option("-d,--dir", baseline.directory, "Directory to write to [.]");
@@ -184,7 +186,7 @@ void BenchArguments::declare(CLI::App& app) {
   baseline_command->add_flag("--fresh", baseline.fresh,
                              "Write to growing files instead of pre-written ones");
   baseline_command->footer(kBenchBaselineHelp);
-  CLI::App* read_command = bench->add_subcommand("read", "Measure the throughput of reading");
+  CLI::App* read_command = bench->add_subcommand("read", "Measure read throughput");
   read_command->add_option("--stream", read.stream, "The stream")->required();
   read_command->add_option("--repeat", read_repeat, "Number of runs; the median is printed [5]");
   read_command->add_option("-o,--output", read_output, "table or json [table]");
@@ -198,7 +200,7 @@ Result<BenchAppendOptions> BenchArguments::append_options() const {
   options.baseline = !no_baseline;
   if (options.stream && options.matrix.groups != std::vector<std::size_t>{1}) {
     return fail(Errc::kInvalidArgument,
-                "--stream is one shard in one group; leave out --groups or --stream");
+                "--stream uses one shard in one group; omit --groups or --stream");
   }
   return options;
 }
@@ -217,7 +219,7 @@ Result<BenchReadOptions> BenchArguments::read_options() const {
   TRY_ASSIGN(repeat, flag_value("--repeat", parse_count(read_repeat)));
   options.repeat = repeat;
   if (options.repeat < 1 || options.repeat > kRepeatMax) {
-    return fail(Errc::kInvalidArgument, fmt::format("--repeat goes from 1 to {}", kRepeatMax));
+    return fail(Errc::kInvalidArgument, fmt::format("--repeat must be between 1 and {}", kRepeatMax));
   }
   TRY_ASSIGN(format, parse_list_format(read_output));
   options.format = format;
@@ -226,7 +228,7 @@ Result<BenchReadOptions> BenchArguments::read_options() const {
 
 namespace {
 
-// Sizes, then groups, then windows: the order of the report.
+// Returns the workloads in report order: by group count, then record size, then window.
 std::vector<Workload> cells_of(const BenchMatrix& matrix) {
   std::vector<Workload> cells;
   for (const std::size_t groups : matrix.groups) {
@@ -258,7 +260,7 @@ void progress(Terminal& terminal, const Workload& workload, std::string_view sid
                               workload.groups == 1 ? "" : "s"));
 }
 
-// For as long as this lives, a reader of the report that goes away leaves no files behind.
+// Installs an exit hook for its lifetime, so that files are removed if the output pipe closes.
 class ExitHookGuard {
  public:
   ExitHookGuard(Terminal& terminal, std::function<void()> act) : terminal_(terminal) {
@@ -272,7 +274,7 @@ class ExitHookGuard {
   Terminal& terminal_;
 };
 
-// What one cell of `bench append` works with.
+// The dependencies of one cell of `bench append`.
 struct AppendBench {
   Client& client;
   Terminal& terminal;
@@ -287,7 +289,7 @@ std::optional<double> server_cpu(Client& client) {
   return std::chrono::duration<double>(stat->cpu).count();
 }
 
-// The bare limit and the node by turns, so that both see the same weather.
+// Alternates between the baseline and the node, so that both run under the same conditions.
 Result<BenchCell> measure(const AppendBench& bench, const Workload& workload,
                           const BenchStreams& streams) {
   std::vector<RunResult> appended;
@@ -297,7 +299,7 @@ Result<BenchCell> measure(const AppendBench& bench, const Workload& workload,
   const std::size_t runs = bench.options.matrix.repeat;
   for (std::size_t run = 0; run < runs; ++run) {
     if (bench.baseline != nullptr) {
-      progress(bench.terminal, workload, "limit", run, runs);
+      progress(bench.terminal, workload, "baseline", run, runs);
       TRY_ASSIGN(result, bench.baseline->run(workload, bench.interrupted));
       limited.push_back(std::move(result));
     }
@@ -346,39 +348,39 @@ Result<void> check_matrix(const BenchMatrix& matrix) {
     constexpr std::size_t kOverhead = 64;
     if (bytes < BenchValue::kBytesMin || bytes > kBenchRecordBytesMax - kOverhead) {
       return fail(Errc::kInvalidArgument,
-                  fmt::format("--size {} is out of range; it goes from {} bytes to just below 1MiB",
+                  fmt::format("--size {} is out of range ({} bytes to just below 1MiB)",
                               bytes, BenchValue::kBytesMin));
     }
   }
   for (const std::size_t window : matrix.in_flight) {
     if (window < 1 || window > kInFlightMax) {
       return fail(Errc::kInvalidArgument,
-                  fmt::format("--in-flight {} is out of range; it goes from 1 to {}", window,
+                  fmt::format("--in-flight {} is out of range (1 to {})", window,
                               kInFlightMax));
     }
   }
   for (const std::size_t groups : matrix.groups) {
     if (groups < 1 || groups > BaselineDisk::kFilesMax) {
       return fail(Errc::kInvalidArgument,
-                  fmt::format("{} groups or files are out of range; it goes from 1 to {}", groups,
+                  fmt::format("{} groups or files are out of range (1 to {})", groups,
                               BaselineDisk::kFilesMax));
     }
   }
   if (matrix.repeat < 1 || matrix.repeat > kRepeatMax) {
-    return fail(Errc::kInvalidArgument, fmt::format("--repeat goes from 1 to {}", kRepeatMax));
+    return fail(Errc::kInvalidArgument, fmt::format("--repeat must be between 1 and {}", kRepeatMax));
   }
   if (matrix.duration <= std::chrono::milliseconds(0)) {
     return fail(Errc::kInvalidArgument, "--duration must be more than 0");
   }
   if (matrix.rate && !(*matrix.rate > 0)) {
-    return fail(Errc::kInvalidArgument, "--rate must be more than 0 records a second");
+    return fail(Errc::kInvalidArgument, "--rate must be more than 0 records per second");
   }
   return {};
 }
 
 namespace {
 
-// The directory that holds the data directory, where it is on this machine and takes files.
+// Returns the parent of the node's data directory, if it is on this machine and writable.
 std::optional<std::string> beside_data(const std::string& endpoint, const NodeStat& stat) {
   const std::filesystem::path data(stat.data_directory);
   std::error_code ignored;
@@ -404,7 +406,7 @@ Result<ExitCode> run_bench_append(Client& client, Terminal& terminal, const std:
   TRY(check_matrix(options.matrix));
   TRY_ASSIGN(stat, client.stat());
   std::unique_ptr<BaselineRig> baseline;
-  std::string where = "no limit measured";
+  std::string where = "no baseline measured";
   if (options.baseline) {
     const std::string directory = options.direct_dir.value_or(baseline_directory(endpoint, stat));
     TRY_ASSIGN(rig, BaselineRig::make({.directory = directory,
@@ -412,12 +414,10 @@ Result<ExitCode> run_bench_append(Client& client, Terminal& terminal, const std:
                                        .replicas = 1,
                                        .kind = BaselineRig::Files::kRecycled}));
     baseline = std::move(rig);
-    where = "limit in " + directory;
+    where = "baseline in " + directory;
     if (!options.direct_dir && !beside_data(endpoint, stat)) {
       terminal.error(
-          fmt::format("warning: the limit is measured in {}, but the node's data is in {}. If "
-                      "these are two disks, the comparison is useless: choose a directory on the "
-                      "node's disk with --direct-dir",
+          fmt::format("warning: the baseline is measured in {}, but the node's data is in {}. If these are different disks, the results are not comparable: choose a directory on the node's disk with --direct-dir",
                       directory, stat.data_directory));
     }
   }
@@ -448,7 +448,7 @@ Result<ExitCode> run_bench_baseline(Terminal& terminal, const BenchBaselineOptio
   TRY(check_matrix(options.matrix));
   if (options.replicas < 1 || options.replicas > BaselineRig::kReplicasMax) {
     return fail(Errc::kInvalidArgument,
-                fmt::format("--replicas goes from 1 to {}", BaselineRig::kReplicasMax));
+                fmt::format("--replicas must be between 1 and {}", BaselineRig::kReplicasMax));
   }
   TRY_ASSIGN(rig, BaselineRig::make({.directory = options.directory,
                                      .files = std::ranges::max(options.matrix.groups),
@@ -464,7 +464,7 @@ Result<ExitCode> run_bench_baseline(Terminal& terminal, const BenchBaselineOptio
   for (const Workload& workload : cells_of(options.matrix)) {
     std::vector<RunResult> runs;
     for (std::size_t run = 0; run < options.matrix.repeat; ++run) {
-      progress(terminal, workload, "limit", run, options.matrix.repeat);
+      progress(terminal, workload, "baseline", run, options.matrix.repeat);
       TRY_ASSIGN(result, rig->run(workload, interrupted));
       runs.push_back(std::move(result));
     }
@@ -505,7 +505,7 @@ std::string title(const Workload& workload) {
     text += fmt::format(", {}", codec_name(workload.compression));
   }
   if (workload.rate) {
-    text += fmt::format(", {} a second (latency from the intended start)",
+    text += fmt::format(", {} per second (latency from the intended start)",
                         grouped(static_cast<std::uint64_t>(*workload.rate)));
   }
   return text + "\n";

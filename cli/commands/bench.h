@@ -18,13 +18,13 @@
 #include "raft/base/error.h"
 #include "storage/format/compression.h"
 
-namespace CLI {  // NOLINT(readability-identifier-naming): CLI11 is called so
+namespace CLI {  // NOLINT(readability-identifier-naming): third-party name
 class App;
 }
 
 namespace lignum::cli {
 
-// The verbs `bench append`, `bench limit` and `bench read`.
+// The maximum value of --repeat.
 
 inline constexpr std::size_t kRepeatMax = 1000;
 
@@ -47,7 +47,7 @@ struct BenchAppendOptions {
   // The stream to append to. It is created if it does not exist, and kept. Empty: the benchmark
   // creates its own streams and deletes them afterwards.
   std::optional<std::string> stream;
-  // Directory that the limit writes to.
+  // The directory for the baseline's files.
   std::optional<std::string> direct_dir;
   bool baseline = true;
   bool verify = false;
@@ -71,7 +71,7 @@ struct MatrixFlags {
   std::string sizes = "100";
   std::string in_flight = "64";
   std::string groups = "1";
-  // How the verb calls them: --groups or --files.
+  // The command's name for this flag: --groups or --files.
   const char* groups_flag = "--groups";
   std::string duration = "3s";
   std::string warmup = "300ms";
@@ -105,8 +105,8 @@ struct BenchArguments {
 // is empty or above kInFlightMax, there are too many groups, or the rate is not positive.
 [[nodiscard]] Result<void> check_matrix(const BenchMatrix& matrix);
 
-// The default directory of the limit: beside the node's data if that is on this machine, otherwise
-// the directory for temporary files.
+// Returns the default directory for the baseline: the parent of the node's data directory if that
+// is on this machine, otherwise the temporary directory.
 [[nodiscard]] std::string baseline_directory(const std::string& endpoint, const NodeStat& stat);
 
 [[nodiscard]] Result<ExitCode> run_bench_append(Client& client, Terminal& terminal,
@@ -121,7 +121,7 @@ struct BenchArguments {
                                               const BenchReadOptions& options,
                                               const std::atomic<bool>& interrupted);
 
-// The results of one workload, measured on a node, on the limit, or on both.
+// The results of one workload, measured on a node, on the baseline, or on both.
 struct BenchCell {
   Workload workload;
   std::optional<Medians> append;
@@ -129,9 +129,9 @@ struct BenchCell {
   std::optional<AckVerifier::Result> verified;
 };
 
-// Returns a title, a heading, a line for each of the two, and their ratio.
+// Returns a title, a header, one row each for the node and the baseline, and their ratio.
 [[nodiscard]] std::string bench_table(const BenchCell& cell);
-// One line.
+// Returns one line of JSON.
 [[nodiscard]] std::string bench_json(const BenchCell& cell);
 
 struct ReadReport {

@@ -39,8 +39,8 @@ namespace lignum::cli {
 namespace {
 
 constexpr const char* kClusterHelp = R"(
-Asks every node for its state. BEHIND counts the entries that a node lacks of what is committed.
-Exit code 10 means that a node does not answer or a group has no leader.
+Queries the state of every node. BEHIND is the number of committed entries that a node lacks.
+Exit code 10 means that a node does not respond or a group has no leader.
 
 To join, a node on another machine needs a copy of the file 'token' from the data directory of a
 node: 'logd --join HOST:PORT --token-file token'.
@@ -53,7 +53,7 @@ Examples:
 
 struct ClusterStatusOptions {
   ListFormat format = ListFormat::kTable;
-  // Show it again and again until interrupted.
+  // Refreshes the status until interrupted.
   bool watch = false;
 };
 
@@ -61,7 +61,7 @@ struct ClusterWatchOptions {
   ListFormat format = ListFormat::kTable;
 };
 
-// What follows from the cluster's token.
+// The credentials that are derived from the cluster token.
 enum class ClusterKey : std::uint8_t { kCertificate, kPublicKey };
 
 struct ClusterKeyOptions {
@@ -70,16 +70,17 @@ struct ClusterKeyOptions {
 
 // Waits for changes in a cluster.
 //
-// A node reports changes of nodes and streams at once. Leaders are not in the catalogue, and a node
-// that is down reports nothing, so the caller must look at all nodes once a second, too.
+// A node reports changes to nodes and streams immediately. Leaders are not part of the cluster
+// metadata, and a node that is down reports nothing, so the caller must also poll all nodes once
+// per second.
 class ChangeWait {
  public:
   // `access` as in net/client/admin/cluster_view.h.
   explicit ChangeWait(ClientOptions access) : access_(std::move(access)) {}
 
-  // Blocks until nodes or streams have changed since the last call, and for at most a second.
-  // Returns a client that can be asked for them; an error if no node answers. The first call
-  // returns at once.
+  // Blocks until nodes or streams have changed since the last call, for at most one second. Returns
+  // a client that can list them, or an error if no node responds. The first call returns
+  // immediately.
   [[nodiscard]] Result<std::unique_ptr<Client>> next(const std::vector<ClusterMember>& members);
 
  private:
@@ -137,15 +138,15 @@ void ClusterChanges::update_nodes(const std::vector<NodeView>& nodes) {
     const NodeId id = node.member.node;
     const bool answers = node.stat.has_value();
     const auto before = nodes_.find(id);
-    // A node that joins is a member before it answers.
+    // A joining node becomes a member before it responds to requests.
     if (before == nodes_.end() && !answers && !first_) continue;
     now[id] = answers;
     if (before == nodes_.end() && answers) {
       found_.push_back(node_change("node_joined", id, "joined"));
     } else if (answers && !before->second) {
-      found_.push_back(node_change("node_back", id, "answers again"));
+      found_.push_back(node_change("node_back", id, "is reachable again"));
     } else if (!answers && (before == nodes_.end() || before->second)) {
-      found_.push_back(node_change("node_silent", id, "does not answer"));
+      found_.push_back(node_change("node_silent", id, "does not respond"));
     }
   }
   for (const auto& [id, answered] : nodes_) {
@@ -184,7 +185,7 @@ void ClusterChanges::update_streams(const std::vector<StreamDescription>& stream
 
 namespace {
 
-// `logctl cluster status` asks every node for its state and shows them on one screen.
+// The delay before `logctl cluster status` queries the nodes again if a quorum seems to be missing.
 
 constexpr std::chrono::milliseconds kSettle{500};
 
@@ -193,19 +194,19 @@ bool is_drained(const NodeView& node, const std::vector<NodeView>& nodes,
   return node.member.draining && groups_left(nodes, groups, node.member.node) == 0;
 }
 
-// The one thing that an operator wants to know.
+// Returns the summary line, which states how many nodes the cluster can lose.
 std::string verdict(const std::vector<NodeView>& nodes, const std::vector<GroupView>& groups) {
   const int spare = spare_nodes(groups);
   const std::string count = fmt::format("{} node{}", nodes.size(), nodes.size() == 1 ? "" : "s");
   if (spare < 0) {
     return count + (std::ranges::any_of(groups, &GroupView::has_quorum)
                         ? ": some groups have no quorum, and refuse appends"
-                        : ": too few of them answer, appends are refused");
+                        : ": too few of them respond, appends are refused");
   }
   if (spare > 0) return fmt::format("{}: can lose {} of them", count, spare);
   const bool all_up = std::ranges::all_of(
       nodes, [&](const NodeView& node) { return node.stat || is_drained(node, nodes, groups); });
-  if (!all_up) return count + ": can lose no more; start those that do not answer";
+  if (!all_up) return count + ": can lose no more; start those that do not respond";
   const auto staying =
       std::ranges::count_if(nodes, [](const auto& node) { return !node.member.draining; });
   if (staying > 2) {
@@ -222,7 +223,7 @@ std::string state_of(const NodeView& node, const std::vector<NodeView>& all) {
   const NodeStat& stat = *node.stat;
   const bool halted = std::ranges::any_of(
       stat.groups, [](const NodeGroupStat& group) { return !group.corruption.empty(); });
-  if (halted) return "damaged";
+  if (halted) return "corrupt";
   if (stat.disk_full) return "disk full";
   if (const auto percent = percent_rebuilt(node, all))
     return fmt::format("rebuilding {} %", *percent);
@@ -236,7 +237,7 @@ std::string table_of(const std::vector<NodeView>& nodes, const std::vector<Group
   for (const NodeView& node : nodes) {
     const std::string id = std::to_string(node.member.node.value());
     if (!node.stat) {
-      table.add({id, node.member.address, "no answer", "-", "-", "-", "-", "-", "-"});
+      table.add({id, node.member.address, "unreachable", "-", "-", "-", "-", "-", "-"});
       continue;
     }
     const NodeStat& stat = *node.stat;
@@ -248,7 +249,7 @@ std::string table_of(const std::vector<NodeView>& nodes, const std::vector<Group
   return table.text();
 }
 
-// Below the verdict.
+// Returns the lines that follow the summary.
 std::string warnings(const std::vector<NodeView>& nodes, const std::vector<GroupView>& groups) {
   std::string text;
   for (const std::string& line : wait_reasons(nodes, groups)) text += line + "\n";
@@ -279,8 +280,8 @@ ExitCode show_status(const Session& session, const std::vector<ClusterMember>& m
   std::vector<NodeView> nodes = query_all_nodes(members, access);
   const bool all_up = std::ranges::all_of(nodes, [](const auto& node) { return !!node.stat; });
   if (all_up && spare_nodes(groups_of(nodes)) < 0) {
-    // The nodes are asked one after the other. A new group may have started in between, and be
-    // missing in the first answers.
+    // The nodes are queried sequentially. A group that started in the meantime may be missing from
+    // the first replies.
     interruptible_sleep(kSettle);
     nodes = query_all_nodes(members, access);
   }
@@ -309,7 +310,7 @@ Outcome run_cluster_status(Session& session, const ClusterStatusOptions& options
     if (session.terminal.data_is_tty()) session.terminal.data("\033[H\033[2J");
     show_status(session, members, options.format);
     session.terminal.flush();
-    // If no node answers, the last known members are kept.
+    // If no node responds, the last known members are kept.
     const auto client = wait.next(members);
     if (!client) continue;
     if (auto now = (*client)->members()) members = *std::move(now);
@@ -342,7 +343,7 @@ void print(const Session& session, const ClusterChange& change, ListFormat forma
 Outcome run_cluster_watch(Session& session, const ClusterWatchOptions& options) {
   TRY_ASSIGN(members, session.client.members());
   TRY_ASSIGN(streams, session.client.list_streams());
-  session.terminal.status(fmt::format("watching {} node{}; Ctrl-C ends", members.size(),
+  session.terminal.status(fmt::format("watching {} node{}; press Ctrl-C to stop", members.size(),
                                       members.size() == 1 ? "" : "s"));
   ClusterChanges changes;
   const ClientOptions access = session.global.access.client();
@@ -352,7 +353,7 @@ Outcome run_cluster_watch(Session& session, const ClusterWatchOptions& options) 
       print(session, change, options.format);
     }
     session.terminal.flush();
-    // If no node answers, the last known members and streams are kept.
+    // If no node responds, the last known members and streams are kept.
     const auto client = wait.next(members);
     if (!client) continue;
     if (auto now = (*client)->members()) members = *std::move(now);
@@ -366,8 +367,7 @@ Result<ExitCode> run_cluster_key(Terminal& terminal, const AccessFlags& flags,
                                  const ClusterKeyOptions& options) {
   if (!flags.token_file) {
     return fail(Errc::kInvalidArgument,
-                "add --token-file: this follows from the file 'token' in the data directory of a "
-                "node, such as /var/lib/lignum/token");
+                "add --token-file: the key is derived from the file 'token' in the data directory of a node, such as /var/lib/lignum/token");
   }
   AccessFlags token;
   token.token_file = flags.token_file;
@@ -387,19 +387,19 @@ Action print_cluster_key(ClusterKey what) {
 class ClusterCommand final : public Command {
  public:
   void declare(CLI::App& app) override {
-    CLI::App* cluster = app.add_subcommand("cluster", "The nodes of the cluster");
+    CLI::App* cluster = app.add_subcommand("cluster", "Show the state and the keys of the cluster");
     cluster->require_subcommand(1);
     cluster->footer(kClusterHelp);
     CLI::App* status = cluster->add_subcommand(
-        "status", "Who is there, who leads, and how many nodes may be lost");
-    status->add_flag("-w,--watch", watch_, "Show it every second until Ctrl-C");
+        "status", "Show the nodes, leaders and failure tolerance");
+    status->add_flag("-w,--watch", watch_, "Refresh every second until Ctrl-C");
     status->add_option("-o,--output", output_, "table or json [table]");
-    cluster->add_subcommand("watch", "A line for each change, until Ctrl-C")
+    cluster->add_subcommand("watch", "Print a line for each change, until Ctrl-C")
         ->add_option("-o,--output", output_, "table or json [table]");
-    // It once printed the token; hidden.
+    // This hidden command only explains where to find the token.
     cluster->add_subcommand("token")->group("");
-    cluster->add_subcommand("certificate", "The certificate that curl needs: --cacert ca.pem");
-    cluster->add_subcommand("key", "The public key of the cluster, which ends login lines");
+    cluster->add_subcommand("certificate", "Print the CA certificate, for curl --cacert ca.pem");
+    cluster->add_subcommand("key", "Print the public key used in connection strings");
   }
 
   Result<Action> prepare(const CLI::App& parsed, TimeUs /*now*/) const override {
@@ -409,8 +409,7 @@ class ClusterCommand final : public Command {
       return with_client(run_cluster_watch, ClusterWatchOptions{.format = format});
     if (name == "token") {
       return fail(Errc::kInvalidArgument,
-                  "nodes do not tell the cluster's token: copy the file 'token' from the data "
-                  "directory of a node, such as /var/lib/lignum/token");
+                  "nodes do not disclose the cluster's token: copy the file 'token' from the data directory of a node, such as /var/lib/lignum/token");
     }
     if (name == "certificate") return print_cluster_key(ClusterKey::kCertificate);
     if (name == "key") return print_cluster_key(ClusterKey::kPublicKey);

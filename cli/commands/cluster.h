@@ -1,6 +1,8 @@
 #pragma once
 
-// What `logctl cluster watch` reports. The command itself is in cluster.cc.
+// Detects the changes that `logctl cluster watch` reports.
+
+// One change in a cluster.
 
 #include <map>
 #include <optional>
@@ -18,7 +20,7 @@ struct ClusterChange {
   // For programs: node_joined, node_removed, node_silent, node_back, leader_moved, stream_created
   // or stream_deleted.
   std::string_view kind;
-  // For people.
+  // A human-readable description.
   std::string text;
   // What has changed. For leader_moved the group and its new leader.
   std::optional<NodeId> node = std::nullopt;
@@ -26,11 +28,11 @@ struct ClusterChange {
   std::optional<std::string> stream = std::nullopt;
 };
 
-// Finds the changes between successive reports about a cluster. Pure.
+// Finds the changes between successive reports about a cluster. Performs no I/O.
 class ClusterChanges {
  public:
-  // The changes since the previous report. For the first one, the nodes that do not answer. A group
-  // without a leader counts as unchanged until it has a new one.
+  // Returns the changes since the previous report; for the first report, the unreachable nodes. A
+  // leaderless group counts as unchanged until it has a new leader.
   [[nodiscard]] std::vector<ClusterChange> update(const std::vector<NodeView>& nodes,
                                                   const std::vector<StreamDescription>& streams);
 
@@ -41,7 +43,7 @@ class ClusterChanges {
 
   bool first_ = true;
   std::vector<ClusterChange> found_;
-  // True if the node answered.
+  // True if the node responded.
   std::map<NodeId, bool> nodes_;
   std::map<GroupId, NodeId> leaders_;
   std::map<StreamId, std::string> streams_;

@@ -79,14 +79,15 @@ namespace {
 
 using std::chrono::steady_clock;
 
-// Between two rounds. Short, because under load the nodes are at a common offset only by chance.
+// The pause between rounds. It is short because, under load, nodes report a common offset only by
+// chance.
 constexpr std::chrono::milliseconds kPause{5};
 
 struct OpenShard {
   ShardComparison comparison;
-  // The newest report of each node, for people.
+  // The latest report of each node, in human-readable form.
   std::map<NodeId, std::string> reports;
-  // Nodes that have no replica of it.
+  // Nodes that have no replica of the shard.
   std::set<NodeId> without;
 };
 
@@ -95,9 +96,9 @@ struct OpenStream {
   StreamDescription stream;
   // By stored number: each section of a moved shard is compared on its own.
   std::map<ShardNumber, OpenShard> shards;
-  // Those that have a verdict.
+  // The shards that have a verdict.
   std::set<ShardNumber> closed{};
-  // All nodes say that it does not exist any more.
+  // All nodes report that the stream no longer exists.
   bool deleted = false;
 };
 
@@ -116,7 +117,7 @@ class Checker {
     }
   }
 
-  // Asks all nodes once. True if nothing is left to compare.
+  // Queries all nodes once. Returns true if nothing is left to compare.
   bool run_round() {
     for (OpenStream& open : open_) {
       ask(open);
@@ -226,7 +227,7 @@ class Checker {
     if (shard.reports.empty()) shard.reports = std::move(section.reports);
   }
 
-  // Those that answer.
+  // The nodes that still respond.
   std::map<NodeId, Client*> nodes_;
   std::vector<OpenStream> open_;
   std::map<std::pair<std::string, ShardNumber>, ShardVerdict> verdicts_;
@@ -246,7 +247,7 @@ ReplicaCheck check_replicas(const ReplicaCheckOptions& options) {
 
 namespace {
 
-// `logctl verify --cluster`: do all nodes of the cluster have the same records?
+// `logctl verify --cluster` checks that all replicas have the same records.
 
 namespace json = boost::json;
 
@@ -254,10 +255,10 @@ std::string counted(std::uint64_t count, const char* noun) {
   return fmt::format("{} {}{}", grouped(count), noun, count == 1 ? "" : "s");
 }
 
-// What the check found, in numbers.
+// The totals of a check.
 struct Summary {
   std::size_t nodes = 0;
-  // Nodes that were not asked, or did not answer all the time.
+  // Nodes that were unreachable for all or part of the check.
   std::size_t silent = 0;
   std::size_t shards = 0;
   std::size_t agreeing = 0;
@@ -290,7 +291,7 @@ std::string verdict(const Summary& summary) {
       fmt::format("{}, {}", counted(summary.agreeing, "shard"), counted(summary.records, "record"));
   std::string text =
       summary.nodes == 1
-          ? fmt::format("only 1 node answers, with {}: there is nothing to compare", what)
+          ? fmt::format("only 1 node responds, with {}: there is nothing to compare", what)
           : fmt::format("{} nodes agree on {}", summary.nodes, what);
   if (summary.agreeing != summary.shards) {
     text += fmt::format("; {} could not be compared",
@@ -312,7 +313,7 @@ std::string difference_text(const ShardComparison::Difference& difference) {
 
 void print_text(Terminal& terminal, const ReplicaCheck& check, const Summary& summary) {
   for (const auto& [node, error] : check.lost) {
-    terminal.data(fmt::format("node {} does not answer: {}\n", node.value(), error.message()));
+    terminal.data(fmt::format("node {} does not respond: {}\n", node.value(), error.message()));
   }
   for (const ShardVerdict& shard : check.shards) {
     if (shard.records) continue;

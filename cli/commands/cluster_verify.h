@@ -1,6 +1,6 @@
 #pragma once
 
-// `logctl cluster verify`: compares the replicas of every shard.
+// `logctl verify --cluster`: compares the replicas of every shard.
 
 #include <atomic>
 #include <chrono>
@@ -19,11 +19,11 @@
 
 namespace lignum::cli {
 
-// What a node has of a shard at one moment.
+// The state of one replica of a shard at a point in time.
 struct ShardHead {
   Offset start;
   Offset next;
-  // The chain value over all records below `next`.
+  // The value of the hash chain over all records below `next`.
   std::string chain;
 };
 
@@ -34,7 +34,7 @@ struct ShardHead {
 // compared with the earlier ones of the other nodes.
 class ShardComparison {
  public:
-  // Offsets that are remembered. The lowest is forgotten first.
+  // The maximum number of remembered offsets. The lowest is evicted first.
   static constexpr std::size_t kOffsetsMax = 1024;
 
   void add(NodeId node, const ShardHead& head);
@@ -51,7 +51,7 @@ class ShardComparison {
 
     [[nodiscard]] std::size_t nodes() const;
   };
-  // The difference that the most nodes were compared for. None if no difference is known.
+  // Returns the known difference that involves the most nodes, if any.
   [[nodiscard]] std::optional<Difference> difference() const;
 
  private:
@@ -74,7 +74,7 @@ struct ShardVerdict {
 struct ReplicaCheck {
   // By stream and shard. A stream that was deleted meanwhile is missing.
   std::vector<ShardVerdict> shards;
-  // Nodes that stopped answering during the check. They were not compared from then on.
+  // Nodes that stopped responding during the check and were excluded from then on.
   std::map<NodeId, Error> lost;
 };
 
@@ -88,11 +88,11 @@ struct ReplicaCheckOptions {
   const std::atomic<bool>& interrupted;
 };
 
-// Asks every node about every shard, again and again until all replicas have been compared or the
-// patience ends. Blocks.
+// Polls every node for every shard until all replicas have been compared or the timeout expires.
+// Blocks.
 [[nodiscard]] ReplicaCheck check_replicas(const ReplicaCheckOptions& options);
 
-// verify --cluster.
+// The options of `verify --cluster`.
 struct ClusterVerifyOptions {
   ListFormat format = ListFormat::kTable;
 };

@@ -26,7 +26,7 @@ std::unexpected<Error> connection_error(const Error& error, const ClusterAccess&
   if (code != Errc::kUnavailable) return std::unexpected(error);
   return fail(code,
               error.message() +
-                  "; is logd running? If the cluster has other nodes, name them with --endpoints");
+                  "; is logd running? If the cluster has other nodes, specify them with --endpoints");
 }
 
 }  // namespace

@@ -20,7 +20,7 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 
-namespace CLI {  // NOLINT(readability-identifier-naming): CLI11 is called so
+namespace CLI {  // NOLINT(readability-identifier-naming): third-party name
 class App;
 }
 

@@ -42,7 +42,7 @@ bool is_shell_safe(std::string_view name) {
   });
 }
 
-// The names that exist. None if no server answers soon enough.
+// Returns the existing names of a kind, or none if no server responds in time.
 std::vector<std::string> known_names(NameKind kind, const Runtime& runtime) {
   std::vector<std::string> names;
   if (kind == NameKind::kNone) return names;

@@ -7,7 +7,7 @@
 
 #include "cli/commands/command.h"
 
-namespace CLI {  // NOLINT(readability-identifier-naming): CLI11 is called so
+namespace CLI {  // NOLINT(readability-identifier-naming): third-party name
 class App;
 }
 

@@ -41,11 +41,11 @@ namespace lignum::cli {
 namespace {
 
 constexpr const char* kConsumersHelp = R"(
-Kafka clients with the same group.id are a consumer group. They share the shards of their streams,
-and commit how far they have read.
+Kafka clients with the same group.id form a consumer group. They share the shards of their
+streams and commit the offsets that they have consumed.
 LAG counts the records after the committed offsets; LAG TIME is the age of the oldest one.
-'-' means that nothing was committed, '+' that some shards with records have no commit, and '?' that
-a shard cannot be asked (exit code 5, or 4 without a right on its stream).
+'-' means that nothing was committed, '+' that some non-empty shards have no committed offset,
+and '?' that a shard is unavailable (exit code 5, or 4 without a permission on its stream).
 
 Examples:
   logctl consumers ls
@@ -64,8 +64,8 @@ Examples:
   logctl consumers seek billing orders/2 --from 1042         # an offset in shard 2)";
 
 constexpr const char* kConsumersDeleteHelp = R"(
-Deletes the committed offsets for good; the records stay. Stop all members first. Asks for the name.
-If standard input is not a terminal, --yes is needed.
+Permanently deletes the committed offsets; the records are kept. Stop all members first. Prompts
+for the name of the consumer group. If standard input is not a terminal, --yes is required.
 
 Example:
   logctl consumers delete billing --yes)";
@@ -110,12 +110,12 @@ json::string json_text(const std::string& text) {
   return json::string(is_utf8(text) ? text : visible(text));
 }
 
-// How far a consumer group is behind in some shards.
+// The lag of a consumer group over a set of shards.
 struct Lag {
-  // The sum, and the worst shard.
+  // The total lag in records, and the largest lag in time.
   std::uint64_t records = 0;
   TimeUs time_us = 0;
-  // A shard has an offset.
+  // At least one shard has a committed offset.
   bool committed = false;
   // A shard has records but no offset, so the real lag may be larger.
   bool partial = false;
@@ -323,7 +323,7 @@ Outcome run_consumers_list(Session& session, const ConsumersListOptions& options
     }
   } else if (groups.empty()) {
     if (!list.missing) {
-      session.terminal.status("no consumer groups, or none on which you have the right 'group'");
+      session.terminal.status("no consumer groups, or none on which you have the permission 'group'");
     }
   } else {
     Table table({"CONSUMER GROUP", "STATE", "MEMBERS", "LAG", "LAG TIME", "STREAMS"});
@@ -383,7 +383,7 @@ Outcome run_consumers_delete(Session& session, const ConsumersDeleteOptions& opt
   const auto committed = std::ranges::count_if(
       group.shards, [](const Shard& shard) { return shard.committed.has_value(); });
   const std::string what =
-      fmt::format("Deleting consumer group '{}' deletes its offsets in {} for good", name,
+      fmt::format("Deleting consumer group '{}' permanently deletes its offsets in {}", name,
                   plural(static_cast<std::size_t>(committed), "shard"));
   if (options.dry_run) {
     session.terminal.status(what + " (not done: --dry-run)");
@@ -393,7 +393,7 @@ Outcome run_consumers_delete(Session& session, const ConsumersDeleteOptions& opt
   if (const auto deleted = session.client.forget_consumers(group.name); !deleted) {
     return explain(deleted.error(), {.what = fmt::format("consumer group '{}'", name),
                                      .done = "deleted",
-                                     .advice = "see with 'logctl consumers ls'"});
+                                     .advice = "check with 'logctl consumers ls'"});
   }
   session.terminal.status(fmt::format("consumer group '{}' is deleted", name));
   return ExitCode::kOk;
@@ -410,7 +410,7 @@ struct ConsumerArguments {
   bool yes = false;
   bool dry_run = false;
 
-  // Adds the verb to `app`, which keeps references to this object.
+  // Adds the command to `app`, which keeps references to this object.
   void declare(CLI::App& app);
   // Returns the action after `app` has parsed `consumers`. Relative times count from `now`.
   [[nodiscard]] Result<Action> prepare(const CLI::App& consumers, TimeUs now) const;
@@ -430,7 +430,7 @@ Result<Action> prepare_seek(const ConsumerArguments& arguments, ListFormat forma
   const std::string location =
       arguments.shard ? arguments.stream + "/" + *arguments.shard : arguments.stream;
   TRY_ASSIGN(name, parse_shard_name(location));
-  // An offset cannot leave out single records, so times are append times.
+  // A committed offset cannot skip individual records, so times are append times.
   ReadArguments tail;
   tail.positionals = {location};
   tail.is_tail = true;
@@ -457,7 +457,7 @@ void ConsumerArguments::declare(CLI::App& app) {
   CLI::App* list = consumers->add_subcommand("ls", "List the consumer groups and their lag");
   CLI::App* describe =
       consumers->add_subcommand("describe", "Show the members, and offset and lag of each shard");
-  CLI::App* seek = consumers->add_subcommand("seek", "Set where a consumer group continues");
+  CLI::App* seek = consumers->add_subcommand("seek", "Reset the offsets of a consumer group");
   CLI::App* remove = consumers->add_subcommand("delete", "Delete a consumer group and its offsets");
   for (CLI::App* command : {describe, seek, remove}) {
     command->add_option("NAME", name, "The consumer group: the group.id of its clients")

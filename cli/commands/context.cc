@@ -28,8 +28,8 @@ namespace lignum::cli {
 namespace {
 
 constexpr const char* kContextHelp = R"(
-A context is a name for a cluster: the addresses of its nodes, and your login if it needs one
-('logctl login'). 'logctl --help' says when it is used.
+A context is a named cluster: the addresses of its nodes and, if required, your credentials
+('logctl login'). See 'logctl --help' for the order of precedence.
 Contexts are stored in $XDG_CONFIG_HOME/logctl/config.toml (~/.config/logctl/config.toml).
 
 Examples:
@@ -75,7 +75,7 @@ void list_contexts(Terminal& terminal, const Contexts& contexts, ListFormat form
   terminal.data(table.text());
 }
 
-// Returns what was done, where the list of contexts does not say it by itself.
+// Applies the change. Returns a message prefix that describes an addition, or an empty string.
 Result<std::string> change_context(const ContextOptions& options, Contexts& contexts) {
   if (options.action == ContextAction::kAdd) {
     TRY_ASSIGN(endpoints, parse_endpoints(options.endpoints));
@@ -86,7 +86,7 @@ Result<std::string> change_context(const ContextOptions& options, Contexts& cont
       done = fmt::format("context {} replaced, it was {}; ", options.name,
                          fmt::join(before->second.endpoints, ","));
     }
-    // Its login stays: nobody could be shown the key again.
+    // Keeps the credentials, because the key cannot be retrieved again.
     contexts.by_name[options.name].endpoints = std::move(endpoints);
     if (!contexts.current) contexts.current = options.name;
     return done;
@@ -128,7 +128,7 @@ class ContextCommand final : public Command {
  public:
   void declare(CLI::App& app) override {
     CLI::App* context =
-        app.add_subcommand("context", "Name clusters, so that you need not write --endpoints");
+        app.add_subcommand("context", "Manage named clusters, to avoid passing --endpoints");
     context->require_subcommand(1);
     context->footer(kContextHelp);
     context->add_subcommand("ls", "List the contexts; * marks the current one")

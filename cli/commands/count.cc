@@ -36,7 +36,7 @@ namespace lignum::cli {
 namespace {
 
 constexpr const char* kCountHelp = R"(
-Counts the records that exist now and match the filters, which are those of 'read'.
+Counts the existing records that match the filters. The filters are the same as for 'read'.
 
 Examples:
   logctl count app                      # one number
@@ -48,17 +48,17 @@ Examples:
 
 // Options of `count`.
 struct CountOptions {
-  // Which records: streams, start, until, query and skip_gaps.
+  // Selects the records; only streams, start, until, query and skip_gaps are used.
   ReadOptions records;
   CountBy by;
   ListFormat format = ListFormat::kTable;
 };
 
-// How often an idle count looks whether it was interrupted.
+// How often an idle count checks for an interruption.
 constexpr std::chrono::milliseconds kCountWait{200};
 constexpr std::uint64_t kProgressEvery = 100'000;
 
-// Says which fields or numbers the records lack.
+// Reports fields or numeric values that the records lack.
 void explain_counts(Session& session, const TailOptions& where, const query::Query& wanted,
                     const CountBy& by, const CountTable& table) {
   std::vector<query::QueriedField> asked = wanted.queried_fields();
@@ -128,7 +128,7 @@ class CountCommand final : public Command {
     command.add_option("--by", by_,
                        "level, a duration such as 1m, a field, or several: host,status");
     command.add_option("--of", of_,
-                       "A field with numbers: also their sum, average and percentiles");
+                       "Also show the sum, average and percentiles of this numeric field");
     command.add_option("-S,--since", records_.since, "Only records from this time on");
     command.add_option("-U,--until", records_.until, "Only records before this time");
     records_.filters.declare(command);

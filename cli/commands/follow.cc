@@ -33,20 +33,20 @@ namespace {
 constexpr const char* kFollowHelp = R"(
 Examples:
   logctl follow /var/log/app.log app
-  logctl follow '/var/log/app/*.log' app         # quoted: finds files that appear later, too
+  logctl follow '/var/log/app/*.log' app         # quoted: also matches files created later
   logctl follow '/srv/**/*.log' app --exclude '*-debug.log'
   logctl follow /var/log/shop.json app --json    # members become fields
-  logctl follow '/var/log/pods/*/*/*.log' apps   # the containers of a node of Kubernetes
+  logctl follow '/var/log/pods/*/*/*.log' apps   # the containers on a Kubernetes node
   logctl follow app.log app --record-starts '^\d{4}-'
-  logctl follow --journal hosts --unit nginx     # the journal of systemd; without --unit all of it
+  logctl follow --journal hosts --unit nginx     # the systemd journal; omit --unit for all units
 
-Reads each file from its beginning, or from where the last run stopped, and continues after it was
-rotated by renaming, or by copying and truncating. Records get the fields host, file and
-file_position. A stack trace is one record with the line before it; see --multiline. Log files of
-containerd, CRI-O and Docker are read as the programs wrote them.
-Entries of the journal have the fields host, unit, syslog_identifier, pid and those of the program.
-While no node answers, follow waits. The files must exist until then; a renamed or deleted file
-stays open. SIGTERM or Ctrl-C ends it with 0; the next start continues there.)";
+Reads each file from the beginning, or from where the last run stopped, and handles rotation by
+rename or by copy and truncate. Records get the fields host, file and file_position. A stack
+trace is joined with the preceding line; see --multiline. The log formats of containerd, CRI-O
+and Docker are unwrapped to the original output.
+Journal entries get the fields host, unit, syslog_identifier and pid, and the program's fields.
+While no node is reachable, follow waits. The files must remain until then; a renamed or deleted
+file stays open. On SIGTERM or Ctrl-C, follow exits with code 0; the next run resumes there.)";
 
 // The arguments of `follow` as text, and their conversion to options.
 
@@ -55,20 +55,20 @@ struct FollowArguments {
   std::vector<std::string> positionals;
   bool from_journal = false;
   JournalOptions journal;
-  // Those that `append` has, too.
+  // The flags shared with `append`.
   AppendArguments append;
-  FollowOptions options;  // those that need no conversion
+  FollowOptions options;  // Options that need no conversion.
 
-  // Adds the verb to `app`, which keeps references to this object.
+  // Adds the command to `app`, which keeps references to this object.
   void declare(CLI::App& app);
 };
 
-// The records of an agent are in one shard, and each is kept whatever it looks like.
+// These flags do not apply, because an agent writes to one shard and never rejects a line.
 constexpr std::array<const char*, 11> kOnlyForAppend = {
     "--null",  "--records", "--keep-shards", "--strict", "--key-field", "--expect-offset",
     "--batch", "--linger",  "--deadline",    "--tee",    "--output"};
 
-// So that one can tell the machines apart that append to a stream.
+// Adds the field `host`, which distinguishes the machines that append to a stream.
 void add_host(ingest::InputOptions& input) {
   if (std::ranges::find(input.fields, "host", &Field::name) != input.fields.end()) return;
   std::array<char, 256> name{};
@@ -81,15 +81,15 @@ void FollowArguments::declare(CLI::App& app) {
       app.add_subcommand("follow", "Append log files and the journal to a stream as they grow");
   command
       ->add_option("FILE", positionals,
-                   "Files or patterns ('/var/log/app/*.log'), and as the last word the stream")
+                   "Files or patterns ('/var/log/app/*.log'), followed by the stream")
       ->required();
   append.declare_flags(command);
   for (const char* flag : kOnlyForAppend) command->remove_option(command->get_option(flag));
   append.join.declare(*command, "auto");
   command->add_flag("--journal", from_journal,
-                    "Also read the journal of systemd; files are optional");
+                    "Also read the systemd journal; files are optional");
   command->add_option("--journal-directory", journal.directory,
-                      "Read the journal in this directory and those in it [that of this machine]");
+                      "Read the journal in this directory and its subdirectories [system journal]");
   command
       ->add_option("-u,--unit", journal.units,
                    "Only the journal of this unit; a name or pattern, may be repeated")
@@ -97,7 +97,7 @@ void FollowArguments::declare(CLI::App& app) {
       ->take_all()
       ->allow_extra_args(false);
   command->add_flag("--all-fields", journal.all_fields,
-                    "Also the journal's fields that hardly ever change, such as machine_id");
+                    "Include journal fields that rarely change, such as machine_id");
   command
       ->add_option("--exclude", options.excluded,
                    "Skip these files: a name ('*.tmp') or a path ('/srv/old/*'); may be repeated")
@@ -106,9 +106,9 @@ void FollowArguments::declare(CLI::App& app) {
       ->allow_extra_args(false);
   command->add_flag("--from-end", options.from_end,
                     "Skip what the files contain when they are followed for the first time");
-  command->add_flag("--once", options.once, "End at the ends of the files");
+  command->add_flag("--once", options.once, "Exit after reaching the end of all files");
   command->add_option("--state", options.state_file,
-                      "File for the positions [~/.local/state/logctl/follow-STREAM.json]");
+                      "File that stores the positions [~/.local/state/logctl/follow-STREAM.json]");
   command->footer(kFollowHelp);
 }
 
@@ -128,8 +128,7 @@ Result<FollowOptions> follow_options(const FollowArguments& arguments) {
   TRY_ASSIGN(name, parse_shard_name(options.stream));
   if (name.shard || options.stream.find('/') != std::string::npos) {
     return fail(Errc::kInvalidArgument,
-                fmt::format("'{}' is not a stream; the last word names the stream: logctl follow "
-                            "FILE... STREAM",
+                fmt::format("'{}' is not a stream; the last argument must be the stream: logctl follow FILE... STREAM",
                             options.stream));
   }
   for (std::size_t i = 0; i + 1 < arguments.positionals.size(); ++i) {
@@ -151,7 +150,7 @@ Result<FollowOptions> follow_options(const FollowArguments& arguments) {
   options.create = shared.create;
   if (from_journal) {
     options.journal = journal;
-    // Its entries say which host they are from.
+    // Copied before add_host(), because journal entries carry their own host.
     options.journal->input = options.input;
     options.journal->rule = options.rule;
   }

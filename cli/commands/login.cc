@@ -35,8 +35,8 @@ namespace lignum::cli {
 namespace {
 
 constexpr const char* kLoginHelp = R"(
-Asks for the login line, tries it, stores it in the configuration file, and makes the context the
-current one. If standard input is not a terminal, the line is read from there.
+Prompts for the connection string, verifies it, stores it in the configuration file, and makes
+the context current. If standard input is not a terminal, the string is read from it.
 
 Examples:
   logctl login
@@ -51,10 +51,10 @@ struct LogoutOptions {
   std::string context;  // empty: the current one
 };
 
-// A login line is much shorter.
+// The input limit, which is far above the length of a connection string.
 constexpr std::streamsize kTextBytesMax = 64 << 10;
 
-// While it lives, the terminal does not show what is typed.
+// Disables terminal echo for its lifetime.
 class EchoGuard {
  public:
   EchoGuard() : changed_(::tcgetattr(STDIN_FILENO, &before_) == 0) {
@@ -77,8 +77,7 @@ class EchoGuard {
 Result<ConnectionString> ask_login(Terminal& terminal, const AccessFlags& flags) {
   if (flags.token_file) {
     return fail(Errc::kInvalidArgument,
-                "nobody logs in with the token: 'logctl --token-file FILE users add NAME --admin' "
-                "prints a login line");
+                "cannot log in with the cluster token; 'logctl --token-file FILE users add NAME --admin' prints a connection string");
   }
   if (flags.login_file) return read_login_file(*flags.login_file);
   std::string text;
@@ -88,7 +87,7 @@ Result<ConnectionString> ask_login(Terminal& terminal, const AccessFlags& flags)
     text.resize(static_cast<std::size_t>(std::cin.gcount()));
     return parse_connection_string(text);
   }
-  terminal.ask("Paste the login line, which is not shown: ");
+  terminal.ask("Paste the connection string (input is hidden): ");
   const EchoGuard silence;
   if (std::getline(std::cin, text)) return parse_connection_string(text);
   return fail(Errc::kCancelled, "nothing was entered");
@@ -99,8 +98,8 @@ bool have_common(const std::vector<std::string>& left, const std::vector<std::st
       left, [&](const auto& one) { return std::ranges::find(right, one) != right.end(); });
 }
 
-// Without a name the current context is replaced, and with it a login that nobody can be shown
-// again. So it must be for the same user of the same cluster.
+// Without a name, login overwrites the current context, whose key cannot be retrieved again. Checks
+// that the new login is for the same user and cluster.
 Result<void> check_replaced(const std::string& name, const Context& known,
                             const ConnectionString& login) {
   if (known.login && known.login->user != login.user) {
@@ -119,7 +118,7 @@ Result<void> check_replaced(const std::string& name, const Context& known,
                           name));
 }
 
-// The context that the words name, or the current one.
+// Returns the context named by the arguments or the environment, or else the current one.
 std::string context_name(const std::string& given, const AccessFlags& flags,
                          const Contexts& contexts) {
   if (!given.empty()) return given;
@@ -128,24 +127,24 @@ std::string context_name(const std::string& given, const AccessFlags& flags,
   return contexts.current.value_or("");
 }
 
-// What the cluster says to a login.
+// The permissions and cluster members that a login can see.
 struct LoginInfo {
-  // Of a user that is no administrator.
+  // Empty for an administrator.
   std::optional<std::vector<AccessRule>> rules;
   std::vector<ClusterMember> members;
 
   // ", administrator; 3 nodes" or ": read shop-*; 3 nodes".
   [[nodiscard]] std::string text() const {
     std::string rights = ", administrator";
-    if (rules) rights = rules->empty() ? ", without any right" : ": " + print_rules(*rules);
+    if (rules) rights = rules->empty() ? ", without any permission" : ": " + print_rules(*rules);
     return fmt::format("{}; {} node{}", rights, members.size(), members.size() == 1 ? "" : "s");
   }
 };
 
-// An error if the login is not accepted.
+// Returns an error if the login is rejected.
 Result<LoginInfo> fetch_login_info(Client& client) {
   TRY_ASSIGN(members, client.members());
-  // Administrators see all users, others themselves.
+  // Administrators see all users; other users see only themselves.
   TRY_ASSIGN(users, client.list_users());
   LoginInfo info{.rules = std::nullopt, .members = std::move(members)};
   const bool admin = users.size() != 1 || print_rules(users.front().rules) == "admin";
@@ -163,7 +162,7 @@ Result<LoginInfo> try_access(const ClusterAccess& access, const GlobalOptions& g
   return fail(found.error().code(), "not logged in: " + found.error().message());
 }
 
-// The line may be older than some nodes.
+// Adds the nodes that joined after the connection string was issued.
 void add_addresses(const std::vector<ClusterMember>& members, std::vector<std::string>& endpoints) {
   for (const ClusterMember& member : members) {
     const bool known = std::ranges::find(endpoints, member.address) != endpoints.end();
@@ -171,7 +170,7 @@ void add_addresses(const std::vector<ClusterMember>& members, std::vector<std::s
   }
 }
 
-// Variables count more than the current context.
+// Warns about environment variables that override the current context.
 void warn_of_variables(Terminal& terminal, const AccessFlags& flags, const std::string& name) {
   if (flags.environment_login) {
     terminal.status("LOGCTL_LOGIN is set, and is used instead of this login");
@@ -183,7 +182,7 @@ void warn_of_variables(Terminal& terminal, const AccessFlags& flags, const std::
   }
 }
 
-// Connects to the cluster to try the login. Stores nothing if that fails.
+// Verifies the login by connecting to the cluster. Stores nothing if that fails.
 Result<ExitCode> run_login(Terminal& terminal, const GlobalOptions& global,
                            const std::optional<std::string>& config, const LoginOptions& options) {
   const AccessFlags& flags = global.access_flags;
@@ -248,12 +247,12 @@ Outcome run_whoami(Session& session) {
 class LoginCommand final : public Command {
  public:
   void declare(CLI::App& app) override {
-    CLI::App* login = app.add_subcommand("login", "Log in with the line that 'users add' printed");
+    CLI::App* login = app.add_subcommand("login", "Log in with a connection string from 'users add'");
     login->add_option("CONTEXT", context_, "A name for the cluster [the current context]");
     login->footer(kLoginHelp);
     CLI::App* logout = app.add_subcommand("logout", "Remove a login from this machine");
     logout->add_option("CONTEXT", context_, "The context [the current one]");
-    app.add_subcommand("whoami", "Show who you are for the cluster");
+    app.add_subcommand("whoami", "Show the current user and its permissions");
   }
 
   Result<Action> prepare(const CLI::App& parsed, TimeUs /*now*/) const override {

@@ -38,11 +38,11 @@ Examples:
   logctl node log-level debug           # until the node restarts
   logctl node drain 2 --dry-run         # what would move
   logctl node drain 2                   # waits until node 2 is empty; of two nodes, one remains
-  logctl node remove 2                  # node 2 is stopped, or lost for ever)";
+  logctl node remove 2                  # node 2 is stopped, or permanently lost)";
 
 constexpr const char* kGroupsHelp = R"(
-A group is replicated on three nodes. With more nodes than that, more groups spread the load better:
-two or three for each node are enough. Busy shards move there by themselves: see 'logctl balance'.
+A group is replicated on three nodes. In a larger cluster, more groups spread the load better;
+two or three per node are enough. Busy shards move automatically: see 'logctl balance'.
 
 Examples:
   logctl groups add 8)";
@@ -75,11 +75,12 @@ Outcome run_log_level(Session& session, const LogLevelOptions& options) {
 }
 
 constexpr std::chrono::milliseconds kNodePollInterval{500};
-// Longer than an election timeout, after which a node counts as silent.
+// Exceeds the election timeout, after which a node counts as unreachable.
 constexpr std::chrono::seconds kSilence{3};
-// A drain that makes no progress for this long says what it waits for.
+// A drain that makes no progress for this long reports what blocks it.
 constexpr std::chrono::seconds kExplainAfter{3};
-// New groups begin within a second or two. They exist in any case.
+// How long to wait for new groups, which normally start within two seconds. A timeout is not an
+// error.
 constexpr std::chrono::seconds kStartWithin{15};
 
 void print_moves(Terminal& terminal, const std::vector<ReplicaMove>& moves) {
@@ -89,7 +90,7 @@ void print_moves(Terminal& terminal, const std::vector<ReplicaMove>& moves) {
   }
 }
 
-// A node that has just been stopped counts as running for another moment.
+// Retries the removal, because a node that has just stopped still counts as running briefly.
 Result<void> remove_when_silent(Session& session, NodeId node) {
   const auto end = std::chrono::steady_clock::now() + kSilence;
   while (true) {
@@ -175,7 +176,7 @@ Outcome run_node_change(Session& session, const NodeChangeOptions& options) {
       if (const auto done = session.client.undrain_node(node); !done) {
         return explained(done.error(), "changed");
       }
-      session.terminal.status(fmt::format("node {} gets replicas again", options.node));
+      session.terminal.status(fmt::format("node {} accepts replicas again", options.node));
       return ExitCode::kOk;
     case NodeChange::kRemove:
       if (const auto removed = remove_when_silent(session, node); !removed) {
@@ -217,10 +218,10 @@ class NodesCommand final : public Command {
         ->required();
     for (const auto& [name, help] :
          {std::pair("drain", "Move the replicas of a node to other nodes"),
-          std::pair("undrain", "Let a node have replicas again"),
+          std::pair("undrain", "Allow replicas on a drained node again"),
           std::pair("remove", "Remove a stopped node from the cluster")}) {
       CLI::App* change = node->add_subcommand(name, help);
-      change->add_option("NODE", node_, "Its number in 'logctl cluster status'")->required();
+      change->add_option("NODE", node_, "The node ID, as shown by 'logctl cluster status'")->required();
       if (std::string_view(name) == "undrain") continue;
       change->add_flag("--dry-run", dry_run_, "Only print which replicas would move");
     }
@@ -228,7 +229,7 @@ class NodesCommand final : public Command {
     groups->require_subcommand(1);
     groups->footer(kGroupsHelp);
     groups->add_subcommand("add", "Add data groups, which then take their share of the load")
-        ->add_option("COUNT", groups_, "How many")
+        ->add_option("COUNT", groups_, "Number of groups to add")
         ->required();
   }
 

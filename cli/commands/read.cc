@@ -53,7 +53,7 @@ namespace lignum::cli {
 namespace {
 
 constexpr const char* kReadHelp = R"(
-Reads up to the last record that exists now, and ends. Records of several shards are merged by
+Reads up to the current end of the streams and exits. Records from multiple shards are merged by
 append time; --order event-time sorts them by their own timestamps instead.
 
 Examples:
@@ -65,9 +65,9 @@ Examples:
   logctl read app -g panic -C 3         # with 3 records before and after each match
   logctl read app 'status>=500' -o json > app.ndjson
 
---from and --to are times, or offsets with STREAM/SHARD. The record at --from is shown, the one at
---to is not. --since and --until are always times.
-The exit code is 5 if nothing arrives for --timeout.)";
+--from and --to take times, or offsets with STREAM/SHARD. --from is inclusive and --to is
+exclusive. --since and --until always take times.
+The exit code is 5 if no data arrives within --timeout.)";
 
 constexpr const char* kTailHelp = R"(
 Examples:
@@ -79,24 +79,25 @@ Examples:
   logctl tail -f --fields '-service.*' app  # without these fields
   logctl tail -f --cursor-file c app   # continues where it stopped
 
-Filters: FIELD=value, !=, >=, <=, > and <; or a query, as a word or with --query: words, "phrases",
--word, AND, OR, ( ), field:word, field:~"pattern", level:>=warn, status:500..599 (docs/query.md).
-Words are looked for in the message and in all fields, msg:word only in the message.
+Filters: FIELD=value, !=, >=, <=, > and <; or a query, as an argument or with --query: words,
+"phrases", -word, AND, OR, ( ), field:word, field:~"pattern", level:>=warn, status:500..599
+(docs/query.md).
+A word matches in the message or in any field; msg:word matches only in the message.
 Levels: a name or syslog number and everything above it, or a range such as info..error.
 Times: 5m, '2 hours ago', 10:00, 'yesterday 18:00', 2026-11-23T10:00:00Z, '2026-11-23 10:00'.
-Each line begins with the time when it happened. If it was appended more than a second later, it
-ends with how much later.
+Each line starts with the event time. If the record was appended more than a second later, the
+line ends with the delay.
 tail -f 'app-*' also follows streams that are created later.
-Exit codes: 7 if the cursor file is damaged or cannot be written, before any record is shown. 5 if
-nothing arrives for --timeout; with -f tail waits for ever.)";
+Exit codes: 7 if the cursor file is corrupt or not writable, before any record is shown; 5 if no
+data arrives within --timeout. With -f, tail waits indefinitely.)";
 
 bool has_space(std::string_view text) {
   while (!text.empty() && query::space_bytes(text) == 0) text.remove_prefix(1);
   return !text.empty();
 }
 
-// host=disk is hot: everything after the operator is the value, although it has no quotes. Other
-// words are queries as they are.
+// Converts a filter argument to a query. In host=disk is hot, everything after the operator is the
+// value, even without quotes. Other arguments are already queries.
 std::string match_text(const std::string& argument) {
   constexpr std::array<std::string_view, 10> kOperators = {
       "==", "!=", "=~", "!~", ">=", "<=", "=", ">", "<", ""};
@@ -111,23 +112,23 @@ std::string match_text(const std::string& argument) {
   const std::string_view value = rest.substr(found.size());
   const bool needs_quotes =
       value.empty() || has_space(value) || value.find_first_of("\"'`()") != std::string_view::npos;
-  // Such as level=error msg=boom: no level has a space in it.
+  // No level contains a space, so level=error msg=boom must be several conditions.
   const bool pasted = name == "level";
   if (!query::is_bare_name(name) || found.empty() || several || pasted || !needs_quotes) {
     return argument;
   }
   std::string literal = fmt::format("{}{}{}", name, found, query::quoted(value));
   if (!query::Query::parse(argument)) return literal;
-  // Text that was pasted from a logfmt line also has its meaning as a query: path="/a b", or
-  // status=503 ms=12. Side by side, two values of one field mean either.
+  // Text pasted from a logfmt line is also interpreted as a query: path="/a b", or status=503
+  // ms=12. Adjacent conditions on the same field are ORed.
   const bool is_quoted = value.starts_with('"') && value.find('"', 1) == value.size() - 1;
   if (is_quoted && (found == "=" || found == "!=")) return fmt::format("{} {}", literal, argument);
   const bool has_more_pairs = found == "=" && has_space(value) && value.contains('=');
   return has_more_pairs ? fmt::format("({} OR ({}))", literal, argument) : literal;
 }
 
-// Checks a query that was made of `written`. The place of an error is left out, because it is not
-// one in the text that the user knows.
+// Validates a query generated from `written`. The error omits the position, which refers to text
+// that the user has not seen.
 Result<void> check(const std::string& text, std::string_view written) {
   const auto valid = query::Query::parse(text);
   if (valid) return {};
@@ -162,7 +163,7 @@ void FilterFlags::declare(CLI::App& command) {
       .add_option("-g,--grep", grep,
                   "Only records whose text matches this RE2 pattern, or another -g")
       ->allow_extra_args(false);
-  command.add_option("-v,--exclude", exclude, "No records whose text matches this pattern")
+  command.add_option("-v,--exclude", exclude, "Exclude records whose text matches this pattern")
       ->allow_extra_args(false);
 }
 
@@ -176,7 +177,7 @@ Result<std::string> query_of(const FilterFlags& arguments) {
     TRY_ASSIGN(levels, level_text(*arguments.priority));
     parts.push_back(std::move(levels));
   }
-  // Side by side, so that two values of one field mean either.
+  // Concatenates the conditions, so that two values of the same field are ORed.
   std::string matches;
   for (const std::string& argument : arguments.matches) {
     const std::string text = match_text(argument);
@@ -238,8 +239,7 @@ Result<void> split_positionals(const std::vector<std::string>& arguments, ReadOp
 
 std::unexpected<Error> offset_without_shard(std::string_view flag) {
   return fail(Errc::kInvalidArgument,
-              fmt::format("{}: an offset needs STREAM/SHARD, because offsets count within a shard; "
-                          "a time is written like 5m (ago) or 2026-11-23T10:00:00Z",
+              fmt::format("{}: an offset needs STREAM/SHARD, because offsets are per shard; a time is written like 5m (ago) or 2026-11-23T10:00:00Z",
                           flag));
 }
 
@@ -251,7 +251,7 @@ void start_since(TimeUs since, const ReadArguments& arguments, ReadOptions& opti
   options.start.by_event_time = true;
 }
 
-// Where --from points: an offset of one shard, or a time.
+// Resolves --from, which is an offset in one shard or a time.
 Result<void> start_at(std::string_view from, const ReadArguments& arguments, TimeUs now,
                       ReadOptions& options) {
   if (from == "start" || from == "end") {
@@ -270,15 +270,16 @@ Result<void> start_at(std::string_view from, const ReadArguments& arguments, Tim
   return {};
 }
 
-// "Until now" is the end of each shard when it is asked for. A comparison of times would leave out
-// what was stamped by a clock that was ahead.
+// Sets the end of the range. "Until now" means the current end of each shard, because comparing
+// times would omit records appended by a node whose clock was ahead.
 //
-// Records of earlier events may be appended at any time later. Only a tail that follows must end.
+// Records with earlier event times can be appended at any later time, so an event time limit ends
+// the tail only if it follows.
 Result<void> end_at(TimeUs until, TimeUs now, const ReadArguments& arguments,
                     ReadOptions& options) {
   const bool has_since = options.start.kind == TailStart::Kind::kTime;
   if (has_since && until < options.start.time) {
-    return fail(Errc::kInvalidArgument, "the end is before the beginning: exchange the two times");
+    return fail(Errc::kInvalidArgument, "the end time is before the start time; swap the two times");
   }
   if (until == now) {
     options.follow = false;
@@ -295,7 +296,7 @@ Result<void> resolve_end(const ReadArguments& arguments, TimeUs now, ReadOptions
     TRY(end_at(until, now, arguments, options));
   }
   if (!arguments.to) return {};
-  // An offset may stand beside a time: whichever comes first ends it.
+  // An offset may be combined with a time; the read ends at whichever comes first.
   if (const auto offset = parse_whole_number(*arguments.to)) {
     if (!options.streams.front().contains('/')) {
       return offset_without_shard("--to");
@@ -345,7 +346,7 @@ Result<void> resolve_start(const ReadArguments& arguments, TimeUs now, ReadOptio
   return {};
 }
 
-// The number of records around a match. `exact` wins over the flag for both sides.
+// Returns the number of context records on one side. `exact` overrides `both`.
 Result<std::uint64_t> context_side(std::string_view flag, const std::optional<std::string>& exact,
                                    const std::optional<std::string>& both) {
   if (!exact && !both) return 0;
@@ -359,12 +360,12 @@ Result<void> resolve_view(const ReadArguments& arguments, ReadOptions& options) 
   options.context = {.before = before, .after = after};
   if (!options.reverse) return {};
   if (options.follow) {
-    return fail(Errc::kInvalidArgument, "-r shows what is there now; leave out -f or -r");
+    return fail(Errc::kInvalidArgument, "-r reads only existing records; omit -f or -r");
   }
   if (options.cursor_file || options.show_cursor) {
     return fail(Errc::kInvalidArgument, "-r has no cursor, because it reads backwards");
   }
-  // The last N are the first N of what it prints.
+  // In reverse order, the last N records are the first N printed.
   if (options.start.kind == TailStart::Kind::kLast) {
     options.count_max = options.start.count;
     options.start = {.kind = TailStart::Kind::kEarliest};
@@ -385,13 +386,12 @@ Result<void> resolve_order(const ReadArguments& arguments, ReadOptions& options)
   };
   if (options.follow) {
     return refuse(
-        "needs a fixed range, because an earlier event can arrive at any time; leave out -f or "
-        "--order");
+        "needs a fixed range, because an earlier event can arrive at any time; omit -f or --order");
   }
   if (options.cursor_file || options.show_cursor) {
     return refuse("has no cursor; continue with --since or --until");
   }
-  if (options.context.any()) return refuse("does not work with -A, -B or -C; leave out --order");
+  if (options.context.any()) return refuse("does not work with -A, -B or -C; omit --order");
   if (options.to_offset) return refuse("cannot end at an offset; give --to a time");
   options.by_event_time = true;
   if (options.start.kind == TailStart::Kind::kLast) {
@@ -407,7 +407,7 @@ void ReadArguments::declare(CLI::App& app) {
   CLI::App& command =
       is_tail ? *app.add_subcommand("tail",
                                     "Show the newest records; with -f also new ones as they arrive")
-              : *app.add_subcommand("read", "Read records from the first one to the last one");
+              : *app.add_subcommand("read", "Read records from the start to the current end");
   command
       .add_option("STREAM", positionals,
                   "Streams, patterns ('app-*') or one STREAM/SHARD, then filters: host=web1")
@@ -417,14 +417,14 @@ void ReadArguments::declare(CLI::App& app) {
       is_tail ? "Start with the last N records, or all [10]" : "Stop after N records");
   command.add_option("-S,--since", since, "Only records from this time on");
   command.add_option("-U,--until", until, "Only records before this time");
-  command.add_option("--by", by, "Whose time that is: event or append [event]");
+  command.add_option("--by", by, "The time that --since and --until compare: event or append [event]");
   command.add_option("--from", from,
-                     "Start at this offset (STREAM/SHARD) or time, at start or end");
+                     "Start at this offset (STREAM/SHARD) or time, or at start or end");
   filters.declare(command);
-  command.add_option("-A,--after", after, "Also the N records after each match");
-  command.add_option("-B,--before", before, "Also the N records before each match");
-  command.add_option("-C,--around", around, "Both");
-  command.add_flag("-r,--reverse", options.reverse, "The newest records first");
+  command.add_option("-A,--after", after, "Also show N records after each match");
+  command.add_option("-B,--before", before, "Also show N records before each match");
+  command.add_option("-C,--around", around, "Also show N records before and after each match");
+  command.add_flag("-r,--reverse", options.reverse, "Show the newest records first");
   command.add_option("--order", order, "Order records by append-time or event-time [append-time]");
   command.add_option("-H,--highlight", options.highlight, "Highlight what matches this pattern");
   command.add_option("-o,--output", output,
@@ -478,7 +478,7 @@ Result<ReadOptions> resolve(ReadArguments arguments, TimeUs now) {
 
 namespace {
 
-// Messages about what a read did not return.
+// Returns the next step to suggest after a failed read.
 
 std::string_view advice(Errc code) {
   if (code == Errc::kNotFound) {
@@ -508,10 +508,10 @@ Error with_advice(const Error& error) {
 
 namespace {
 
-// How often an idle tail looks whether it was interrupted.
+// How often an idle tail checks for an interruption.
 constexpr std::chrono::milliseconds kTailWait{200};
 constexpr std::chrono::seconds kCursorEvery{1};
-// A steady stream never idles: how long a record waits for others before it is written.
+// The maximum time that output stays buffered while a busy stream never idles.
 constexpr std::chrono::milliseconds kFlushEvery{100};
 
 class Reader {
@@ -522,8 +522,8 @@ class Reader {
         query_(std::move(wanted)),
         asked_(query_.queried_fields()),
         context_(options.context) {
-    // The library finds the last N records. But what surrounds a match, and the last N since a time
-    // or an offset, are known only when all is read. Their text is kept here until then.
+    // The client library finds the last N records. However, the last N matches with context, or the
+    // last N since a time or offset, are known only at the end, so their text is buffered here.
     const bool counted = options.start.kind == TailStart::Kind::kLast && options.context.any();
     keep_last_ = counted || options.last_max.has_value();
     keep_max_ = options.last_max.value_or(options.start.count);
@@ -578,7 +578,7 @@ class Reader {
       TRY_ASSIGN(begins, net::parse_cursor(*cursor));
       begins_ = std::move(begins);
       wanted.start = {.kind = TailStart::Kind::kCursor, .cursor = *cursor};
-      // A pattern stands for other streams by now.
+      // A pattern may match different streams than when the cursor was saved.
       if (has_pattern(options_.streams)) wanted.start = start_after(*cursor, chosen);
       keep_last_ = false;
       resumed_ = true;
@@ -587,7 +587,7 @@ class Reader {
                  query::Query::parse(options_.query + " " + since_text(*options_.event_since)));
       query_ = std::move(later);
     }
-    // What surrounds a match does not match itself.
+    // Context records do not match the query, so the server must not filter them out.
     if (!options_.context.any()) apply_query(query_, wanted);
     return wanted;
   }
@@ -623,8 +623,8 @@ class Reader {
     return std::make_unique<ReverseTail>(session_.client, std::move(wanted), range, oldest);
   }
 
-  // Where the shards end now. A tail that follows never ends, and a busy one never idles: only this
-  // tells where what was there ends and what is new begins.
+  // Records the current end of each shard. A following tail never ends and a busy one never idles,
+  // so only these offsets separate existing records from new ones.
   Result<void> find_ends(TailOptions wanted) {
     wanted.start = {.kind = TailStart::Kind::kLatest};
     wanted.follow = false;
@@ -640,7 +640,8 @@ class Reader {
     return end != ends_.end() && record.offset >= end->second.offset;
   }
 
-  // All that was there at the start has been handed out. Never so where the tail does not follow.
+  // Returns true once all records that existed at the start have been returned. Always false for a
+  // tail that does not follow.
   [[nodiscard]] bool caught_up(const Tail& tail) const {
     const auto positions = net::parse_cursor(tail.cursor());
     return positions && !ends_.empty() && std::ranges::all_of(ends_, [&](const auto& end) {
@@ -651,7 +652,7 @@ class Reader {
 
   Outcome follow(Tail& tail) {
     while (!session_.interrupted.load()) {
-      // What was printed is shown as soon as nothing else has arrived.
+      // Buffered output is flushed as soon as no record is waiting.
       const bool hidden = std::exchange(hidden_, false);
       auto item = tail.next(hidden ? std::chrono::milliseconds(0) : kTailWait);
       if (!item) return std::unexpected(explain(item.error()));
@@ -687,15 +688,15 @@ class Reader {
     return {error.code(), std::move(text)};
   }
 
-  // True when enough was shown.
+  // Prints or buffers a record. Returns true when the read is complete.
   bool show(const ReadRecord& record) {
     const std::uint64_t next = record.offset.value() + 1;
     const auto end = options_.reverse ? std::nullopt : options_.to_offset;
     if (end && next > *end) return true;
-    // The cursor is to end where the output does.
+    // The cursor must end where the output ends.
     const bool last = end && next == *end;
     if (last) end_after_ = record.append_time;
-    // Behind the last match that was asked for, others only surround it.
+    // After the last requested match, further matches count only as context.
     const bool matches = !enough() && (!options_.context.any() || query_.matches(record));
     if (!matches && !options_.context.any()) return last;
     std::erase_if(asked_, [&](const query::QueriedField& field) {
@@ -715,7 +716,7 @@ class Reader {
     return last || (enough() && !context_.continues());
   }
 
-  // Says once why nothing was found, or that what the query excludes does not exist.
+  // Prints a hint, once, if nothing matched or if the query excludes a field that does not exist.
   void give_hint() {
     std::vector<query::QueriedField> asked = std::exchange(asked_, {});
     if (shown_ > 0) {
@@ -727,7 +728,7 @@ class Reader {
 
   [[nodiscard]] bool enough() const { return options_.count_max && shown_ >= *options_.count_max; }
 
-  // Prints a match with what stands before it, or keeps it.
+  // Prints or buffers a match with its leading context.
   void take(ContextLines::Chunk match) {
     if (!keep_last_) return print(match);
     kept_.push_back(std::move(match));
@@ -757,9 +758,9 @@ class Reader {
     keep_last_ = false;
   }
 
-  // `shortly`: the tail has not waited for anything.
+  // Handles an idle tail. `shortly` means that the tail was polled without waiting.
   Result<void> rest(Tail& tail, const Tail::Idle& idle, bool shortly) {
-    // What was kept back is the last there is; else the tail only waits in the midst of it.
+    // The buffered matches are the last ones only if the tail has caught up.
     if (keep_last_ && caught_up(tail)) release_kept();
     session_.terminal.flush();
     if (idle.stalled && !stall_told_) {
@@ -780,15 +781,15 @@ class Reader {
     return save_cursor(tail);
   }
 
-  // Resumes after the last record that was shown or left out. The tail itself may have gone on far
-  // behind to_offset: it looks for a record that passes its filter.
+  // Returns a cursor that resumes after the last record shown or filtered out. The tail itself may
+  // have advanced far past to_offset in search of a matching record.
   [[nodiscard]] std::string cursor(const Tail& tail) const {
     std::string text = tail.cursor();
     if (!options_.to_offset) return text;
     auto positions = net::parse_cursor(text);
     if (!positions) return text;
     for (auto& [shard, next] : *positions) {
-      // A read that begins behind its end does not go back.
+      // A read that starts past its end must not move the cursor backwards.
       const auto begin = begins_.find(shard);
       const net::TailPosition first = begin == begins_.end()
                                           ? net::TailPosition{.offset = options_.start.offset}
@@ -800,8 +801,8 @@ class Reader {
     return net::format_cursor(*positions);
   }
 
-  // After the output it stands for is where it cannot be lost: else both a loss of power and the
-  // next read would leave it out.
+  // Syncs the output before it saves the cursor. Otherwise a power failure could lose records that
+  // the next read would skip.
   Result<void> save_cursor(Tail& tail) {
     if (!options_.cursor_file || keep_last_) return {};
     saved_at_ = std::chrono::steady_clock::now();
@@ -822,9 +823,9 @@ class Reader {
   TailOptions where_;
   bool keep_last_ = false;
   std::uint64_t keep_max_ = 0;
-  // Of a tail that keeps and follows: the shards' ends when it began.
+  // The end of each shard at the start, if the tail both buffers and follows.
   net::TailPositions ends_;
-  // Begins after a cursor: this one.
+  // The positions of the cursor that the read resumed from, if any.
   net::TailPositions begins_;
   // Append time of the record before to_offset, once it was read.
   std::optional<TimeUs> end_after_;

@@ -14,7 +14,7 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 
-namespace CLI {  // NOLINT(readability-identifier-naming): CLI11 is called so
+namespace CLI {  // NOLINT(readability-identifier-naming): third-party name
 class App;
 }
 
@@ -34,7 +34,7 @@ struct ReadOptions {
   std::optional<std::uint64_t> last_max;
   // Print only records that match this valid query. Empty: all.
   std::string query;
-  // Print only records whose own time is at or after this. Does not count after a cursor.
+  // Print only records with an event time at or after this. Ignored when resuming from a cursor.
   std::optional<TimeUs> event_since;
   std::optional<std::string> highlight;
   // Also print the records around a match.
@@ -54,21 +54,22 @@ struct ReadOptions {
 
 struct FilterFlags {
   std::optional<std::string> query;
-  // Words that are no streams: FIELD=value, where the value needs no quotes, or parts of a query.
+  // The arguments that are not streams: FIELD=value, where the value needs no quotes, or query
+  // fragments.
   std::vector<std::string> matches;
   std::vector<std::string> grep;     // a record must match one of them
   std::vector<std::string> exclude;  // and none of these
   std::optional<std::string> priority;
 
-  // Adds the flags to a verb.
+  // Adds the flags to a command.
   void declare(CLI::App& command);
 };
 
-// True if the word cannot be the name of a stream, or a pattern of names.
+// Returns true if the argument cannot be a stream name or pattern.
 [[nodiscard]] bool is_filter(std::string_view word);
 
-// Returns a valid query; empty without filters. kInvalidArgument names the flag or word that is
-// wrong.
+// Returns a valid query, which is empty without filters. kInvalidArgument names the invalid
+// argument.
 [[nodiscard]] Result<std::string> query_of(const FilterFlags& arguments);
 
 // The arguments of `read` and `tail` as text, and their conversion to options.
@@ -94,13 +95,13 @@ struct ReadArguments {
   std::optional<std::string> after;
   std::optional<std::string> before;
   std::optional<std::string> around;
-  ReadOptions options;  // those that need no conversion
+  ReadOptions options;  // Options that need no conversion.
 
   // Adds `read`, or `tail` if is_tail is set.
   void declare(CLI::App& app);
 };
 
-// kInvalidArgument names the wrong argument.
+// Validates the flags. kInvalidArgument names the invalid one.
 [[nodiscard]] Result<ReadOptions> resolve(ReadArguments arguments, TimeUs now);
 
 [[nodiscard]] Outcome run_read(Session& session, const ReadOptions& options);
@@ -108,7 +109,7 @@ struct ReadArguments {
 // "-- 5 records of app/0 are gone (0 to 4): trimmed --"
 [[nodiscard]] std::string gap_text(const Gap& gap);
 
-// Adds to the message what the user can do.
+// Appends a suggested next step to the error message.
 [[nodiscard]] Error with_advice(const Error& error);
 
 }  // namespace lignum::cli

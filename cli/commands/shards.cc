@@ -37,35 +37,35 @@ namespace lignum::cli {
 namespace {
 
 constexpr const char* kShardsHelp = R"(
-A stream has shards. Each takes its appends in one group, and one node leads that group.
+A stream has shards. Each shard appends to one group, and one node leads that group.
 
 Examples:
   logctl shards ls                    # the busiest first
   logctl shards move web/0 --to 7)";
 
 constexpr const char* kShardsListHelp = R"(
-The rates are those of the last ten seconds. NODE leads the group. OLDER names the groups that have
-older records of a shard that has moved.
+Rates cover the last ten seconds. NODE is the leader of the group. OLDER lists the groups that
+hold older records of a moved shard.
 
 Examples:
   logctl shards ls
   logctl shards ls web -o json)";
 
 constexpr const char* kShardsMoveHelp = R"(
-Appends pause for a moment and continue in the other group. Old records stay where they are, and
-readers go on by themselves. The cluster moves busy shards by itself: see 'logctl balance'.
+Appends pause briefly and resume in the target group. Existing records are not moved, and readers
+follow the shard transparently. Busy shards also move automatically: see 'logctl balance'.
 
 Example:
   logctl shards move web/0 --to 7)";
 
 constexpr const char* kBalanceHelp = R"(
-The cluster moves shards from busy groups to idle ones, and replicas away from full disks.
+The balancer moves shards from busy groups to idle ones, and replicas away from full disks.
 The table shows each group, the NODE that leads it, and its LOAD over the last minutes.
 
 Examples:
-  logctl balance              # what it did, what comes next, and why
+  logctl balance              # completed and planned moves, with reasons
   logctl balance off
-  logctl balance --dry-run    # all that it would do now
+  logctl balance --dry-run    # all moves that it would make now
   logctl balance on)";
 
 struct ShardsListOptions {
@@ -90,7 +90,7 @@ struct BalanceOptions {
 
 namespace json = boost::json;
 
-// Without --dry-run, so many moves of each kind are shown.
+// The number of moves of each kind that are shown without --dry-run.
 constexpr std::size_t kMovesShown = 10;
 
 std::string name_of(const std::string& stream, ShardNumber shard) {
@@ -202,8 +202,8 @@ std::string move_lines(std::span<const Balance::Move> moves, const char* command
 }
 
 std::string balance_text(const Balance& balance, bool dry_run, Zone zone) {
-  std::string text = balance.on ? "the balance is on\n"
-                                : "the balance is off; 'logctl balance on' switches it on\n";
+  std::string text = balance.on ? "rebalancing is on\n"
+                                : "rebalancing is off; enable it with 'logctl balance on'\n";
   for (const std::string& remark : balance.warnings) text += remark + "\n";
   if (!balance.groups.empty()) text += "\n" + group_table(balance.groups);
   if (!balance.done.empty() && !dry_run) {
@@ -249,7 +249,7 @@ Outcome run_shards_list(Session& session, const ShardsListOptions& options) {
         "too");
   }
   for (const std::string& node : loads.missing) {
-    terminal.error(node + ", so the appends that it took are not counted");
+    terminal.error(node + ", so its appends are not counted");
   }
   return loads.missing.empty() ? ExitCode::kOk : exit_code(Errc::kUnavailable);
 }
@@ -266,8 +266,7 @@ Outcome run_shards_move(Session& session, const ShardsMoveOptions& options) {
                         1, std::chrono::ceil<std::chrono::milliseconds>(done->paused).count())));
   } else if (done->withdrawn) {
     session.terminal.status(
-        fmt::format("the planned move of {} is withdrawn. If it has begun, it still ends: see "
-                    "'logctl shards ls {}'",
+        fmt::format("the planned move of {} is canceled. If it has already started, it will complete: see 'logctl shards ls {}'",
                     name, options.stream));
   } else {
     session.terminal.status(fmt::format("{} is in group {} already", name, options.to.value()));
@@ -278,12 +277,12 @@ Outcome run_shards_move(Session& session, const ShardsMoveOptions& options) {
 Outcome run_balance(Session& session, const BalanceOptions& options) {
   const auto balance = session.client.balance(options.on);
   if (!balance && options.on)
-    return explain(balance.error(), {.what = "the balance", .done = "switched"});
+    return explain(balance.error(), {.what = "rebalancing", .done = "switched"});
   TRY(balance);
   if (options.format == ListFormat::kJson) {
     const json::object out = {{"on", balance->on},
                               {"acts", balance->acts},
-                              {"remarks", json::value_from(balance->warnings)},
+                              {"warnings", json::value_from(balance->warnings)},
                               {"groups", json_groups(balance->groups)},
                               {"done", json_moves(balance->done)},
                               {"next", json_moves(balance->next)}};
@@ -302,7 +301,7 @@ struct ShardArguments {
   std::string output = "table";
   bool dry_run = false;
 
-  // Adds the verbs to `app`, which keeps references to this object.
+  // Adds the commands to `app`, which keeps references to this object.
   void declare(CLI::App& app);
   // Returns the action after `app` has parsed `parsed`, one of the two.
   [[nodiscard]] Result<Action> prepare(const CLI::App& parsed) const;
@@ -312,19 +311,19 @@ void ShardArguments::declare(CLI::App& app) {
   CLI::App* shards = app.add_subcommand("shards", "List the busiest shards, or move one");
   shards->require_subcommand(1);
   shards->footer(kShardsHelp);
-  CLI::App* list = shards->add_subcommand("ls", "Show what is busy, and where");
+  CLI::App* list = shards->add_subcommand("ls", "Show the load and location of shards");
   list->add_option("STREAM", stream,
                    "Show all shards of this stream, also idle ones; or STREAM/SHARD");
   list->footer(kShardsListHelp);
-  CLI::App* move = shards->add_subcommand("move", "Let a shard continue in another group");
+  CLI::App* move = shards->add_subcommand("move", "Move a shard to another group");
   move->add_option("SHARD", stream, "The shard, as STREAM/SHARD")->required();
-  move->add_option("--to", to, "The number of the group")->required();
+  move->add_option("--to", to, "The ID of the target group")->required();
   move->footer(kShardsMoveHelp);
   CLI::App* balance =
-      app.add_subcommand("balance", "Show what the cluster moves by itself, and why");
-  balance->add_option("STATE", state, "Switch it on or off");
+      app.add_subcommand("balance", "Show or control automatic rebalancing");
+  balance->add_option("STATE", state, "Turn rebalancing on or off");
   balance->add_flag("--dry-run", dry_run,
-                    "Show all moves that it would make, even while it is off");
+                    "Show all planned moves, even while rebalancing is off");
   balance->footer(kBalanceHelp);
   for (CLI::App* command : {list, balance})
     command->add_option("-o,--output", output, "table or json [table]");
@@ -338,7 +337,7 @@ Result<Action> ShardArguments::prepare(const CLI::App& parsed) const {
     }
     if (!state.empty() && dry_run) {
       return fail(Errc::kInvalidArgument,
-                  "--dry-run switches nothing " + state + "; leave out one of the two");
+                  "--dry-run cannot be used with " + state + "; omit one of the two");
     }
     BalanceOptions options{.on = std::nullopt, .dry_run = dry_run, .format = format};
     if (!state.empty()) options.on = state == "on";

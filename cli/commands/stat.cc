@@ -32,10 +32,10 @@ namespace {
 constexpr const char* kStatHelp = R"(
 Examples:
   logctl stat
-  logctl stat -o json | jq '.groups[] | select(.damage)'
+  logctl stat -o json | jq '.groups[] | select(.corruption)'
 
-Exit code 10 means that the node is unhealthy: its disk is full or does not respond, a group is
-damaged, or the log of a group cannot grow. Index numbers are positions in a group's Raft log, not
+Exit code 10 means that the node is unhealthy: its disk is full or unresponsive, a group is
+corrupt, or the log of a group cannot grow. Indexes are positions in a group's Raft log, not
 offsets.)";
 
 struct StatOptions {
@@ -63,14 +63,14 @@ json::object json_group(const NodeGroupStat& group) {
   out["log_bytes"] = group.log_bytes;
   out["live_bytes"] = group.live_bytes;
   out["disk_bytes"] = group.disk_bytes;
-  out["finder_bytes"] = group.search_index_bytes;
+  out["search_index_bytes"] = group.search_index_bytes;
   out["segments"] = group.segments;
   out["waiting_segments"] = group.waiting_segments;
   out["shards"] = group.shards;
   out["voters"] = json_nodes(group.voters);
   out["learners"] = json_nodes(group.learners);
-  if (!group.corruption.empty()) out["damage"] = group.corruption;
-  if (!group.error.empty()) out["trouble"] = group.error;
+  if (!group.corruption.empty()) out["corruption"] = group.corruption;
+  if (!group.error.empty()) out["error"] = group.error;
   return out;
 }
 
@@ -79,7 +79,8 @@ std::string state_of(const NodeGroupStat& group) {
   return group.error.empty() ? "ok" : group.error;
 }
 
-// "logs: 1.2 GiB on disk, 210.0 MiB of it finders; packing saves 8.3 GiB of 9.3 GiB"
+// Returns a line such as "logs: 1.2 GiB on disk, 210.0 MiB of it search indexes; compression saves
+// 8.3 GiB of 9.3 GiB".
 std::string disk_line(const NodeStat& stat) {
   NodeGroupStat all;
   for (const NodeGroupStat& group : stat.groups) {
@@ -90,13 +91,13 @@ std::string disk_line(const NodeStat& stat) {
   }
   std::string line = fmt::format("logs: {} on disk", human_bytes(all.disk_bytes));
   if (all.search_index_bytes > 0)
-    line += fmt::format(", {} of it finders", human_bytes(all.search_index_bytes));
+    line += fmt::format(", {} of it search indexes", human_bytes(all.search_index_bytes));
   const std::uint64_t saved = all.log_bytes + all.search_index_bytes - all.disk_bytes;
   if (saved > 0) {
-    line += fmt::format("; packing saves {} of {}", human_bytes(saved), human_bytes(all.log_bytes));
+    line += fmt::format("; compression saves {} of {}", human_bytes(saved), human_bytes(all.log_bytes));
   }
   if (all.waiting_segments > 0) {
-    line += fmt::format("; {} segment{} for a free core", all.waiting_segments,
+    line += fmt::format("; {} segment{} for an idle CPU", all.waiting_segments,
                         all.waiting_segments == 1 ? " waits" : "s wait");
   }
   return line;
@@ -182,7 +183,7 @@ Outcome run_stat(Session& session, const StatOptions& options) {
       human_bytes(stat.resident_bytes), std::chrono::duration<double>(stat.cpu).count(),
       stat.connections, stat.connections == 1 ? "" : "s", stat.appended_records,
       human_bytes(stat.appended_bytes));
-  Table table({"GROUP", "ROLE", "TERM", "COMMIT", "APPLIED", "LOG", "SEGMENTS", "DISK", "UNPACKED",
+  Table table({"GROUP", "ROLE", "TERM", "COMMIT", "APPLIED", "LOG", "SEGMENTS", "DISK", "UNCOMPRESSED",
                "LIVE", "SHARDS", "STATE"});
   for (const NodeGroupStat& group : stat.groups) {
     table.add({std::to_string(group.group.value()), group.role, std::to_string(group.term.value()),

@@ -59,17 +59,17 @@ If the stream exists with the same settings, create succeeds. If it has other se
 code is 6; change them with 'logctl streams set'.)";
 
 constexpr const char* kStreamsSetHelp = R"(
-Changes only the settings that you write. Records that the new settings do not keep are deleted for
-good within seconds. The number of shards cannot change.
+Changes only the specified settings. Records outside the new retention limits are permanently
+deleted within seconds. The number of shards cannot change.
 
 Examples:
   logctl streams set app --retention 1d
   logctl streams set app --retention forever --retention-bytes 10GiB)";
 
 constexpr const char* kStreamsTrimHelp = R"(
-Deletes the oldest records for good: those appended before a time, or those of one shard below an
-offset. Shows how many, and asks for the stream's name. If standard input is not a terminal, --yes
-is needed.
+Permanently deletes the oldest records: those appended before a time, or those below an offset in
+one shard. Shows their number and prompts for the stream name. If standard input is not a
+terminal, --yes is required.
 
 Examples:
   logctl streams trim app --before 7d --dry-run
@@ -80,8 +80,8 @@ An offset above the end of the shard is refused (exit code 6). An offset at its 
 deletes nothing.)";
 
 constexpr const char* kStreamsDeleteHelp = R"(
-Deletes a stream and its records for good. Asks for the stream's name. If standard input is not a
-terminal, --yes is needed.
+Permanently deletes a stream and its records. Prompts for the stream name. If standard input is
+not a terminal, --yes is required.
 
 Example:
   logctl streams delete app --yes)";
@@ -125,12 +125,12 @@ namespace json = boost::json;
 using std::chrono::milliseconds;
 
 std::string retention_text(const StreamDescription& stream) {
-  std::string text = stream.retention ? human_duration(*stream.retention) : "for ever";
+  std::string text = stream.retention ? human_duration(*stream.retention) : "forever";
   if (stream.retention_bytes) text += ", " + human_bytes(*stream.retention_bytes);
   return text;
 }
 
-// What concerns all shards is asked of the stream.
+// Rejects STREAM/SHARD for commands that apply to a whole stream.
 Result<void> refuse_shard(const std::string& name) {
   const std::size_t slash = name.find('/');
   if (slash == std::string::npos) return {};
@@ -145,17 +145,16 @@ std::string describe_delete(const StreamDescription& stream) {
     if (shard.unavailable) silent.push_back(shard.number.value());
     records += shard.next - shard.start;
   }
-  const std::string start = fmt::format("Deleting stream {} deletes ", stream.name);
+  const std::string start = fmt::format("Deleting stream {} permanently deletes ", stream.name);
   if (silent.empty()) {
-    return start + fmt::format("its {} record{} for good", records, records == 1 ? "" : "s");
+    return start + fmt::format("its {} record{}", records, records == 1 ? "" : "s");
   }
   return start + fmt::format(
-                     "all its records for good; their number is unknown, because shard{} {} cannot "
-                     "be reached now",
+                     "all its records; their number is unknown, because shard{} {} cannot be reached now",
                      silent.size() == 1 ? "" : "s", fmt::join(silent, ", "));
 }
 
-// As the flags take them, without loss.
+// Formats a retention losslessly, in the syntax of the flag.
 std::string retention_flag(milliseconds retention) {
   if (retention.count() < 0) return "forever";
   std::string text = human_duration(retention);
@@ -173,7 +172,7 @@ std::string bytes_flag(std::int64_t bytes) {
   return fmt::format("{}{}", bytes, unit);
 }
 
-// Says which settings a stream has otherwise, and what changes them.
+// Explains which settings of the existing stream differ, and how to change them.
 Error explain_conflict(Client& client, const StreamsCreateOptions& options, const Error& error) {
   const auto known = client.describe_stream(options.stream);
   if (!known) return error;
@@ -222,7 +221,7 @@ struct StreamSize {
   std::uint64_t bytes = 0;
 };
 
-// Empty if a shard cannot be reached, or the user may not know.
+// Returns nothing if a shard is unavailable or the user lacks permission.
 std::optional<StreamSize> size_of(const StreamDescription& stream) {
   StreamSize size;
   for (const auto& shard : stream.shards) {
@@ -240,7 +239,7 @@ Outcome run_streams_create(Session& session, const StreamsCreateOptions& options
   }
   if (!made) {
     return explain(made.error(),
-                   {.what = fmt::format("stream '{}'", options.stream), .done = "made"});
+                   {.what = fmt::format("stream '{}'", options.stream), .done = "created"});
   }
   const StreamDescription& stream = *made;
   tell(session, stream, options.format);
@@ -263,8 +262,7 @@ Outcome run_streams_list(Session& session, const StreamsListOptions& options) {
   Table table({"STREAM", "SHARDS", "RECORDS", "SIZE", "RETENTION", "CREATED"});
   if (!streams.empty() && streams.front().unconfirmed) {
     session.terminal.status(
-        "this list may be out of date: the node cannot reach a leader of group 0; see 'logctl "
-        "cluster status'");
+        "this list may be out of date: the node cannot reach the metadata leader; see 'logctl cluster status'");
   }
   session.client.measure_streams(streams);
   for (const StreamDescription& stream : streams) {
@@ -335,13 +333,13 @@ Outcome run_streams_delete(Session& session, const StreamsDeleteOptions& options
     return explain(deleted.error(),
                    {.what = fmt::format("stream '{}'", stream.name),
                     .done = "deleted",
-                    .advice = fmt::format("see with 'logctl streams describe {}'", stream.name)});
+                    .advice = fmt::format("check with 'logctl streams describe {}'", stream.name)});
   }
   session.terminal.status(fmt::format("stream {} is deleted", stream.name));
   return ExitCode::kOk;
 }
 
-// What goes from one shard: [start, before) of [start, next).
+// The range to delete from one shard: [start, before) of [start, next).
 struct Cut {
   ShardNumber shard;
   Offset start;
@@ -353,7 +351,7 @@ std::string records(std::uint64_t count) {
   return fmt::format("{} record{}", count, count == 1 ? "" : "s");
 }
 
-// The shards that the command names, each cut nowhere yet.
+// Returns an empty cut for each shard that the command names.
 Result<std::vector<Cut>> cuts_of(const StreamDescription& stream, const ShardName& name) {
   std::vector<Cut> cuts;
   for (const StreamDescription::Shard& shard : stream.shards) {
@@ -361,8 +359,7 @@ Result<std::vector<Cut>> cuts_of(const StreamDescription& stream, const ShardNam
     if (shard.unavailable) {
       if (name.shard) return std::unexpected(*shard.unavailable);
       return fail(shard.unavailable->code(),
-                  fmt::format("shard {} cannot be reached: {}; nothing is deleted. Trim the others "
-                              "one by one, as {}/0",
+                  fmt::format("shard {} cannot be reached: {}; nothing was deleted. Trim the others one by one, as {}/0",
                               shard.number.value(), shard.unavailable->message(), stream.name));
     }
     cuts.push_back(
@@ -377,11 +374,11 @@ Result<std::vector<Cut>> cuts_of(const StreamDescription& stream, const ShardNam
   return cuts;
 }
 
-// An offset above the end is a slip (a zero too many), and would delete everything.
+// Rejects an offset above the end, which is probably a typo and would delete everything.
 Result<void> cut_at_offset(const StreamsTrimOptions& options, Cut& cut) {
   if (options.before > cut.next.value()) {
     return fail(Errc::kOffsetOutOfRange,
-                fmt::format("--before: offset {} is above the end of {}, {}; nothing is deleted",
+                fmt::format("--before: offset {} is above the end of {}, {}; nothing was deleted",
                             options.before, options.stream, cut.next.value()) +
                     (cut.start == cut.next
                          ? std::string(". It holds no records")
@@ -391,8 +388,7 @@ Result<void> cut_at_offset(const StreamsTrimOptions& options, Cut& cut) {
   return {};
 }
 
-// Each shard begins with its first record from `time` on. A tail that begins there knows the
-// places.
+// Cuts each shard at its first record at or after `time`, using the start positions of a tail.
 Result<void> cut_at_time(Session& session, const ShardName& name, TimeUs time,
                          std::vector<Cut>& cuts) {
   TRY_ASSIGN(tail, session.client.tail({.streams = {name.stream},
@@ -423,15 +419,14 @@ std::string describe(const StreamsTrimOptions& options, const std::vector<Cut>& 
   } else if (count < all) {
     text += fmt::format(" of {}", all);
   }
-  return text + " for good";
+  return text + " permanently";
 }
 
 Outcome run_streams_trim(Session& session, const StreamsTrimOptions& options) {
   TRY_ASSIGN(name, parse_shard_name(options.stream));
   if (!name.shard && !options.before_time) {
     return fail(Errc::kInvalidArgument,
-                "trim needs STREAM/SHARD, because offsets count within a shard; a time, such as "
-                "7d, trims all shards");
+                "trim needs STREAM/SHARD, because offsets are per shard; a time, such as 7d, trims all shards");
   }
   TRY_ASSIGN(stream, session.client.describe_stream(name.stream));
   TRY_ASSIGN(cuts, cuts_of(stream, name));
@@ -491,7 +486,7 @@ void declare_streams(CLI::App& app, StreamsArguments& arguments) {
   CLI::App* create = streams->add_subcommand("create", "Create a stream");
   create
       ->add_option("STREAM", arguments.create.stream,
-                   "Its name: 1 to 249 of [A-Za-z0-9._-], not starting with '-'")
+                   "Stream name: 1 to 249 of [A-Za-z0-9._-], not starting with '-'")
       ->required();
   create->add_option("-s,--shards", arguments.shards,
                      "Number of shards; it cannot change later [the node's default: 4]");
@@ -508,7 +503,7 @@ void declare_streams(CLI::App& app, StreamsArguments& arguments) {
   create->footer(kStreamsCreateHelp);
   with_output(create);
   with_output(streams->add_subcommand("ls", "List streams"));
-  CLI::App* set = streams->add_subcommand("set", "Change how long a stream keeps records");
+  CLI::App* set = streams->add_subcommand("set", "Change the retention of a stream");
   set->add_option("STREAM", arguments.set.stream, "The stream")->required();
   set->add_option("--retention", arguments.retention, "Keep records this long, or 'forever'");
   set->add_option("--retention-bytes", arguments.retention_bytes,
@@ -523,7 +518,7 @@ void declare_streams(CLI::App& app, StreamsArguments& arguments) {
   trim->add_option("STREAM", arguments.trim.stream, "The stream, or STREAM/SHARD")->required();
   trim->add_option(
           "--before", arguments.before,
-          "Delete what was appended before this time; with STREAM/SHARD also: before this offset")
+          "Delete records appended before this time or, with STREAM/SHARD, below this offset")
       ->required();
   trim->footer(kStreamsTrimHelp);
   trim->add_flag("-y,--yes", arguments.trim.yes, "Do not ask for confirmation");

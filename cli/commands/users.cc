@@ -43,8 +43,8 @@ namespace lignum::cli {
 namespace {
 
 constexpr const char* kUsersHelp = R"(
-As soon as there is a user, everybody has to log in. Without any login, the cluster's token allows
-everything: it is in the file 'token' of each data directory.
+Once a user exists, all clients must authenticate. The cluster token grants full access without a
+login; it is in the file 'token' in each data directory.
 
 Examples:
   sudo logctl --token-file /var/lib/lignum/token users add ada --admin   # the first user
@@ -54,9 +54,9 @@ Examples:
   logctl users rm shop)";
 
 constexpr const char* kUsersAddHelp = R"(
-Prints one line, the login line. It is a secret, and nobody can be shown it again. People give it to
-'logctl login', programs to the client library.
-A right holds for the names, or beginnings of names, that you write. The streams need not exist yet.
+Prints the user's connection string, which is secret and cannot be shown again. Pass it to
+'logctl login' or to the client library.
+A permission applies to the specified names or name prefixes. The streams need not exist yet.
 
 Examples:
   logctl users add bob --read '*'
@@ -65,8 +65,8 @@ Examples:
   logctl users add audit --read 'shop-*' --group 'audit-*'   # a Kafka consumer)";
 
 constexpr const char* kUsersSetHelp = R"(
-Changes only what you write: rights are added, --revoke takes one away. Open connections notice it
-at once.
+Changes only the specified settings: permissions are added, and --revoke removes one. Changes
+apply to open connections immediately.
 
 Examples:
   logctl users set shop --read 'app-*'
@@ -74,14 +74,14 @@ Examples:
   logctl users set ada --revoke admin)";
 
 constexpr const char* kUsersKeyHelp = R"(
-A user can have several keys, one for each machine or member of a team. To replace a key without an
-interruption, add one, give it to the programs, and remove the old one when it is no longer used.
+A user can have several keys, such as one per machine or team member. To rotate a key without
+downtime, add a new one, deploy it, and remove the old one when it is no longer used.
 
 Examples:
   logctl users key add shop > shop.login
   logctl users key rm shop 1)";
 
-// Rules and rates of a user. Absent rates stay as they are; 0: no limit.
+// The access rules and quotas of a user. An absent quota is left unchanged; 0 means unlimited.
 struct UserSettings {
   std::vector<AccessRule> rules;
   std::optional<std::uint64_t> write_rate;
@@ -99,7 +99,7 @@ struct UsersAddOptions {
 struct UsersSetOptions {
   std::string user;
   UserSettings settings;
-  // Rules to take away.
+  // The rules to revoke.
   std::vector<AccessRule> revoked;
 };
 
@@ -139,7 +139,7 @@ Result<User> find_user(const std::vector<User>& users, const std::string& name) 
 Change change_of(const std::string& user, std::string done) {
   return {.what = fmt::format("user '{}'", user),
           .done = std::move(done),
-          .advice = "see with 'logctl users ls'"};
+          .advice = "check with 'logctl users ls'"};
 }
 
 bool covers(const AccessRule& rule, std::string_view stream) {
@@ -147,7 +147,7 @@ bool covers(const AccessRule& rule, std::string_view stream) {
   return stream.starts_with(std::string_view(rule.names).substr(0, rule.names.size() - 1));
 }
 
-// Rights may be given before the streams exist, so this is only a hint.
+// Permissions may be granted before the streams exist, so this is only a hint.
 void hint_at_missing_streams(Session& session, const std::vector<AccessRule>& rules) {
   const auto streams = session.client.list_streams();
   if (!streams) return;
@@ -165,7 +165,7 @@ void hint_at_missing_streams(Session& session, const std::vector<AccessRule>& ru
   }
 }
 
-// Prints the only copy of the key, and what it is for.
+// Prints the connection string, which holds the only copy of the key, and how to use it.
 Outcome tell_key(Session& session, const std::string& user, const NewKey& made) {
   ConnectionString line{.user = user, .key = made.key, .endpoints = {}, .cluster_keys = {}};
   if (made.cluster_key.empty()) {
@@ -183,9 +183,8 @@ Outcome tell_key(Session& session, const std::string& user, const NewKey& made) 
   if (line.endpoints.empty()) line.endpoints = session.global.access.endpoints;
   session.terminal.data(format_connection_string(line) + "\n");
   session.terminal.status(fmt::format(
-      "The login line of {} is a secret, and is not shown again.\n"
-      "People paste it after 'logctl login'. Programs pass it to the client library, or "
-      "to logctl in LOGCTL_LOGIN.",
+      "The connection string of {} is secret and will not be shown again.\n"
+"Paste it into 'logctl login', pass it to the client library, or set LOGCTL_LOGIN for logctl.",
       user));
   return ExitCode::kOk;
 }
@@ -194,7 +193,7 @@ std::string rate_text(std::uint64_t rate) { return rate == 0 ? "-" : human_bytes
 
 std::string describe(const User& user) {
   std::string text = fmt::format("user {}: {}", user.name, print_rules(user.rules));
-  if (user.rules.empty()) text = fmt::format("user {} has no rights", user.name);
+  if (user.rules.empty()) text = fmt::format("user {} has no permissions", user.name);
   if (user.write_rate > 0) text += "; writes at most " + rate_text(user.write_rate);
   if (user.read_rate > 0) text += "; reads at most " + rate_text(user.read_rate);
   if (user.search_cpu > 0) text += fmt::format("; searches with {}% of a core", user.search_cpu);
@@ -207,7 +206,7 @@ std::string describe(const User& user) {
 json::object json_user(const User& user) {
   json::array rules;
   for (const AccessRule& rule : user.rules) {
-    json::object out = {{"right", json::string(rule.permission)}};
+    json::object out = {{"permission", json::string(rule.permission)}};
     if (!rule.names.empty()) out["names"] = json::string(rule.names);
     rules.push_back(std::move(out));
   }
@@ -217,7 +216,7 @@ json::object json_user(const User& user) {
     if (key.used != 0) out["used"] = rfc3339(key.used, Zone::kUtc);
     keys.push_back(std::move(out));
   }
-  json::object out = {{"name", json::string(user.name)}, {"rights", std::move(rules)}};
+  json::object out = {{"name", json::string(user.name)}, {"permissions", std::move(rules)}};
   if (user.write_rate > 0) out["write_rate"] = user.write_rate;
   if (user.read_rate > 0) out["read_rate"] = user.read_rate;
   if (user.search_cpu > 0) out["search_cpu"] = user.search_cpu;
@@ -226,13 +225,13 @@ json::object json_user(const User& user) {
   return out;
 }
 
-// To the hour, as nodes keep it: "Nov 23 10:00".
+// Formats the last use of a key, which nodes track to the hour: "Nov 23 10:00".
 std::string time_of_use(const User::Key& key, Zone zone) {
   constexpr std::size_t kMinutes = 12;
   return key.used == 0 ? "never" : short_time(key.used, zone).substr(0, kMinutes);
 }
 
-// The rights, and then the limits that have no column.
+// Returns the permissions, followed by the quotas that have no column.
 std::string permissions_text(const User& user) {
   std::string text = print_rules(user.rules);
   if (user.search_cpu > 0) text += fmt::format("; search-cpu {}%", user.search_cpu);
@@ -240,9 +239,9 @@ std::string permissions_text(const User& user) {
   return text;
 }
 
-// A row for each key; the rights come last, because they can be long.
+// Returns one row per key. The permissions come last, because they can be long.
 std::string table_of(const std::vector<User>& users, Zone zone) {
-  Table table({"USER", "KEY", "LAST USED", "WRITES", "READS", "RIGHTS"});
+  Table table({"USER", "KEY", "LAST USED", "WRITES", "READS", "PERMISSIONS"});
   for (const User& user : users) {
     const bool locked_out = user.keys.empty();
     table.add({user.name, locked_out ? "none" : std::to_string(user.keys.front().number),
@@ -255,15 +254,13 @@ std::string table_of(const std::vector<User>& users, Zone zone) {
   return table.text();
 }
 
-// What changes when a cluster gets its first user.
+// Explains what changes when a cluster gets its first user.
 std::string_view first_user_notice(Session& session) {
   const auto stat = session.client.stat();
   if (!stat || !stat->insecure) {
-    return "From now on everybody has to log in to this cluster. Log in yourself with 'logctl "
-           "login'.";
+    return "All clients must now authenticate to this cluster. Log in with 'logctl login'.";
   }
-  return "The nodes still serve everybody, because they run with --insecure. Give each program its "
-         "login, then restart them without it (docs/operating/cluster.md).";
+  return "The nodes still accept unauthenticated clients, because they run with --insecure. Give each program its connection string, then restart the nodes without that flag (docs/operating/cluster.md).";
 }
 
 Outcome run_users_add(Session& session, const UsersAddOptions& options) {
@@ -291,13 +288,13 @@ Outcome run_users_set(Session& session, const UsersSetOptions& options) {
   for (const AccessRule& rule : options.revoked) {
     if (std::erase(user.rules, rule) > 0) continue;
     return fail(Errc::kNotFound,
-                fmt::format("user '{}' has no right '{}'; nothing was changed. It has: {}",
+                fmt::format("user '{}' has no permission '{}'; nothing was changed. It has: {}",
                             user.name, print_rules({rule}), print_rules(user.rules)));
   }
   for (const AccessRule& rule : options.settings.rules) {
     if (std::ranges::find(user.rules, rule) == user.rules.end()) user.rules.push_back(rule);
   }
-  // Rules with the same right are printed together.
+  // Rules with the same permission are printed together.
   std::ranges::sort(user.rules, {},
                     [](const AccessRule& rule) { return std::tie(rule.permission, rule.names); });
   user.write_rate = options.settings.write_rate.value_or(user.write_rate);
@@ -330,7 +327,7 @@ Outcome run_users_remove(Session& session, const UsersRemoveOptions& options) {
   TRY_ASSIGN(users, session.client.list_users());
   TRY_ASSIGN(user, find_user(users, options.user));
   const std::string what =
-      fmt::format("Removing user {} makes its {} key{} invalid for good", user.name,
+      fmt::format("Removing user {} permanently invalidates its {} key{}", user.name,
                   user.keys.size(), user.keys.size() == 1 ? "" : "s");
   if (!options.yes) TRY(confirm(session.terminal, what, user.name));
   if (const auto removed = session.client.remove_user(user.name); !removed) {
@@ -344,8 +341,8 @@ Outcome run_key_add(Session& session, const KeyAddOptions& options) {
   const auto made = session.client.add_key(options.user);
   if (made) return tell_key(session, options.user, *made);
   return explain(made.error(), {.what = fmt::format("a key of user '{}'", options.user),
-                                .done = "made",
-                                .advice = "see with 'logctl users ls'"});
+                                .done = "created",
+                                .advice = "check with 'logctl users ls'"});
 }
 
 Outcome run_key_remove(Session& session, const KeyRemoveOptions& options) {
@@ -358,14 +355,14 @@ Outcome run_key_remove(Session& session, const KeyRemoveOptions& options) {
                             user.name, options.number));
   }
   const std::string what =
-      fmt::format("Removing key {} of user {} makes it invalid for good (last use: {})",
+      fmt::format("Removing key {} of user {} permanently invalidates it (last use: {})",
                   options.number, user.name, time_of_use(*key, session.global.zone));
   if (!options.yes) TRY(confirm(session.terminal, what, user.name));
   if (const auto removed = session.client.remove_key(user.name, options.number); !removed) {
     return explain(removed.error(),
                    {.what = fmt::format("key {} of user '{}'", options.number, user.name),
                     .done = "removed",
-                    .advice = "see with 'logctl users ls'"});
+                    .advice = "check with 'logctl users ls'"});
   }
   session.terminal.status(fmt::format("key {} of user {} is removed", options.number, user.name));
   return ExitCode::kOk;
@@ -382,7 +379,7 @@ struct UserArguments {
   bool yes = false;
   std::string output = "table";
 
-  // Adds the verbs to `app`, which keeps references to this object.
+  // Adds the commands to `app`, which keeps references to this object.
   void declare(CLI::App& app);
   // Returns the action after `app` has parsed `command`. kInvalidArgument
   // names the wrong flag.
@@ -416,23 +413,23 @@ Result<AccessRule> parse_rule(std::string_view text) {
   }
   const auto nearest = is_known ? std::nullopt : closest_match(permission, known);
   return fail(Errc::kInvalidArgument,
-              fmt::format("--revoke: '{}' is not a right and its names, like 'read app-*'{}", text,
+              fmt::format("--revoke: '{}' is not a permission followed by names, like 'read app-*'{}", text,
                           nearest ? fmt::format("; did you mean '{}'?", *nearest) : ""));
 }
 
 void declare_settings(CLI::App* command, UserArguments& arguments) {
   command->add_option("USER", arguments.user, "The name of the user")->required();
-  command->add_flag("--admin", arguments.admin, "Everything, on all streams; also changes users");
+  command->add_flag("--admin", arguments.admin, "Allow all operations on all streams, and managing users");
   const auto rule = [command](const char* flag, std::vector<std::string>& names, const char* help) {
     command->add_option(flag, names, help)->expected(1)->allow_extra_args(false)->take_all();
   };
-  rule("--read", arguments.read, "Read these streams: NAME, or the beginning of names and '*'");
+  rule("--read", arguments.read, "Read these streams: NAME, or a prefix followed by '*'");
   rule("--write", arguments.write, "Append to these streams, and create them");
   rule("--manage", arguments.manage, "Create, change, trim and delete these streams");
-  rule("--group", arguments.group, "Use, move and delete these consumer groups of Kafka clients");
+  rule("--group", arguments.group, "Use, reposition and delete these Kafka consumer groups");
   command->add_option("--write-rate", arguments.write_rate,
-                      "Limit on each node, such as 10MiB/s, or 'unlimited'");
-  command->add_option("--read-rate", arguments.read_rate, "The same for reading");
+                      "Write quota per node, such as 10MiB/s, or 'unlimited'");
+  command->add_option("--read-rate", arguments.read_rate, "Read quota per node, such as 10MiB/s, or 'unlimited'");
   command->add_option("--search-cpu", arguments.search_cpu,
                       "CPU for searches on each node: 50% (of a core), or 'unlimited'");
   command->add_option("--max-shards", arguments.max_shards,
@@ -492,8 +489,7 @@ Result<Action> prepare_set(const UserArguments& arguments, UserSettings settings
                        options.settings.search_cpu || options.settings.max_shards;
   if (changes) return with_client(run_users_set, options);
   return fail(Errc::kInvalidArgument,
-              "nothing to change: add a right (--read, --write, --manage, --group, --admin), "
-              "--revoke or a limit");
+              "nothing to change: add a permission (--read, --write, --manage, --group, --admin), --revoke or a quota");
 }
 
 Result<Action> prepare_key(const CLI::App& key, const UserArguments& arguments) {
@@ -510,25 +506,25 @@ void UserArguments::declare(CLI::App& app) {
   CLI::App* users = app.add_subcommand("users", "Add, list, change and remove users");
   users->require_subcommand(1);
   users->footer(kUsersHelp);
-  CLI::App* add = users->add_subcommand("add", "Add a user and print its login line");
+  CLI::App* add = users->add_subcommand("add", "Add a user and print its connection string");
   declare_settings(add, *this);
   add->footer(kUsersAddHelp);
-  CLI::App* set = users->add_subcommand("set", "Give rights to a user, take them, limit its rate");
+  CLI::App* set = users->add_subcommand("set", "Change the permissions and quotas of a user");
   declare_settings(set, *this);
-  set->add_option("--revoke", revoked, "Take a right away: 'read app-*', as 'users ls' shows it")
+  set->add_option("--revoke", revoked, "Revoke a permission, such as 'read app-*' (see 'users ls')")
       ->expected(1)
       ->allow_extra_args(false)
       ->take_all();
   set->footer(kUsersSetHelp);
-  users->add_subcommand("ls", "List the users, their rights and keys")
+  users->add_subcommand("ls", "List users with their permissions and keys")
       ->add_option("-o,--output", output, "table or json [table]");
   CLI::App* remove = users->add_subcommand("rm", "Remove a user and its keys");
   remove->add_option("USER", user, "The user")->required();
   remove->add_flag("-y,--yes", yes, "Do not ask for confirmation");
-  CLI::App* keys = users->add_subcommand("key", "Make or remove a key of a user");
+  CLI::App* keys = users->add_subcommand("key", "Add or remove a key of a user");
   keys->require_subcommand(1);
   keys->footer(kUsersKeyHelp);
-  keys->add_subcommand("add", "Make another key and print its login line")
+  keys->add_subcommand("add", "Add a key and print its connection string")
       ->add_option("USER", user, "The user")
       ->required();
   CLI::App* drop = keys->add_subcommand("rm", "Remove a key");

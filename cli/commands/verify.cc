@@ -39,23 +39,23 @@ namespace lignum::cli {
 namespace {
 
 constexpr const char* kVerifyHelp = R"(
-Reads every file of a data directory and checks every byte that logd relies on; changes nothing.
-Each finding is 'damage' (exit code 7), 'torn' (a write that a crash cut short: the next start of
-logd cuts it off), 'leftover' (a file of unfinished work, which that start removes, or one that is
-not of logd, which stays) or 'unchecked' (it could not be judged).
-With --cluster it asks all nodes of a running cluster whether they have the same records. Exit code
-7 means that some differ, 5 that a node does not answer or a shard could not be compared in
---timeout.
+Reads every file in a data directory and checks every byte that logd relies on. Changes nothing.
+Each finding is 'corruption' (exit code 7), 'torn' (a write interrupted by a crash, which logd
+truncates at its next start), 'leftover' (an orphan file, which that start removes, or a foreign
+file, which it keeps) or 'unchecked' (could not be verified).
+With --cluster, checks that all replicas in a running cluster have the same records. Exit code 7
+means that replicas differ, 5 that a node does not respond or a shard could not be compared
+within --timeout.
 
 Examples:
   logctl verify /var/lib/lignum
   logctl verify --map /var/lib/lignum | less
   logctl verify --cluster
-  logctl verify /var/lib/lignum -o json | jq 'select(.finding == "damage")')";
+  logctl verify /var/lib/lignum -o json | jq 'select(.finding == "corruption")')";
 
 struct VerifyOptions {
   std::string directory;
-  // Also print what every byte is for.
+  // Also print the purpose of every byte range.
   bool map = false;
   ListFormat format = ListFormat::kTable;
 };
@@ -77,7 +77,7 @@ double unread_percent(const VerifyTotals& totals) {
                    : 100.0 * static_cast<double>(totals.unread_bytes()) / static_cast<double>(rest);
 }
 
-// Prints what is found as it is found.
+// Prints each finding as soon as it is reported.
 class Printer final : public storage::VerifyVisitor {
  public:
   Printer(Terminal& terminal, const VerifyOptions& options)
@@ -95,7 +95,7 @@ class Printer final : public storage::VerifyVisitor {
 
   void on_finding(const Finding& finding) override {
     print(finding);
-    // An interruption ends the program at once.
+    // A signal terminates the process immediately, so nothing may stay buffered.
     terminal_.flush();
   }
 
@@ -115,7 +115,7 @@ class Printer final : public storage::VerifyVisitor {
         counted(totals.files, "file", "files"), counted(totals.groups, "group", "groups"),
         counted(totals.segments, "segment", "segments"),
         counted(totals.entries, "entry", "entries"), counted(totals.records, "record", "records"),
-        counted(totals.snapshot_files, "image", "images")));
+        counted(totals.snapshot_files, "snapshot file", "snapshot files")));
   }
 
  private:
@@ -131,7 +131,7 @@ class Printer final : public storage::VerifyVisitor {
       terminal_.data(json::serialize(out) + "\n");
       return;
     }
-    // Of other kinds the file as a whole is meant.
+    // The other kinds of finding refer to an entire file.
     const bool placed =
         finding.kind == FindingKind::kCorruption || finding.kind == FindingKind::kTorn;
     std::string location;
@@ -139,19 +139,19 @@ class Printer final : public storage::VerifyVisitor {
       location = fmt::format(" byte {}", finding.byte);
       if (finding.bytes != 0) location += fmt::format(" ({} bytes)", finding.bytes);
     }
-    terminal_.data(fmt::format("{:9} {}{}: {}\n{:10}{}\n", storage::finding_kind_name(finding.kind),
+    terminal_.data(fmt::format("{:10} {}{}: {}\n{:11}{}\n", storage::finding_kind_name(finding.kind),
                                visible(finding.path), location, visible(finding.what), "",
                                visible(finding.meaning)));
   }
 
   static std::string verdict(const VerifyTotals& totals) {
     const std::uint64_t corruption = totals.count(FindingKind::kCorruption);
-    if (corruption != 0) return "DAMAGED, in " + counted(corruption, "place", "places");
-    std::string text = "whole";
+    if (corruption != 0) return "CORRUPTION found in " + counted(corruption, "location", "locations");
+    std::string text = "no corruption found";
     if (totals.count(FindingKind::kTorn) != 0) {
-      text += ", but for what a crash cut short; the next start of logd cuts it off";
+      text += "; a crash left a torn write, which logd truncates at its next start";
     }
-    if (totals.count(FindingKind::kUnchecked) != 0) text += ", as far as it could be checked";
+    if (totals.count(FindingKind::kUnchecked) != 0) text += "; some data could not be checked";
     return text;
   }
 
@@ -185,7 +185,7 @@ class Printer final : public storage::VerifyVisitor {
     }
     json::object out;
     out["directory"] = options_.directory;
-    out["whole"] = totals.count(FindingKind::kCorruption) == 0;
+    out["intact"] = totals.count(FindingKind::kCorruption) == 0;
     out["findings"] = std::move(findings);
     out["files"] = totals.files;
     out["bytes"] = totals.bytes;
@@ -193,7 +193,7 @@ class Printer final : public storage::VerifyVisitor {
     out["segments"] = totals.segments;
     out["entries"] = totals.entries;
     out["records"] = totals.records;
-    out["images"] = totals.snapshot_files;
+    out["snapshot_files"] = totals.snapshot_files;
     out["zero_tail_bytes"] = totals.bytes_of(ByteUse::kZeroTail);
     out["unused_bytes"] = totals.unread_bytes();
     // Boost.JSON would write 4.06E-3.
@@ -206,8 +206,8 @@ class Printer final : public storage::VerifyVisitor {
   const VerifyOptions& options_;
 };
 
-// False where no logd can have it open: it makes the lock's file before anything else, and writes
-// nothing to a file system that is read-only.
+// Returns false if no logd can have the directory open: logd creates the lock file first, and
+// cannot write to a read-only file system.
 bool may_be_in_use(const std::filesystem::path& directory) {
   struct statvfs status{};
   const bool read_only =
@@ -215,16 +215,16 @@ bool may_be_in_use(const std::filesystem::path& directory) {
   return !read_only && std::filesystem::exists(directory / storage::kLockFileName);
 }
 
-// kLocal where something is damaged. kUnavailable while a logd uses the directory, else errors as
-// verify_data_directory(); kNotFound also where there is no directory.
+// Returns kLocal if there is corruption. Fails with kUnavailable while a logd uses the directory,
+// kNotFound if the directory does not exist, and otherwise like verify_data_directory().
 Result<ExitCode> run_verify(Terminal& terminal, const VerifyOptions& options) {
-  // Nothing is under way that an interruption could hurt.
+  // Verification is read-only, so a signal may terminate it at any point.
   ::signal(SIGINT, SIG_DFL);
   ::signal(SIGTERM, SIG_DFL);
   std::error_code error;
-  // Opening it would make it.
+  // Opening the directory would create it.
   if (!std::filesystem::is_directory(options.directory, error)) {
-    return fail(Errc::kNotFound, options.directory + ": there is no such directory");
+    return fail(Errc::kNotFound, options.directory + ": no such directory");
   }
   TRY_ASSIGN(root, storage::open_posix_directory(options.directory));
   Printer printer(terminal, options);
@@ -248,8 +248,8 @@ class VerifyCommand final : public Command {
     verify->footer(kVerifyHelp);
     verify->add_option("DIR", options_.directory, "The data directory of a stopped logd");
     verify->add_flag("--cluster", cluster_,
-                     "Instead: whether all nodes of the cluster have the same records");
-    verify->add_flag("--map", options_.map, "Also print what every byte is for");
+                     "Check that all replicas in the cluster have the same records");
+    verify->add_flag("--map", options_.map, "Also print the purpose of every byte range");
     verify->add_option("-o,--output", output_, "table or json [table]");
   }
 

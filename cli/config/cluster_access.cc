@@ -25,7 +25,7 @@ Result<std::string> read_secret(const std::string& path) {
   return fail(Errc::kNotFound, fmt::format("there is no file '{}'", path));
 }
 
-// The file has the token and a line break.
+// Reads a token from a file and strips trailing whitespace.
 Result<std::string> read_token(const std::string& path) {
   auto text = read_secret(path);
   if (!text) {
@@ -38,7 +38,7 @@ Result<std::string> read_token(const std::string& path) {
   return fail(Errc::kInvalidArgument, fmt::format("'{}' is empty", path));
 }
 
-// Adds what is missing: words that count more were added before.
+// Sets only what is still unset, because sources with higher precedence were applied earlier.
 void add_login(ClusterAccess& access, ConnectionString login, std::string source) {
   std::vector<std::string> endpoints = std::exchange(login.endpoints, {});
   if (access.endpoints.empty()) access.endpoints = std::move(endpoints);

@@ -1,6 +1,6 @@
 #pragma once
 
-// How to reach a cluster: the addresses of its nodes, and a login.
+// Resolves the endpoints and credentials of a cluster from flags, the environment and contexts.
 
 #include <optional>
 #include <string>
@@ -12,8 +12,8 @@
 
 namespace lignum::cli {
 
-// What flags and environment variables say about it. Variables and files are not parsed yet: errors
-// in them do not matter if they are not used.
+// The relevant flags and environment variables. Variables and files are not parsed yet, so errors
+// in unused ones are harmless.
 struct AccessFlags {
   std::optional<std::vector<std::string>> endpoints;  // --endpoints
   std::optional<std::string> context;                 // --context
@@ -27,7 +27,7 @@ struct AccessFlags {
 
 struct ClusterAccess {
   std::vector<std::string> endpoints;
-  // At most one of the two. The login has no addresses.
+  // At most one of `login` and `token` is set. The login has no endpoints.
   std::optional<ConnectionString> login;
   std::string token;
   bool insecure = false;
@@ -36,22 +36,23 @@ struct ClusterAccess {
   // A warning for the user; the command still runs. Empty: no warning.
   std::string warning;
 
-  // True if it shows who the user is.
+  // Returns true if there are credentials.
   [[nodiscard]] bool identifies() const { return login || !token.empty(); }
-  // The options of a client that has this access.
+  // Returns client options with these endpoints and credentials.
   [[nodiscard]] ClientOptions client() const;
 };
 
-// Chooses login and addresses, each from the first of these that has one: flags, the context named
-// by a flag, variables, the context named by a variable, the current context. Without addresses:
-// 127.0.0.1:7400. `config` is the path of the configuration file.
+// Chooses the credentials and the endpoints, each from the first source that has them: flags, the
+// context named by a flag, environment variables, the context named by a variable, the current
+// context. The default endpoint is 127.0.0.1:7400. `config` is the path of the configuration file.
 //
-// kNotFound if a context or a file does not exist, kInvalidArgument if what is used is wrong. If
-// other words have the addresses, a context that cannot be read is only a missing login.
+// Returns kNotFound if a context or file does not exist, and kInvalidArgument if a source in use is
+// invalid. If another source supplies the endpoints, an unreadable context only means that there is
+// no login.
 [[nodiscard]] Result<ClusterAccess> choose_access(const AccessFlags& flags,
                                                   const std::optional<std::string>& config);
 
-// Reads a login line from a file, such as /dev/stdin. Errors name the file.
+// Reads a connection string from a file, such as /dev/stdin. Errors name the file.
 [[nodiscard]] Result<ConnectionString> read_login_file(const std::string& path);
 
 }  // namespace lignum::cli

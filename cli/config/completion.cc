@@ -19,10 +19,10 @@ namespace {
 
 using StringList = std::vector<std::string>;
 
-// What stands before the last word, and where that leads.
+// The command and flag that the last argument belongs to.
 struct CompletionTarget {
   const CLI::App* command = nullptr;
-  // The flag whose value the last word is, or none.
+  // The flag whose value is being completed, or null.
   const CLI::Option* flag = nullptr;
 };
 
@@ -52,7 +52,7 @@ StringList outputs_of(std::string_view command) {
   return {"table", "json"};
 }
 
-// The values of a flag that takes only certain ones, or has names for some.
+// Returns the enumerated or named values of a flag.
 StringList values_of(const CLI::App& command, const CLI::Option& flag) {
   const std::string name = flag.get_lnames().empty() ? "" : flag.get_lnames().front();
   if (name == "output") return outputs_of(command.get_name());
@@ -101,7 +101,7 @@ NameKind name_at_end(const CLI::App& app, const StringList& arguments) {
   if (arguments.empty() || arguments.back().starts_with('-')) return NameKind::kNone;
   const CompletionTarget target = target_of(app, arguments);
   if (target.flag != nullptr) return name_of_flag(*target.flag);
-  // The shell completes the first word, which is a file.
+  // The first argument of `follow` is a file, which the shell completes itself.
   const bool is_file = arguments.size() < 2 || arguments[arguments.size() - 2] == "follow";
   const CLI::App* const above = target.command->get_parent();
   const std::string command = (above == nullptr || above == &app ? "" : above->get_name() + " ") +
@@ -146,7 +146,7 @@ _logctl() {
 complete -o default -F _logctl logctl
 )sh";
 
-// Not a raw string: clang-format takes the inside of this one for code.
+// This is not a raw string, because clang-format would format its content as code.
 constexpr std::string_view kZsh =
     "#compdef logctl\n"
     "_logctl() {\n"
@@ -168,7 +168,7 @@ Result<std::string> completion_script(std::string_view shell) {
   if (shell == "zsh") return std::string(kZsh);
   if (shell == "fish") return std::string(kFish);
   return fail(Errc::kInvalidArgument,
-              fmt::format("no completion for '{}'; there is one for bash, zsh and fish", shell));
+              fmt::format("no completion for '{}'; the supported shells are bash, zsh and fish", shell));
 }
 
 }  // namespace lignum::cli

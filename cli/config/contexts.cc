@@ -28,7 +28,7 @@ std::unexpected<Error> refuse(const toml::source_position& where, std::string_vi
               fmt::format("configuration, line {}, column {}: {}", where.line, where.column, what));
 }
 
-// toml++ throws; nothing leaves this function.
+// Converts the exceptions of toml++ to errors.
 Result<toml::table> parse_table(std::string_view text) {
   try {
     return toml::parse(text);
@@ -45,7 +45,7 @@ Result<std::vector<std::string>> parse_list(const toml::node& value) {
   std::vector<std::string> endpoints;
   for (const toml::node& element : *list) {
     const auto text = element.value<std::string>();
-    if (!text) return refuse(element.source().begin, "an endpoint must be a text \"host:port\"");
+    if (!text) return refuse(element.source().begin, "an endpoint must be a string \"host:port\"");
     auto parsed = parse_endpoints(*text);
     if (!parsed) return refuse(element.source().begin, parsed.error().message());
     std::ranges::move(*parsed, std::back_inserter(endpoints));
@@ -142,7 +142,7 @@ Result<void> store_contexts(const std::optional<std::string>& path, const Contex
   std::filesystem::create_directories(std::filesystem::path(*path).parent_path(), error);
   if (error) {
     return fail(Errc::kIo,
-                fmt::format("cannot make the directory of '{}': {}", *path, error.message()));
+                fmt::format("cannot create the directory of '{}': {}", *path, error.message()));
   }
   const bool has_keys = std::ranges::any_of(
       contexts.by_name, [](const auto& context) { return context.second.login.has_value(); });
@@ -160,7 +160,7 @@ Result<Context> find_context(const Contexts& contexts, const std::string& name) 
 }
 
 std::optional<std::string> config_path(const ConfigHome& home) {
-  // A variable that is empty counts as not set.
+  // An empty variable counts as unset.
   std::string config = home.logctl_config.value_or("");
   if (!config.empty()) return config;
   const std::string xdg = home.xdg_config_home.value_or("");

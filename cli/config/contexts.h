@@ -1,6 +1,6 @@
 #pragma once
 
-// Named clusters: the configuration file of logctl.
+// The configuration file of logctl, which stores named clusters (contexts).
 
 #include <functional>
 #include <map>
@@ -14,10 +14,10 @@
 
 namespace lignum::cli {
 
-// Contexts: names for clusters, each with the addresses of its nodes and a login, and the current
-// one.
+// A named cluster: the addresses of its nodes and an optional login. The file also names the
+// current context.
 //
-//     $XDG_CONFIG_HOME/logctl/config.toml        (~/.config where that is not set)
+//     $XDG_CONFIG_HOME/logctl/config.toml        (~/.config if the variable is unset)
 //
 //     current = "prod"
 //     [contexts.prod]
@@ -28,7 +28,7 @@ namespace lignum::cli {
 struct Context {
   // Not empty.
   std::vector<std::string> endpoints;
-  // Without addresses: `endpoints` has them.
+  // Has no endpoints of its own; see `endpoints`.
   std::optional<ConnectionString> login;
 };
 
@@ -37,14 +37,14 @@ struct Contexts {
   std::map<std::string, Context, std::less<>> by_name;
 };
 
-// Parses the text of the file. kInvalidArgument, with line and column, if it is not TOML or has
-// unknown keys. Unknown keys are probably misspelt.
+// Parses the file content. Returns kInvalidArgument, with line and column, if it is not TOML or has
+// unknown keys, which are probably typos.
 [[nodiscard]] Result<Contexts> parse_contexts(std::string_view text);
 [[nodiscard]] std::string print_contexts(const Contexts& contexts);
 
 // Without a path or a file there are no contexts. Errors name the file.
 [[nodiscard]] Result<Contexts> load_contexts(const std::optional<std::string>& path);
-// Creates the folder, too. Only the owner may read a file that has keys.
+// Creates the directory if necessary. A file that contains keys is readable only by its owner.
 [[nodiscard]] Result<void> store_contexts(const std::optional<std::string>& path,
                                           const Contexts& contexts);
 // kNotFound if there is no context of that name.

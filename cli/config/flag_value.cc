@@ -16,11 +16,11 @@ Result<std::uint64_t> parse_whole_number(std::string_view text, std::uint64_t mo
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
   if (error == std::errc::invalid_argument || end != text.data() + text.size()) {
     return fail(Errc::kInvalidArgument,
-                fmt::format("'{}' is not a whole number; write digits only, like 42", text));
+                fmt::format("'{}' is not a whole number; use digits only, like 42", text));
   }
   if (error != std::errc{} || number > most) {
     return fail(Errc::kInvalidArgument,
-                fmt::format("'{}' is too large; the largest is {}", text, most));
+                fmt::format("'{}' is too large; the maximum is {}", text, most));
   }
   return number;
 }

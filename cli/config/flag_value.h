@@ -1,6 +1,6 @@
 #pragma once
 
-// Reads the values of flags.
+// Parses the values of command line flags.
 
 #include <cstdint>
 #include <limits>
@@ -14,9 +14,9 @@
 
 namespace lignum::cli {
 
-// Accepts only decimal digits: 010 is ten; signs, blanks, points and 0x10 are refused. Numbers
-// above `most` are refused, too. strtoull would return the largest number instead, and a trim would
-// delete everything.
+// Parses decimal digits only: 010 is ten; signs, spaces, decimal points and 0x10 are rejected.
+// Numbers above `most` are rejected too, whereas strtoull would saturate and make a trim delete
+// everything.
 [[nodiscard]] Result<std::uint64_t> parse_whole_number(
     std::string_view text, std::uint64_t most = std::numeric_limits<std::uint64_t>::max());
 

@@ -39,23 +39,23 @@ Result<AccessFlags> environment_access() {
               fmt::format("LOGCTL_INSECURE: '{}' is neither true nor false", insecure));
 }
 
-// CLI11 could take the variables by itself, but then would not tell a flag from a variable.
+// CLI11 can read environment variables itself, but would not distinguish them from flags.
 void GlobalFlags::declare(CLI::App& app) {
   app.add_option("-e,--endpoints", endpoints,
                  "HOST:PORT,... of nodes (LOGCTL_ENDPOINTS) [127.0.0.1:7400]");
   app.add_option("--context", context,
                  "A cluster named with 'logctl context add' (LOGCTL_CONTEXT)");
   app.add_option("--login-file", login_file,
-                 "File with a login line, instead of that of the context (LOGCTL_LOGIN: the line)");
+                 "File with a connection string; overrides the context (LOGCTL_LOGIN: the string)");
   app.add_option("--token-file", token_file,
-                 "File with the cluster's token, which allows everything");
+                 "File with the cluster token, which grants full access");
   app.add_flag("--insecure", insecure,
-               "Without a login: connect to other machines unencrypted (LOGCTL_INSECURE)");
+               "Allow unencrypted remote connections without a login (LOGCTL_INSECURE)");
   app.add_option("--timeout", timeout,
-                 "Give up if no reply arrives for this long (LOGCTL_TIMEOUT) [10s]");
+                 "Fail if no reply arrives within this time (LOGCTL_TIMEOUT) [10s]");
   app.add_option("--color", color, "auto, always or never [auto]");
-  app.add_flag("-q,--quiet", quiet, "No summaries on standard error");
-  app.add_flag("--utc", utc, "Times without a zone are UTC, printed and written ones");
+  app.add_flag("-q,--quiet", quiet, "Suppress status messages on standard error");
+  app.add_flag("--utc", utc, "Print times in UTC, and parse times without a zone as UTC");
 }
 
 Result<GlobalOptions> GlobalFlags::options() const {

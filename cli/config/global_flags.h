@@ -1,6 +1,6 @@
 #pragma once
 
-// The flags that every verb accepts, as text, and their conversion to options.
+// The flags that every command accepts, and their conversion to options.
 
 #include <chrono>
 #include <optional>
@@ -11,7 +11,7 @@
 #include "raft/base/error.h"
 #include "storage/text/units.h"
 
-namespace CLI {  // NOLINT(readability-identifier-naming): CLI11 is called so
+namespace CLI {  // NOLINT(readability-identifier-naming): third-party name
 class App;
 }
 
@@ -19,12 +19,12 @@ namespace lignum::cli {
 
 struct GlobalOptions {
   AccessFlags access_flags;
-  // What follows from `access_flags` and the configuration file.
+  // Resolved from `access_flags` and the configuration file.
   ClusterAccess access;
   std::chrono::milliseconds timeout{10000};
   ColorChoice color = ColorChoice::kAuto;
   bool quiet = false;
-  // Of the times that are printed.
+  // The time zone of printed times.
   Zone zone = Zone::kLocal;
 };
 
@@ -39,14 +39,14 @@ struct GlobalFlags {
   bool quiet = false;
   bool utc = false;
 
-  // `app` keeps references to this object.
+  // Adds the flags to `app`, which keeps references to this object.
   void declare(CLI::App& app);
-  // kInvalidArgument names the wrong flag or variable.
+  // Validates the flags. kInvalidArgument names the invalid flag or variable.
   [[nodiscard]] Result<GlobalOptions> options() const;
 };
 
-// Returns what the environment variables say. An empty variable counts as not set. kInvalidArgument
-// if LOGCTL_INSECURE is wrong.
+// Reads the environment variables. An empty variable counts as unset. Returns kInvalidArgument if
+// LOGCTL_INSECURE is invalid.
 [[nodiscard]] Result<AccessFlags> environment_access();
 
 }  // namespace lignum::cli

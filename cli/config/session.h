@@ -13,7 +13,7 @@
 
 namespace lignum::cli {
 
-// What a verb needs. `interrupted` becomes true at SIGINT or SIGTERM.
+// The context of a running command. `interrupted` becomes true on SIGINT or SIGTERM.
 struct Session {
   Client& client;
   Terminal& terminal;

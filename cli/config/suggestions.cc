@@ -58,7 +58,7 @@ CommandPosition find_command(const CLI::App& app, const std::vector<std::string>
 
 namespace {
 
-// What other programs call it.
+// Maps a command name that other tools use to the equivalent command of logctl.
 std::optional<std::string> synonym(std::string_view argument,
                                    const std::vector<std::string>& commands) {
   static constexpr std::array<std::pair<std::string_view, std::string_view>, 12> kSynonyms = {
@@ -88,8 +88,8 @@ const CLI::Option* find_option(const CLI::App& command, const std::string& name)
   return nullptr;
 }
 
-// The first word with a flag of one letter that the verb does not know: "-x". CLI11 complains first
-// of a name that is missing.
+// Returns the first unknown short flag, such as "-x". CLI11 would report a missing positional
+// argument first.
 std::optional<std::string> unknown_letter(const CLI::App& command,
                                           const std::vector<std::string>& arguments) {
   for (std::size_t at = 0; at < arguments.size() && arguments[at] != "--"; ++at) {
@@ -107,7 +107,7 @@ std::optional<std::string> unknown_letter(const CLI::App& command,
 
 }  // namespace
 
-// CLI11's own message names the word at best; the next step is what helps.
+// CLI11's message at best names the argument; this one also suggests the next step.
 Error usage_error(const CLI::App& app, const std::vector<std::string>& arguments,
                   std::string_view message) {
   const auto [command, at] = find_command(app, arguments);
@@ -121,7 +121,7 @@ Error usage_error(const CLI::App& app, const std::vector<std::string>& arguments
     auto nearest = synonym(arguments[at], commands);
     if (!nearest) nearest = closest_match(arguments[at], commands);
     return Error(Errc::kInvalidArgument,
-                 fmt::format("there is no verb '{}'{}; {}", arguments[at],
+                 fmt::format("unknown command '{}'{}; {}", arguments[at],
                              nearest ? fmt::format("; did you mean '{}'?", *nearest) : "", help));
   }
   const std::vector<std::string> flags = flag_names(*command);
@@ -131,7 +131,7 @@ Error usage_error(const CLI::App& app, const std::vector<std::string>& arguments
     if (!flag.starts_with("--") || std::ranges::find(flags, flag) != flags.end()) continue;
     const auto nearest = closest_match(flag, flags);
     return Error(Errc::kInvalidArgument,
-                 fmt::format("there is no flag '{}' here{}; {}", flag,
+                 fmt::format("unknown flag '{}'{}; {}", flag,
                              nearest ? fmt::format("; did you mean '{}'?", *nearest) : "", help));
   }
   if (const auto letter = unknown_letter(*command, arguments)) {
@@ -139,7 +139,7 @@ Error usage_error(const CLI::App& app, const std::vector<std::string>& arguments
     const bool may_be_query = letter->size() > 2 && find_option(*command, "--query") != nullptr;
     return Error(
         Errc::kInvalidArgument,
-        fmt::format("there is no flag '{}' here; {}", letter->substr(0, 2),
+        fmt::format("unknown flag '{}'; {}", letter->substr(0, 2),
                     may_be_query ? fmt::format("a query is written --query '{}'", *letter) : help));
   }
   return Error(Errc::kInvalidArgument, fmt::format("{}; {}", message, help));

@@ -1,6 +1,6 @@
 #pragma once
 
-// Explains wrong words of a command line.
+// Explains usage errors, and suggests similar commands and flags.
 
 #include <cstddef>
 #include <string>
@@ -9,14 +9,14 @@
 
 #include "raft/base/error.h"
 
-namespace CLI {  // NOLINT(readability-identifier-naming): CLI11 is called so
+namespace CLI {  // NOLINT(readability-identifier-naming): third-party name
 class App;
 }
 
 namespace lignum::cli {
 
-// The innermost verb that `arguments` name, and the index of the first word after it. Flags and
-// their values are skipped.
+// The innermost command that `arguments` name, and the index of the first argument after it. Flags
+// and their values are skipped.
 struct CommandPosition {
   const CLI::App* command = nullptr;
   std::size_t next = 0;
@@ -25,11 +25,11 @@ struct CommandPosition {
                                            const std::vector<std::string>& arguments);
 
 [[nodiscard]] std::vector<std::string> command_names(const CLI::App& app);
-// Returns the "--long" flags of the verb and of the verbs above it.
+// Returns the "--long" flags of a command and of its parents.
 [[nodiscard]] std::vector<std::string> flag_names(const CLI::App& app);
 
-// Returns kInvalidArgument with a message that names the first unknown verb or flag and a similar
-// known one. If all are known, it contains `message`.
+// Returns kInvalidArgument with a message that names the first unknown command or flag and a
+// similar known one. If all are known, it contains `message`.
 [[nodiscard]] Error usage_error(const CLI::App& app, const std::vector<std::string>& arguments,
                                 std::string_view message);
 

@@ -56,12 +56,12 @@ bool write_all(int fd, std::string_view text) {
 
 std::string fresh_name(const std::string& path) { return path + ".new"; }
 
-// The text under a name beside `path`, on disk.
+// Writes the text to a temporary file next to `path` and syncs it.
 Result<void> write_fresh(const std::string& path, std::string_view text, FileReaders readers) {
   const std::string fresh = fresh_name(path);
   const OpenFile file(fresh, O_WRONLY | O_CREAT | O_TRUNC);
   if (file.fd() < 0) return failure("write", fresh);
-  // A file that a crash left there keeps its mode when it is opened.
+  // A file left over from a crash keeps its old mode when it is opened.
   if (readers == FileReaders::kOwner && ::fchmod(file.fd(), S_IRUSR | S_IWUSR) != 0) {
     return failure("protect", fresh);
   }
@@ -71,7 +71,7 @@ Result<void> write_fresh(const std::string& path, std::string_view text, FileRea
   return failed;
 }
 
-// Renaming onto a device or a pipe would take its place.
+// Rejects devices and pipes, which a rename would replace.
 Result<void> require_ordinary(const std::string& path) {
   std::error_code error;
   const auto status = std::filesystem::status(path, error);
@@ -129,8 +129,7 @@ namespace {
 
 std::unexpected<Error> corrupt(const std::string& path, std::string_view what) {
   return fail(Errc::kCorrupt,
-              fmt::format("cursor file '{}' is damaged: {}; remove it to start without a cursor, "
-                          "or write the line from --show-cursor into it",
+              fmt::format("cursor file '{}' is corrupt: {}; remove it to start without a cursor, or write the line from --show-cursor into it",
                           path, what));
 }
 

@@ -1,6 +1,6 @@
 #pragma once
 
-// The small files that logctl keeps, such as contexts and cursors.
+// Reads and atomically replaces the small files of logctl, such as contexts and cursors.
 
 #include <cstddef>
 #include <cstdint>
@@ -12,8 +12,8 @@
 
 namespace lignum::cli {
 
-// Returns the whole file; empty if it does not exist. kIo names the path; kTooLarge above
-// `bytes_max`, which is a number of MiB.
+// Returns the file content, or nothing if the file does not exist. kIo names the path. Returns
+// kTooLarge above `bytes_max`, which must be a multiple of 1 MiB.
 [[nodiscard]] Result<std::optional<std::string>> read_text_file(
     const std::string& path, std::size_t bytes_max = std::size_t{1} << 20);
 
@@ -31,8 +31,9 @@ enum class FileReaders : std::uint8_t { kAll, kOwner };
 // True if the file exists and other users may read it.
 [[nodiscard]] bool is_readable_by_others(const std::string& path);
 
-// Empty if there is no file. kCorrupt if it contains anything but a cursor and a newline; the
-// message names the file and the place, and says what to do. kIo if it cannot be read.
+// Returns the cursor, or nothing if there is no file. Returns kCorrupt if the file contains
+// anything but a cursor and a newline; the message names the file, the position and the next step.
+// Returns kIo if it cannot be read.
 [[nodiscard]] Result<std::optional<std::string>> load_cursor(const std::string& path);
 // kIo if store_cursor() would fail. Does not change the file.
 [[nodiscard]] Result<void> check_cursor_writable(const std::string& path);

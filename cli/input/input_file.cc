@@ -28,7 +28,8 @@ std::string_view item_name(ingest::InputFormat format) {
   return format == ingest::InputFormat::kNull ? "item" : "line";
 }
 
-// A signal ends no wait that begins right after it, nor one of another thread than it came to.
+// A signal does not interrupt a wait that starts just after it or runs on another thread, so waits
+// are bounded.
 constexpr int kPollIntervalMs = 100;
 
 std::string_view input_name(std::string_view file) { return file == "-" ? "standard input" : file; }
@@ -67,7 +68,7 @@ Result<void> InputFile::open() {
 Result<std::size_t> InputFile::read(char* buffer, std::size_t bytes) const {
   for (;;) {
     if (interrupted_ != nullptr && interrupted_->load()) return std::size_t{0};
-    // poll() steps over a descriptor below 0.
+    // poll() ignores negative descriptors.
     std::array<pollfd, 2> waits = {
         pollfd{.fd = descriptor_, .events = POLLIN, .revents = 0},
         pollfd{
@@ -75,7 +76,7 @@ Result<std::size_t> InputFile::read(char* buffer, std::size_t bytes) const {
     const int ready = ::poll(waits.data(), waits.size(), kPollIntervalMs);
     if (ready == 0 && reports_silence_) return fail(Errc::kTimeout, "nothing to read yet");
     if (ready == 0) continue;
-    if (ready > 0 && waits[1].revents != 0) return fail(Errc::kCancelled, "it is not read on");
+    if (ready > 0 && waits[1].revents != 0) return fail(Errc::kCancelled, "reading was canceled");
     const auto got = ready < 0 ? -1 : ::read(descriptor_, buffer, bytes);
     if (got >= 0) return static_cast<std::size_t>(got);
     if (errno != EINTR) {
@@ -142,7 +143,7 @@ void ReadAhead::read_until(const Alarm& alarm) {
 
 Result<std::size_t> ReadAhead::read(char* buffer, std::size_t bytes) {
   if (given_ == bytes_.size()) {
-    // Gives the memory back.
+    // Releases the memory.
     if (!bytes_.empty()) bytes_ = std::string();
     given_ = 0;
     return input_.read(buffer, bytes);

@@ -1,6 +1,6 @@
 #pragma once
 
-// The input of `append`: files and standard input, and descriptions of places in them.
+// The input of `append`: files and standard input, and descriptions of positions in them.
 
 #include <atomic>
 #include <cstddef>
@@ -12,7 +12,7 @@
 
 namespace lignum::cli {
 
-// Ends waiting reads of an InputFile, from any thread. After ring() it also ends all later reads.
+// Cancels blocked reads of an InputFile from any thread. After ring(), all later reads fail too.
 class Alarm {
  public:
   Alarm();
@@ -38,7 +38,7 @@ class InputFile {
 
   // kIo names the file.
   [[nodiscard]] Result<void> open();
-  // Source of an ItemReader. kCancelled if the alarm has rung.
+  // The source function of an ItemReader. Returns kCancelled after Alarm::ring().
   [[nodiscard]] Result<std::size_t> read(char* buffer, std::size_t bytes) const;
   [[nodiscard]] bool is_terminal() const;
   // When this becomes true, a waiting read returns as at the end of the input.
@@ -68,7 +68,7 @@ class InputFile {
 // Quotes `text` for a shell if necessary: 'it'\''s'.
 [[nodiscard]] std::string shell_quote(std::string_view text);
 
-// A place in the input. Items count from 1; 0 means the whole file.
+// A position in the input. Items count from 1; 0 means the entire file.
 struct InputPosition {
   std::string file;
   std::size_t item = 0;
@@ -81,18 +81,17 @@ struct InputPosition {
   [[nodiscard]] std::string how_to_go_on(std::string_view stream) const;
 };
 
-// Bytes that were read from a pipe before a node could be reached, so that its writer need not
-// wait.
+// Buffers the input from a pipe until a node is reachable, so that the writer does not block.
 //
-// One thread uses it. Holds at most kBytesMax; then the pipe fills up, and its writer waits.
+// Holds at most kBytesMax; after that the pipe fills up and the writer blocks. Not thread-safe.
 class ReadAhead {
  public:
   static constexpr std::size_t kBytesMax = std::size_t{32} << 20;
 
-  // `input` is open and outlives it.
+  // `input` must be open and outlive this object.
   explicit ReadAhead(InputFile& input) : input_(input) {}
 
-  // Reads until `alarm` rings, the input ends or fails, or there is no more room.
+  // Reads until `alarm` rings, the input ends or fails, or the buffer is full.
   void read_until(const Alarm& alarm);
   // The input has ended or failed.
   [[nodiscard]] bool ended() const { return ended_; }

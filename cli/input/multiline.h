@@ -1,6 +1,6 @@
 #pragma once
 
-// Decides which lines belong to the record before them, such as those of a stack trace.
+// Decides which lines continue the preceding record, such as those of a stack trace.
 
 #include <cstddef>
 #include <cstdint>
@@ -14,7 +14,7 @@
 #include "raft/base/error.h"
 #include "storage/parse/container_line.h"
 
-namespace re2 {  // NOLINT(readability-identifier-naming): RE2 is called so
+namespace re2 {  // NOLINT(readability-identifier-naming): third-party name
 class RE2;
 }
 
@@ -27,10 +27,10 @@ enum class LineRelation : std::uint8_t {
   kPerhaps,    // belongs to the record only if the next line does, too
 };
 
-// Recognises the lines of stack traces of Java, Python, Go and .NET, and indented lines.
+// Recognizes indented lines and the stack traces of Java, Python, Go and .NET.
 //
-// A trace belongs to the line before it, which is usually the message of the program's logger. A
-// trace that follows another one begins a new record. Used for the lines of one file, in order.
+// A trace belongs to the preceding line, which is usually the log message. A trace that follows
+// another trace starts a new record. The caller passes the lines of one file in order.
 class StackTrace {
  public:
   struct Options {
@@ -47,8 +47,8 @@ class StackTrace {
     kNone,
     kFrames,        // Java, .NET and other indented lines
     kPython,        // in a traceback: a line that is not indented is its last one
-    kPythonEnded,   // behind that line
-    kPythonLinked,  // behind "During handling of the above exception ..."
+    kPythonEnded,   // after that line
+    kPythonLinked,  // after "During handling of the above exception ..."
     kGo,
   };
 
@@ -62,7 +62,7 @@ class StackTrace {
   bool after_object_ = false;
 };
 
-// Which lines make up a record.
+// The rule that groups lines into records.
 struct JoinRule {
   enum class Kind : std::uint8_t {
     kOff,      // each line is a record
@@ -73,7 +73,7 @@ struct JoinRule {
   std::shared_ptr<const re2::RE2> record_starts;
   // Records are JSON objects. kAuto then joins nothing to them.
   bool objects = false;
-  // Take off what container runtimes write around a line.
+  // Strip the prefix or envelope that container runtimes add to a line.
   bool containers = false;
 };
 
@@ -81,22 +81,22 @@ struct JoinRule {
 [[nodiscard]] Result<std::shared_ptr<const re2::RE2>> compile_record_start(
     const std::string& pattern);
 
-// A line, or several that make up a record, with a newline between each two.
+// One or more lines that form a record, separated by newlines.
 struct JoinedLines {
   std::string text;
-  // Where they begin and end in the input: positions, or numbers of lines.
+  // The range in the input, as byte positions or line numbers.
   std::uint64_t begin = 0;
   std::uint64_t end = 0;
-  // Of the first line.
+  // The container prefix and age of the first line.
   std::optional<storage::ContainerPrefix> container = std::nullopt;
   ingest::LineAge age = {};
 };
 
-// Joins the lines of one program to records.
+// Joins the lines of one program into records.
 //
-// A record is complete when the next one starts, so its owner calls end() after a time without new
-// lines. Holds at most one record and the line after it. A record over kJoinedBytesMax ends there,
-// and its next line starts another record.
+// A record is complete only when the next one starts, so the owner calls end() after an idle
+// period. Holds at most one record and the following line. A record ends at kJoinedBytesMax, and
+// its next line starts another record.
 class LineJoiner {
  public:
   static constexpr std::size_t kJoinedBytesMax = std::size_t{1} << 20;
@@ -108,7 +108,7 @@ class LineJoiner {
   void end();
   // Returns the next complete record.
   [[nodiscard]] std::optional<JoinedLines> next();
-  // Where the record begins that end() would complete.
+  // Returns the start of the record that end() would complete.
   [[nodiscard]] std::optional<std::uint64_t> held_from() const {
     return has_record_ ? std::optional(record_.begin) : std::nullopt;
   }
@@ -122,7 +122,7 @@ class LineJoiner {
   // The record that the next line may continue.
   JoinedLines record_;
   bool has_record_ = false;
-  // A line after it, which belongs to it only if the next one does.
+  // A following line that belongs to the record only if the next line does.
   JoinedLines doubtful_;
   bool has_doubtful_ = false;
   std::deque<JoinedLines> complete_;

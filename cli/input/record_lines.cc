@@ -62,7 +62,7 @@ void RecordLines::end_parts(Output& output) {
   if (!output.parts) return;
   JoinedLines line = *std::move(output.parts);
   output.parts.reset();
-  // From a program that believes to write to a terminal.
+  // A program that writes to a pseudo-terminal ends its lines with CR LF.
   if (line.text.ends_with('\r')) line.text.pop_back();
   const bool is_blank = line.text.find_first_not_of(" \t") == std::string_view::npos;
   if (!objects_ || !is_blank) output.joiner.add(std::move(line));
@@ -100,7 +100,7 @@ void RecordLines::collect() {
     }
     if (const auto held = output.joiner.held_from()) open = std::min(open, *held);
     if (output.parts) open = std::min(open, output.parts->begin);
-    // A position must not be in front of lines that only skip() knows.
+    // No position may be reported before lines that only skip() accounts for.
     if (output.skipped_to > read_to_) open = 0;
   }
   release(open);
@@ -108,7 +108,7 @@ void RecordLines::collect() {
 
 void RecordLines::release(std::uint64_t open) {
   while (!complete_.empty()) {
-    // Records that overlap.
+    // Finds a run of overlapping records.
     std::size_t count = 0;
     std::uint64_t end = 0;
     do {
@@ -166,7 +166,7 @@ Result<bool> JoinedItems::read() {
     lines_.end_quiet(now_ += kSilence);
     return true;
   }
-  // The input is not read on: what is held was not returned, so it counts as unread.
+  // Reading was canceled. Buffered lines were never returned, so they count as unread.
   if (!next && next.error().code() == Errc::kCancelled) return std::unexpected(next.error());
   if (!next) {
     lines_.end({.parts = true});

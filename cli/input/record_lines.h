@@ -1,6 +1,6 @@
 #pragma once
 
-// Makes one record of several lines, for `follow` (RecordLines) and for `append` (JoinedItems).
+// Assembles multiline records for `follow` (RecordLines) and `append` (JoinedItems).
 
 #include <array>
 #include <chrono>
@@ -16,40 +16,40 @@
 
 namespace lignum::cli {
 
-// Makes records of the lines of one file, as a LineJoiner does, and reads the log files of
-// container runtimes: takes off what the runtime has written around a line, and joins the parts of
-// a line that it has cut.
+// Joins the lines of one file into records, like LineJoiner, and decodes the log files of container
+// runtimes: it strips the runtime's prefix and reassembles lines that the runtime has split.
 //
-// The lines of stdout and stderr are joined apart, because they alternate:
+// The lines of stdout and stderr are joined separately, because they interleave:
 //
 //     1  stdout P {"msg":"a long      records: lines 1 and 4, lines 2 and 3
 //     2  stderr F panic: no route
 //     3  stderr F goroutine 1 [running]:
 //     4  stdout F  line"}
 //
-// A reader that stops must not lose or repeat a line when it starts again at one position. So
-// records are returned in the order of their first lines, and records that overlap are returned
-// together, once all of them are complete. If it stops between two of these, skip() leaves out the
-// lines of the first one.
+// A reader that resumes from a single position must not lose or repeat a line. Records are
+// therefore returned in the order of their first lines, and overlapping records are returned
+// together once all of them are complete. If the reader stops between two of these, skip() omits
+// the lines of the first.
 //
-// One thread uses it. Holds at most kHeldBytesMax and a record for each output.
+// Holds at most kHeldBytesMax plus one record per output. Not thread-safe.
 class RecordLines {
  public:
   using Clock = std::chrono::steady_clock;
   // A record of several lines is complete after this time without a new line of the same output.
   static constexpr std::chrono::milliseconds kRecordEndsAfter{500};
-  // Longest wait for the last part of a cut line. The runtime writes it with the next newline of
-  // the program.
+  // The maximum wait for the last part of a split line. The runtime writes that part when the
+  // program writes its next newline.
   static constexpr std::chrono::seconds kPartsEndAfter{10};
-  // Above this size, all records that are held are ended.
+  // Above this size, all buffered records are completed.
   static constexpr std::size_t kHeldBytesMax = std::size_t{16} << 20;
 
-  // What one program writes to one output: 0 without a runtime, 1 stdout, 2 stderr.
+  // The number of output streams of a program: 0 is used without a runtime, 1 is stdout, 2 is
+  // stderr.
   static constexpr std::size_t kOutputs = 3;
 
   struct Record {
     JoinedLines lines;
-    // Everything before it is in this record and in those returned before.
+    // All input before this position is in this record or in earlier ones.
     std::uint64_t next = 0;
     // The output that it was written to. If `next` is before the end of this record, a restart
     // there must skip the lines of this output up to that end.
@@ -58,16 +58,18 @@ class RecordLines {
 
   explicit RecordLines(const JoinRule& rule);
 
-  // Leaves out the lines of an output that end here or before. Until they are read, nothing is
-  // returned.
+  // Skips the lines of an output that end at or before `end`. No record is returned until they have
+  // been read.
   void skip(std::size_t output, std::uint64_t end) { outputs_.at(output).skipped_to = end; }
-  // True if add() would return this line as it is, and at once. Saves copies of most lines.
+  // Returns true if add() would return this line immediately and unchanged, which lets the caller
+  // avoid copying most lines.
   [[nodiscard]] bool passes(std::string_view line) const;
-  // `now`: any clock that does not go back, the same for all calls.
+  // `now` may come from any monotonic clock, but must use the same clock in all calls.
   void add(JoinedLines line, Clock::time_point now);
-  // Completes what has been quiet for too long.
+  // Completes the records that have been idle for too long.
   void end_quiet(Clock::time_point now);
-  // Completes the records that add() may still continue. With `parts` also lines that lack a part.
+  // Completes the records that add() may still continue. With `parts`, also completes partial
+  // lines.
   struct Ending {
     bool parts = false;
   };
@@ -89,7 +91,7 @@ class RecordLines {
   void end_parts(Output& output);
   // Takes complete records from the joiners.
   void collect();
-  // `open`: where the first line begins that may still be continued.
+  // `open` is the start of the first line that may still be continued.
   void release(std::uint64_t open);
 
   const bool joins_;
@@ -104,35 +106,35 @@ class RecordLines {
   std::deque<Record> ready_;
 };
 
-// The items of an ItemReader, with lines joined that make up one record (see RecordLines). An
-// item that the reader returns in pieces is not joined to others.
+// Reads the items of an ItemReader and joins the lines that form one record (see RecordLines). An
+// item that the reader returns in chunks is not joined with others.
 //
-// One thread uses it. Errors are returned after the record before them. If the reader's source
-// fails with kTimeout, it has had nothing for kSilence, and is asked again.
+// An error is returned after the record that precedes it. kTimeout from the reader's source means
+// that it was idle for kSilence, and the read is retried. Not thread-safe.
 class JoinedItems {
  public:
   static constexpr std::chrono::milliseconds kSilence{100};
 
-  // `items` outlives it.
+  // `items` must outlive this object.
   JoinedItems(ingest::ItemReader& items, const JoinRule& rule) : items_(items), lines_(rule) {}
 
   // As ItemReader::next().
   [[nodiscard]] Result<std::optional<ingest::Item>> next();
-  // Number of the first line of the item that next() returned, and of the first line that is in no
-  // item yet.
+  // The first line number of the item that next() returned, and the first line number that is not
+  // yet in an item.
   [[nodiscard]] std::size_t number() const { return number_; }
   [[nodiscard]] std::size_t next_number() const { return next_number_; }
   [[nodiscard]] bool buffered() const { return items_.buffered(); }
 
  private:
   [[nodiscard]] std::optional<ingest::Item> take();
-  // Reads one more item. False if nothing comes after the items that take() returns.
+  // Reads one more item. Returns false if nothing follows the items that take() returns.
   [[nodiscard]] Result<bool> read();
 
   ingest::ItemReader& items_;
   RecordLines lines_;
   JoinedLines current_;
-  // Follows the complete records: a piece, or a line that needs no joining.
+  // A chunk, or a line that needs no joining. It is returned after the complete records.
   std::optional<ingest::Item> chunk_;
   bool in_chunks_ = false;
   std::optional<Error> error_;

@@ -18,7 +18,7 @@ enum class ExitCode : std::uint8_t {
   kPermission = 4,
   kUnavailable = 5,
   kConflict = 6,
-  kLocal = 7,    // local input or output, or damaged data
+  kLocal = 7,    // local I/O error, or corrupt data
   kUnknown = 8,  // the change may or may not have happened
   kUnhealthy = 10,
   kInterrupted = 130,
@@ -28,15 +28,15 @@ enum class ExitCode : std::uint8_t {
 
 // The change that a command makes.
 struct Change {
-  // As in "stream 'app'" and "made".
+  // The object and a past participle, such as "stream 'app'" and "created".
   std::string what;
   std::string done;
   // What to do if the outcome is unknown.
   std::string advice = "the same command is safe to repeat";
 };
 
-// The error of a failed change, with a message that says whether the change did not happen or may
-// have happened. A refusal by the node keeps its message.
+// Returns the error of a failed change, with a message that says whether the change did not happen
+// or may have happened. A rejection by the node keeps its message.
 [[nodiscard]] std::unexpected<Error> explain(const Error& error, const Change& change);
 
 }  // namespace lignum::cli

@@ -155,13 +155,13 @@ void pretty(const json::object& object, std::string& out, std::size_t depth) {
   out += "\n" + std::string(depth * 2, ' ') + "}";
 }
 
-// When it happened. Times that have no text are replaced by that of the append.
+// Returns the event time, or the append time if the event time cannot be formatted.
 TimeUs time_of(const ReadRecord& record) {
   return has_rfc3339(record.event_time) ? record.event_time * 1000 : record.append_time;
 }
 
-// How much later than its event a record was appended, if that is worth a word; negative for an
-// event in the future.
+// Returns the delay between the event and its append if it exceeds one second. The delay is
+// negative for an event in the future.
 std::optional<std::chrono::milliseconds> delay_of(const ReadRecord& record) {
   constexpr std::chrono::milliseconds kNotable{1000};
   if (!has_rfc3339(record.event_time)) return std::nullopt;
@@ -183,7 +183,7 @@ std::string print_logfmt(const ReadRecord& record, const PrintOptions& options) 
   return out;
 }
 
-// With the year, if it is not that of the append.
+// Formats the event time. Includes the year if it differs from the year of the append.
 std::string time_text(const ReadRecord& record, const PrintOptions& options) {
   const TimeUs event = time_of(record);
   std::string whole = rfc3339(event, options.zone);
@@ -204,7 +204,7 @@ std::string print_short(const ReadRecord& record, const PrintOptions& options) {
   out += fmt::format("{:<5} ", level);
   out += text_of(record.value);
   for (const FieldView& field : record.fields) {
-    // It only matters to `logctl follow`.
+    // This field is internal to `logctl follow`.
     if (field.name == kPositionField) continue;
     const bool plain = options.escaping == Escaping::kVisible;
     net::add_logfmt_pair(field.name, plain ? storage::without_colors(field.value) : field.value,
@@ -238,7 +238,7 @@ std::string print_fields(const ReadRecord& record) {
   return out;
 }
 
-// What may stand behind a '%' of a template.
+// The letters that may follow a '%' in a template.
 constexpr std::string_view kTemplateLetters = "tpoTEkslhn%";
 
 std::string expand_letter(char letter, const ReadRecord& record) {
@@ -311,7 +311,7 @@ std::string format_text(const ReadRecord& record, const PrintOptions& options) {
   return {};
 }
 
-// Like visible(), but line breaks stay where the format puts them, and colours are left out.
+// Like visible(), but preserves line breaks and strips color sequences.
 std::string visible_lines(std::string_view raw) {
   const std::string plain = storage::without_colors(raw);
   std::string_view text = plain;

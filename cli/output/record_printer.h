@@ -1,6 +1,6 @@
 #pragma once
 
-// How records are shown: their format, the chosen fields, the records around a match, and colours.
+// Formats records for output: formats, field selection, context around matches, and colors.
 
 #include <cstddef>
 #include <cstdint>
@@ -48,7 +48,7 @@ struct ContextSize {
   [[nodiscard]] bool any() const { return before > 0 || after > 0; }
 };
 
-// Decides record by record what to print. Keeps the last `before` texts, but at most kBytesMax.
+// Selects the records to print around matches. Buffers the last `before` records, up to kBytesMax.
 class ContextLines {
  public:
   static constexpr std::size_t kBytesMax = std::size_t{64} << 20;
@@ -57,14 +57,15 @@ class ContextLines {
 
   struct Chunk {
     std::string text;
-    // Records were left out since the last piece.
+    // Records were omitted since the previous chunk.
     bool after_a_break = false;
     // Some of the records before the match are missing, because of kBytesMax.
     bool is_cut = false;
   };
   // Returns the match, after the records before it that were not printed yet.
   [[nodiscard]] Chunk on_match(const std::string& text);
-  // Returns a record that follows a match. Nothing if it is kept for the next match.
+  // Returns the record if it is trailing context of a match. Otherwise buffers it for the next
+  // match.
   [[nodiscard]] std::optional<Chunk> on_other(std::string text);
   // True if the next records belong to the last match.
   [[nodiscard]] bool continues() const { return after_left_ > 0; }
@@ -118,10 +119,10 @@ struct PrintOptions {
   std::optional<std::string> record_template;  // used instead of format; must pass check_template()
   Zone zone = Zone::kLocal;
   FieldChoice fields;
-  // For a terminal: show control characters as \xNN, and leave out colours of the text itself.
+  // For a terminal: shows control characters as \xNN, and strips color sequences from the text.
   Escaping escaping = Escaping::kNone;
   bool color = false;
-  // Applied to the text before colours are added; not for raw, json and logfmt.
+  // Applied to the text before colors are added; not for raw, json and logfmt.
   std::function<std::string(std::string_view)> decorate;
 };
 

@@ -35,8 +35,8 @@ bool wants_color(ColorChoice choice, bool tty) {
          std::string_view(term) != "dumb";
 }
 
-// Nobody can be told that stderr takes nothing; it must not end what is under way, as an exception
-// of fmt::print would.
+// Ignores write errors, which cannot be reported and must not abort the command. fmt::print would
+// throw.
 void write_status(std::string_view text) {
   static_cast<void>(std::fwrite(text.data(), 1, text.size(), stderr));
 }
@@ -51,10 +51,10 @@ Terminal::Terminal(ColorChoice color)
 Terminal::~Terminal() { flush(); }
 
 void Terminal::give_up(int reason) {
-  // It may want to write, too.
+  // The exit hook may produce output of its own.
   buffer_.clear();
   if (const auto act = std::exchange(exit_hook_, nullptr)) act();
-  // Whoever read us is gone; that is how pipelines end. Anything else is worth a word.
+  // A closed pipe is the normal end of a pipeline. Any other error is reported.
   if (reason == EPIPE && !reader_required_) std::_Exit(static_cast<int>(ExitCode::kOk));
   error("cannot write to standard output: " + std::generic_category().message(reason));
   std::_Exit(static_cast<int>(ExitCode::kLocal));
@@ -72,7 +72,7 @@ void Terminal::flush() {
     const auto written = ::write(STDOUT_FILENO, left.data(), left.size());
     if (written < 0 && errno == EINTR) continue;
     if (written < 0 && errno == EAGAIN) {
-      // Whoever made the pipe does not want to wait for it; we have to.
+      // The inherited descriptor is non-blocking, so wait until it is writable.
       pollfd writable{.fd = STDOUT_FILENO, .events = POLLOUT, .revents = 0};
       ::poll(&writable, 1, -1);
       continue;
@@ -85,7 +85,7 @@ void Terminal::flush() {
 
 void Terminal::sync() {
   flush();
-  // EINVAL: a pipe, a terminal.
+  // Ignores EINVAL, which pipes and terminals return.
   if (::fdatasync(STDOUT_FILENO) != 0 && (errno == EIO || errno == ENOSPC || errno == EDQUOT)) {
     give_up(errno);
   }
@@ -122,7 +122,7 @@ void Terminal::ask(std::string_view text) {
 std::string Table::text() const {
   std::vector<std::size_t> widths(rows_.front().size());
   for (const auto& row : rows_) {
-    // The last cell of a row has nothing to its right and may be long.
+    // The last cell of a row is not padded and may be long.
     for (std::size_t i = 0; i + 1 < row.size(); ++i) widths[i] = std::max(widths[i], row[i].size());
   }
   std::string out;
@@ -146,7 +146,7 @@ Result<void> confirm(Terminal& terminal, std::string_view what, std::string_view
   terminal.ask(fmt::format("{}. Type the name to continue: ", what));
   std::string answer;
   if (std::getline(std::cin, answer) && answer == name) return {};
-  return fail(Errc::kInvalidArgument, "that is not the name; nothing was done");
+  return fail(Errc::kInvalidArgument, "the name does not match; nothing was done");
 }
 
 }  // namespace lignum::cli

@@ -1,6 +1,6 @@
 #pragma once
 
-// What logctl shows and asks: standard output and error, tables, and confirmations.
+// Terminal I/O for logctl: standard output and error, tables, and confirmation prompts.
 
 #include <cstdint>
 #include <functional>
@@ -13,11 +13,11 @@
 
 namespace lignum::cli {
 
-// Output format of all verbs that do not print records.
+// The output format of all commands that do not print records.
 
 enum class ListFormat : std::uint8_t { kTable, kJson };
 
-// The value of -o.
+// Parses the value of -o.
 [[nodiscard]] inline Result<ListFormat> parse_list_format(std::string_view name) {
   if (name == "table") return ListFormat::kTable;
   if (name == "json") return ListFormat::kJson;
@@ -25,14 +25,14 @@ enum class ListFormat : std::uint8_t { kTable, kJson };
               "-o takes table or json here, not '" + std::string(name) + "'");
 }
 
-// The output of logctl: data to stdout, messages to stderr.
-//
-// Owned by main and passed by reference. Data is buffered and written in large pieces. If it cannot
-// be written, the program ends with kLocal and a message. If the reader has closed the pipe
-// (EPIPE), the program ends with kOk and no message, unless require_reader() was called.
 
 enum class ColorChoice : unsigned char { kAuto, kAlways, kNever };
 
+// The output of logctl: data to stdout, messages to stderr.
+//
+// Owned by main and passed by reference. Data is buffered and written in large chunks. If it cannot
+// be written, the program exits with kLocal and a message. If the reader has closed the pipe
+// (EPIPE), the program exits with kOk and no message, unless require_reader() was called.
 class Terminal {
  public:
   explicit Terminal(ColorChoice color);
@@ -40,15 +40,15 @@ class Terminal {
   Terminal(const Terminal&) = delete;
   Terminal& operator=(const Terminal&) = delete;
 
-  // True if the data may have colours: stdout is a terminal, and neither NO_COLOR nor TERM=dumb is
-  // set, or --color always.
+  // Returns true if the data may be colored: with --color always, or if stdout is a terminal and
+  // neither NO_COLOR nor TERM=dumb is set.
   [[nodiscard]] bool color() const { return color_; }
   // True if stdout is a terminal. Control characters must then be made visible.
   [[nodiscard]] bool data_is_tty() const { return data_is_tty_; }
   [[nodiscard]] bool status_is_tty() const { return status_is_tty_; }
   void set_quiet() { quiet_ = true; }
-  // From now on, a closed pipe is an error like any other. For verbs whose exit code 0 promises
-  // more than the output.
+  // Treats a closed pipe as an error from now on. Used by commands whose exit code 0 guarantees
+  // more than their output.
   void require_reader() { reader_required_ = true; }
   // `act` is called before the program ends because output cannot be written. May be null.
   void set_exit_hook(std::function<void()> act) { exit_hook_ = std::move(act); }
@@ -96,8 +96,8 @@ class Table {
   std::vector<std::vector<std::string>> rows_;
 };
 
-// Prints `what` will be done and asks the user to type the name of the stream or user that it
-// is about. kInvalidArgument if the answer differs, or if standard input is not a terminal.
+// Prints `what` and asks the user to confirm by typing `name`. Returns kInvalidArgument if the
+// input differs, or if standard input is not a terminal.
 [[nodiscard]] Result<void> confirm(Terminal& terminal, std::string_view what,
                                    std::string_view name);
 

@@ -31,7 +31,7 @@ class Merge {
   void run() {
     std::uint64_t appended = 0;
     for (const Append& append : history_.appends()) appended += append.count;
-    // Far more than that is nonsense that would only cost memory.
+    // A log that extends much further is invalid, and would only waste memory.
     const std::uint64_t end_max = 4 * appended + 4096;
     for (const auto& chunk : history_.logs()) {
       if (chunk.start.value() + chunk.count <= end_max) {
@@ -70,8 +70,8 @@ class Merge {
     State& state = entry->second;
     if (state.end != start) {
       found_.add(Rule::kHole, Offset(state.end), [&] {
-        return "the final log of " + replica_name(chunk.replica) + " goes on at " +
-               std::to_string(start) + " where it had come to " + std::to_string(state.end);
+        return "the final log of " + replica_name(chunk.replica) + " continues at " +
+               std::to_string(start) + " instead of " + std::to_string(state.end);
       });
     }
     state.end = start + chunk.count;
@@ -101,7 +101,7 @@ class Merge {
   std::uint32_t longest_ = kNobody;
 };
 
-// ---------------------------------------------------------------- whose records they are
+// ---------------------------------------------------------------- record ownership
 
 class Claims {
  public:
@@ -128,7 +128,7 @@ class Claims {
     return history_.appends()[index];
   }
 
-  // True where the batch of `append` lies, or may have lain, whole at `base`.
+  // True if the entire batch of `append` is, or may have been, at `base`.
   [[nodiscard]] bool lies_at(const Append& append, std::uint64_t base) const {
     if (base + append.count > log_.size()) return false;
     for (std::uint32_t i = 0; i < append.count; ++i) {
@@ -167,7 +167,7 @@ class Claims {
     }
   }
 
-  // What was trimmed is known from those who read it in time.
+  // Trimmed records are known from reads that preceded the trim.
   void fill_from_reads() {
     const auto fill = [this](Offset from, std::span<const Value> values) {
       std::uint64_t at = from.value();
@@ -192,7 +192,7 @@ class Claims {
     std::ranges::sort(unclaimed_);
   }
 
-  // The places of unclaimed records that belong to the batch, by offset.
+  // The positions of unclaimed records that belong to the batch, in offset order.
   [[nodiscard]] std::vector<RecordSlot> slots_of(const Append& batch) const {
     const auto begin = std::ranges::lower_bound(unclaimed_, batch.value, {}, &RecordSlot::value);
     const auto end =
@@ -232,7 +232,7 @@ class Claims {
     }
   }
 
-  // Makes the append the owner of its records; returns how many of `places` that settled. A second
+  // Makes the append the owner of its records and returns how many positions it claimed. A second
   // copy stays unclaimed.
   std::size_t take(std::uint32_t index, const std::vector<RecordSlot>& slots) {
     const Append& batch = append(index);
@@ -261,7 +261,7 @@ class Claims {
     });
   }
 
-  // What is left was appended by nobody, or is a second copy.
+  // Each remaining record was never appended, or is a duplicate.
   void check_unclaimed() {
     std::vector<std::pair<Value, std::uint32_t>> batches;
     batches.reserve(history_.appends().size());
@@ -280,7 +280,7 @@ class Claims {
       found_.add(known ? Rule::kDuplicate : Rule::kPhantom, Offset(slot.offset), [&] {
         return known ? "the log holds " + describe(slot.value) + " once more, of " +
                            describe(append(before))
-                     : "the log holds " + describe(slot.value) + ", which nobody appended";
+                     : "the log holds " + describe(slot.value) + ", which was never appended";
       });
     }
   }
@@ -288,9 +288,9 @@ class Claims {
   const ShardHistory& history_;
   FinalLog& log_;
   Violations& found_;
-  // Appends that no ack placed, by number.
+  // Appends whose position no acknowledgement gave, by number.
   std::vector<std::uint32_t> unsettled_;
-  // Known records that no ack placed, by value.
+  // Known records whose position no acknowledgement gave, by value.
   std::vector<RecordSlot> unclaimed_;
   std::size_t claimed_ = 0;
 };

@@ -4,10 +4,10 @@
 // wrote each record.
 //
 // All later checks use this log, so it is checked first: the replicas agree; every record was
-// appended, once, by an append that was not refused; acknowledged records are at the acknowledged
-// offsets; batches are complete. For trimmed records, acknowledgements and reads fill in what they
-// show. Linear: an acknowledgement gives the place of its records directly, and only the other
-// records are searched for. Pure functions; used by one thread.
+// appended exactly once, by an append that was not refused; acknowledged records are at their
+// acknowledged offsets; batches are complete. Trimmed records are filled in from acknowledgements
+// and reads. Runs in linear time: an acknowledgement gives the position of its records, and only
+// the remaining records are searched for.
 
 #include <cstddef>
 #include <cstdint>
@@ -24,7 +24,7 @@ namespace lignum::jepsen {
 struct FinalLog {
   static constexpr std::uint32_t kNoOwner = std::numeric_limits<std::uint32_t>::max();
 
-  // By offset, from 0. kUnknownValue for trimmed records that nobody saw.
+  // Indexed by offset, from 0. kUnknownValue for trimmed records that no client saw.
   std::vector<Value> values;
   // By offset: the index in history.appends() of the append that wrote the record.
   std::vector<std::uint32_t> owners;

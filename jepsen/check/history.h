@@ -17,7 +17,7 @@
 //
 // All times come from one clock, read before a request is sent and after its reply has arrived. The
 // unit does not matter. Items may be added in any order, except for the events of one tail, the
-// watermarks of one replica and the pieces of one replica's log. A plain value without threads or
+// watermarks of one replica and the chunks of one replica's log. A plain value without threads or
 // IO. Needs 40 to 64 bytes per operation.
 
 #include <compare>
@@ -47,11 +47,11 @@ inline constexpr std::uint32_t kHistoryClientsMax = std::uint32_t{1} << 22;
 inline constexpr std::size_t kHistoryItemsMax = std::size_t{1} << 31;
 inline constexpr std::uint32_t kAppendRecordsMax = std::uint32_t{1} << 20;
 
-// Identifies a record: the client that appended it, and the client's sequence number. The harness
-// writes it into the record and finds it when the record is read. Never used twice in a run.
+// Identifies a record by the client that appended it and that client's sequence number. The harness
+// writes the value into the record and extracts it on reads. Unique within a run.
 //
-// A client is one producer session. After an unknown outcome without an idempotent producer, or
-// with a new session, a user continues with a new client number.
+// A client is one producer instance. The workload takes a new client number whenever it creates a
+// new producer, and after an unknown outcome without an idempotent producer.
 class Value {
  public:
   static constexpr unsigned kSequenceBits = 42;
@@ -62,7 +62,7 @@ class Value {
       : bits_(std::uint64_t{client} << kSequenceBits | sequence) {
     CHECK(client < kHistoryClientsMax && sequence <= kSequenceMax);
   }
-  // A record whose bytes contain no value any more. Reading one is always a violation.
+  // Stands for a record whose bytes no longer decode to a value. Reading one is always a violation.
   static constexpr Value unreadable() { return Value(kHistoryClientsMax - 1, kSequenceMax); }
 
   [[nodiscard]] constexpr std::uint32_t client() const {
@@ -93,34 +93,34 @@ enum class Promise : std::uint8_t {
   kInOrder,
 };
 
-// One append as the application called it: a batch of records that is stored whole or not at all.
-// An idempotent producer's retries are one append, from the first send to the final answer.
+// One append as the application called it: a batch of records that is stored atomically. An
+// idempotent producer's retries count as one append, from the first send to the final reply.
 struct Append {
   Value value{0, 0};  // of the first record; the others count up from it
   std::uint32_t count = 1;
   Outcome outcome = Outcome::kUnknown;
   Promise promise = Promise::kNone;
   Moment invoked = 0;
-  Moment returned = kNever;  // of kUnknown it says nothing: the append may still take effect later
+  Moment returned = kNever;  // meaningless for kUnknown: the append may take effect later
   // kOk: offset of the first record. kMismatch: the next offset that the server named, if it did.
   std::optional<Offset> offset{};
   // For a conditional append: the expected next offset of the shard.
   std::optional<Offset> expected{};
 };
 
-// A read that returned `count` records from an offset on.
+// A read that returned consecutive records starting at `from`.
 struct Read {
   std::uint32_t client = 0;
   Offset from;
-  // For a linearizable read: the log's end (watermark) that it reported, even if a limit cut its
-  // records short. It must have been the end at some moment between call and reply. Without it (a
-  // read from a follower), the records only have to be in the log at the time of the reply.
+  // For a linearizable read, the log end (watermark) that it reported, even if a limit truncated
+  // the records. It must have been the end at some point between call and reply. If unset (a
+  // follower read), the records only have to be in the log at the time of the reply.
   std::optional<Offset> end{};
   Moment invoked = 0;
   Moment returned = 0;
 };
 
-// A read with the reply "trimmed": its offset is below the first one kept.
+// A read that failed because its offset is below the first retained one.
 struct Trimmed {
   std::uint32_t client = 0;
   Offset from;
@@ -138,7 +138,7 @@ struct Label {
   std::uint32_t label = kNoLabel;
 };
 
-// The records that a reader asked for.
+// The filter of a reader.
 struct Wanted {
   std::uint32_t labels = kAllLabels;
   // Append times: at or after `since`, and before `until`.
@@ -160,7 +160,7 @@ enum class TailEvent : std::uint8_t {
 
 // One event of a tail, in the order in which its user saw them.
 struct Tail {
-  std::uint32_t client = 0;  // one tail; a number of its own
+  std::uint32_t client = 0;  // identifies the tail
   TailEvent event = TailEvent::kRecords;
   Offset from;
   Offset to;  // of kGap and the events below it
@@ -188,22 +188,22 @@ struct Search {
   bool exact = true;
 };
 
-// From this moment on, retention or a user's trim allowed the shard to begin at `start`.
+// From time `at` on, retention or an explicit trim allowed the shard to begin at `start`.
 struct Trim {
   Offset start;
   Moment at = kAlways;
 };
 
-// The committed end that a replica reported, in the order of its reports, across its restarts.
-// A wiped disk is a new replica with a number of its own.
+// A committed end that a replica reported. Added in the order of reporting, across restarts. After
+// a disk wipe the replica has a new number.
 struct Watermark {
   std::uint32_t replica = 0;
   Offset end;
   Moment at = 0;
 };
 
-// The shard chain over all records before `end`, as a client or replica got it or computed it: with
-// an acknowledgement, a read, a watermark, or a final log.
+// The shard's hash chain over all records before `end`, as a client or replica received or computed
+// it for an acknowledgement, a read, a watermark or a final log.
 struct Chain {
   std::uint32_t who = 0;  // client or replica, for the report
   Offset end;
@@ -216,8 +216,8 @@ struct LogChunk {
   Offset start;
 };
 
-// The history of one shard. The values of all read records are in `values`; a read, tail event or
-// log piece refers to its part of them.
+// The history of one shard. The values of all records that were read are stored in values(); each
+// read, tail event or log chunk refers to a slice of them.
 class ShardHistory {
  public:
   // A part of values().
@@ -242,8 +242,8 @@ class ShardHistory {
   void add(const Label& label);
   void add(const AppendTimes& reported_times);
   void add(const Search& search);
-  // One replica's log may come in several pieces, in order and without holes; the first begins at
-  // the first record kept. An empty log is one piece without values.
+  // A replica's log may be added in several chunks, in order and without holes; the first begins at
+  // the first retained record. An empty log is one chunk without values.
   void add_log(const LogChunk& chunk, std::span<const Value> values);
 
   [[nodiscard]] const std::vector<Append>& appends() const { return appends_; }

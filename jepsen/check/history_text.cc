@@ -28,7 +28,7 @@ constexpr std::array<std::string_view, 2> kExactTokens = {"early", "exact"};
 
 // ---------------------------------------------------------------- writing
 
-// One line: words with blanks between.
+// Builds one line of space-separated tokens.
 class Line {
  public:
   Line(std::ostream& out, std::string_view kind, const ShardKey& shard) : out_(out), text_(kind) {
@@ -90,7 +90,7 @@ class Line {
 
 bool has_end(TailEvent event) { return event != TailEvent::kStart && event != TailEvent::kRecords; }
 
-// What readers asked for, and what they were told of it.
+// The readers' filters and the results that they received.
 void write_times(std::ostream& out, const ShardKey& key, const ShardHistory& history) {
   for (const Label& label : history.labels()) {
     Line(out, "label", key).value(label.value).number(label.label);
@@ -176,7 +176,8 @@ void write_shard(std::ostream& out, const ShardKey& key, const ShardHistory& his
 
 // ---------------------------------------------------------------- reading
 
-// Each reads the words behind the shard and adds what they say, unless they are spoiled.
+// Each function parses the tokens after the shard and, if they are valid, adds the item to the
+// history.
 
 void read_append(HistoryTokenizer& tokens, ShardHistory& history) {
   Append append;

@@ -35,7 +35,7 @@ bool parse_whole(std::string_view token, Number& number, int base = 10) {
 
 void HistoryTokenizer::complain(std::string_view token, std::string_view expected) {
   if (ok()) {
-    complaint_ = token.empty() ? "the line ends where " + std::string(expected) + " is due"
+    complaint_ = token.empty() ? "the line ends where " + std::string(expected) + " is expected"
                                : "'" + std::string(token) + "' is not " + std::string(expected);
   }
   rest_ = {};

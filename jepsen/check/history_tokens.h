@@ -1,6 +1,6 @@
 #pragma once
 
-// Parses the words of a line of history text.
+// Tokenizes one line of the history text format (history_text.h).
 
 #include <array>
 #include <cstdint>
@@ -21,14 +21,14 @@ inline constexpr std::array<std::string_view, 2> kPromiseTokens = {"none", "in-o
 inline constexpr std::array<std::string_view, 6> kTailTokens = {"start", "records", "gap",
                                                                 "begin", "pass",    "end"};
 
-// Reads one line word by word. After the first missing or invalid word ok() returns false, and all
-// further results are meaningless.
+// Reads one line token by token. After the first missing or invalid token, ok() returns false and
+// all further results are meaningless.
 class HistoryTokenizer {
  public:
   explicit HistoryTokenizer(std::string_view line) : rest_(line) {}
 
   [[nodiscard]] bool ok() const { return complaint_.empty(); }
-  // "'okay' is no outcome".
+  // Describes the first parse error.
   [[nodiscard]] const std::string& complaint() const { return complaint_; }
   [[nodiscard]] bool at_end() const { return rest_.empty(); }
 
@@ -39,7 +39,7 @@ class HistoryTokenizer {
   std::optional<Offset> offset_or_none();
   Moment moment();
   TimeUs time();
-  // Returns a filter for everything if the next word is not one.
+  // Returns a filter that matches everything if the next token is not a filter.
   Wanted wanted();
   ShardKey shard();
   Hash128 hash();
@@ -47,11 +47,11 @@ class HistoryTokenizer {
   Value value();
   // All records to the end of the line.
   std::vector<Value> values();
-  // Returns the index of the next word in `words`.
+  // Returns the index of the next token in `tokens`.
   std::uint8_t one_of(std::span<const std::string_view> tokens, std::string_view noun);
-  // Marks the line as invalid for a reason of the caller, unless it is invalid already.
+  // Marks the line as invalid with the given reason, unless it is already invalid.
   void refuse(std::string_view reason);
-  // Marks the line as invalid if it has more words.
+  // Marks the line as invalid if any tokens remain.
   void end();
 
  private:

@@ -65,7 +65,7 @@ class ShardCheck {
     std::ranges::for_each(history_.trimmed(), check);
   }
 
-  // False, and a violation, where somebody was given other records than the log holds.
+  // Reports a violation and returns false if a reader received records that differ from the log.
   template <class Reader>
   bool agrees(const Reader& reader) {
     const std::span<const Value> values = history_.values(reader);
@@ -82,7 +82,7 @@ class ShardCheck {
     return true;
   }
 
-  // Somebody saw the log end at `end`, which it must have done at some moment. False otherwise.
+  // Returns false if the log cannot have ended at `end`, as the observer claims.
   template <class Observer>
   bool can_end(const Observer& observer, Offset end) {
     if (end.value() > log_.size()) {
@@ -142,7 +142,7 @@ class ShardCheck {
       if (entry->second != tail.from) {
         found_.add(Rule::kTail, tail.from, [&] {
           return describe(tail) + (tail.from < entry->second ? " stepped back" : " skipped") +
-                 " to " + describe(tail.from) + " where " + describe(entry->second) + " was due";
+                 " to " + describe(tail.from) + " where " + describe(entry->second) + " was expected";
         });
       }
       if (tail.event == TailEvent::kEnd) continue;
@@ -157,7 +157,7 @@ class ShardCheck {
       const auto [entry, fresh] = lasts.try_emplace(watermark.replica, watermark);
       if (watermark.end < entry->second.end) {
         found_.add(Rule::kShrunk, watermark.end, [&] {
-          return describe(watermark) + ", after it had said " + describe(entry->second.end);
+          return describe(watermark) + ", after it had reported " + describe(entry->second.end);
         });
       }
       entry->second = watermark;
@@ -188,7 +188,8 @@ class ShardCheck {
     }
   }
 
-  // Refused conditional appends: those that named the end are reads of it, the others are returned.
+  // Refused conditional appends that reported the end count as reads of it; the others are
+  // returned.
   Refusals read_refusals() {
     Refusals refusals;
     for (std::uint32_t i = 0; i < history_.appends().size(); ++i) {
@@ -206,7 +207,7 @@ class ShardCheck {
     return refusals;
   }
 
-  // Sequences rise with offsets within a client that was promised so.
+  // For a client with the in-order guarantee, sequence numbers must increase with offsets.
   void check_sessions() {
     std::vector<std::uint64_t> nexts;
     std::uint32_t last_owner = FinalLog::kNoOwner;
@@ -221,7 +222,7 @@ class ShardCheck {
       std::uint64_t& next = nexts[client];
       if (append.value.sequence() < next) {
         found_.add(Rule::kSession, Offset(at), [&] {
-          return describe(append) + " lies behind a later one of the same producer, up to " +
+          return describe(append) + " is stored after a later append of the same producer, up to " +
                  describe(Value(client, next - 1));
         });
       }
@@ -301,7 +302,7 @@ class AgreementCheck {
     const auto known = appended_.find(value.client());
     if (known == appended_.end() || value.sequence() >= known->second) {
       return found_.add(Rule::kPhantom, at, [&] {
-        return name(who) + " has " + describe(value) + ", which nobody appended";
+        return name(who) + " has " + describe(value) + ", which was never appended";
       });
     }
     const auto [it, new_value] = positions_.try_emplace(value, at);
@@ -321,7 +322,7 @@ class AgreementCheck {
 
   const ShardHistory& history_;
   Violations found_;
-  // Of each client: behind its last sequence number.
+  // For each client, one past its last sequence number.
   std::map<std::uint32_t, std::uint64_t> appended_;
   std::map<Offset, Value> seen_;
   std::map<Value, Offset> positions_;
@@ -351,7 +352,7 @@ std::string report_text(const CheckReport& report) {
 
 int check_command(std::span<const std::string> arguments, std::ostream& out, std::ostream& error) {
   if (arguments.size() != 1) {
-    error << "usage: jepsen check FILE   (a history that was kept; '-' reads standard input)\n";
+    error << "usage: jepsen check FILE   (a saved history; '-' reads standard input)\n";
     return kCheckUnusable;
   }
   const std::string& name = arguments.front();
@@ -365,7 +366,7 @@ int check_command(std::span<const std::string> arguments, std::ostream& out, std
   }
   const Result<History> history = read_history(name == "-" ? std::cin : file);
   if (!history) {
-    error << "jepsen: '" << name << "' is no history: " << history.error().message() << "\n";
+    error << "jepsen: '" << name << "' is not a valid history: " << history.error().message() << "\n";
     return kCheckUnusable;
   }
   const CheckReport report = check_history(*history);

@@ -1,14 +1,15 @@
 #pragma once
 
-// Checks the history of a run: can everything that clients and replicas saw come from one log per
-// shard, so that each operation takes effect at one moment between its call and its reply?
+// The linearizability checker. Decides whether everything that clients and replicas saw is
+// consistent with one log per shard, in which each operation takes effect atomically between its
+// call and its reply.
 //
-// Sound, complete and linear: offsets have no gaps, so the final log gives the order of the
-// appends, and no search is needed (order_sweep.h). violation.h lists the rules. Not checked:
-// whether a run makes progress (the harness does that), and the contents of records beyond their
-// identity (chain values cover them).
+// The check is sound, complete and runs in linear time: offsets are dense, so the final log gives
+// the order of the appends and no search is needed (order_sweep.h). violation.h lists the
+// invariants. It does not check liveness (the harness does) or the contents of records beyond their
+// identity (hash chain values cover them).
 //
-// Pure functions; the history is not changed. Needs about 30 bytes for each record of the log.
+// All functions are pure. Needs about 30 bytes per record in the log.
 
 #include <cstdint>
 #include <ostream>
@@ -37,11 +38,9 @@ struct CheckReport {
 // Checks one shard. Shards are independent of each other.
 [[nodiscard]] CheckReport check_shard(const ShardKey& key, const ShardHistory& history);
 
-// Checks a shard whose group has halted for good: no offset ever had two different records, and no
-// read returned a record that nobody appended. Whether all acknowledged records are still there
-// cannot be checked, because the group no longer replies.
-//
-// Pure functions; linear in the number of records that were read.
+// Checks a shard whose group has halted permanently: no offset ever held two different records, and
+// no read returned a record that was never appended. Durability of acknowledged records cannot be
+// checked, because the group no longer replies. Linear in the number of records read.
 
 // Reports violations of kRead (two clients read different records at one offset), kPhantom, and
 // kDuplicate (a record at two offsets).
@@ -52,12 +51,12 @@ inline constexpr int kCheckClean = 0;
 inline constexpr int kCheckUnusable = 2;  // no such file, no history, wrong arguments
 inline constexpr int kCheckViolated = 3;
 
-// `arguments` are those after "check": one file, or "-" for standard input. Prints the report to
-// `out`, and errors about the file to `trouble`. Returns the exit code.
+// Implements `jepsen check`. `arguments` are those after "check": one file, or "-" for standard
+// input. Prints the report to `out` and input errors to `error`. Returns the exit code.
 int check_command(std::span<const std::string> arguments, std::ostream& out, std::ostream& error);
 
-// Returns what was checked, the number of violations of each rule, and a line for each violation
-// with details. Ends with a line feed.
+// Formats what was checked, the number of violations per invariant, and one line per retained
+// violation. Ends with a newline.
 [[nodiscard]] std::string report_text(const CheckReport& report);
 
 }  // namespace lignum::jepsen

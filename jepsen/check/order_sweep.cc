@@ -41,21 +41,21 @@ struct Step {
 
 struct InvariantViolation {
   Step step;
-  // Where the latest of the bounds "not before" was met.
+  // Where the latest lower bound was found.
   Step raised;
   Moment earliest = kAlways;
-  // The last refusal that was weighed before the breach.
+  // The last refusal considered before the violation.
   std::optional<std::uint32_t> refusal;
 };
 
 class Sweep {
  public:
-  // `refusals` by what they expected, then by call.
+  // `refusals` must be sorted by expected offset, then by call time.
   Sweep(const ShardHistory& history, const FinalLog& log, const OrderBounds& bounds,
         std::span<const Refusal> refusals)
       : history_(history), log_(log), bounds_(bounds), refusals_(refusals) {}
 
-  // The first step for which no moment is left, if there is one.
+  // Returns the first step that has no feasible time, if any.
   std::optional<InvariantViolation> run() {
     Step step;
     Step raised;
@@ -68,7 +68,7 @@ class Sweep {
             .step = step, .raised = raised, .earliest = earliest, .refusal = refusal_};
       }
     }
-    // The log stays as it is for ever: the refusals had to come before it was so.
+    // The log never grows again, so the refusals must precede its final state.
     const std::span<const Refusal> here = refusals_at(log_.size());
     if (!here.empty() && now_.last < here.back().invoked) {
       return InvariantViolation{.step = step, .raised = raised, .refusal = here.back().append};
@@ -99,12 +99,12 @@ class Sweep {
     return refusals_.subspan(begin, next_ - begin);
   }
 
-  // From the possible t(from) to the possible t(to); false where there is none.
+  // Derives the feasible t(to) from the feasible t(from). Returns false if there is none.
   bool advance(const Step& step) {
     const std::span<const Refusal> here = refusals_at(step.from);
     if (!here.empty()) refusal_ = here.front().append;
     Moment last = step.not_after;
-    // Even the latest t(from) lies before these calls: so t(to) lies before their answers.
+    // Even the latest t(from) precedes these calls, so t(to) must precede their replies.
     for (const Refusal& refusal : here) {
       if (refusal.invoked > now_.last) last = std::min(last, refusal.returned);
     }
@@ -117,12 +117,12 @@ class Sweep {
   const OrderBounds& bounds_;
   std::span<const Refusal> refusals_;
   std::size_t next_ = 0;
-  // The possible t of the present end. Nobody is early for the empty log.
+  // The feasible t of the current end. The empty log has no lower bound.
   Interval now_;
   std::optional<std::uint32_t> refusal_;
 };
 
-// ---------------------------------------------------------------- names for the two that clash
+// ---------------------------------------------------------------- naming the conflict
 
 // A read, tail or refusal that saw the end `end` (kExact), or records below it.
 template <class Matches>
@@ -151,7 +151,7 @@ std::string append_at(const ShardHistory& history, const FinalLog& log, std::siz
   return describe(history.appends()[log.owners[offset]]) + " at " + std::to_string(offset);
 }
 
-// Whoever began at `moment` and so keeps t(step.to) from being earlier.
+// The operation invoked at `moment`, which gives t(step.to) its lower bound.
 std::string who_began(const ShardHistory& history, const FinalLog& log, const Step& step,
                       Moment moment) {
   if (const std::uint32_t owner = log.owners[step.from];
@@ -163,7 +163,7 @@ std::string who_began(const ShardHistory& history, const FinalLog& log, const St
   });
 }
 
-// Whoever ended at `moment` and so keeps t(step.to) from being later.
+// The operation that returned at `moment`, which gives t(step.to) its upper bound.
 std::string who_ended(const ShardHistory& history, const FinalLog& log, const Step& step) {
   if (const std::uint32_t owner = log.owners[step.from];
       owner != FinalLog::kNoOwner && history.appends()[owner].outcome == Outcome::kOk &&

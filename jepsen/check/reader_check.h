@@ -8,9 +8,10 @@
 
 namespace lignum::jepsen {
 
-// Adds violations of kTrim to `found`: a first kept offset (of a read, a tail's gap or a replica's
-// final log) above all trims allowed by then; a record reported as trimmed that was not below the
-// first kept offset; a linearizable read from below a first kept offset that was reported earlier.
+// Adds kTrim violations to `found` for: a first retained offset (of a read, a tail's gap or a
+// replica's final log) above all trims allowed at that time; a record reported as trimmed that was
+// not below the first retained offset; a linearizable read from below a previously reported first
+// retained offset.
 void check_trims(const ShardHistory& history, Violations& found);
 
 // Adds to `found`

@@ -88,7 +88,7 @@ std::string describe(const Trimmed& read) {
 
 std::string describe(const Watermark& watermark) {
   return "replica " + std::to_string(watermark.replica) + " (at " + std::to_string(watermark.at) +
-         ") said the end " + describe(watermark.end);
+         ") reported the end " + describe(watermark.end);
 }
 
 std::string describe(Offset offset) { return std::to_string(offset.value()); }

@@ -1,5 +1,8 @@
 #pragma once
 
+// The invariants that the history checker enforces, and how their violations are collected and
+// described.
+
 #include <array>
 #include <cstddef>
 #include <cstdint>
@@ -14,38 +17,38 @@
 
 namespace lignum::jepsen {
 
-// The rules that a shard must follow (docs/testing.md explains them).
+// The invariants of a shard (see docs/testing.md).
 enum class Rule : std::uint8_t {
   kHistory,      // the history contradicts itself: the harness is wrong, not the log
   kAgreement,    // the replicas' final logs differ, in a record or in their end
   kHole,         // a replica's final log skips offsets
-  kPhantom,      // the log has a record that nobody appended
+  kPhantom,      // the log has a record that was never appended
   kDuplicate,    // a record is in the log twice
   kAborted,      // a record whose append was refused is in the log
   kLost,         // an acknowledged record is not in the log
-  kOffset,       // an acknowledged record has another offset than its reply said
-  kAtomic,       // a batch is in the log, or was seen, in part
+  kOffset,       // an acknowledged record is not at its acknowledged offset
+  kAtomic,       // only part of a batch is in the log, or was seen
   kConditional,  // a conditional append wrote to another offset, or was refused wrongly
-  kRead,         // a reader got other records than the log has
+  kRead,         // a reader received records that differ from the log
   kOrder,        // no order of the operations fits both the log and the clients' times
-  kSession,      // the appends of a producer have another order than it sent them
+  kSession,      // a producer's appends are stored out of send order
   kTail,         // a tail skipped, repeated or stepped back
-  kShrunk,       // a reported committed end is beyond the log, or a replica's own went back
-  kTrim,         // more was trimmed than retention allowed, or what was trimmed came back
-  kChain,        // two chain values for the same prefix: two parties have different bytes
-  kMissed,       // a reader missed a record that it asked for, or got one that it did not ask for
-  kTime,         // two append times for a record, a time that goes back, or a wrong search by time
+  kShrunk,       // a reported committed end is beyond the log, or decreased on a replica
+  kTrim,         // more was trimmed than allowed, or trimmed records reappeared
+  kChain,        // two hash chain values for the same prefix: the bytes differ
+  kMissed,       // a reader missed a matching record, or received a non-matching one
+  kTime,         // conflicting or decreasing append times, or a wrong search by time
 };
 inline constexpr std::size_t kRules = 19;
 
 // Stable lower-case name, such as "lost".
 [[nodiscard]] std::string_view rule_name(Rule rule);
 
-// A broken rule: which one, where, and by which operations.
+// One violation: the invariant, the location and the operations involved.
 struct Violation {
   Rule rule = Rule::kHistory;
   ShardKey shard;
-  // The offset, if the rule is about one place.
+  // Set if the violation concerns a single offset.
   std::optional<Offset> offset{};
   // One sentence for the reader, which names the operations.
   std::string sentence;
@@ -53,13 +56,13 @@ struct Violation {
   [[nodiscard]] std::string describe() const;
 };
 
-// The violations that a check found in one shard, or in a whole run after merge().
+// The violations found in one shard, or in a whole run after merge().
 //
-// Plain values without threads or IO. A faulty run often breaks one rule ten thousand times, so
-// only the first violations of each rule are kept with details; the others are counted.
+// A faulty run often violates one invariant thousands of times, so only the first violations of
+// each are kept with details; the rest are counted. Not thread-safe.
 class Violations {
  public:
-  // How many violations of each rule are kept with details.
+  // How many violations of each invariant are kept with details.
   static constexpr std::size_t kKeptMax = 20;
 
   Violations() = default;
@@ -72,7 +75,7 @@ class Violations {
       kept_.push_back({.rule = rule, .shard = shard_, .offset = offset, .sentence = sentence()});
     }
   }
-  // Adds the counts of `other`, and its violations while there is room.
+  // Adds the counts of `other`, and its violations up to kKeptMax per invariant.
   void merge(const Violations& other);
 
   [[nodiscard]] bool empty() const { return total() == 0; }
@@ -99,12 +102,12 @@ class Violations {
 [[nodiscard]] std::string describe(const Tail& tail);
 // "the read of client 9 [190, 220]".
 [[nodiscard]] std::string describe(const Trimmed& read);
-// "replica 2 (at 230) said the end 41".
+// "replica 2 (at 230) reported the end 41".
 [[nodiscard]] std::string describe(const Watermark& watermark);
 // "41".
 [[nodiscard]] std::string describe(Offset offset);
 
-// The value in a reconstructed log for a record that nobody saw.
+// Placeholder in a reconstructed log for a record that no client saw.
 inline constexpr Value kUnknownValue(kHistoryClientsMax - 1, Value::kSequenceMax - 1);
 
 }  // namespace lignum::jepsen

@@ -41,8 +41,8 @@ ReplicaId replica_id(std::size_t which) {
   return {.node = NodeId(static_cast<std::uint32_t>(which)), .incarnation = NodeIncarnation(1)};
 }
 
-// Elections come as events, never from timers, so that every order of them is tried; asking first
-// and listening for silence only take elections away.
+// Elections are explicit events rather than timeouts, so that every order is explored. PreVote and
+// CheckQuorum only suppress elections.
 constexpr raft::Options kOptions{.pre_vote = false, .check_quorum = false};
 
 Core boot(ReplicaId self, const Scope& scope, const raft::HardState& hard_state,
@@ -121,7 +121,7 @@ void ClusterState::add_events_of(std::size_t i, std::vector<Event>& events) cons
   if (!replica.flights.empty()) events.push_back({.kind = Event::Kind::kFlush, .which = i});
   const bool leads = replica.core.role() == raft::Role::kLeader;
   if (leads && left_.appends > 0) events.push_back({.kind = Event::Kind::kAppend, .which = i});
-  // All are alike until the first one campaigns: calling that one the first loses nothing.
+  // Replicas are symmetric until the first campaign, so only the first replica needs to be tried.
   const bool alike = left_.elections == scope_.elections && i > 0;
   if (!leads && left_.elections > 0 && !alike) {
     events.push_back({.kind = Event::Kind::kCampaign, .which = i});
@@ -183,9 +183,10 @@ ReplicaState& ClusterState::change(std::size_t which) {
   return replica;
 }
 
-// After an input: takes every output, checks, and remembers what the replica is now.
+// After an input, drains all outputs, checks the invariants and rehashes the replica.
 void ClusterState::settle(std::size_t which) {
-  auto& replica = const_cast<ReplicaState&>(*replicas_[which]);  // change() made it for this state
+  // change() copied it for this state
+  auto& replica = const_cast<ReplicaState&>(*replicas_[which]);
   while (replica.core.has_output()) take(replica, replica.core.take_output());
   replica.hash = hash_replica(replica);
 }
@@ -200,7 +201,7 @@ void ClusterState::take(ReplicaState& replica, raft::Output output) {
   }
   for (const raft::Fetch& fetch : output.fetch) supply(replica, fetch);
   for (raft::Message& message : output.send_now) send(replica, std::move(message));
-  if (output.divergence) broken("a replica is told to cut what is committed");
+  if (output.divergence) broken("a replica was told to truncate committed entries");
   check_commit(replica);
 }
 
@@ -259,13 +260,13 @@ void ClusterState::check_promise(const ReplicaState& from, const raft::Message& 
     const bool kept =
         from.hard_state.term > vote->candidacy ||
         (from.hard_state.term == vote->candidacy && from.hard_state.vote == message.to);
-    if (vote->granted && !kept) broken("a vote left before it was durable");
+    if (vote->granted && !kept) broken("a vote was sent before it was durable");
   } else if (const auto* reply = std::get_if<raft::AppendEntriesReply>(&message.body)) {
     if (!reply->conflict && reply->match.value() > from.disk.size()) {
-      broken("an acknowledgement left before the flush");
+      broken("an acknowledgement was sent before the flush");
     }
   }
-  if (from.hard_state.term < raft::term_of(message)) broken("a term left before it was durable");
+  if (from.hard_state.term < raft::term_of(message)) broken("a term was sent before it was durable");
 }
 
 void ClusterState::check_leader_term(const ReplicaState& replica) {
@@ -310,7 +311,7 @@ void ClusterState::broken(std::string rule) {
 }
 
 bool ClusterState::fulfilled() const {
-  // No-ops beside the appends.
+  // No-op entries come in addition to the appends.
   return left_.appends == 0 && committed_.size() > scope_.appends;
 }
 
@@ -358,7 +359,7 @@ std::string ClusterState::describe(const Event& event) const {
       return on("an append");
     case Event::Kind::kCrash:
       return on("a crash") +
-             "; of its flushes under way reached the disk: " + std::to_string(event.survive);
+             "; flushes in progress that reached the disk: " + std::to_string(event.survive);
   }
   return {};
 }

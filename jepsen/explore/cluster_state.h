@@ -1,7 +1,7 @@
 #pragma once
 
-// A state of a small cluster, and the events that are possible in it. Immutable: each event creates
-// a new state, which shares the unchanged replicas.
+// The model checker's state of a small Raft cluster, and the events that are possible in it. States
+// are immutable: each event creates a new state, which shares the unchanged replicas.
 
 #include <cstddef>
 #include <cstdint>
@@ -30,7 +30,7 @@ struct ReplicaState {
   [[nodiscard]] std::shared_ptr<ReplicaState> copy() const;
 
   raft::Core core;
-  // What is on the disk.
+  // The durable state.
   raft::HardState hard_state;
   std::vector<LogId> disk;
   // The log that will be on the disk after all flushes in progress.
@@ -67,7 +67,7 @@ class ClusterState {
   [[nodiscard]] ClusterState after(const Event& event) const;
   [[nodiscard]] StateHash hash() const;
   [[nodiscard]] std::string describe(const Event& event) const;
-  // The rule that the last event broke. Empty if it broke no rule.
+  // The invariant that the last event violated, or empty.
   [[nodiscard]] const std::string& violation() const { return violation_; }
   [[nodiscard]] bool fulfilled() const;
 

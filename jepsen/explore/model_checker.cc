@@ -58,7 +58,8 @@ class Search {
     return first;
   }
 
-  // Adds to `next` what follows and is new. False where that breaks a rule, or is too much.
+  // Adds unvisited successors to `next`. Returns false on a violation or when the state limit is
+  // exceeded.
   bool go_on(const Reached& reached, std::vector<Reached>& next, Exploration& result) {
     for (const Event& event : reached.state.events()) {
       ++result.events;
@@ -80,7 +81,7 @@ class Search {
 
  private:
   const Scope& scope_;
-  // Only asked whether it holds a state, never walked.
+  // Used only for lookups, never iterated.
   std::unordered_set<StateHash, HashOfHash> seen_;
 };
 
@@ -98,7 +99,7 @@ Exploration explore(const Scope& scope,
       const bool goes_on = search.go_on(reached, next, result);
       result.states = search.states();
       if (!goes_on) return result;
-      // What follows does not need it any more.
+      // The state is no longer needed once it is expanded.
       reached = {.state = ClusterState(Scope{.replicas = 0}), .step = nullptr};
     }
     frontier = std::move(next);

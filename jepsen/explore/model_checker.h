@@ -1,17 +1,18 @@
 #pragma once
 
-// Tries every order of events of a small cluster, breadth first.
+// A bounded model checker: explores every interleaving of events in a small Raft cluster, breadth
+// first.
 //
-// Random runs find likely errors. This search finds all errors within a small scope, which limits
-// the numbers of replicas, elections, appends, crashes, lost and duplicate messages. In each state
-// it tries every possible event: the oldest message of a link arrives, a flush completes, or a
-// replica campaigns, gets an entry or crashes. At a crash, any prefix of the flushes in progress
-// has reached the disk. A 128-bit hash identifies states that were already tried.
+// Random simulation finds likely bugs. This search finds all bugs within a small scope, which
+// bounds the numbers of replicas, elections, appends, crashes, and lost and duplicated messages. In
+// each state it tries every possible event: the oldest message of a link arrives, a flush
+// completes, or a replica campaigns, receives a proposal or crashes. At a crash, any prefix of the
+// flushes in progress may have reached the disk. Visited states are identified by a 128-bit hash.
 //
-// These rules are checked in every state, with the contents of the disks: A term has at most one
-// leader. Committed entries are on the disks of a majority, are the same everywhere, and are in the
-// log of every later leader. Votes, terms and acknowledgements are durable before they are sent.
-// The core also CHECKs its own invariants.
+// These invariants are checked in every state, against the contents of the disks: a term has at
+// most one leader; committed entries are on the disks of a majority, are the same everywhere, and
+// are in the log of every later leader; votes, terms and acknowledgements are durable before they
+// are sent. The core also CHECKs its own invariants.
 
 #include <cstddef>
 #include <cstdint>
@@ -39,7 +40,7 @@ struct Exploration {
   std::uint64_t depth = 0;
   // Number of states in which all appends were committed. If it is 0, the scope is too small.
   std::uint64_t fulfilled = 0;
-  // The first broken rule and the events that led to it. Empty if no rule was broken.
+  // The first violation and the events that led to it. Empty if there was none.
   std::string violation;
   std::vector<std::string> path;
 };
@@ -50,13 +51,14 @@ struct ExplorationProgress {
   std::uint64_t frontier = 0;
 };
 
-// Searches until the end or the first broken rule. Calls `progress` once for each depth.
+// Explores until the scope is exhausted or an invariant is violated. Calls `progress` once per
+// depth.
 [[nodiscard]] Exploration explore(const Scope& scope,
                                   const std::function<void(const ExplorationProgress&)>& progress);
 
-// Prints a line for each depth to stderr, and the result to stdout. Returns 0 if the search is
-// complete and found nothing, 3 if a rule was broken (prints the events that led there), 4 if there
-// were too many states.
+// Prints a line per depth to stderr and the result to stdout. Returns 0 if the search is complete
+// and clean, 3 on a violation (and prints the events that led to it), 4 if the state limit was
+// exceeded.
 [[nodiscard]] int explore_command(const Scope& scope);
 
 }  // namespace lignum::jepsen

@@ -34,7 +34,7 @@ constexpr std::uint64_t kFilesMax = 4;
 // Most of a new segment is empty.
 constexpr int kDraws = 1000;
 
-// In an order that depends on their names only. A node that was just wiped may have none.
+// The order depends only on the file names. A freshly wiped node may have no files.
 std::vector<fs::path> files_of(const fs::path& data,
                                const std::vector<std::string_view>& directories) {
   std::vector<fs::path> files;
@@ -64,8 +64,8 @@ void flip_byte(const fs::path& path, Random& random) {
 
 using LogEnds = std::map<GroupId, Index>;
 
-// Raises the ends to those that the node reports. False if it does not answer, or a group has
-// damage or is still being copied.
+// Raises the ends to those that the node reports. Returns false if it does not reply, or if a group
+// is corrupt or still being copied.
 bool raise(const std::string& endpoint, LogEnds& last, LogEnds& committed) {
   const auto client = Client::connect({.endpoints = {endpoint},
                                        .insecure = true,

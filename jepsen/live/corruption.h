@@ -1,5 +1,7 @@
 #pragma once
 
+// Disk corruption faults for runs against real processes.
+
 #include <cstdint>
 #include <optional>
 
@@ -8,31 +10,31 @@
 
 namespace lignum::jepsen::live {
 
-// Damages the disks of nodes, but only one at a time, and only if the other nodes have everything
-// that it may have acknowledged. So any lost record is a fault of the product.
+// Corrupts the disk of one node at a time, and only if the other nodes hold everything that it may
+// have acknowledged. Any lost record is therefore a product bug.
 //
-// Belongs to the thread that has the site's processes.
+// Must be used on the thread that owns the cluster's processes.
 class CorruptionInjector {
  public:
   explicit CorruptionInjector(LiveCluster& live_cluster) : cluster_(live_cluster) {}
 
-  // Kills a node and changes one byte in some of its files. Returns the node: another one than
-  // `wanted` if that one still has damage. None if not every other node has all records; then the
-  // node was only killed.
+  // Kills a node and changes one byte in some of its files. Returns the affected node, which
+  // differs from `wanted` if another node is still corrupt. Returns nullopt, having only killed the
+  // node, if some other node lacks records.
   [[nodiscard]] std::optional<std::uint32_t> flip_bytes(std::uint32_t wanted, Random& random);
-  // The same, but deletes a file that the node can replace.
+  // Like flip_bytes(), but deletes a file that the node can recover.
   [[nodiscard]] std::optional<std::uint32_t> lose_file(std::uint32_t wanted, Random& random);
-  // The same, but deletes everything.
+  // Like flip_bytes(), but deletes all data.
   [[nodiscard]] std::optional<std::uint32_t> wipe(std::uint32_t wanted);
 
  private:
-  // Kills the node that may be damaged. None if the others do not have everything.
+  // Kills the node that may be corrupted. Returns nullopt if the other nodes lack records.
   [[nodiscard]] std::optional<std::uint32_t> take(std::uint32_t wanted);
   [[nodiscard]] bool others_intact(std::uint32_t node) const;
 
   LiveCluster& cluster_;
   std::optional<std::uint32_t> corrupt_;
-  // The damaged node has got a new copy of everything since, or is about to.
+  // The corrupt node has since received a full new copy, or is about to.
   bool replaced_ = false;
 };
 

@@ -32,7 +32,7 @@ void give_up(const std::string& why) {
 }
 
 void run_tool(const std::string& command) {
-  // Such programs are often not on the path of users.
+  // These tools are often not on a normal user's PATH.
   std::vector<std::string> words = {"/usr/bin/env", "PATH=/usr/sbin:/sbin:/usr/bin:/bin"};
   std::istringstream text(command);
   for (std::string word; text >> word;) words.push_back(word);
@@ -68,7 +68,7 @@ Disk::Disk(const std::filesystem::path& directory, std::filesystem::path mount_p
   const cluster::Handle control(::open("/dev/loop-control", O_RDWR | O_CLOEXEC));
   loop_config config{};
   config.fd = static_cast<std::uint32_t>(file.get());
-  // The kernel frees the device when nobody has it open or mounted any more.
+  // The kernel frees the device once it is neither open nor mounted.
   config.info.lo_flags = LO_FLAGS_AUTOCLEAR;
   do {
     const int number = ::ioctl(control.get(), LOOP_CTL_GET_FREE);
@@ -99,8 +99,8 @@ void Disk::lose_power() {
     const cluster::Handle root(::open(mount_point_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
     if (::ioctl(root.get(), kShutdown, &without_flush) != 0) fail_at("cannot cut the power");
   }
-  // Where something else in the machine still has the dead file system, the kernel mounts it again
-  // instead of what is on the disk, and every sync fails.
+  // If another process still references the dead file system, the kernel reuses it instead of
+  // reading the disk, and every sync fails.
   constexpr int kTries = 600;
   StopSignal never;
   for (int tries = 0; tries < kTries; ++tries) {
@@ -117,7 +117,7 @@ void Disk::fill() {
   const MutexLock lock(mutex_);
   const cluster::Handle file(
       ::open((mount_point_ / kFiller).c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600));
-  // The last blocks in small pieces.
+  // Fill the last blocks with small allocations.
   for (off_t chunk = off_t{1} << 30; chunk >= 4096; chunk /= 2) {
     while (::fallocate(file.get(), 0, ::lseek(file.get(), 0, SEEK_END), chunk) == 0) {
     }
@@ -170,7 +170,7 @@ Network::Network(std::uint32_t nodes) {
 }
 
 void Network::cut(std::uint32_t from, std::uint32_t to) {
-  // A route of type blackhole would tell the sender; a wrong hardware address does not.
+  // A blackhole route would return an error to the sender; a wrong MAC address does not.
   run_tool(fmt::format("ip -n {} neigh replace {} lladdr {} nud permanent dev eth0", space(from),
                        address(to), kNobody));
 }

@@ -1,6 +1,6 @@
 #pragma once
 
-// The disks and the network of a real cluster, and the system's tools that break them.
+// The disks and network of a real cluster, and the system tools that inject faults into them.
 
 #include <cstdint>
 #include <filesystem>
@@ -15,21 +15,21 @@
 
 namespace lignum::jepsen::live {
 
-// Ends the run at once with exit code 1: the harness itself cannot continue. The room cleans up.
+// Exits immediately with code 1 because the harness itself cannot continue. The sandbox cleans up.
 [[noreturn]] void give_up(const std::string& why);
 
-// Runs a program of the system, such as ip or mkfs.ext4, with arguments separated by spaces. If it
-// fails, gives up with what it printed.
+// Runs a system tool such as ip or mkfs.ext4, with space-separated arguments. On failure, calls
+// give_up() with its output.
 void run_tool(const std::string& command);
 
-// The disk of one node: an ext4 file system of its own in a sparse file behind a loop device. The
-// file has no name, so it is gone with the run. Thread-safe.
+// The disk of one node: a dedicated ext4 file system on a loop device, backed by a sparse file. The
+// file is unlinked, so it disappears with the run. Thread-safe.
 class Disk {
  public:
-  // Mounts it at `place`, which is created. The file is made in `folder`.
+  // Creates the backing file in `directory`, and creates and mounts `mount_point`.
   Disk(const std::filesystem::path& directory, std::filesystem::path mount_point);
 
-  // What was written and not synced is lost. No process may use the disk.
+  // Discards all unsynced writes. No process may be using the disk.
   void lose_power() EXCLUDES(mutex_);
   // Leaves no free block.
   void fill() EXCLUDES(mutex_);
@@ -44,24 +44,24 @@ class Disk {
   Mutex mutex_;
 };
 
-// The network between the nodes of a run: a bridge with a network namespace for each node, all of
-// them inside the network namespace of the room. Clients stay in the room's own.
+// The network between the nodes: a bridge with one network namespace per node, all inside the
+// sandbox's network namespace, where the clients run.
 //
-// One thread uses it. The kernel removes everything with the room.
+// Not thread-safe. The kernel removes everything with the sandbox.
 class Network {
  public:
   // Nodes are numbered from 1.
   explicit Network(std::uint32_t nodes);
 
   [[nodiscard]] static std::string address(std::uint32_t node);
-  // The program with its arguments that runs another one in the namespace of the node.
+  // Returns the command prefix that runs a program in the node's namespace.
   [[nodiscard]] static std::vector<std::string> inside(std::uint32_t node);
 
   // Packets from one node to the other are lost, without an error for the sender.
   void cut(std::uint32_t from, std::uint32_t to);
   void join(std::uint32_t from, std::uint32_t to);
-  // Limits what the node can send, to bytes per second. Its packets wait in a queue that is full
-  // after half a second, and the rest are lost.
+  // Limits the node's outgoing traffic to `bytes` per second. Packets are queued for up to 500 ms
+  // and dropped beyond that.
   void slow_down(std::uint32_t node, std::uint32_t bytes);
   void speed_up(std::uint32_t node);
 };

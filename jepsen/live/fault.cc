@@ -66,7 +66,7 @@ void limit_files(cluster::Node& node, rlim_t files) {
 }
 
 Nodes take_files(FaultContext& fault_context, const Nodes& nodes) {
-  // Fewer than it has open.
+  // Fewer descriptors than the process already has open.
   for (const std::uint32_t node : nodes) limit_files(fault_context.live_cluster.node(node), 32);
   return nodes;
 }
@@ -76,7 +76,7 @@ void give_files(FaultContext& fault_context, const Nodes& nodes) {
     limit_files(fault_context.live_cluster.node(node), RLIM_INFINITY);
 }
 
-// ---- Power and damage.
+// ---- Power loss and corruption.
 
 Nodes cut_power(FaultContext& fault_context, const Nodes& nodes) {
   fault_context.live_cluster.kill(nodes);
@@ -86,7 +86,7 @@ Nodes cut_power(FaultContext& fault_context, const Nodes& nodes) {
 
 Nodes fail_writes(FaultContext& fault_context, const Nodes& nodes) {
   for (const std::uint32_t node : nodes) {
-    // It has to end by itself then.
+    // The node is expected to exit by itself.
     fault_context.live_cluster.allow_end(node);
     fault_context.live_cluster.page(node).write_error = EIO;
   }
@@ -122,7 +122,7 @@ Nodes wipe(FaultContext& fault_context, const Nodes& nodes) {
 
 enum class Way : std::uint8_t { kOut, kIn, kBoth };
 
-// Calls `change` for each way between `nodes` and the others.
+// Calls `change` for each directed link between `nodes` and the other nodes.
 template <class Change>
 void for_ways(FaultContext& fault_context, const Nodes& nodes, Way way, const Change& change) {
   for (const std::uint32_t inner : nodes) {
@@ -169,7 +169,7 @@ void fast_network(FaultContext& fault_context, const Nodes& nodes) {
   for (const std::uint32_t node : nodes) fault_context.live_cluster.network().speed_up(node);
 }
 
-// ---- Disks that work badly.
+// ---- Degraded disks.
 
 Nodes fill(FaultContext& fault_context, const Nodes& nodes) {
   for (const std::uint32_t node : nodes) fault_context.live_cluster.disk(node).fill();

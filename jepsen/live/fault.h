@@ -1,5 +1,7 @@
 #pragma once
 
+// The kinds of faults that `jepsen live` can inject into a real cluster.
+
 #include <cstdint>
 #include <span>
 #include <string_view>
@@ -12,35 +14,36 @@
 
 namespace lignum::jepsen::live {
 
-// What faults work on. Each lane has a random generator of its own.
+// The objects that faults act on. Each track has its own random generator.
 struct FaultContext {
   LiveCluster& live_cluster;
   CorruptionInjector& corruption;
   Random& random;
   Recorder& recorder;
-  // A deletion of streams without a known outcome: it may happen later.
+  // A stream deletion has an unknown outcome and may still take effect.
   bool deletion_open = false;
 };
 
 // A kind of fault that a run can inject. The table of all kinds is in fault.cc.
 struct FaultKind {
-  // Faults of one lane never overlap; those of different lanes mix. Each lane has a thread.
+  // Faults on the same track never overlap; faults on different tracks may. Each track has its own
+  // thread.
   enum class Track : std::uint8_t { kProcess, kNetwork, kDisk, kClock, kClusterMetadata, kMoves };
   // Which nodes a random plan chooses.
   enum class Choice : std::uint8_t {
     kOne,   // any one, or the one that leads the most groups
-    kSome,  // the same, or several, but not all
-    kAny,   // the same, or several, or all
+    kSome,  // as kOne, or several, but not all
+    kAny,   // as kSome, or all
     kPair,  // two
     kAll,
   };
   enum class Needs : std::uint8_t {
     kNothing,
-    kNetwork,  // a room with namespaces
-    kDisk,     // a room with disks
+    kNetwork,  // a sandbox with namespaces
+    kDisk,     // a sandbox with disks
     kCopies,   // three nodes
     kSpare,    // four nodes: replicas of groups can move
-    kRequest,  // only if it is named: records may be lost, and the check has to find that
+    kRequest,  // only on request: may lose records, which the checker must detect
   };
 
   std::string_view name;
@@ -50,7 +53,7 @@ struct FaultKind {
   Track track = Track::kProcess;
   Choice choice = Choice::kOne;
   Needs needs = Needs::kNothing;
-  // Returns the nodes that have the fault now. None if it was not allowed at this moment.
+  // Returns the affected nodes; empty if the fault is not allowed at present.
   Nodes (*begin)(FaultContext& fault_context, const Nodes& nodes) = nullptr;
   // Also called if begin() returned no nodes.
   void (*end)(FaultContext& fault_context, const Nodes& nodes) = nullptr;

@@ -22,7 +22,7 @@ namespace lignum::jepsen::live {
 
 namespace {
 
-// Tenths of a second, so that a script has the same plan.
+// Times are drawn in tenths of a second, so that a script can express the plan exactly.
 constexpr std::uint64_t kTenths = 10;
 constexpr std::uint64_t kFaultLengthMin = 5;
 constexpr std::uint64_t kFaultLengthMax = 150;
@@ -123,8 +123,7 @@ Result<std::vector<PlannedFault>> parse_script(std::string_view text, std::uint3
     if (!begin || !lasts || fault.kind == nullptr || separator != "for" || words >> rest ||
         !is_target(target, nodes)) {
       return fail(Errc::kInvalidArgument,
-                  fmt::format("line {} of the script is no fault: '{}'; write SECONDS FAULT NODES "
-                              "for SECONDS, such as '12.5 kill leader for 4'",
+                  fmt::format("invalid fault on line {} of the script: '{}'; expected SECONDS FAULT NODES for SECONDS, such as '12.5 kill leader for 4'",
                               number, line));
     }
     fault.at = *begin;

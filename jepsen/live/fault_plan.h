@@ -1,5 +1,7 @@
 #pragma once
 
+// The fault schedule of a live run, either generated from a seed or parsed from a script.
+
 #include <cstdint>
 #include <string>
 #include <string_view>

@@ -42,7 +42,7 @@ Function* real(const char* name) {
   return reinterpret_cast<Function*>(::dlsym(RTLD_NEXT, name));
 }
 
-// True, and errno, if a write has to fail.
+// Sets errno and returns true if a write must fail.
 bool fails() {
   const std::int32_t error = page().write_error;
   if (error != 0) errno = error;
@@ -50,7 +50,7 @@ bool fails() {
 }
 
 void delay() {
-  // In steps: it ends when the harness says so.
+  // Sleep in short steps, so that the harness can end the delay.
   constexpr std::int32_t kStep = 10;
   for (std::int32_t waited = 0; waited < page().sync_delay_ms; waited += kStep) {
     ::poll(nullptr, 0, kStep);

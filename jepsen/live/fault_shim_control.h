@@ -1,12 +1,14 @@
 #pragma once
 
+// The shared memory through which the harness controls the fault shim (fault_shim.cc).
+
 #include <atomic>
 #include <cstdint>
 
 namespace lignum::jepsen::live {
 
-// What liblignum_faults.so does to one logd. The harness and the library map the same file, which
-// the variable LIGNUM_FAULTS names. All zeros: nothing.
+// The faults that liblignum_faults.so injects into one logd. The harness and the library both map
+// the file named by LIGNUM_FAULTS. All zeros means no faults.
 struct FaultShimControl {
   // Added to the time of day.
   std::atomic<std::int64_t> clock_offset_ns;

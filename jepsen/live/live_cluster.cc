@@ -36,9 +36,9 @@ constexpr std::uint16_t kPort = 7400;
 constexpr milliseconds kStartTimeout{60000};
 constexpr milliseconds kStartPause{500};
 constexpr milliseconds kStopTimeout{20000};
-// Of a log, at the end.
+// How much of the end of a node's log is shown.
 constexpr std::size_t kLogBytes = 2000;
-// logd could not start for a reason that may pass, such as a cluster that does not answer.
+// logd failed to start for a possibly transient reason, such as an unreachable cluster.
 constexpr int kTryAgain = 5;
 
 FaultShimControl* map_page(const std::filesystem::path& path) {
@@ -54,7 +54,7 @@ FaultShimControl* map_page(const std::filesystem::path& path) {
 
 LiveCluster::LiveCluster(const Sandbox& sandbox, std::uint32_t nodes) : sandbox_(sandbox) {
   if (sandbox.kind != Sandbox::Kind::kPlain) network_ = std::make_unique<Network>(nodes);
-  // Nodes on different addresses know each other by it.
+  // Nodes on different addresses use it to authenticate each other.
   cluster::write_file(sandbox.directory / "token", std::string(64, 'a') + "\n");
   slots_.reserve(nodes);
   for (std::uint32_t number = 1; number <= nodes; ++number) slots_.push_back(make_slot(number));

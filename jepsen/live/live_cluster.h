@@ -1,5 +1,7 @@
 #pragma once
 
+// A cluster of real logd processes under test.
+
 #include <chrono>
 #include <cstdint>
 #include <memory>
@@ -19,10 +21,10 @@ namespace lignum::jepsen::live {
 // Numbers of nodes, from 1.
 using Nodes = std::set<std::uint32_t>;
 
-// The nodes of a run and everything that faults can touch: their processes, network, disks and
-// clocks.
+// The nodes of a run and everything that faults act on: processes, network, disks and clocks.
 //
-// Processes belong to one thread. The network, the disks and the pages may be used by others.
+// The processes are controlled by one thread. The network, the disks and the shim control pages may
+// be used from other threads.
 class LiveCluster {
  public:
   LiveCluster(const Sandbox& sandbox, std::uint32_t nodes);
@@ -35,24 +37,24 @@ class LiveCluster {
   [[nodiscard]] const cluster::Node& node(std::uint32_t number) const {
     return *slots_.at(number - 1).node;
   }
-  // Only in a room with namespaces.
+  // Requires a sandbox with namespaces.
   [[nodiscard]] Network& network() { return *network_; }
-  // Only in a room with disks.
+  // Requires a sandbox with disks.
   [[nodiscard]] Disk& disk(std::uint32_t number) { return *slots_.at(number - 1).disk; }
   [[nodiscard]] FaultShimControl& page(std::uint32_t number) { return *slots_.at(number - 1).page; }
   [[nodiscard]] std::vector<std::string> endpoints() const;
 
-  // kill -9, at the same moment.
+  // Sends SIGKILL to all given nodes at once.
   void kill(const Nodes& nodes);
   // SIGTERM.
   void terminate(std::uint32_t number);
-  // The node may end by itself from now on.
+  // From now on it is not an error if the node exits by itself.
   void allow_end(std::uint32_t number) { slots_.at(number - 1).must_run = false; }
-  // Starts all nodes that do not run, at once. Those that do not serve after a minute are in
-  // troubles().
+  // Starts all stopped nodes concurrently. Those that are not serving after a minute are reported
+  // in node_errors().
   void start();
   [[nodiscard]] bool failed(std::uint32_t number) const { return slots_.at(number - 1).failed; }
-  // Nodes that ended by themselves, or did not start or stop: one text for each.
+  // One message per node that exited unexpectedly, or failed to start or stop.
   [[nodiscard]] const std::vector<std::string>& node_errors() const { return node_errors_; }
   // Waits until the cluster says that it can lose a node without losing a record.
   [[nodiscard]] bool wait_until_redundant(std::chrono::milliseconds timeout);
@@ -62,7 +64,7 @@ class LiveCluster {
     std::unique_ptr<cluster::Node> node;
     std::unique_ptr<Disk> disk;
     FaultShimControl* page = nullptr;
-    // Nobody has stopped it.
+    // The harness has not stopped the node.
     bool must_run = false;
     // It did not start, and is not started again.
     bool failed = false;
@@ -71,7 +73,7 @@ class LiveCluster {
   // `join`: a member of the cluster, or none for the first node of a new one.
   [[nodiscard]] std::vector<std::string> flags(std::optional<std::uint32_t> join) const;
   [[nodiscard]] bool start_one(std::uint32_t number);
-  // Notes a node that has ended by itself.
+  // Records an error if the node has exited unexpectedly.
   void check_runs(std::uint32_t number);
   void record_node_error(std::uint32_t number, std::string_view what);
 

@@ -70,14 +70,14 @@ void remove_unsupported(std::vector<PlannedFault>& plan, const Sandbox& sandbox,
     return out;
   });
   if (left_out.empty()) return;
-  fmt::print("left out, because this machine or the number of nodes does not allow it: {}\n",
+  fmt::print("skipped, not supported by this machine or number of nodes: {}\n",
              fmt::join(left_out, ", "));
 }
 
 int run(const Words& words, std::string command) {
   for (const std::string& name : words.faults) {
     if (find_fault(name) == nullptr) {
-      return refuse(fmt::format("there is no fault '{}'; see 'jepsen live --help'", name));
+      return refuse(fmt::format("unknown fault '{}'; see 'jepsen live --help'", name));
     }
   }
   const auto time = parse_wait(words.time);
@@ -121,15 +121,15 @@ Examples:
   jepsen live                                # a minute with all kinds of faults
   jepsen live --nodes 5 --time 2h --report night.html
   jepsen live --faults kill,partition --time 5m
-  jepsen live --seed 7 --keep                # again, and keep the data of the nodes
-  jepsen live --script faults                # its lines are such as '12.5 kill leader for 4'
+  jepsen live --seed 7 --keep                # repeat a run and keep the nodes' data
+  jepsen live --script faults                # one fault per line: '12.5 kill leader for 4'
 
-logd, logctl and liblignum_faults.so must be in the folder of jepsen. Everything runs in namespaces
-of its own and ends with this program. As root the nodes also have disks of their own. If the run
-fails, the logs and data of the nodes, the faults as a script and the history are in the folder
-jepsen-live-SEED.
-Exit codes: 0 clean, 1 the run could not be set up, 2 usage, 3 a guarantee was broken, 4 the cluster
-did not recover, 5 a node ended by itself, 7 the report could not be written, 130 interrupted.
+logd, logctl and liblignum_faults.so must be in the same directory as jepsen. Everything runs in
+separate namespaces and exits with this program. When run as root, each node also gets its own disk.
+If the run fails, the nodes' logs and data, the fault script and the history are saved in the
+directory jepsen-live-SEED.
+Exit codes: 0 clean, 1 setup failed, 2 usage, 3 a guarantee was violated, 4 the cluster did not
+recover, 5 a node exited unexpectedly, 7 the report could not be written, 130 interrupted.
 )";
   return text;
 }
@@ -148,16 +148,16 @@ std::function<int()> add_live_command(CLI::App& app, const std::string& command)
       ->option_text("N");
   live->add_option("--time", words->time, "How long faults are injected, such as 2m30s or 2h [1m]")
       ->option_text("TIME");
-  live->add_option("--faults", words->faults, "Only these kinds of faults")
+  live->add_option("--faults", words->faults, "Inject only these kinds of faults")
       ->delimiter(',')
       ->option_text("KIND,...");
-  live->add_option("--seed", words->seed, "Chooses the faults")->option_text("N");
+  live->add_option("--seed", words->seed, "Seed for the fault schedule")->option_text("N");
   live->add_option("--script", words->script, "Inject the faults that are listed in this file")
       ->option_text("FILE");
-  live->add_option("--report", words->report, "The page about the run [report.html]")
+  live->add_option("--report", words->report, "Path of the HTML report [report.html]")
       ->option_text("FILE");
   live->add_flag("--keep", words->keep,
-                 "Keep the logs and data of the nodes and the history, also of a clean run");
+                 "Keep the nodes' logs and data and the history, even after a clean run");
   return [words, command] { return run(*words, command); };
 }
 

@@ -1,5 +1,7 @@
 #pragma once
 
+// The `jepsen live` command.
+
 #include <functional>
 #include <string>
 
@@ -10,8 +12,8 @@ class App;
 
 namespace lignum::jepsen::live {
 
-// Adds the verb `live` to the command line of `jepsen`. The result runs it, once the words have
-// been parsed, and returns the exit code.
+// Adds the `live` command to `app`. Call the returned function after parsing; it runs the command
+// and returns the exit code.
 [[nodiscard]] std::function<int()> add_live_command(CLI::App& app, const std::string& command);
 
 }  // namespace lignum::jepsen::live

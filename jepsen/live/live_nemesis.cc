@@ -169,7 +169,7 @@ void LiveNemesis::run_track(const std::vector<PlannedFault>& track, double begun
     const Nodes nodes = fault.kind->begin(fault_context, resolve(fault.target));
     if (nodes.empty()) {
       print_progress(recorder_.seconds(),
-                     fmt::format("{} is left out: it is not allowed now", fault.kind->name));
+                     fmt::format("{} skipped: not allowed in the current state", fault.kind->name));
     } else {
       report_event(recorder_, nodes, fault.kind->begins);
     }

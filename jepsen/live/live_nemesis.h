@@ -24,8 +24,8 @@
 
 namespace lignum::jepsen::live {
 
-// Asks every node a few times a second which groups it leads. Has a thread of its own; all methods
-// may be called from any thread.
+// Polls every node several times per second for the groups that it leads. Runs its own thread.
+// Thread-safe.
 class Observer {
  public:
   Observer(const std::vector<std::string>& endpoints, const Recorder& recorder);
@@ -38,8 +38,8 @@ class Observer {
   // The node, from 1, that leads the most groups.
   [[nodiscard]] std::uint32_t busiest() const EXCLUDES(mutex_);
   [[nodiscard]] std::vector<LeaderSpan> leaders() const EXCLUDES(mutex_);
-  // When no process of this machine ran for a second or longer, as in a virtual machine that is
-  // paused. What a run then reports as slow may be nobody's fault.
+  // Periods of at least one second in which no process on this machine ran, as in a paused virtual
+  // machine. Latency during them is not the cluster's fault.
   [[nodiscard]] std::vector<FaultSpan> stalls() const EXCLUDES(mutex_);
 
  private:
@@ -55,7 +55,7 @@ class Observer {
     Term term;
     LeaderSpan span;
   };
-  // By group: who leads now.
+  // The current leader of each group.
   std::map<GroupId, Leader> now_ GUARDED_BY(mutex_);
   std::vector<LeaderSpan> past_ GUARDED_BY(mutex_);
   std::vector<FaultSpan> stalls_ GUARDED_BY(mutex_);
@@ -65,7 +65,7 @@ class Observer {
 
 void print_progress(double seconds, std::string_view what);
 
-// Carries out a plan of faults, with a thread for each lane, and prints what happens.
+// Executes a fault plan, with one thread per track, and prints its progress.
 class LiveNemesis {
  public:
   LiveNemesis(LiveCluster& live_cluster, Recorder& recorder, const Observer& observer,

@@ -41,11 +41,11 @@ namespace lignum::jepsen::live {
 
 namespace {
 
-// What explains a run, copied out of its room into a folder that remains.
+// Copies the evidence of a run from the sandbox to a persistent directory.
 
 namespace fs = std::filesystem;
 
-// Writes what each node says of itself now.
+// Writes the current status of each node.
 void save_state(const LiveCluster& live_cluster, const fs::path& directory) {
   fs::create_directories(directory);
   for (std::uint32_t number = 1; number <= live_cluster.size(); ++number) {
@@ -83,7 +83,7 @@ constexpr milliseconds kFinalReadTimeout{10000};
 
 using Ends = std::map<ShardNumber, Offset>;
 
-// The ends of the shards that the node has; none if it cannot give one of them.
+// Returns the node's end offset for each shard, or nullopt if any is unavailable.
 std::optional<Ends> ends_of(Client& node, const AuditedStream& stream) {
   const auto described = node.describe_stream(stream.name);
   if (!described) return std::nullopt;
@@ -101,7 +101,8 @@ struct AuditedNode {
   std::unique_ptr<Client> client;
 };
 
-// By node. None if the nodes have different ends of a shard, or one does not answer.
+// Indexed by node. Returns nullopt if the nodes disagree on the end of a shard, or one does not
+// reply.
 std::optional<std::vector<Ends>> agreed_ends(const std::vector<AuditedNode>& nodes,
                                              const AuditedStream& stream) {
   std::vector<Ends> all;
@@ -139,10 +140,10 @@ Result<RetainedLog> read_log(Client& node, const AuditedStream& stream, ShardNum
   }
 }
 
-// Waits until all nodes have the same end of each shard, then adds the log of every node to the
-// history, as the node alone gives it. Nodes that did not start are left out. kTimeout if the nodes
-// do not agree on the ends, or a log cannot be read: the cluster has not recovered. No append may
-// be under way.
+// Waits until all nodes have the same end for each shard, then reads each node's local log and adds
+// it to the history. Nodes that did not start are skipped. Fails with kTimeout if the nodes do not
+// converge or a log cannot be read, which means that the cluster has not recovered. No append may
+// be in progress.
 Result<void> read_final_logs(const LiveCluster& live_cluster, const AuditedStream& stream,
                              Recorder& recorder) {
   std::vector<AuditedNode> nodes;
@@ -168,7 +169,7 @@ Result<void> read_final_logs(const LiveCluster& live_cluster, const AuditedStrea
   for (std::size_t i = 0; i < nodes.size(); ++i) {
     for (const auto& [shard, end] : (*ends)[i]) {
       auto log = read_log(*nodes[i].client, stream, shard);
-      // Reading finds damage, which the node then repairs.
+      // A read may detect corruption, which the node then repairs.
       while (!log && std::chrono::steady_clock::now() < deadline) {
         static_cast<void>(never.wait_for(kAgreementPause));
         log = read_log(*nodes[i].client, stream, shard);
@@ -236,7 +237,7 @@ class Run {
       print_result(fmt::format("note: this machine stood still from {:.1f} s to {:.1f} s",
                                each.from, each.to));
     }
-    // Time in which no process ran is not the cluster's.
+    // Time during which the whole machine was stalled does not count.
     if (!recovered && !stalls.empty() && stalls.back().to > timeline_.healed_at) {
       recovered = probe_shards(work, recorder_, kRecovery);
     }
@@ -258,7 +259,7 @@ class Run {
     return {.name = name, .id = stream->id, .shards = shards};
   }
 
-  // Whether the nodes themselves find their copies equal.
+  // Checks that the nodes themselves consider their replicas equal.
   void verify_copies() {
     const cluster::RunResult verified = cluster_.node(1).logctl({"verify", "--cluster"});
     if (verified.exit_code == 0) return;

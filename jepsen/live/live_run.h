@@ -1,5 +1,7 @@
 #pragma once
 
+// One fault injection run against real processes, from startup to verdict.
+
 #include <cstdint>
 #include <filesystem>
 #include <string>
@@ -17,13 +19,13 @@ struct LiveOptions {
   std::uint32_t nodes = 3;
   double seconds = 60;
   std::vector<PlannedFault> plan;
-  // Gets the logs and data of the nodes and the history, if the run fails or `keep` is set.
+  // Receives the nodes' logs and data and the history, if the run fails or `keep` is set.
   std::filesystem::path evidence;
   bool keep = false;
 };
 
-// Starts the nodes and the workload, injects the planned faults, ends them, and judges. Prints its
-// progress. Returns the exit code (jepsen/README.md).
+// Starts the nodes and the workload, injects the planned faults, heals them and checks the history.
+// Prints its progress. Returns the exit code (jepsen/README.md).
 [[nodiscard]] int live_run(const LiveOptions& options, const Sandbox& sandbox);
 
 }  // namespace lignum::jepsen::live

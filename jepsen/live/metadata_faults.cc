@@ -47,7 +47,7 @@ std::optional<NodeId> member_of(Client& client, const LiveCluster& live_cluster,
   return found == members->end() ? std::nullopt : std::optional(found->node);
 }
 
-// Of an audited shard; the recorder knows no records of others.
+// Only for an audited shard; the recorder does not track the others.
 void trim_older_half(Client& client, Recorder& recorder, const StreamDescription& stream,
                      ShardNumber number) {
   const ShardKey shard{.stream = stream.id, .shard = number};
@@ -78,13 +78,13 @@ Nodes change_streams(FaultContext& fault_context, const Nodes& nodes) {
 void delete_streams(FaultContext& fault_context, const Nodes& nodes) {
   const auto client = connect(fault_context.live_cluster);
   const auto described = client->describe_stream(kStream);
-  // Without nodes nobody knows whether it was created.
+  // If `nodes` is empty, it is unknown whether the stream was created.
   const bool created = !nodes.empty() && !fault_context.deletion_open;
   if (created && !described && described.error().code() == Errc::kNotFound) {
     fault_context.recorder.violate("a stream that was created does not exist any more");
   }
   const auto deleted = client->delete_stream(kStream);
-  // What has an outcome comes after all earlier ones in the log.
+  // A request with a known outcome follows all earlier requests in the log.
   const bool settled = deleted || deleted.error().code() == Errc::kNotFound;
   fault_context.deletion_open =
       !settled && (fault_context.deletion_open || deleted.error().outcome_unknown());

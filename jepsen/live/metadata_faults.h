@@ -1,18 +1,20 @@
 #pragma once
 
+// Administrative operations that are injected like faults. Each pair of functions is the begin and
+// end of a FaultKind.
+
 #include "jepsen/live/fault.h"
 #include "jepsen/live/live_cluster.h"
 
 namespace lignum::jepsen::live {
 
-// Changes by an operator, as faults: each pair is the begin and end of a FaultKind.
 
 // Creates a stream beside the audited one, appends to it, trims it and changes its retention. Later
 // it must still exist, and is deleted.
 Nodes change_streams(FaultContext& fault_context, const Nodes& nodes);
 void delete_streams(FaultContext& fault_context, const Nodes& nodes);
 
-// Moves the replicas of a node to others, and lets it have replicas again.
+// Moves a node's replicas to other nodes, and later makes it eligible for replicas again.
 Nodes drain(FaultContext& fault_context, const Nodes& nodes);
 void undrain(FaultContext& fault_context, const Nodes& nodes);
 

@@ -27,7 +27,7 @@ namespace lignum::cluster {
 
 namespace {
 
-// The number in the file, none while it is not whole.
+// Returns the port in the file, or nullopt while the file is incomplete.
 std::optional<std::uint16_t> read_port(const std::filesystem::path& file) {
   const std::string text = read_file(file);
   std::uint16_t port = 0;
@@ -36,7 +36,7 @@ std::optional<std::uint16_t> read_port(const std::filesystem::path& file) {
   return whole && port != 0 ? std::optional(port) : std::nullopt;
 }
 
-// Waits until something happens in the directory or the process ends; false at the end.
+// Waits until the directory changes or the process exits. Returns false if it exited.
 bool wait_for_change(int directory_events, int ended_fd, std::chrono::milliseconds timeout) {
   std::array<pollfd, 2> events = {pollfd{.fd = directory_events, .events = POLLIN, .revents = 0},
                                   pollfd{.fd = ended_fd, .events = POLLIN, .revents = 0}};
@@ -123,7 +123,7 @@ std::optional<std::uint64_t> Node::resident_bytes() const {
 
 RunResult Node::logctl(std::vector<std::string> arguments, std::string_view input) const {
   arguments.insert(arguments.begin(), {"logctl", "--endpoints", endpoint()});
-  // A context of the user must not lead the test elsewhere.
+  // The user's own logctl context must not redirect the test.
   std::vector<std::string> environment = {"HOME=" + scratch_.path().string(),
                                           "XDG_CONFIG_HOME=" + scratch_.path().string(),
                                           "LANG=C.UTF-8"};

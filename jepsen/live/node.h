@@ -1,6 +1,7 @@
 #pragma once
 
-// A logd under test, usually on a free port of loopback and a data directory that goes with it.
+// A logd process under test, by default on a free loopback port and with a temporary data
+// directory.
 
 #include <chrono>
 #include <cstdint>
@@ -19,11 +20,11 @@ namespace lignum::cluster {
 class Node {
  public:
   struct Options {
-    // Of a directory that is there already; a temporary one where empty.
+    // An existing data directory. If empty, a temporary one is used.
     std::filesystem::path data;
     // Further flags of logd.
     std::vector<std::string> flags;
-    // A program that runs logd, such as strace with its flags.
+    // A wrapper command for logd, such as strace and its flags.
     std::vector<std::string> under;
     std::string host = "127.0.0.1";
     // 0: any free one.
@@ -32,18 +33,18 @@ class Node {
   explicit Node(Options options);
   Node() : Node(Options{}) {}
 
-  // From the next start on.
+  // Takes effect at the next start.
   void set_flags(std::vector<std::string> flags) { options_.flags = std::move(flags); }
-  // Starts logd and waits until it serves; on the port of the last start from the second time on.
-  // False where it ended instead: errors() says why.
+  // Starts logd and waits until it serves. A restart reuses the previous port. Returns false if
+  // logd exited instead; errors() says why.
   [[nodiscard]] bool start();
-  // Starts logd and kills it after so long, wherever it is by then.
+  // Starts logd and kills it after `delay`, however far startup has progressed.
   void start_and_kill_after(std::chrono::milliseconds delay);
   // How long the last start took until clients were served.
   [[nodiscard]] std::chrono::milliseconds start_time() const { return start_time_; }
   // kill -9.
   void kill();
-  // SIGTERM, and waits for the end; none where it does not come within `patience`.
+  // Sends SIGTERM and waits for the exit. Returns nullopt after `timeout`.
   std::optional<Ending> terminate(std::chrono::milliseconds timeout = kPatience);
 
   [[nodiscard]] std::string endpoint() const { return options_.host + ":" + std::to_string(port_); }
@@ -52,7 +53,7 @@ class Node {
   [[nodiscard]] Process& process() { return *process_; }
   // The file with what logd wrote to stderr, over all starts.
   [[nodiscard]] std::filesystem::path log() const { return scratch_.path() / "stderr"; }
-  // Its text, and how logd ended where it did.
+  // The contents of log(), and the exit status if logd has exited.
   [[nodiscard]] std::string errors() const;
   // Resident memory in bytes, none without /proc.
   [[nodiscard]] std::optional<std::uint64_t> resident_bytes() const;

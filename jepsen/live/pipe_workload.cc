@@ -29,7 +29,7 @@ using std::chrono::milliseconds;
 
 constexpr milliseconds kLinePause{50};
 constexpr milliseconds kEndTimeout{60000};
-// No record_bytes() begin like this: their first number would be too large.
+// No output of record_bytes() starts like this, because its first number would be too large.
 constexpr std::string_view kLineStart = "line ";
 // Not in the output of logctl.
 constexpr std::string_view kNoSuchText = "\n\n";

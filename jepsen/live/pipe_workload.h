@@ -1,5 +1,7 @@
 #pragma once
 
+// The workload that exercises `logctl append` through a pipe.
+
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -14,8 +16,8 @@
 
 namespace lignum::jepsen::live {
 
-// `service | logctl append`: a service that writes a line now and then to a pipe that must store
-// every one of them, however long the cluster is away. One thread.
+// Models `service | logctl append`: periodically writes a line to logctl, which must store every
+// line however long the cluster is unavailable. Not thread-safe.
 class Pipe {
  public:
   Pipe(const Workload::Options& options, Recorder& recorder);
@@ -39,9 +41,9 @@ class Pipe {
     bool acked = false;
   };
   std::vector<Line> lines_;
-  // So many of them are.
+  // Number of acknowledged lines.
   std::size_t acked_ = 0;
-  // The beginning of a line of output.
+  // An incomplete line of output.
   std::string rest_;
 };
 

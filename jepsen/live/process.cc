@@ -28,7 +28,7 @@
 
 #include "raft/base/check.h"
 
-// glibc 2.36 forgot that this header may be included from C++.
+// In glibc 2.36 this header lacks extern "C".
 extern "C" {
 #include <sys/pidfd.h>
 }
@@ -45,7 +45,7 @@ int remaining_ms(Clock::time_point deadline) {
   return static_cast<int>(std::clamp<long long>(left, 0, 1'000'000));
 }
 
-// Both ends are closed in children: a child gets only what it is given.
+// Both ends are close-on-exec, so a child inherits only what it is given.
 std::pair<Handle, Handle> make_pipe() {
   std::array<int, 2> ends{};
   CHECK(::pipe2(ends.data(), O_CLOEXEC) == 0);
@@ -101,7 +101,7 @@ Process::Process(const ProcessOptions& options) {
   CHECK(ended_.get() >= 0);
   input_ = std::move(input);
   stdout_ = std::move(output);
-  // A child that stops reading must end a write, not the test.
+  // A child that stops reading must fail the write, not kill the test.
   static_cast<void>(::signal(SIGPIPE, SIG_IGN));
 }
 
@@ -181,7 +181,7 @@ void Process::exchange(std::string_view input, milliseconds timeout) {
     }
     if (ready[1].revents != 0 && input_.get() >= 0) {
       const ssize_t count = ::write(input_.get(), input.data(), input.size());
-      // It does not want the rest.
+      // The child has stopped reading.
       input.remove_prefix(count < 0 && errno != EAGAIN
                               ? input.size()
                               : static_cast<std::size_t>(std::max<ssize_t>(count, 0)));

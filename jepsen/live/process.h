@@ -1,9 +1,11 @@
 #pragma once
 
-// Real processes under test: started, fed, waited for with deadlines, and killed.
+// Runs child processes for tests: starts them, feeds their input, waits with deadlines and kills
+// them.
 //
-// Nothing here sleeps: waits are polls on a pipe, a process or a directory. A process that outlives
-// its owner is killed, so that a failing test leaves nothing behind. One thread uses one object.
+// Nothing here sleeps; waits poll a pipe, a process or a directory. A process is killed when its
+// owner is destroyed, so a failing test leaves nothing running. Objects are not thread-safe unless
+// noted.
 
 #include <sys/types.h>
 
@@ -20,14 +22,14 @@
 namespace lignum::cluster {
 
 #if defined(__has_feature)
-// Sanitizers keep freed memory: figures of memory mean nothing under them.
+// Whether memory measurements are meaningful. Sanitizers retain freed memory.
 inline constexpr bool kMemoryCounts =
     !__has_feature(address_sanitizer) && !__has_feature(thread_sanitizer);
 #else
 inline constexpr bool kMemoryCounts = true;
 #endif
 
-// Generous, because sanitizers and busy machines are slow; a test that waits so long fails.
+// The default timeout. Generous, because sanitizers and loaded machines are slow.
 inline constexpr std::chrono::milliseconds kPatience{60000};
 
 // An owned file descriptor.
@@ -51,49 +53,49 @@ class Handle {
 struct ProcessOptions {
   // Program and arguments. A program without a slash is in program_directory().
   std::vector<std::string> command;
-  // Besides those of the test itself: "NAME=value".
+  // Variables to add to the inherited environment, as "NAME=value".
   std::vector<std::string> environment;
-  // Where it runs; the test's own directory where empty.
+  // The working directory. Inherited if empty.
   std::filesystem::path directory;
-  // Where its stderr goes; the test's own stderr where empty.
+  // The file that receives stderr. Inherited if empty.
   std::filesystem::path errors;
 };
 
 // How a process ended.
 struct Ending {
-  int exit_code = -1;  // -1 where a signal ended it
+  int exit_code = -1;  // -1 if killed by a signal
   int signal = 0;
 };
 
 class Process {
  public:
-  // Aborts the test where the program cannot be started.
+  // Aborts the test if the program cannot be started.
   explicit Process(const ProcessOptions& options);
   Process(const Process&) = delete;
   Process& operator=(const Process&) = delete;
   Process(Process&&) = delete;
   Process& operator=(Process&&) = delete;
-  // Kills it where it still runs.
+  // Kills the process if it is still running.
   ~Process();
 
   [[nodiscard]] pid_t pid() const { return pid_; }
   // Readable once it has ended: for poll().
   [[nodiscard]] int ended_fd() const { return ended_.get(); }
   void send_signal(int signal) const;
-  // How it ended, or none within `patience`.
+  // Returns the exit status, or nullopt after `timeout`.
   std::optional<Ending> wait(std::chrono::milliseconds timeout = kPatience);
 
-  // Writes to its stdin; false once it reads no more.
+  // Writes to stdin. Returns false once the process has stopped reading.
   bool write(std::string_view text);
   void close_input() { input_.close(); }
-  // Reads stdout until what was read so far contains `text` (true), or it ends, or the patience is
-  // over.
+  // Reads stdout until the output contains `text`. Returns false at end of output or after
+  // `timeout`.
   bool read_until(std::string_view text, std::chrono::milliseconds timeout = kPatience);
   // Writes all of `input`, reading stdout meanwhile, closes stdin, and reads to the end.
   void exchange(std::string_view input, std::chrono::milliseconds timeout = kPatience);
   // Everything that was read from stdout so far.
   [[nodiscard]] const std::string& output() const { return output_; }
-  // The same, and forgets it.
+  // Returns and clears output().
   [[nodiscard]] std::string take_output() { return std::exchange(output_, {}); }
 
  private:
@@ -116,11 +118,11 @@ struct RunResult {
   std::string err;
 };
 
-// Runs a command to its end with `input` as its stdin. Aborts the test where it does not end
-// within kPatience.
+// Runs a command to completion with `input` as its stdin. Aborts the test if it takes longer than
+// kPatience.
 RunResult run(ProcessOptions options, std::string_view input = {});
 
-// A directory that goes away with its owner, unless the variable LIGNUM_KEEP is set.
+// A directory that is removed on destruction, unless LIGNUM_KEEP is set.
 class TemporaryDirectory {
  public:
   TemporaryDirectory();
@@ -135,19 +137,19 @@ class TemporaryDirectory {
   std::filesystem::path path_;
 };
 
-// Where the running program is, and logd and logctl with it.
+// The directory of the running executable, which also holds logd and logctl.
 [[nodiscard]] std::filesystem::path program_directory();
 [[nodiscard]] std::string read_file(const std::filesystem::path& path);
 void write_file(const std::filesystem::path& path, std::string_view text);
 
-// True when the long versions of the proofs are asked for (LIGNUM_STRESS=full).
+// True if the long versions of the stress tests are enabled (LIGNUM_STRESS=full).
 [[nodiscard]] bool full_stress();
 
 }  // namespace lignum::cluster
 
 namespace lignum::jepsen::live {
 
-// Lets threads wait, and ends all their waits at once. Thread-safe.
+// An interruptible sleep shared by several threads. Thread-safe.
 class StopSignal {
  public:
   // True if the time has passed; false, at once, after stop().

@@ -33,7 +33,7 @@ constexpr milliseconds kReadPause{200};
 constexpr milliseconds kReadTimeout{5000};
 constexpr std::uint64_t kReadBack = 100;
 constexpr milliseconds kTailWait{200};
-// A follower starts again after one in so many waits and records.
+// A follower restarts on average once per this many waits and records.
 constexpr std::uint64_t kTailLife = 2000;
 constexpr std::size_t kRunMax = 256;
 

@@ -1,5 +1,7 @@
 #pragma once
 
+// The reading clients of the live workload.
+
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -17,8 +19,8 @@
 
 namespace lignum::jepsen::live {
 
-// A program that reads the newest records of random shards, up to the end that is confirmed when it
-// asks. So each read must show every append that was acknowledged before it. One thread.
+// A client that issues linearizable reads of the newest records of random shards. Each read must
+// include every append acknowledged before it began. Not thread-safe.
 class Reader {
  public:
   Reader(const Workload::Options& options, Recorder& recorder, std::uint64_t seed);
@@ -34,8 +36,8 @@ class Reader {
   std::unique_ptr<Client> client_;
 };
 
-// A program that follows a whole stream, perhaps only some levels of it. Now and then it starts
-// again from its cursor. One thread.
+// A client that tails a whole stream, optionally filtered by level, and periodically restarts from
+// its cursor. Not thread-safe.
 class Follower {
  public:
   Follower(const Workload::Options& options, Recorder& recorder, std::uint64_t seed,
@@ -43,7 +45,7 @@ class Follower {
   void follow_until(StopSignal& stop);
 
  private:
-  // Neighbouring records of a shard, which are noted together.
+  // Consecutive records of a shard, which are added to the history together.
   struct ShardPosition {
     Offset next;
     TimeUs time = 0;
@@ -51,7 +53,7 @@ class Follower {
   };
   // Opens a tail at the cursor.
   [[nodiscard]] std::unique_ptr<::lignum::Tail> open();
-  // Until it should start again.
+  // Reads from the tail until it is time to restart.
   void follow(::lignum::Tail& tail, StopSignal& stop);
   void take(const ReadRecord& record);
   void take(const Gap& gap);

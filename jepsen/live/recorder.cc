@@ -30,7 +30,7 @@ Outcome outcome_of(const Result<AppendAck>& outcome) {
   return outcome.error().outcome_unknown() ? Outcome::kUnknown : Outcome::kFailed;
 }
 
-// Of the present second's latencies, which are sorted.
+// Computes the quantiles of the current second's latencies, which it sorts.
 void close_second(Second& second, std::vector<double>& latencies) {
   if (latencies.empty()) return;
   std::ranges::sort(latencies);

@@ -1,5 +1,7 @@
 #pragma once
 
+// Records what the clients of a live run observe.
+
 #include <chrono>
 #include <cstdint>
 #include <map>
@@ -16,10 +18,9 @@
 
 namespace lignum::jepsen::live {
 
-// The history of a run as its clients see it, and the figures of each second for the report.
+// Collects the history of a run, and per-second statistics for the report.
 //
-// Thread-safe: all clients share it. Needs about 100 bytes for each record that is appended or
-// read.
+// Thread-safe; shared by all clients. Needs about 100 bytes per record appended or read.
 class Recorder {
  public:
   Recorder() : begun_(std::chrono::steady_clock::now()) {}
@@ -27,7 +28,7 @@ class Recorder {
   // Microseconds since the start of the run.
   [[nodiscard]] Moment now() const;
   [[nodiscard]] double seconds() const { return static_cast<double>(now()) / 1e6; }
-  // Numbers of producer sessions, readers and tails.
+  // Allocates a client number for a producer, reader or tail.
   [[nodiscard]] std::uint32_t new_client() EXCLUDES(mutex_);
 
   // Notes how an append ended. `append` has everything but the outcome. The append time may be 0 if
@@ -38,11 +39,11 @@ class Recorder {
   void add(ShardKey shard, const Trimmed& read) EXCLUDES(mutex_);
   void add(ShardKey shard, const Label& label) EXCLUDES(mutex_);
   void add(ShardKey shard, const AppendTimes& reported_times) EXCLUDES(mutex_);
-  // Before the trim is requested: it may take effect even if its request fails.
+  // Call before requesting the trim, which may take effect even if the request fails.
   void allow_trim(ShardKey shard, Offset start) EXCLUDES(mutex_);
   void add_log(ShardKey shard, const LogChunk& chunk, std::span<const Value> values)
       EXCLUDES(mutex_);
-  // A broken guarantee that is not the history checker's to find.
+  // Records a violation that the history checker cannot detect.
   void violate(std::string what) EXCLUDES(mutex_);
 
   // The end of the acknowledged records of a shard.
@@ -51,14 +52,14 @@ class Recorder {
   [[nodiscard]] Offset start_of(ShardKey shard) const EXCLUDES(mutex_);
   [[nodiscard]] std::uint64_t acked() const EXCLUDES(mutex_);
 
-  // After the last client has ended.
+  // Valid only after all clients have stopped.
   [[nodiscard]] const History& history() const { return history_; }
   [[nodiscard]] const std::vector<std::string>& violations() const { return violations_; }
   // Adds what the clients saw to the report.
   void report(Timeline& timeline) EXCLUDES(mutex_);
 
  private:
-  // The second that it is now; closes those before it.
+  // Returns the statistics of the current second, finalizing earlier ones.
   Second& this_second() REQUIRES(mutex_);
   void note_ack(ShardKey shard, const Append& append, Offset offset) REQUIRES(mutex_);
 
@@ -75,7 +76,7 @@ class Recorder {
   };
   std::map<ShardKey, Progress> shards_ GUARDED_BY(mutex_);
   std::vector<Second> seconds_ GUARDED_BY(mutex_);
-  // Of the present second, in milliseconds.
+  // Latencies in the current second, in milliseconds.
   std::vector<double> latencies_ GUARDED_BY(mutex_);
   std::vector<Pause> pauses_ GUARDED_BY(mutex_);
 };

@@ -89,7 +89,7 @@ td i { display: inline-block; height: 10px; margin-right: 8px; background: var(-
 #hair { position: fixed; width: 1px; background: var(--ink); opacity: .5; pointer-events: none }
 )css";
 
-// Shows names at once, and a line through all lanes below the pointer.
+// Shows tooltips immediately, and a vertical line through all tracks at the pointer.
 inline constexpr std::string_view kReportScript = R"js(
 const drawing = document.querySelector('.card svg');
 const [name, hair] = ['name', 'hair'].map(id => document.getElementById(id));
@@ -192,7 +192,7 @@ std::string header(const Timeline& timeline) {
       summary(timeline), escaped(timeline.command));
 }
 
-// Cuts no character of UTF-8 in two.
+// Never splits a UTF-8 sequence.
 std::string_view beginning(std::string_view text) {
   std::size_t end = std::min(text.size(), kViolationMax);
   while (end > 0 && end < text.size() && (static_cast<unsigned char>(text[end]) & 0xC0U) == 0x80U) {

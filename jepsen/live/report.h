@@ -1,6 +1,6 @@
 #pragma once
 
-// The report of a run against a real cluster: one HTML file that needs nothing else.
+// Writes the report of a live run as one self-contained HTML file.
 
 #include <filesystem>
 
@@ -9,8 +9,8 @@
 
 namespace lignum::jepsen {
 
-// Writes the page, in place of an older one. Its size is bounded: two hours give less than 2 MB.
-// Fails with kIo if the file cannot be written.
+// Writes the report, replacing any existing file. The size is bounded: a two-hour run takes less
+// than 2 MB. Fails with kIo if the file cannot be written.
 Result<void> write_report(const Timeline& timeline, const std::filesystem::path& path);
 
 }  // namespace lignum::jepsen

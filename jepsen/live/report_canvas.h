@@ -1,6 +1,6 @@
 #pragma once
 
-// What the parts of the report write and draw with.
+// Text formatting and SVG drawing helpers for the HTML report.
 
 #include <fmt/format.h>
 
@@ -31,7 +31,7 @@ namespace lignum::jepsen {
 // The class of the node if the target of a fault is a single one ("node 2"), else "other".
 [[nodiscard]] std::string target_class(std::string_view target);
 
-// The drawing as text. Lengths are pixels of a page 1240 wide; the browser scales them.
+// Accumulates SVG markup. Lengths are pixels on a page 1240 wide; the browser scales them.
 class Canvas {
  public:
   static constexpr double kWidth = 1240;
@@ -42,7 +42,7 @@ class Canvas {
   explicit Canvas(double duration) : duration_(duration) {}
 
   [[nodiscard]] double duration() const { return duration_; }
-  // The place of a moment; those outside of the run are at its ends.
+  // Returns the x coordinate of a time, clamped to the run.
   [[nodiscard]] double x(double seconds) const;
   // How many seconds a pixel covers. Things that lie closer together need not all be drawn.
   [[nodiscard]] double grain() const { return duration_ / (kRight - kLeft); }
@@ -50,9 +50,9 @@ class Canvas {
   [[nodiscard]] double y() const { return y_; }
   void skip(double height) { y_ += height; }
 
-  // Begins a part: its name, and behind it a legend, which is markup (legend_entry).
+  // Starts a section with its name, followed by `legend`, which is markup (legend_entry).
   void heading(std::string_view name, std::string_view legend = "");
-  // The name of a lane, left of it; `middle` is that of the lane.
+  // Draws the label to the left of a track, whose vertical center is `middle`.
   void track_name(std::string_view name, double middle);
 
   template <class... Args>
@@ -72,7 +72,7 @@ class Canvas {
 // A coloured square with its meaning.
 [[nodiscard]] std::string legend_entry(std::string_view css_class, std::string_view meaning);
 
-// Finds what would be drawn over a pixel that is already covered. Times must rise.
+// Detects spans that would only redraw covered pixels. Spans must be passed in time order.
 class Covered {
  public:
   explicit Covered(double grain) : grain_(grain) {}

@@ -21,19 +21,19 @@ namespace lignum::jepsen {
 
 namespace {
 
-// The lanes of the report's drawing that show spans of time: pauses, faults and leaders.
+// The chart's tracks of time spans: pauses, faults and leaders.
 
 constexpr std::size_t kGroupsMax = 32;
 // Further faults that overlap are drawn over those of the last row.
 constexpr std::size_t kFaultRowsMax = 4;
-// Spans drawn in all lanes of leaders together. A drawing of many groups merges longer spans.
+// Limit on the spans in all leader tracks together. With many groups, longer spans are merged.
 constexpr double kLeaderSpansMax = 9'000;
-// Up to so many faults, names may stand between the bars.
+// With up to this many faults, labels may be drawn between the bars.
 constexpr std::size_t kNamedFaultsMax = 60;
 constexpr double kFaultHeight = 18;
 constexpr double kLeaderHeight = 12;
 
-// Width of a text of the drawing in pixels, rather too large.
+// Estimates the width of a text in pixels, erring on the large side.
 double text_width(std::string_view text) { return 7.5 * static_cast<double>(text.size()); }
 
 // Faults that do not overlap, in the order of time.
@@ -66,14 +66,14 @@ std::vector<FaultTrack> fault_tracks(const Timeline& timeline) {
   return tracks;
 }
 
-// A text of the drawing, and its place relative to the left end of a bar.
+// A label and its position relative to the left end of a bar.
 struct Label {
   std::string_view text;
   double left = 0;
 };
 
-// The target stands in the bar, or behind it if there is `room` before the next one. Otherwise the
-// number of a node must do, or nothing.
+// Puts the target inside the bar, or after it if there is space before the next bar. Falls back to
+// the node number, or to no label.
 Label fault_label(std::string_view target, double width, double space) {
   constexpr double kNumberWidth = 14;
   if (text_width(target) < width) return {.text = target, .left = 5};
@@ -147,7 +147,7 @@ void draw_pauses(const Timeline& timeline, Canvas& canvas) {
   canvas.skip(12);
 }
 
-// A lane for each kind of fault. Faults of one kind that overlap lie below each other.
+// Draws one track per kind of fault. Overlapping faults of one kind are stacked.
 void draw_faults(const Timeline& timeline, Canvas& canvas) {
   canvas.heading("Faults", node_legend(timeline) + legend_entry("other", "several or none"));
   const bool crowded = timeline.faults.size() > kNamedFaultsMax;
@@ -157,7 +157,7 @@ void draw_faults(const Timeline& timeline, Canvas& canvas) {
   }
 }
 
-// A lane for each group, for the first 32 groups.
+// Draws one track for each of the first 32 groups.
 void draw_leaders(const Timeline& timeline, Canvas& canvas) {
   std::map<std::uint32_t, std::vector<LeaderSpan>> groups;
   for (const LeaderSpan& span : timeline.leaders) groups[span.group].push_back(span);
@@ -225,7 +225,7 @@ std::vector<Column> merge_columns(std::span<const Second> seconds) {
   return columns;
 }
 
-// A value and its place above the lower end of a chart, as a part of the height.
+// A value and its position above the bottom of a chart, as a fraction of the height.
 struct Scale {
   double lower = 0;
   double upper = 1;
@@ -317,7 +317,7 @@ void draw_latency(const std::vector<Column>& columns, Canvas& canvas) {
   canvas.skip(kLatencyHeight);
 }
 
-// Invisible columns over both charts, which name their numbers.
+// Invisible columns over both charts, which provide tooltips.
 void draw_names(const std::vector<Column>& columns, double top, Canvas& canvas) {
   canvas.add(R"(<g class="columns">)");
   for (const Column& column : columns) {
@@ -352,11 +352,11 @@ void draw_load(const Timeline& timeline, Canvas& canvas) {
   draw_names(columns, top, canvas);
 }
 
-// Two rows for the names of moments, one for the times of the axis.
+// Two rows for milestone labels, and one for the axis labels.
 constexpr double kRow = 16;
 constexpr double kTop = 3 * kRow;
 
-// The seconds between two times of the axis.
+// Returns the seconds between two axis ticks.
 double tick_length(double duration) {
   constexpr double kTicksMax = 14;
   for (const double length : {1, 2, 5, 10, 30, 60, 120, 300, 600, 1'800}) {
@@ -365,7 +365,7 @@ double tick_length(double duration) {
   return 3'600 * std::ceil(duration / 3'600 / kTicksMax);
 }
 
-// Lines through all lanes.
+// Grid lines through all tracks.
 std::string draw_ticks(const Canvas& canvas) {
   std::string svg;
   const double length = tick_length(canvas.duration());
@@ -402,7 +402,7 @@ std::string draw_pause_bands(const Timeline& timeline, const Canvas& canvas) {
   return fmt::format(R"(<path class="band" d="{}"/>)", path);
 }
 
-// A moment of the whole run: a line through all lanes, and its name left of it in one of two rows.
+// Draws a milestone of the run: a line through all tracks, labeled on its left in one of two rows.
 void draw_moment(std::string_view name, double at, int row, Canvas& canvas) {
   const double x = canvas.x(at);
   const double top = kRow * row;
@@ -421,7 +421,7 @@ std::string draw_timeline(const Timeline& timeline) {
   draw_leaders(timeline, canvas);
   draw_load(timeline, canvas);
   canvas.skip(kRow + 6);
-  // The name of the later moment is above: it would cross the line of the earlier one.
+  // The later label goes in the upper row, where it does not cross the earlier line.
   if (timeline.recovered_at > 0) draw_moment("recovered", timeline.recovered_at, 0, canvas);
   if (timeline.healed_at > 0) draw_moment("faults end", timeline.healed_at, 1, canvas);
   draw_times(canvas);

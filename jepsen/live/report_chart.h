@@ -1,6 +1,6 @@
 #pragma once
 
-// The drawing of the report: everything that happened, on one axis of time.
+// Draws the report's chart, which shows all events of a run on one time axis.
 
 #include <string>
 

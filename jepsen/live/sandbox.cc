@@ -31,7 +31,7 @@ namespace {
 constexpr int kRunCrashed = 5;
 constexpr int kInterrupted = 130;
 constexpr int kOwnNamespaces = CLONE_NEWPID | CLONE_NEWNS | CLONE_NEWNET;
-// Only the mount namespace of the room sees what is mounted there.
+// Mounts here are visible only in the sandbox's mount namespace.
 constexpr const char* kMountPoint = "/run";
 
 // Neither mounts of one's own nor `ip netns` work where "/" is not a mount point.
@@ -42,7 +42,8 @@ bool in_chroot() {
          (root.stx_attributes & STATX_ATTR_MOUNT_ROOT) == 0;
 }
 
-// Of this process, whose children are in the new PID namespace. It does nothing but wait.
+// Unshares this process's namespaces. It then only waits; its children are in the new PID
+// namespace.
 Sandbox::Kind leave_namespaces() {
   if (in_chroot()) return Sandbox::Kind::kPlain;
   const uid_t user = ::geteuid();
@@ -68,7 +69,7 @@ void mount_directory() {
 
 // In the child. Never returns.
 [[noreturn]] void live(const Sandbox& sandbox, const std::function<int(const Sandbox&)>& run) {
-  // Ctrl-C in a terminal reaches a whole process group; logd must not take it for its own.
+  // Ctrl-C reaches the terminal's whole process group, and logd must not receive it.
   ::setsid();
   ::signal(SIGTERM, end_all);
   ::prctl(PR_SET_PDEATHSIG, SIGTERM);

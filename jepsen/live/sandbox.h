@@ -1,15 +1,15 @@
 #pragma once
 
-// A place of its own for a run with real processes: the machine stays as it was, whatever happens.
+// Isolates a run with real processes, so that the machine is left unchanged whatever happens.
 //
 //   jepsen live ──fork──► the run: init of its own PID namespace
 //     waits, forwards       └─► logd, logctl, ip ...
 //     Ctrl-C                network, mounts and loop devices belong to the namespaces
 //
-// When the run ends for any reason, also kill -9, the kernel ends every process in the namespace
-// and removes its network, mounts and disks. If the machine allows no namespaces, or in a chroot,
-// the run has only a process group of its own and a temporary directory, and faults that need more
-// are left out.
+// When the run ends for any reason, including kill -9, the kernel kills every process in the
+// namespace and removes its network, mounts and disks. If namespaces are unavailable, or in a
+// chroot, the run only gets its own process group and a temporary directory, and faults that need
+// more are skipped.
 
 #include <cstdint>
 #include <filesystem>
@@ -24,16 +24,16 @@ struct Sandbox {
     kPlain,  // no namespaces
   };
   Kind kind = Kind::kPlain;
-  // Empty at the start, and gone with the room. In memory if the room has namespaces.
+  // Initially empty, and removed with the sandbox. In memory if the sandbox has namespaces.
   std::filesystem::path directory;
-  // A folder of the machine that has space for disks.
+  // A host directory with enough space for the disks' backing files.
   std::filesystem::path disk_directory;
   // Whether nodes can have disks of their own.
   [[nodiscard]] bool disks() const;
 };
 
-// Calls `run` in a room and returns its exit code; 5 if a signal ended it, 130 after Ctrl-C. Must
-// be called while the process has only one thread.
+// Calls `run` in a sandbox and returns its exit code; 5 if it was killed by a signal, 130 after
+// Ctrl-C. The process must still be single-threaded.
 [[nodiscard]] int run_in_sandbox(const std::function<int(const Sandbox&)>& run);
 
 }  // namespace lignum::jepsen::live

@@ -40,7 +40,7 @@ class Writer {
 
   // Appends until `stop`, then waits for the outcomes.
   void append_until(StopSignal& stop);
-  // The same, one batch at a time, each on the condition that the shard has a certain end.
+  // Likewise, but sends one conditional batch at a time.
   void append_expecting_until(StopSignal& stop);
   // Appends one record to a shard. False if it is not acknowledged within the deadline.
   [[nodiscard]] bool append_one(ShardNumber shard, std::chrono::milliseconds deadline);
@@ -67,9 +67,9 @@ constexpr std::size_t kValueBytesMax = 400;
 // About 75 records a second from each writer.
 constexpr milliseconds kAppendPause{40};
 constexpr std::uint64_t kBurstMax = 5;
-// One in so many appends is the last of its client.
+// A client is replaced on average once per this many appends.
 constexpr std::uint64_t kClientLife = 2000;
-// Shorter and longer than most outages: there must be appends of every outcome.
+// Timeouts both shorter and longer than most outages, so that every outcome occurs.
 constexpr std::array kDeadlines = {milliseconds(2000), milliseconds(10000), milliseconds(60000)};
 constexpr milliseconds kFlushTimeout{10000};
 constexpr std::size_t kBufferBytes = 64 << 10;

@@ -1,5 +1,7 @@
 #pragma once
 
+// The client workload of a live run.
+
 #include <cstdint>
 #include <memory>
 #include <string>
@@ -24,17 +26,16 @@ struct AuditedStream {
   }
 };
 
-// Clients that append, read and follow a stream through whatever happens to the nodes, at a steady
-// rate of a few hundred records a second. Each has a thread of its own, and notes in the recorder
-// what it sees.
+// Runs clients that append to, read and tail a stream throughout the faults, at a steady rate of a
+// few hundred records per second. Each client has its own thread and reports to the recorder.
 //
-// start(), stop() and the destructor belong to one thread.
+// start(), stop() and the destructor must be called on one thread.
 class Workload {
  public:
   struct Options {
     std::vector<std::string> endpoints;
     AuditedStream stream;
-    // Gets the lines of a pipe; has one shard.
+    // The single-shard stream of the pipe workload.
     AuditedStream piped;
     std::uint64_t seed = 0;
   };
@@ -46,7 +47,7 @@ class Workload {
   ~Workload();
 
   void start();
-  // Begins nothing new, and waits until every append has an outcome.
+  // Stops issuing operations and waits until every append has an outcome.
   void stop();
 
  private:
@@ -56,7 +57,8 @@ class Workload {
   std::vector<std::thread> threads_;
 };
 
-// Appends one record to each shard. False if some shard does not acknowledge it within `patience`.
+// Appends one record to each shard. Returns false if any shard does not acknowledge within
+// `timeout`.
 [[nodiscard]] bool probe_shards(const Workload::Options& options, Recorder& recorder,
                                 std::chrono::milliseconds timeout);
 

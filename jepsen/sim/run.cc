@@ -43,7 +43,7 @@ namespace lignum::jepsen {
 
 namespace {
 
-// Clients give up by then: what is in flight ends.
+// Clients have timed out by then, so no request is in flight.
 constexpr Moment kDrainMax = 60 * net::kSecond;
 constexpr Moment kSetupMax = 60 * net::kSecond;
 
@@ -56,7 +56,7 @@ void add_violation(const World& world, RunReport& report) {
                             violation->at % net::kSecond, violation->what);
 }
 
-// In a world of its own.
+// Runs in a separate world.
 void roll_back(const RunPlan& plan, std::FILE* trace_output, RunReport& report) {
   World world(plan.seed, trace_output);
   Rollback fault_context(world, plan.node);
@@ -81,7 +81,7 @@ class Run final : public NodeObserver {
       nodes_.push_back(std::make_unique<SimNode>(world_, network_, number, plan.node, *this));
     }
     checks_.watch(all_nodes());
-    // Without a descriptor a replica may have to open its log again, as after damage.
+    // After running out of descriptors a replica may have to reopen its log, as after corruption.
     if (plan.faults.corruption > 0 || plan.faults.fd_exhaustion > 0) {
       checks_.expect_corruption(plan.faults.beyond);
     }
@@ -96,7 +96,7 @@ class Run final : public NodeObserver {
 
   RunReport execute() {
     play();
-    // Before the world goes: what hangs in its queue refers to these.
+    // Collected before the world is destroyed, because its queued events refer to these.
     RunReport report{.seed = plan_.seed,
                      .verdict = Verdict::kClean,
                      .what = {},
@@ -125,17 +125,17 @@ class Run final : public NodeObserver {
     if (plan_.faults.beyond) return;
     world_.violate(Verdict::kSafety, fmt::format("node {} does not start: {}", node.number(), why));
   }
-  // A crash alone damages nothing that was synced.
+  // A crash alone never corrupts synced data.
   void on_repairing(SimNode& node, std::size_t groups) override {
     if (plan_.faults.corruption > 0 || node.disk().faults_injected() > 0) return;
     world_.violate(Verdict::kSafety,
-                   fmt::format("node {} takes {} logs for damaged, and nothing has damaged them",
+                   fmt::format("node {} reports {} logs as corrupt, but no corruption was injected",
                                node.number(), groups));
   }
   void on_joining(SimNode& node) override { faults_->placement().join(node); }
 
  private:
-  // Until `done`, or `until`; false for the latter, and for a breach.
+  // Runs until `done`. Returns false if `until` is reached or a violation occurs.
   bool steps(Moment until, const std::function<bool()>& done) {
     while (!done()) {
       if (world_.violation()) return false;
@@ -179,7 +179,7 @@ class Run final : public NodeObserver {
     start_first_nodes();
     workload_->begin();
     if (!steps(kSetupMax, [this] { return workload_->running(); })) {
-      return late("the streams could not be made");
+      return late("the streams could not be created");
     }
     phase(2, "fire");
     set_link_conditions(plan_.link_conditions);
@@ -187,7 +187,7 @@ class Run final : public NodeObserver {
     faults_->begin();
     clocks_->begin();
     promotions_->begin();
-    // What the users may do is promised only as long as group 0 survives.
+    // Permissions are guaranteed only as long as the metadata group survives.
     if (!plan_.faults.beyond) auth_workload_->begin();
     if (moves_) moves_->begin();
     if (plan_.backups) {
@@ -217,7 +217,7 @@ class Run final : public NodeObserver {
     }
     faults_->release();
     if (!steps(world_.now() + kDrainMax, [this] { return workload_->idle(); })) {
-      return late("an append has neither an answer nor a deadline");
+      return late("an append has neither a reply nor a deadline");
     }
     if (!rest()) return;
     if (!together() || !change_rights() || !replace()) return;
@@ -225,8 +225,8 @@ class Run final : public NodeObserver {
     audit();
   }
 
-  // All clients have left. Every count of open work must fall to zero; parked reads wait for their
-  // deadlines.
+  // All clients have left. Every count of pending work must fall to zero; parked reads wait for
+  // their deadlines.
   bool rest() {
     workload_->finish();
     std::string left;
@@ -242,7 +242,7 @@ class Run final : public NodeObserver {
       return left.empty();
     };
     if (steps(world_.now() + kDrainMax, nothing_left)) return true;
-    late(left + ", though nobody asks for anything");
+    late(left + ", although no request is pending");
     return false;
   }
 
@@ -253,12 +253,12 @@ class Run final : public NodeObserver {
     return false;
   }
 
-  // Everything is healed, so a change of the users is soon in force on all nodes.
+  // Everything is healed, so a permission change must soon take effect on all nodes.
   bool change_rights() {
     auth_workload_->settle();
     if (!steps(world_.now() + plan_.recovery_time_max,
                [this] { return auth_workload_->settled(); })) {
-      late("the rights of a user cannot be changed");
+      late("the permissions of a user cannot be changed");
       return false;
     }
     const auto lives = [this] {
@@ -269,32 +269,32 @@ class Run final : public NodeObserver {
     const std::uint64_t before = lives();
     const bool known =
         steps(world_.now() + net::kSecond, [this] { return auth_workload_->known_everywhere(); });
-    // The last disk fault may strike only now.
+    // The last disk fault may only take effect now.
     if (!known && lives() == before) {
-      late("a second after the rights of a user were changed, a node does not know it");
+      late("a permission change has not reached every node after 1 s");
       return false;
     }
     return together();
   }
 
-  // Of a cluster that grows: a node that stays away is replaced, and gets other replicas when it is
-  // back.
+  // With automatic placement, a node that stays down is replaced, and gets new replicas when it
+  // returns.
   bool replace() {
     if (plan_.faults.placement == 0) return true;
     SimNode& node = *nodes_[world_.stream("away").below(nodes_.size())];
     faults_->hold_down(node);
     if (!steps(world_.now() + plan_.recovery_time_max,
                [&] { return faults_->placement().replaced(node); })) {
-      late(fmt::format("no other node takes the place of node {}, which is down", node.number()));
+      late(fmt::format("node {} is down and has not been replaced", node.number()));
       return false;
     }
     faults_->release();
     return together();
   }
 
-  // What a start finds is found by one more start of every node at once, the rest by reading.
+  // One more restart of all nodes finds the corruption that startup detects; reads find the rest.
   bool heal() {
-    // All have applied the same, and are to have applied as much again.
+    // All replicas have applied the same entries, and must reach that point again.
     std::map<GroupId, Index> before;
     for (const server::Replica* replica : nodes_.front()->host()->replicas()) {
       before[replica->group()] = replica->applied().index;
@@ -316,7 +316,7 @@ class Run final : public NodeObserver {
         return replica->applied().index < before[replica->group()];
       };
       if (std::ranges::any_of(nodes_.front()->host()->replicas(), behind)) {
-        where = "a group has not applied again what it had";
+        where = "a group has not reapplied its entries after a restart";
         return false;
       }
       return faults_->healed(where);
@@ -325,17 +325,17 @@ class Run final : public NodeObserver {
     return !world_.violation();
   }
 
-  // A replica that has not applied what others have, or whose members are not the nodes; without a
-  // group: a node that does not serve all of them. Valid until the next step.
+  // A replica that lags behind the others or whose members are not the current nodes; or, without a
+  // group, a node that does not serve all groups. Valid until the next step.
   struct Apart {
     HostNumber node = 0;
     std::optional<GroupId> group{};
     const server::Replica* halted = nullptr;
-    // See Growth::unfinished() and Moves::unfinished().
+    // See PlacementWorkload::unfinished() and MoveWorkload::unfinished().
     std::string unfinished{};
-    // It holds a shard of a stream that was deleted.
+    // The replica holds a shard of a deleted stream.
     bool leaks = false;
-    // As far as it knows the voters are the nodes as they are now.
+    // True if, as far as the replica knows, the voters are exactly the current nodes.
     bool seated = true;
     Index applied{};
     Index others{};
@@ -350,7 +350,7 @@ class Run final : public NodeObserver {
                            group->value());
       }
       if (!seated) {
-        return fmt::format("node {}, group {}: not every node is a voter, or who is none votes",
+        return fmt::format("node {}, group {}: the voters are not exactly the current nodes",
                            node, group->value());
       }
       return fmt::format("node {}, group {}: applied {}, others {}", node, group->value(),
@@ -389,7 +389,7 @@ class Run final : public NodeObserver {
     return std::nullopt;
   }
 
-  // None where every replica has applied what every other has.
+  // Returns nullopt if all replicas have applied the same entries.
   std::optional<Apart> apart() {
     if (std::string left = unfinished(); !left.empty()) return Apart{.unfinished = std::move(left)};
     std::map<GroupId, Index> applied;
@@ -418,13 +418,14 @@ class Run final : public NodeObserver {
     return std::nullopt;
   }
 
-  // Whatever still serves goes on; what was lost beyond what is promised may stay halted.
+  // Surviving groups must keep serving; groups corrupted beyond the fault tolerance may stay
+  // halted.
   void play_rest() {
     const Moment until = world_.now() + plan_.recovery_time_max;
     (void)steps(until, [this, until] { return world_.now() >= until; });
     if (world_.violation()) return;
     if (!steps(world_.now() + kDrainMax, [this] { return workload_->idle(); })) {
-      return late("an append has neither an answer nor a deadline");
+      return late("an append has neither a reply nor a deadline");
     }
     phase(4, "audit");
     workload_->finish();
@@ -448,7 +449,7 @@ class Run final : public NodeObserver {
   }
 
   const RunPlan& plan_;
-  // The world goes last: actors refer to it.
+  // The world is destroyed last, because the actors refer to it.
   World world_;
   BuggifyPlan buggify_plan_;
   SimNetwork network_;

@@ -2,10 +2,10 @@
 
 // Runs one simulation from a plan and returns a report.
 //
-//     setup --> fire (faults, load) --> calm (all healed, every shard must take appends again)
+//     setup --> faults (under load) --> recovery (all healed, every shard must accept appends)
 //           --> audit (power cut everywhere, logs read from disk)
 //
-// The safety checks run after every step; a breach ends the run. Deterministic: equal plans give
+// The safety checks run after every step; a violation ends the run. Deterministic: equal plans give
 // equal reports, including the trace hash.
 
 #include <cstdint>
@@ -25,7 +25,7 @@ namespace lignum::jepsen {
 struct RunReport {
   std::uint64_t seed = 0;
   Verdict verdict = Verdict::kClean;
-  // The breach in one sentence, with the simulated time.
+  // The violation in one sentence, with the simulated time.
   std::string what;
   std::uint64_t trace_hash = 0;
   Moment simulated = 0;
@@ -37,13 +37,13 @@ struct RunReport {
   std::map<std::string_view, std::uint64_t> faults;
   // Points of raft/base/buggify.h that fired, by name.
   std::map<std::string_view, std::uint64_t> buggify_points;
-  // The strikes that occurred, in order.
+  // The injections that occurred, in order.
   std::vector<InjectionRecord> injected;
   // When the run ended or was aborted.
   Moment ended = 0;
 };
 
-// `story` gets the trace as text. Null: no text.
+// `trace_output` receives the trace as text. May be null.
 [[nodiscard]] RunReport run_plan(const RunPlan& plan, std::FILE* trace_output);
 
 }  // namespace lignum::jepsen

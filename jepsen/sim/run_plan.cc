@@ -42,13 +42,13 @@ using net::kSecond;
 constexpr std::uint32_t kSmallBurstMax = 8;
 constexpr std::size_t kSmallestSegmentBytes = std::size_t{68} << 10;
 
-// One of the values.
+// Picks one of the values at random.
 template <std::size_t n, class T>
 T pick(Random& random, const std::array<T, n>& values) {
   return values.at(random.below(n));
 }
 
-// A mean between two strikes, or never, half and half.
+// Returns a mean time between injections or, in half of all cases, never.
 Moment draw_mean(Random& random, Moment least, Moment most) {
   const Moment mean = draw_between(random, least, most);
   return random.chance(1, 2) ? mean : 0;
@@ -61,7 +61,7 @@ std::uint32_t draw_rate(Random& random, std::uint32_t most) {
 
 NodePlan draw_node(Random& random) {
   NodePlan plan;
-  // Mostly one: a group that does nothing costs as much as one that does.
+  // Usually one, because an idle group costs as much to simulate as a busy one.
   plan.data_groups = pick(random, std::array<std::uint32_t, 4>{1, 1, 2, 3});
   plan.segments.segment_bytes_min =
       random.chance(1, 2) ? kSmallestSegmentBytes : storage::kSegmentBytesMin;
@@ -76,7 +76,7 @@ NodePlan draw_node(Random& random) {
   plan.pace.refuse_rate = draw_rate(random, 50'000);
   plan.snapshot_chunk_bytes =
       pick(random, std::array<std::size_t, 3>{1, 10'000, net::kSnapshotChunkBytes});
-  // Above the polls that a tail leaves open, or appends would wait for those.
+  // More than the long polls of a tail, which would otherwise block appends.
   plan.outstanding_max = pick(random, std::array<std::size_t, 3>{24, 64, 4096});
   // Not drawn separately, so that seeds keep their other choices.
   if (plan.outstanding_max == 64) plan.memory_bytes = std::size_t{1} << 20;
@@ -87,7 +87,8 @@ void draw_raft(Random& random, NodePlan& plan) {
   raft::Options& raft = plan.raft;
   plan.tick_us = draw_between(random, 20, 200) * kMillisecond;
   raft.election_ticks = static_cast<raft::Ticks>(4 + random.below(10));
-  // One entry a message and many of them on their way would be sent again and again out of order.
+  // With one entry per message and many messages in flight, reordering would cause endless
+  // retransmission.
   raft.append_bytes_max =
       pick(random, std::array<std::size_t, 4>{1, 1000, 10'000, std::size_t{1} << 20});
   raft.inflight_messages_max = raft.append_bytes_max == 1
@@ -95,7 +96,7 @@ void draw_raft(Random& random, NodePlan& plan) {
                                    : pick(random, std::array<std::size_t, 4>{1, 2, 8, 64});
 }
 
-// Bounds so low that they are met, and what may be off.
+// Limits low enough to be reached, and optional features.
 void draw_limits(std::uint64_t seed, raft::Options& raft) {
   Random limits(seed, "limits");
   raft.reads_max = pick(limits, std::array<std::size_t, 4>{1, 4, 4096, 4096});
@@ -114,7 +115,7 @@ WorkloadPlan draw_workload(Random& random) {
   plan.users = static_cast<std::uint32_t>(1 + random.below(4));
   plan.streams = static_cast<std::uint32_t>(1 + random.below(2));
   plan.shards = static_cast<std::uint32_t>(1 + random.below(3));
-  // Busy or almost idle: what goes wrong between two operations needs few of them.
+  // Busy or almost idle: bugs that occur between operations need a low rate.
   plan.pause_max = (draw_between(random, 10, 30) * kMillisecond) << random.below(6);
   plan.in_flight_max = pick(random, std::array<std::uint32_t, 3>{1, 8, 64});
   plan.burst_max = static_cast<std::uint32_t>(1 + random.below(kSmallBurstMax));
@@ -124,10 +125,10 @@ WorkloadPlan draw_workload(Random& random) {
   plan.mix.trim = random.chance(1, 3) ? static_cast<std::uint32_t>(1 + random.below(5)) : 0;
   plan.tails = static_cast<std::uint32_t>(random.below(2));
   plan.kill_rate = draw_rate(random, 5'000);
-  // One record a batch, few, or many.
+  // One, a few or many records per batch.
   plan.producer.batch_bytes = pick(random, std::array<std::size_t, 4>{1, 1, 2000, 256 << 10});
   plan.producer.linger = random.chance(1, 4) ? 5 * kMillisecond : 0;
-  // Many at once and seldom: what a run costs is mostly the time that passes in it.
+  // Large, infrequent bursts, because the cost of a run depends mostly on its simulated time.
   if (random.chance(2, 3)) {
     plan.in_flight_max = 512;
     plan.burst_max = std::uint32_t{32} << random.below(4);
@@ -143,13 +144,13 @@ void draw_producers(std::uint64_t seed, WorkloadPlan& plan) {
   plan.producer.codec =
       pick(codec, std::array<Codec, 8>{Codec::kNone, Codec::kNone, Codec::kNone, Codec::kNone,
                                        Codec::kGzip, Codec::kSnappy, Codec::kLz4, Codec::kZstd});
-  // Given up while it is still on its way.
+  // Short enough to expire while a request is in flight.
   Random deadlines(seed, "deadlines");
   if (deadlines.chance(1, 4)) {
     plan.producer.append_deadline = draw_between(deadlines, 500, 3'000) * kMillisecond;
     plan.producer.attempt_timeout = draw_between(deadlines, 200, 1'000) * kMillisecond;
   }
-  // Of large bursts a segment shall take several.
+  // A segment must hold several large bursts.
   if (plan.burst_max > kSmallBurstMax) {
     plan.value_bytes_max = std::min<std::size_t>(plan.value_bytes_max, 200);
   }
@@ -178,14 +179,14 @@ FaultPlan draw_faults(Random& random) {
   return plan;
 }
 
-// Flushes that take as long as elections, and leaders that change all the time: votes, truncations
-// and the entries of the next leader meet what is still on its way to the disk.
+// Flushes as slow as elections, and frequent leader changes, so that votes, truncations and the
+// next leader's entries overlap with writes in progress.
 void draw_disruptions(Random& random, RunPlan& plan) {
   NodePlan& node = plan.node;
   node.tick_us = draw_between(random, 20, 60) * kMillisecond;
   node.raft.election_ticks = static_cast<raft::Ticks>(4 + random.below(4));
   const Moment election = node.tick_us * static_cast<Moment>(node.raft.election_ticks);
-  // Not before there is anything to lose: there might never be.
+  // Slow the disks only during the fault phase; otherwise setup might never complete.
   plan.faults.pace.most += draw_between(random, election / 8, election);
   plan.faults.pace.stall_rate = static_cast<std::uint32_t>(random.below(200'000));
   plan.faults.pace.stall = 3 * election;
@@ -194,7 +195,7 @@ void draw_disruptions(Random& random, RunPlan& plan) {
   plan.faults.duration_max = draw_between(random, 500, 3'000) * kMillisecond;
 }
 
-// Damage at rest: within what is promised, or beyond it.
+// Corruption at rest, within or beyond the fault tolerance.
 void draw_corruption(std::uint64_t seed, RunPlan& plan) {
   Random corruption(seed, "damage");
   if (plan.nodes >= 3 && corruption.chance(1, 3)) {
@@ -204,7 +205,7 @@ void draw_corruption(std::uint64_t seed, RunPlan& plan) {
                        .pass_interval_us = 2 * kSecond};
   }
   Random beyond(seed, "beyond");
-  // One node has no others to make it good: there all damage is beyond what is promised.
+  // A single node has no peer to repair from, so all corruption is beyond its fault tolerance.
   Random alone(seed, "one copy");
   const bool exceeds_tolerance = beyond.chance(1, 8) || (plan.nodes == 1 && alone.chance(3, 7));
   if (plan.faults.corruption == 0 && exceeds_tolerance) {
@@ -216,7 +217,7 @@ void draw_corruption(std::uint64_t seed, RunPlan& plan) {
   }
 }
 
-// Files that are damaged one copy at a time, and calls of the disk that fail.
+// Files corrupted one copy at a time, and failing disk calls.
 void draw_faulty_disks(std::uint64_t seed, FaultPlan& faults) {
   Random files(seed, "files");
   if (files.chance(1, 3)) {
@@ -240,7 +241,7 @@ void draw_faulty_disks(std::uint64_t seed, FaultPlan& faults) {
   }
 }
 
-// Rare, for it hides what goes wrong while others go on.
+// Rare, because it masks bugs that need other nodes to keep running.
 void draw_blackout(std::uint64_t seed, FaultPlan& faults) {
   Random blackout(seed, "blackouts");
   if (blackout.chance(1, 15)) faults.blackout = draw_between(blackout, 2, 8) * kSecond;
@@ -251,8 +252,8 @@ void draw_resource_faults(std::uint64_t seed, FaultPlan& faults) {
   if (files.chance(1, 4)) faults.fd_exhaustion = draw_between(files, 2, 20) * kSecond;
 }
 
-// Wall clocks that are wrong for a while, and records that are kept for a few seconds. Their age is
-// known only where clocks do nothing else wrong.
+// Temporarily skewed wall clocks, and a retention time of a few seconds. The age of records is
+// known only without other clock faults.
 void draw_clock_skew(std::uint64_t seed, RunPlan& plan) {
   Random clock_skew(seed, "astray");
   if (plan.faults.clock_jump > 0 || plan.faults.clock_drift > 0 || clock_skew.chance(1, 2)) return;
@@ -269,18 +270,18 @@ void draw_clock_skew(std::uint64_t seed, RunPlan& plan) {
   plan.clock_skew.down_for = draw_between(clock_skew, 2, 12) * kSecond;
 }
 
-// Nodes join, and the cluster decides where its replicas lie.
+// Nodes join, and the cluster places its own replicas.
 void draw_placement(std::uint64_t seed, RunPlan& plan) {
   Random placement(seed, "growth");
   if (!placement.chance(1, 4)) return;
   plan.nodes = static_cast<std::uint32_t>(4 + placement.below(3));
   plan.node.members = pick(placement, std::array<std::uint32_t, 3>{1, 3, 3});
   plan.node.replace_after_us = draw_between(placement, 2, 6) * kSecond;
-  // Who is silent is known only where leaders look for it, as in the product.
+  // Unresponsive nodes are detected only if leaders check for them, as they do in production.
   plan.node.raft.pre_vote = true;
   plan.node.raft.check_quorum = true;
-  // All groups of a node ask for the catalogue at the same moments. With room for one of them, the
-  // same ones would be refused every time.
+  // All groups of a node request the cluster metadata at the same time. With capacity for only one
+  // request, the same groups would always be refused.
   constexpr std::size_t kReadsMin = 64;
   plan.node.raft.reads_max = std::max(plan.node.raft.reads_max, kReadsMin);
   FaultPlan& faults = plan.faults;
@@ -311,7 +312,7 @@ LinkConditions draw_link_conditions(Random& random) {
   return link_conditions;
 }
 
-// A group that the disk refused is opened again after a pause in ticks, which may be long ones.
+// A group that failed to open is retried after a delay in ticks, and ticks may be long.
 Moment longest_recovery(const NodePlan& node) {
   return 60 * kSecond + server::LogRepairer::kReopenTicksMax * node.tick_us;
 }
@@ -319,7 +320,7 @@ Moment longest_recovery(const NodePlan& node) {
 void draw_transfer_pace(std::uint64_t seed, NodePlan& node) {
   Random pace(seed, "pace");
   if (!pace.chance(1, 3)) return;
-  // So slow that it is felt; all the logs of a cluster pass within the time of a calm end.
+  // Slow enough to matter, but fast enough to transfer all logs within the recovery time.
   node.snapshot_bytes_per_second = (2 + pace.below(14)) << 20;
 }
 
@@ -330,7 +331,7 @@ void draw_idle_work(std::uint64_t seed, server::SegmentStoreOptions& segments) {
   if (idle.chance(2, 3)) segments.before_compression = [] { return Result<void>(); };
 }
 
-// Backups and moves, and how long the cluster may take to calm down.
+// Backups, moves, and how long the cluster may take to recover.
 void draw_operator(std::uint64_t seed, RunPlan& plan) {
   plan.recovery_time_max = longest_recovery(plan.node);
   plan.backups = !plan.faults.beyond && Random(seed, "makes backups").chance(1, 4);
@@ -339,7 +340,7 @@ void draw_operator(std::uint64_t seed, RunPlan& plan) {
     plan.moves = draw_between(moves, 50, 800) * kMillisecond;
     plan.node.data_groups = std::max(plan.node.data_groups, 2U);
   }
-  // A recovered group compares its sections with the catalogue before it takes appends.
+  // A recovered group compares its sections with the cluster metadata before it accepts appends.
   if (plan.faults.quorum > 0) plan.recovery_time_max += 15 * kSecond;
 }
 
@@ -361,7 +362,8 @@ RunPlan draw_plan(std::uint64_t seed) {
   plan.faults = draw_faults(random);
   plan.faults.pace = plan.node.pace;
   plan.link_conditions = draw_link_conditions(random);
-  // Small segments and many trims: a follower that was cut off needs what was given back.
+  // Small segments and many trims, so that a partitioned follower needs entries that were already
+  // deleted.
   if (plan.nodes > 1 && random.chance(2, 3)) {
     plan.workload.mix.trim = static_cast<std::uint32_t>(1 + random.below(8));
     plan.node.segments.segment_bytes_min = kSmallestSegmentBytes;
@@ -374,7 +376,8 @@ RunPlan draw_plan(std::uint64_t seed) {
   draw_producers(seed, plan.workload);
   Random resuming_readers(seed, "wanderers");
   plan.workload.resuming_readers = resuming_readers.chance(1, 2) ? 1 : 0;
-  // Fewer than there are users: each is forgotten again and again. A stream of chance of its own.
+  // Fewer than the number of users, so that each producer is evicted repeatedly. Uses its own
+  // random stream.
   Random sessions(seed, "sessions");
   if (sessions.chance(1, 4)) plan.node.producer_sessions_max = 1 + sessions.below(3);
   plan.buggify_points = draw_buggify_rates(random, seed);
@@ -393,7 +396,7 @@ RunPlan draw_plan(std::uint64_t seed) {
   Random wipes(seed, "wipes");
   if (plan.nodes >= 3 && plan.faults.corruption == 0 && wipes.chance(1, 3)) {
     plan.faults.wipe = draw_between(wipes, 1 * kSecond, 10 * kSecond);
-    // Who is lost and who is held down would be more than a group can bear.
+    // Lost nodes and held-down nodes together would exceed a group's fault tolerance.
     plan.held_down = 0;
   }
   Random quorum(seed, "quorum");
@@ -402,8 +405,8 @@ RunPlan draw_plan(std::uint64_t seed) {
     plan.faults.quorum = draw_between(quorum, 4 * kSecond, 20 * kSecond);
     plan.held_down = 0;
   }
-  // Whose state is gone needs one that holds as much of the log: where nodes are held down there
-  // may be none left.
+  // A node that lost its state needs a peer with at least as much of the log, and there may be none
+  // while nodes are held down.
   plan.faults.snapshot_files = plan.held_down == 0;
   plan.fault_duration = draw_between(random, 10, 40) * kSecond;
   draw_clock_skew(seed, plan);

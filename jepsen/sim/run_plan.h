@@ -1,5 +1,7 @@
 #pragma once
 
+// The configuration of a simulated run, and how a seed determines it.
+
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -21,7 +23,7 @@ struct RunPlan {
   NodePlan node;
   WorkloadPlan workload;
   FaultPlan faults;
-  // The weather of every link during the faults.
+  // The conditions on every link during the fault phase.
   LinkConditions link_conditions;
   BuggifyRates buggify_points{};
   ClockSkewPlan clock_skew{};
@@ -44,8 +46,8 @@ struct RunPlan {
   [[nodiscard]] std::string describe() const;
 };
 
-// Draws a plan (swarm testing): a cluster, limits, and a random subset of the faults with random
-// rates. So a fault that hides others is missing in half of all runs.
+// Draws a plan by swarm testing: a cluster, limits, and a random subset of the faults with random
+// rates. A fault that masks others is thus absent from half of all runs.
 [[nodiscard]] RunPlan draw_plan(std::uint64_t seed);
 
 }  // namespace lignum::jepsen

@@ -41,10 +41,10 @@ std::string reason_of(std::string_view what) {
 
 namespace {
 
-// More kinds of faults than there are.
+// An upper bound on the number of fault kinds.
 constexpr std::size_t kKindsMax = 32;
 
-// All that may have fallen in a run of which only the names of the strikes are known.
+// All injections that may have occurred in a run for which only their names are known.
 std::set<InjectionId> every_injection(const std::vector<InjectionRecord>& injected) {
   std::map<std::string_view, std::uint64_t> counts;
   std::uint64_t most = 0;
@@ -77,7 +77,7 @@ class Shrinker {
   }
 
  private:
-  // True where the run still fails in the same way; then it is the best one.
+  // Returns true if the run still fails in the same way, and keeps it as the best so far.
   bool attempt(const RunPlan& plan) {
     ++best_.runs;
     RunReport report = run_(plan);
@@ -87,7 +87,7 @@ class Shrinker {
     return true;
   }
 
-  // What struck after the end did no harm.
+  // Injections after the failure are irrelevant.
   void shorten() {
     RunPlan plan = best_.plan;
     std::set<InjectionId> only;
@@ -199,7 +199,7 @@ std::string ShrinkResult::describe() const {
                     injection.what, injection.node);
   }
   text += fmt::format("\n  after {} runs", runs);
-  // Who crashed could not say it.
+  // A crashed run could not report this.
   if (report.verdict == Verdict::kCrash) return text;
   return text + fmt::format("; trace {:016x}", report.trace_hash);
 }

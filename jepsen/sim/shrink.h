@@ -1,11 +1,11 @@
 #pragma once
 
-// Reduces a failing run to the few faults that are needed for the failure.
+// Reduces a failing run to the few faults that the failure needs.
 //
-// Removes faults, weather, users and time while the run still fails for the same reason (shrink.h);
-// another reason would be another bug. Each attempt is a whole run. Halves the set of remaining
-// strikes again and again (delta debugging, Zeller 2002), so in the end no single strike can be
-// removed.
+// Removes faults, link conditions, users and time as long as the run still fails for the same
+// reason (reason_of()); a different reason would be a different bug. Each attempt is a complete
+// run. The set of injections is bisected repeatedly (delta debugging, Zeller 2002) until no single
+// injection can be removed.
 
 #include <cstdint>
 #include <string>
@@ -27,13 +27,13 @@ struct ShrinkResult {
   RunReport report;
   std::uint64_t runs = 0;
 
-  // Returns the plan, and a line for each strike.
+  // Describes the plan, with one line per injection.
   [[nodiscard]] std::string describe() const;
 };
 
-// `run` is run_plan(), or a function that runs it in another process and reports a crash like other
-// failures. `report` is the result of `plan` and must not be clean. After a crash the report has no
-// ids of strikes, and none are needed.
+// `run` is run_plan(), or a function that calls it in a subprocess and reports a crash like any
+// other failure. `report` is the result of `plan` and must not be clean. The report of a crash has
+// no injection IDs, and none are needed.
 [[nodiscard]] ShrinkResult shrink(const RunPlan& plan, const RunReport& report,
                                   FunctionRef<RunReport(const RunPlan&)> run);
 

@@ -121,7 +121,8 @@ Result<void> AsioClient::start() {
     io_->run();
   });
   if (options_.connect_later) {
-    // Nobody waits for it, but it finds the other nodes of the cluster.
+    // The caller does not wait for this connection, but it discovers the other nodes of the
+    // cluster.
     boost::asio::post(*io_, [this] {
       core_.start([](const std::optional<Error>&) {}, moment_now());
       turn();

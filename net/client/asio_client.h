@@ -1,5 +1,7 @@
 #pragma once
 
+// The production implementation of Client, on Boost.Asio.
+
 #include <atomic>
 #include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
@@ -34,18 +36,17 @@
 
 namespace lignum::net {
 
-// The Client over real sockets: one thread, one io_context, and the cores that contain the logic
-// (ClientCore, Producer, TailReader).
+// Runs the I/O-free cores (ClientCore, Producer, TailReader) over real sockets, with one thread and
+// one io_context.
 //
-// Owned by the user. There are two kinds of lock: producer_mutex_ guards the producer core, which
-// is used by appending threads and by the client's thread, and each tail has its own mutex. Neither
-// is held while callbacks run or while the other is taken. Everything else is used only by the
-// client's thread.
+// Owned by the application. producer_mutex_ guards the producer core, which is shared by appending
+// threads and the client's thread, and each tail has its own mutex. Neither is held while callbacks
+// run or while the other is acquired. All other state is confined to the client's thread.
 class AsioClient final : public AdminClient, private ClientSocket::Events {
  public:
-  // start() reports options that are wrong. With `own_name` the client acts for others: each
-  // request must say for whom (Request.acts_for), and what the client asks on its own account, such
-  // as appends, is in this name.
+  // Invalid options are reported by start(). If `own_name` is set, the client acts on behalf of
+  // other users: each request must name its user (Request.acts_for), and requests that the client
+  // originates, such as appends, use `own_name`.
   explicit AsioClient(ClientOptions options, std::string own_name = {});
   ~AsioClient() override;
   AsioClient(const AsioClient&) = delete;
@@ -65,18 +66,18 @@ class AsioClient final : public AdminClient, private ClientSocket::Events {
   std::optional<Error> append_error() override;
   void close() override;
   Result<std::unique_ptr<Tail>> tail(TailOptions options) override;
-  // Ends all calls, appends and tails with an error, and all later ones at once. Threads that use
-  // the client may go on until close() is called. May be called from any thread.
+  // Fails all pending calls, appends and tails, and makes later ones fail immediately. Other
+  // threads may keep using the client until close() is called. Thread-safe.
   void cancel();
 
   [[nodiscard]] std::future<CallResult> send_request_async(wire::Request request,
                                                            std::optional<ShardKey> shard,
                                                            Retry retry, Payload payload) override;
-  // Sends a request and returns at once. `call.done` runs on the client's thread, at the latest
-  // after `time_limit`. It is dropped if the client is closed before the request has begun.
+  // Sends a request asynchronously. `call.done` runs on the client's thread within `time_limit`.
+  // The callback is dropped if the client is closed before the request starts.
   void start_call(Call call, std::chrono::microseconds time_limit);
-  // tail(), whose requests are for `user`, and whose searches are charged to `account`
-  // (Request.account). An error of `check` ends the wait for the start position.
+  // Like tail(), but on behalf of `user`, with searches charged to `account` (Request.account). An
+  // error from `check` aborts the wait for the start position.
   [[nodiscard]] Result<std::unique_ptr<Tail>> tail_for(
       const std::string& user, TailOptions options, const std::string& account = {},
       const std::function<Result<void>()>& check = {});
@@ -107,15 +108,15 @@ class AsioClient final : public AdminClient, private ClientSocket::Events {
   [[nodiscard]] bool reaches_other_nodes() const override { return !options_.only_endpoints; }
 
   // ---- Called by the client's thread.
-  // A deleted stream may have had the name of a new one: new records go to the new one.
+  // Redirects new records to the new stream when a deleted stream's name has been reused.
   void learn_streams(const wire::Response& response);
   void turn();
   [[nodiscard]] bool turn_core(Moment now);
   [[nodiscard]] bool turn_producer(Moment now);
-  // Reports outcomes to the waiting callers. If no other batch is in flight, a large outcome is
-  // reported in two halves, and appends made by the first half are sent before the second half is
-  // reported. Otherwise a caller that appends after each acknowledgement and the node would wait
-  // for each other in turn.
+  // Delivers outcomes to the waiting callers. If no other batch is in flight, a large outcome is
+  // delivered in two halves, and appends triggered by the first half are sent before the second is
+  // delivered. Otherwise the node and a caller that appends after each acknowledgement would
+  // alternate instead of overlapping.
   [[nodiscard]] bool deliver_outcomes();
   void send_batches(std::vector<SendBatch> sends, Moment now);
   void resolve_for_producer(const std::string& name, Moment now);
@@ -145,9 +146,9 @@ class AsioClient final : public AdminClient, private ClientSocket::Events {
   std::vector<OpenTail> tails_;
   std::optional<Moment> timer_at_;
   std::uint64_t next_tail_seed_ = 0;
-  // Appends without a reply.
+  // Append requests in flight.
   std::size_t batches_out_ = 0;
-  // Outcomes that must still be reported. `delivered_` records of the first one have been reported.
+  // Outcomes awaiting delivery. `delivered_` records of the first one have been delivered.
   std::vector<AppendOutcome> deliveries_;
   std::size_t delivered_ = 0;
 

@@ -33,7 +33,7 @@ bool is_mutation(const wire::Request& request) {
       return request.shards().has_move() || request.shards().balance().has_on();
     case wire::Request::kSection:
       return request.section().has_command();
-    // A producer id or a node number that nobody uses changes nothing.
+    // Allocating a producer ID or a node ID that is never used has no effect.
     case wire::Request::kInitProducer:
     case wire::Request::kJoin:
     case wire::Request::kCluster:
@@ -85,7 +85,7 @@ std::optional<Error> failure_of(const wire::Response& response) {
     // An unknown code from a newer server. kInternal leaves open whether the request was processed.
     if (code == 0 || code > static_cast<std::uint32_t>(kErrcLast)) {
       return Error(Errc::kInternal, "error " + std::to_string(code) +
-                                        " of a newer server: " + response.failure().message());
+                                        " from a newer server: " + response.failure().message());
     }
     if (response.failure().has_group()) {
       return Error(Errc::kNotLeader, response.failure().message());
@@ -93,7 +93,7 @@ std::optional<Error> failure_of(const wire::Response& response) {
     return Error(static_cast<Errc>(code), response.failure().message());
   }
   if (response.body_case() == wire::Response::BODY_NOT_SET) {
-    return Error(Errc::kProtocol, "the server answered with neither a body nor a failure");
+    return Error(Errc::kProtocol, "the server's reply has neither a body nor a failure");
   }
   return std::nullopt;
 }
@@ -124,12 +124,12 @@ void mark_outcome_unknown(const Call& call, CallResult& result) {
   if (!result.error || call.retry == Retry::kNever) return;
   if (!result.maybe_processed || result.error->outcome_unknown()) return;
   if (call.retry != Retry::kUnlessStarted && !is_mutation(call.request)) return;
-  // A refusal is certain: had an earlier attempt succeeded, this one would have succeeded, too.
+  // A refusal is definitive: had an earlier attempt succeeded, this one would have succeeded too.
   const bool refused = result.response.has_failure() && !result.error->may_retry() &&
                        !may_have_been_applied(*result.error);
   if (refused) return;
   result.error =
-      Error(Errc::kUnknownOutcome, "a request was not answered: " + result.error->message());
+      Error(Errc::kUnknownOutcome, "a request received no reply: " + result.error->message());
 }
 
 namespace {

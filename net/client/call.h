@@ -49,14 +49,15 @@ struct Call {
   Moment deadline = kMomentMax;
   Retry retry = Retry::kIdempotent;
   CallHandler done;
-  // Gets the error of each attempt that is repeated. Runs on the thread of `done`; may be null.
+  // Receives the error of each attempt that is retried. Runs on the same thread as `done`; may be
+  // null.
   std::function<void(const Error&)> on_retry{};
-  // Of a search; may be null. Within ClientCore::kCancelPollEvery after it becomes true, the node
-  // is told to stop, and the call ends with kCancelled.
+  // Cancellation flag for a search; may be null. Within ClientCore::kCancelPollEvery of being set,
+  // a cancel request is sent to the node and the call ends with kCancelled.
   std::shared_ptr<const std::atomic<bool>> cancelled{};
 };
 
-// The group whose leader has to serve a request without a shard. Empty: any node can.
+// Returns the group whose leader must serve a request that has no shard. Empty if any node can.
 [[nodiscard]] std::optional<GroupId> group_of(const wire::Request& request);
 
 // True if the request changes state, so that a lost response leaves its outcome unknown.
@@ -73,24 +74,24 @@ struct Call {
 // Returns host:port of the leader, if a failure names it.
 [[nodiscard]] std::optional<std::string> leader_hint_of(const wire::Response& response);
 
-// How long the server wants the client to wait before it repeats the request; 0: it does not say.
+// Returns the retry delay requested by the server, or 0 if there is none.
 [[nodiscard]] Moment retry_after_of(const wire::Response& response);
 
-// True if a node does not accept connections of this client, or this client must not connect to it:
-// the next attempt would end like this one.
+// True if the node rejects this client's connections, or the client must not connect to the node. A
+// retry would fail the same way.
 [[nodiscard]] bool is_refusal(const Error& error);
 
 // True if the request may have been carried out in spite of this reply (docs/wire_protocol.md).
 [[nodiscard]] bool may_have_been_applied(const Error& error);
 
-// Gives a change that may have happened the error kUnknownOutcome.
+// Changes the error to kUnknownOutcome if the call is a mutation that may have been applied.
 void mark_outcome_unknown(const Call& call, CallResult& result);
 
-// The pauses between attempts at a failing operation. They double from `first` to `most`. Each is
-// drawn at random from the upper half of its range, so that clients that failed together do not
-// return together.
+// Exponential backoff with jitter. The delay doubles from `first` to `most`, and each value is
+// drawn from the upper half of its range so that clients that failed together do not retry
+// together.
 //
-// Deterministic from its seed; uses no clock.
+// Deterministic for a given seed; uses no clock.
 class Backoff {
  public:
   struct Options {
@@ -100,9 +101,9 @@ class Backoff {
   Backoff(Options options, std::uint64_t seed)
       : options_(options), next_(options.first), random_(seed) {}
 
-  // Returns the pause before the next attempt, in microseconds: at least half of `first`.
+  // Returns the delay before the next attempt in microseconds, at least half of `first`.
   [[nodiscard]] Moment next();
-  // Called after a success: the next pause is short again.
+  // Restores the initial delay. Call after a success.
   void reset() { next_ = options_.first; }
 
  private:

@@ -39,7 +39,7 @@ namespace net {
 
 namespace {
 
-// Record times are in milliseconds, so the wall clock is read at most once in each.
+// Record times are in milliseconds, so the wall clock is read at most once per millisecond.
 constexpr Moment kWallReadEvery = kMillisecond;
 
 Result<void> check_options(const ClientOptions& options) {
@@ -48,7 +48,7 @@ Result<void> check_options(const ClientOptions& options) {
   }
   if (!codec_from_name(options.compression)) {
     return fail(Errc::kInvalidArgument, "unknown compression '" + options.compression +
-                                            "': none, gzip, snappy, lz4 or zstd");
+                                            "'; expected none, gzip, snappy, lz4 or zstd");
   }
   return {};
 }

@@ -2,9 +2,9 @@
 
 // The client library: appends records to streams, reads and follows them, and manages streams.
 //
-// A Client owns one thread that does all input and output; every method may be called from any
-// thread. Callbacks run on that thread and must not block; the *_wait wrappers and Tail::next
-// block the calling thread and must not be called from a callback. Nothing here throws.
+// A Client owns one I/O thread, and every method may be called from any thread. Callbacks run on
+// the I/O thread and must not block. The *_wait wrappers and Tail::next block the calling thread
+// and must not be called from a callback. No function throws.
 //
 //     auto client = lignum::Client::connect({.endpoints = {"127.0.0.1:7400"}});
 //     auto ack = (*client)->append_wait("app", {.value = lignum::to_bytes("hello"),
@@ -12,10 +12,10 @@
 //
 // An append has three outcomes: ok (synced on a majority of nodes), failed (the record is not in
 // the log and never will be), or unknown (Errc::kUnknownOutcome: the deadline passed before a reply
-// came). The library retries until ClientOptions::append_deadline, and never duplicates a record.
+// arrived). The library retries until ClientOptions::append_deadline and never duplicates a record.
 //
-// Sources: producer sessions and the window of five batches follow KIP-98; the batch format is
-// Kafka's record batch v2 (docs/log_format.md). docs/client.md is the guide.
+// The idempotent producer and its window of five batches follow KIP-98. The batch format is Kafka's
+// record batch v2 (docs/log_format.md). See docs/client.md for a guide.
 
 #include <chrono>
 #include <cstdint>
@@ -49,19 +49,19 @@ struct Field {
 
 // A record to append.
 struct Record {
-  // Event time. Empty: the time of append().
+  // Event time. Defaults to the time of the append() call.
   std::optional<TimeMs> time;
-  // Records with the same key are in the same shard and keep their order. Without a key, the
-  // client's first producer id chooses the shard.
+  // Records with the same key go to the same shard and keep their order. For records without a key,
+  // the client's first producer ID selects the shard.
   std::optional<std::vector<std::byte>> key;
   std::vector<std::byte> value;
   std::optional<Level> level;
-  // Names must not be "level".
+  // The field name "level" is reserved.
   std::vector<Field> fields;
   // A tombstone: Kafka clients see null instead of `value`, which is empty.
   bool null_value = false;
-  // Overrides the choice by key. The append fails with kNotFound if there is no such shard.
-  // append_expecting() ignores it.
+  // Overrides partitioning by key. The append fails with kNotFound if the shard does not exist.
+  // Ignored by append_expecting().
   std::optional<ShardNumber> shard = std::nullopt;
 };
 
@@ -91,57 +91,57 @@ struct AppendAck {
 class AppendListener {
  public:
   virtual ~AppendListener() = default;
-  // Reports the outcome of the records that were appended with these tags, in the order of
-  // append_view. `first` is the acknowledgement of tags[0]; the record of tags[i] has the offset
-  // first->offset + i.
+  // Reports the outcome of the records with these tags, in the order of the append_view calls.
+  // `first` is the acknowledgement for tags[0]; the record for tags[i] has offset first->offset +
+  // i.
   virtual void on_appended(std::span<const std::uint64_t> tags, const Result<AppendAck>& first) = 0;
 };
 
 struct ClientOptions {
-  // host:port, tried in turn.
+  // Bootstrap addresses (host:port), tried in order.
   std::vector<std::string> endpoints = {"127.0.0.1:7400"};
-  // A login line, as `logctl users add` prints it. Its addresses, if it has any, replace
-  // `endpoints`. Connections are encrypted, and only nodes of the cluster that it names are
-  // accepted.
+  // A connection string, as printed by `logctl users add`. Any addresses in it replace `endpoints`.
+  // Connections are encrypted, and only nodes of the cluster that it identifies are accepted.
   std::string login;
-  // The cluster's token (the file `token` of a data directory), in place of a login: it allows
-  // everything.
+  // The cluster token (the file `token` in a data directory), as an alternative to `login`. It
+  // grants all permissions.
   std::string token;
-  // Without login and token: connect to other machines, too. Nothing is encrypted then, and whoever
-  // controls the network can read, change and drop records.
+  // Allows plaintext connections to other machines when neither `login` nor `token` is set. An
+  // attacker on the network can then read, modify and drop records.
   bool insecure = false;
   std::string name = "lignum";
   std::chrono::milliseconds connect_timeout{5000};
-  // Time limit of requests other than appends and waiting reads. A tail that does not follow ends
-  // if nothing arrives for this long.
+  // Timeout for requests other than appends and long-polling reads. A tail that does not follow
+  // fails if it receives nothing for this long.
   std::chrono::milliseconds request_timeout{10000};
   // An append that is not acknowledged within this time ends as failed or unknown.
   std::chrono::milliseconds append_deadline{30000};
   // After the first append that ends without an acknowledgement, the client sends no further
-  // records; they end with kCancelled. So each shard has a prefix of the records sent to it,
-  // without holes.
+  // records and fails them with kCancelled. Each shard then holds a gap-free prefix of the records
+  // sent to it.
   bool stop_at_failure = false;
   // If a shard no longer knows this producer's last batch, the next append fails (kOutOfSequence,
-  // kUnknownProducer) instead of starting a new session. The shard may have lost acknowledged
-  // records, for example in a restore, or may only have evicted the producer.
+  // kUnknownProducer) instead of resetting the producer state. The shard may have lost acknowledged
+  // records, for example in a restore, or may merely have evicted the producer.
   bool stop_at_lost_session = false;
-  // A batch is sent when it has this many bytes or when linger has passed. If linger is zero, it is
-  // sent as soon as fewer than two batches of its shard are in flight. So a single append is sent
-  // at once, and a burst collects into large batches.
+  // A batch is sent when it reaches `batch_bytes` or when `linger` has elapsed. With zero linger,
+  // it is sent as soon as fewer than two batches are in flight for its shard, so a single append
+  // goes out immediately and a burst accumulates into large batches.
   std::size_t batch_bytes = 256 << 10;
   std::chrono::microseconds linger{0};
-  // Wait until the deadline for a group that has halted for damage, because somebody may repair it.
-  // If false, its appends end with kHalted at once.
+  // If a group has halted because of corruption, keep retrying until the deadline in case an
+  // operator repairs it. If false, appends to the group fail immediately with kHalted.
   bool wait_while_halted = false;
-  // Ask only `endpoints`, never other nodes or leaders that replies name. With one endpoint, every
-  // reply is what this node itself knows.
+  // Send requests only to `endpoints`, never to other nodes or to leaders named in replies. With a
+  // single endpoint, every reply reflects that node's local state.
   bool only_endpoints = false;
   // host:port of a node to which the endpoints forward every request. Such requests are not
   // retried.
   std::string forward_to{};
-  // connect() succeeds without a node. Each request then waits for one until its deadline.
+  // Lets connect() succeed even if no node is reachable. Each request then waits for a connection
+  // until its deadline.
   bool connect_later = false;
-  // Limit for the bytes of records without an outcome. Above it append() fails with kOverloaded,
+  // Maximum bytes of records awaiting an outcome. Above this limit, append() fails with kOverloaded
   // and append_wait() blocks.
   std::size_t buffer_bytes_max = std::size_t{64} << 20;
   // Compression of batches: none, gzip, snappy, lz4 or zstd.
@@ -150,13 +150,13 @@ struct ClientOptions {
 
 struct StreamOptions {
   std::optional<std::uint32_t> shards;
-  std::optional<std::chrono::milliseconds> retention;  // negative: for ever
+  std::optional<std::chrono::milliseconds> retention;  // negative: forever
   std::optional<std::int64_t> retention_bytes;         // -1: unlimited
   // Topic settings by name (docs/kafka.md). They take precedence over the retention above.
   std::map<std::string, std::string> config{};
 };
 
-// Settings that are absent stay as they are. The number of shards cannot change.
+// Unset settings are left unchanged. The shard count cannot be changed.
 struct StreamChanges {
   std::optional<std::chrono::milliseconds> retention;  // as in StreamOptions
   std::optional<std::int64_t> retention_bytes;
@@ -177,16 +177,16 @@ struct StreamDescription {
     std::uint64_t bytes = 0;
     TimeUs last_append = 0;
     std::uint32_t producers = 0;
-    // The chain value over all records below `next`, hexadecimal: equal on two nodes only if these
-    // records are equal.
+    // The hash chain over all records below `next`, in hexadecimal. Two nodes report the same value
+    // only if they have the same records.
     std::string chain;
     std::optional<Error> unavailable;
-    // The node that was asked has no replica of this shard, and no other node was asked
+    // The queried node has no replica of this shard, and no other node was queried
     // (ClientOptions::only_endpoints).
     bool elsewhere = false;
   };
   std::vector<Shard> shards;
-  // Set only by list_streams: this user has some right on the stream, but may not read it.
+  // Set only by list_streams: the user has some permission on the stream, but not read permission.
   bool unreadable = false;
   // Set only by list_streams: the node could not confirm that its list is current.
   bool unconfirmed = false;
@@ -212,17 +212,19 @@ struct TailStart {
   std::uint64_t count = 0;  // kLast: this many records of the merged order (after the filter)
   Offset offset;            // kOffset: one shard only
   std::string cursor;       // kCursor: text from Tail::cursor()
-  // kTime: start early enough for every record whose own timestamp is at or after `time`, even if
-  // its writer's clock was ahead. Older records are returned too, unless the query excludes them.
+  // kTime: start early enough to include every record whose event time is at or after `time`, even
+  // if the producer's clock was ahead. Older records are also returned unless the query excludes
+  // them.
   bool by_event_time = false;
 };
 
 struct TailOptions {
   std::vector<std::string> streams;
-  // Only this shard of the (single) stream.
+  // Read only this shard. Requires a single stream.
   std::optional<ShardNumber> shard;
   TailStart start;
-  // True: wait for new records for ever. False: end at the watermarks found at the start.
+  // If true, wait indefinitely for new records. If false, stop at the watermarks observed at the
+  // start.
   bool follow = false;
   // Return only records appended before this time.
   std::optional<TimeUs> until;
@@ -230,35 +232,38 @@ struct TailOptions {
   std::uint32_t level_mask = 0xFFFFFFFFU;
   // Return only records for which this is true. Called by one thread at a time; must not block.
   std::function<bool(const ReadRecord&)> filter = {};
-  // The same filter as a query (docs/query.md), for the nodes. They skip batches without a match,
-  // but batches with one arrive whole, and old nodes skip none: `filter` is needed as well.
+  // The same filter as a query (docs/query.md), pushed down to the nodes. They skip batches without
+  // a match but return matching batches in full, and older nodes skip nothing, so `filter` is still
+  // required.
   std::string query = {};
-  // Have the nodes count the records: next() returns Counts, in any order. Records that a node
-  // cannot count still come as records, so handle both (storage/query/counting.h). Needs `query` if
-  // there is a `filter`; not for tails that follow or start with kLast. cursor() is of no use then.
+  // Count records on the nodes: next() returns Counts, in any order. Records that a node cannot
+  // count are still returned as records, so the caller must handle both (storage/query/counting.h).
+  // Requires `query` if `filter` is set. Not supported with `follow` or kLast, and cursor() is
+  // meaningless.
   std::optional<CountBy> count = {};
   // Return missing records as a Gap and continue. Otherwise the tail ends with an error.
   bool skip_gaps = false;
-  // For streams that a pattern has selected: leave out a stream that does not exist any more, and
-  // the rest of one that is deleted while it is read. Otherwise the tail ends with kNotFound.
+  // For streams selected by a pattern: skip a stream that no longer exists, and the remainder of
+  // one that is deleted during the read. Otherwise the tail fails with kNotFound.
   bool skip_deleted = false;
-  // Limit for the bytes of batches in memory.
+  // Maximum bytes of batches buffered in memory.
   std::size_t buffer_bytes_max = std::size_t{16} << 20;
-  // Is told the approximate memory of the tail when that changes: its shards, batches and counts.
-  // An error ends the tail. Called as `filter` is, possibly after the tail was destroyed.
+  // Called with the tail's approximate memory usage (shards, batches and counts) whenever it
+  // changes. An error ends the tail. Runs under the same rules as `filter`, possibly after the tail
+  // has been destroyed.
   std::function<Result<void>(std::size_t bytes)> on_memory = {};
 };
 
-// Reads several streams as one. Records are ordered by (append time, stream, shard, offset); the
-// order is the same on every run and every replica (docs/ARCHITECTURE.md, the merged tail). Used by
-// one thread.
+// A merged reader over several streams. Records are ordered by (append time, stream, shard,
+// offset), identically on every run and every replica (docs/ARCHITECTURE.md, the merged tail). Not
+// thread-safe, except for stop().
 class Tail {
  public:
   virtual ~Tail() = default;
   struct End {};
-  // No item arrived within `wait`, so this is a good moment to flush output. If a problem holds the
-  // tail up, `stalled` names it: kSkew (a node's clock is behind), kUnavailable, kNotLeader ... The
-  // tail continues by itself after the problem.
+  // No item arrived within `wait`, which makes this a good time to flush output. If the tail is
+  // blocked, `stalled` gives the cause, such as kSkew (a node's clock is behind), kUnavailable or
+  // kNotLeader. The tail resumes automatically once the cause clears.
   struct Idle {
     std::optional<Error> stalled;
   };
@@ -266,8 +271,8 @@ class Tail {
   // Returns the next item. Blocks for at most `wait`. An error ends the tail. A tail that does not
   // follow ends with kTimeout if nothing arrives for ClientOptions::request_timeout.
   virtual Result<Item> next(std::chrono::milliseconds wait) = 0;
-  // Returns a position as text. A tail that starts with it resumes after the last record that
-  // next() returned. One line without spaces.
+  // Returns the current position as one line of text without spaces. A tail started from it resumes
+  // after the last record returned by next().
   [[nodiscard]] virtual std::string cursor() const = 0;
   // Like cursor(), but small enough for a URL and cheap to compute, however many shards are read.
   // Above 256 shards it is a position in append time, with weaker checks (docs/client.md).
@@ -276,16 +281,17 @@ class Tail {
   virtual void stop() = 0;
 };
 
+// A connection to a cluster: producer, reader and admin API in one object. Thread-safe.
 class Client {
  public:
   using AppendCallback = std::function<void(Result<AppendAck>)>;
 
-  // Connects to one of the endpoints. With connect_later it does not wait for that. kUnavailable
-  // names each endpoint and its error.
+  // Connects to one of the endpoints; with connect_later, returns without waiting for the
+  // connection. A kUnavailable error lists each endpoint and why it failed.
   static Result<std::unique_ptr<Client>> connect(ClientOptions options);
-  // Stops at once. Appends without an outcome end with kCancelled if they were not sent, otherwise
-  // with kUnknownOutcome; call flush() first to wait for them. Open tails end with kCancelled. Must
-  // not be called from a callback.
+  // Stops immediately. Pending appends fail with kCancelled if they were not sent, and with
+  // kUnknownOutcome otherwise; call flush() first to wait for them. Open tails fail with
+  // kCancelled. Must not be called from a callback.
   virtual ~Client() = default;
 
   // Queues one record for an existing stream. `done` is called exactly once, on the client's
@@ -293,94 +299,96 @@ class Client {
   // called.
   virtual Result<void> append(std::string_view stream, Record record, AppendCallback done) = 0;
   // Queues one record without allocating memory for it: the record is encoded into its batch before
-  // this returns. `listener` gets `tag` together with the other records of the batch. Errors as
-  // append(); the listener is then not called for this record.
+  // the call returns. `listener` receives `tag` together with the other tags of the batch. Returns
+  // the same errors as append(), in which case the listener is not called for this record.
   virtual Result<void> append_view(std::string_view stream, const BorrowedRecord& record,
                                    AppendListener& listener, std::uint64_t tag) = 0;
-  // Appends one record and blocks until its outcome. Also blocks while the buffer is full.
+  // Appends one record and blocks until its outcome is known. Also blocks while the buffer is full.
   virtual Result<AppendAck> append_wait(std::string_view stream, Record record) = 0;
   // Appends the records as one batch to one shard, only if `expected` is the shard's next offset.
   // Otherwise fails with kOffsetMismatch. Returns the acknowledgement of the first record.
   virtual Result<AppendAck> append_expecting(std::string_view stream, ShardNumber shard,
                                              Offset expected, std::vector<Record> records) = 0;
-  // Blocks until all appends made so far have their outcomes.
+  // Blocks until all earlier appends have completed.
   virtual void flush() = 0;
-  // The same, but blocks for at most `patience`; false if some append has no outcome yet.
+  // Like flush(), but blocks for at most `timeout`. Returns false if an append is still pending.
   virtual bool flush_for(std::chrono::milliseconds timeout) = 0;
-  // Returns why appends wait: the last error of an append without an outcome. Empty if no attempt
-  // has failed.
+  // Returns the last error of a pending append, which explains why appends are stalled. Empty if no
+  // attempt has failed.
   virtual std::optional<Error> append_error() = 0;
-  // Stops at once, like the destructor. All callbacks have returned when it returns. After it, only
-  // the destructor may be called.
+  // Stops immediately, like the destructor, and waits for all callbacks to return. Only the
+  // destructor may be called afterwards.
   virtual void close() = 0;
 
+  // Opens a tail. Blocks until its start position has been resolved.
   virtual Result<std::unique_ptr<Tail>> tail(TailOptions options) = 0;
 
   // kInvalidArgument for an invalid name.
   virtual Result<StreamDescription> create_stream(std::string_view name, StreamOptions options) = 0;
-  // Returns all streams, ordered by the bytes of their names. A stream that is created or deleted
-  // meanwhile may be missing; every other one is listed once.
+  // Returns all streams in bytewise name order. A stream that is created or deleted concurrently
+  // may be omitted; every other stream is listed exactly once.
   virtual Result<std::vector<StreamDescription>> list_streams() = 0;
   virtual Result<StreamDescription> describe_stream(std::string_view name) = 0;
-  // Sets start, next, bytes and last_append, or else `unavailable`, in every shard of `streams`,
-  // which come from list_streams(). Takes one request for each 1,024 shards of a group.
+  // Fills in start, next, bytes and last_append (or `unavailable`) for every shard of `streams`,
+  // which must come from list_streams(). Sends one request per 1,024 shards of a group.
   virtual void measure_streams(std::span<StreamDescription> streams) = 0;
-  // What one node has of a stream. Each section of a moved shard is listed like a shard of its own,
-  // under its stored number (net/routing/sections.h).
+  // Describes what a single node stores of a stream. Each section of a moved shard is listed as a
+  // separate shard under its stored number (net/routing/sections.h).
   virtual Result<StreamDescription> describe_sections(std::string_view name) = 0;
-  // Deletes the records below `before` and returns the first offset kept. If `before` is above the
-  // end of the shard, deletes nothing and fails with kOffsetOutOfRange.
+  // Deletes the records below `before` and returns the first retained offset. If `before` is beyond
+  // the end of the shard, deletes nothing and fails with kOffsetOutOfRange.
   virtual Result<Offset> trim(std::string_view stream, ShardNumber shard, Offset before) = 0;
   // Changes the retention. It takes effect within a second. kNotFound if the stream does not exist.
   virtual Result<StreamDescription> change_stream(std::string_view name, StreamChanges changes) = 0;
   virtual Result<void> delete_stream(std::string_view name) = 0;
+  // Returns the status of the node that serves the request.
   virtual Result<NodeStat> stat() = 0;
   // Returns the nodes of the cluster, in the order in which they joined.
   virtual Result<std::vector<ClusterMember>> members() = 0;
   // Blocks until nodes or streams have been added, changed or removed since `known`, and returns
-  // the new epoch. If nothing changes, returns the old one shortly before
-  // ClientOptions::request_timeout. Epoch(0) gets the present one at once. Leaders change without
-  // it.
+  // the new epoch. If nothing changes, returns the old epoch shortly before
+  // ClientOptions::request_timeout. Epoch(0) returns the current epoch immediately. Leader changes
+  // do not advance the epoch.
   virtual Result<Epoch> wait_for_change(Epoch known) = 0;
   // Removes a lost node from the cluster. kInvalidArgument if the node still responds. Its replicas
   // remain members of their groups until another node replaces them.
   virtual Result<void> remove_node(NodeId node) = 0;
-  // Has the replicas of a node moved to other nodes, and returns the moves; with `dry_run` nothing
-  // is changed. kInvalidArgument unless three other nodes remain, or exactly one. They have moved
-  // when stat() of the node names group 0 only.
+  // Starts moving a node's replicas to other nodes and returns the moves; `dry_run` only plans
+  // them. kInvalidArgument unless at least three other nodes remain, or exactly one. The drain is
+  // complete when the node's stat() lists only the metadata group.
   virtual Result<std::vector<ReplicaMove>> drain_node(NodeId node, bool dry_run) = 0;
-  // Lets a node have replicas again.
+  // Makes a drained node eligible for replicas again.
   virtual Result<void> undrain_node(NodeId node) = 0;
-  // Adds data groups. Returns their number in the cluster.
+  // Adds data groups and returns the cluster's new total.
   virtual Result<std::uint32_t> add_groups(std::uint32_t count) = 0;
-  // Returns all shards of a stream. Without a name: those that had appends, of all streams that
-  // this user has a right to.
+  // Returns the load of every shard of a stream. If `stream` is empty, returns the shards with
+  // recent appends in all streams on which the user has a permission.
   virtual Result<ShardLoads> shard_loads(std::string_view stream) = 0;
-  // Returns when the shard continues in `group`. kUnknownOutcome if the move is still planned at
-  // the deadline; naming the present group of the shard withdraws it.
+  // Moves a shard and blocks until it accepts appends in `group`. kUnknownOutcome if the move is
+  // still pending at the deadline. Passing the shard's current group cancels a pending move.
   virtual Result<ShardMoved> move_shard(std::string_view stream, ShardNumber shard,
                                         GroupId group) = 0;
-  // With `on`, switches it on or off first.
+  // Returns the balancer's status. If `on` is set, first enables or disables rebalancing.
   virtual Result<Balance> balance(std::optional<bool> on) = 0;
-  // The users of the cluster, ordered by the bytes of their names.
+  // Returns all users in bytewise name order.
   virtual Result<std::vector<User>> list_users() = 0;
-  // kAlreadyExists if there is a user of that name.
+  // Creates a user and returns its first key. kAlreadyExists if the name is taken.
   virtual Result<NewKey> add_user(const User& user) = 0;
-  // Replaces the rules and rates of a user.
+  // Replaces a user's access rules and quotas.
   virtual Result<void> set_user(const User& user) = 0;
   virtual Result<void> remove_user(std::string_view name) = 0;
   virtual Result<NewKey> add_key(std::string_view user) = 0;
   virtual Result<void> remove_key(std::string_view user, std::uint32_t number) = 0;
-  // Returns the consumer groups that this user has a right to, ordered by the bytes of their names.
-  // The list may be partial. With a name: only that one, or an error such as kNotFound.
+  // Returns the consumer groups that the user may access, in bytewise name order. The list may be
+  // partial. If `name` is not empty, returns only that group, or an error such as kNotFound.
   virtual Result<ConsumerList> list_consumers(std::string_view name) = 0;
-  // Sets the offsets from which a consumer group continues, and returns them. Creates the group if
-  // necessary. kLast counts in each shard. kInvalidArgument if the group has members.
+  // Resets a consumer group's committed offsets and returns them, creating the group if necessary.
+  // kLast applies to each shard separately. kInvalidArgument if the group has members.
   virtual Result<std::vector<ConsumerOffset>> seek_consumers(const ConsumerSeek& seek,
                                                              const TailStart& to) = 0;
   // Deletes a consumer group with its offsets. kInvalidArgument if it has members.
   virtual Result<void> forget_consumers(std::string_view name) = 0;
-  // Returns the previous level.
+  // Sets the node's log level and returns the previous one.
   virtual Result<std::string> set_log_level(std::string_view level) = 0;
 };
 

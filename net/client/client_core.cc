@@ -33,12 +33,12 @@ bool suggests_stale_routing(const Call& call, const CallResult& result) {
   if (!result.error) return false;
   const Errc code = result.error->code();
   if (!result.response.has_failure()) {
-    // The node that was asked is down or does not respond.
+    // The target node is down or not responding.
     return code == Errc::kUnavailable || code == Errc::kTimeout || code == Errc::kPermissionDenied;
   }
   if (code == Errc::kNotLeader) return true;
-  // kNotFound for a call without a shard means that group 0 does not know the stream. That does not
-  // depend on the leader.
+  // For a call without a shard, kNotFound means that the stream is not in the cluster metadata,
+  // regardless of the leader.
   const bool of_shards = call.shard || call.request.has_bulk() || call.request.has_watch();
   return of_shards && (code == Errc::kUnavailable || code == Errc::kNotFound);
 }
@@ -56,7 +56,7 @@ void ClientCore::start(std::function<void(std::optional<Error>)> done, Moment no
   request.set_acts_for(options_.own_name);
   request.mutable_routing();
   if (!options_.only_endpoints) refresh_at_ = now + kRefreshEvery;
-  // If an endpoint is listed twice, its connection may already be pausing. submit() then fails
+  // If an endpoint is listed twice, its connection may already be backing off. submit() then fails
   // immediately, and the next endpoint is tried.
   endpoint(0).use_full_connect_timeout();
   endpoint(0).submit(kStartToken, std::move(request), {}, now + 2 * options_.connect_timeout, now);
@@ -127,7 +127,7 @@ void ClientCore::call(Call call, Moment now) {
   const auto [at, inserted] = pending_.emplace(token, std::move(pending));
   if (stopped_ || pending_.size() > kCallsMax) {
     end(token, {.error = stopped_ ? Error(Errc::kCancelled, "the client is closed")
-                                  : Error(Errc::kOverloaded, "too many calls at once"),
+                                  : Error(Errc::kOverloaded, "too many concurrent requests"),
                 .maybe_processed = false,
                 .response = {},
                 .payload = {}});
@@ -327,7 +327,7 @@ void ClientCore::on_result(std::uint64_t token, CallResult result, Moment now) {
   const bool cut_off =
       result.error && result.error->code() == Errc::kTimeout && !result.response.has_failure();
   if (cut_off && pending.error && pending.error->code() != Errc::kTimeout) {
-    // The last attempt may have had almost no time, so the one before it can say more.
+    // The last attempt may have had almost no time, so the previous error is more informative.
     result.error =
         Error(Errc::kTimeout, result.error->message() + "; an earlier attempt ended with " +
                                   pending.error->describe());
@@ -339,11 +339,11 @@ void ClientCore::on_result(std::uint64_t token, CallResult result, Moment now) {
 void ClientCore::observe(const wire::Response& response, Moment now) {
   routing_.observe(response);
   if (options_.only_endpoints || !response.has_routing()) return;
-  // Also where one node is alone: others may join it.
+  // Refresh even in a single-node cluster, because other nodes may join.
   refresh_at_ = now + kRefreshEvery;
   const wire::RoutingReply& table = response.routing();
   if (table.nodes().empty() || Epoch(table.epoch()) < routing_.epoch()) return;
-  // Nodes that have left make room for those that replaced them.
+  // Rebuild the list, so that departed nodes do not crowd out their replacements.
   const std::string current = endpoints_.at(current_endpoint_);
   endpoints_ = options_.endpoints;
   for (const std::string& node : table.nodes()) {
@@ -391,7 +391,7 @@ void ClientCore::leave_endpoint() {
 
 void ClientCore::refresh_routing(Moment now) {
   if (stopped_) return;
-  // Also if this refresh fails.
+  // Schedule the next refresh even if this one fails.
   if (!options_.only_endpoints) refresh_at_ = now + kRefreshEvery;
   if (refreshing_) return;
   refreshing_ = true;
@@ -481,7 +481,7 @@ void ClientCore::on_message(ConnectionId connection, std::uint64_t generation,
   ConnectionCore& core = *connections_.at(connection);
   const bool is_hello = response.has_hello();
   core.on_message(generation, std::move(response), std::move(payload), now);
-  // The node may be of a cluster that has replaced that of the other connections.
+  // The node may belong to a cluster that has replaced the one behind the other connections.
   if (is_hello) {
     for (const auto& other : connections_) other->check_cluster(now);
   }
@@ -523,7 +523,7 @@ void ClientCore::drain(Moment now) {
       }
     }
   }
-  // Leave an endpoint that has just failed, even if its pause ends before the next attempt.
+  // Leave an endpoint that has just failed, even if its backoff ends before the next attempt.
   if (!starting_ && !endpoint(current_endpoint_).usable()) leave_endpoint();
   for (std::size_t i = 0; i < connections_.size(); ++i) {
     for (auto& effect : connections_.at(i)->take_effects()) {

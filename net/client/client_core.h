@@ -1,5 +1,7 @@
 #pragma once
 
+// Request routing, retries and connection management for the client, free of I/O.
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -42,18 +44,18 @@ class ClientCore {
     // Addresses host:port, tried in turn. Not empty.
     std::vector<std::string> endpoints;
     std::string client_name;
-    // The login that the client shows. Empty: none.
+    // The credentials to present. Empty for an unauthenticated client.
     std::string user;
     std::string key;
-    // The client acts for others (HelloRequest.acts_for_others), and what it asks itself is in this
-    // name. Empty: each request is for the client.
+    // If set, the client acts on behalf of other users (HelloRequest.acts_for_others), and makes
+    // its own requests under this name.
     std::string own_name;
     // As in ClientOptions.
     bool only_endpoints = false;
     std::string forward_to{};
     Moment connect_timeout = 5 * kSecond;
     Backoff::Options backoff;
-    // Seed of the random part of every pause.
+    // Seed for the backoff jitter.
     std::uint64_t seed = 0;
   };
 
@@ -67,17 +69,17 @@ class ClientCore {
     CallResult result;
   };
 
-  // Endpoints that are tried; of a larger cluster only so many are known at a time.
+  // Maximum number of endpoints tracked at a time, even in a larger cluster.
   static constexpr std::size_t kEndpointsMax = 64;
-  // How often a client learns of nodes that have joined.
+  // How often the client refreshes the cluster membership.
   static constexpr Moment kRefreshEvery = 10 * kSecond;
   // How often Call::cancelled is read.
   static constexpr Moment kCancelPollEvery = 200 * kMillisecond;
 
   // Largest number of unfinished calls. Further calls fail with kOverloaded.
   static constexpr std::size_t kCallsMax = 65536;
-  // Above this number of connections, a new address takes over an idle one that is not to an
-  // endpoint. If there is none, other leaders are reached only through the endpoints.
+  // Above this number of connections, a new address reuses an idle connection to a non-endpoint. If
+  // there is none, further leaders are reached through the endpoints.
   static constexpr std::size_t kConnectionsMax = 256;
 
   explicit ClientCore(Options options);
@@ -110,7 +112,7 @@ class ClientCore {
  private:
   struct Pending {
     Call call;
-    // End of the pause before the next attempt; kMomentMax while an attempt is running.
+    // When the backoff ends; kMomentMax while an attempt is in progress.
     Moment retry_at = kMomentMax;
     Backoff backoff;
     // An attempt was sent and got no reply.
@@ -125,7 +127,7 @@ class ClientCore {
     std::optional<ConnectionId> connection{};
   };
   struct Route {
-    // Empty if every candidate is pausing after a failure.
+    // Empty if every candidate is backing off.
     std::optional<ConnectionId> connection;
     // As Request.forward_to.
     std::string_view forward_to{};
@@ -141,10 +143,10 @@ class ClientCore {
 
   // The view in the result is valid until the routing cache changes.
   [[nodiscard]] Route route_for(const Call& call, Moment now);
-  // Prefers endpoints that are not known to be unreachable, and probes those that it passes over.
+  // Prefers endpoints that are not known to be unreachable, and probes those that it skips.
   [[nodiscard]] std::optional<ConnectionId> any_connection(Moment now);
   [[nodiscard]] ConnectionCore& endpoint(std::size_t index);
-  // Returns nothing if there are too many connections, and all are needed.
+  // Returns nothing if the connection limit is reached and none can be reused.
   [[nodiscard]] std::optional<ConnectionId> connection_to(std::string_view address);
   // An idle connection that is not to an endpoint.
   [[nodiscard]] std::optional<ConnectionId> spare_connection() const;
@@ -155,8 +157,8 @@ class ClientCore {
   [[nodiscard]] bool should_retry(const Pending& pending, const CallResult& result) const;
   // True if no connection was accepted, and another node may accept one.
   [[nodiscard]] bool should_try_another_node(Pending& pending, const CallResult& result) const;
-  // Why no endpoint can be asked now. Trouble that can pass comes before refusals, except that all
-  // nodes refuse the same logins.
+  // Returns why no endpoint is usable. Transient errors take precedence over refusals, except for
+  // rejected credentials, which every node would reject.
   [[nodiscard]] std::optional<Error> common_error();
   void end(std::uint64_t token, CallResult result);
   void expire(std::uint64_t token, const Pending& pending);
@@ -171,12 +173,12 @@ class ClientCore {
   void end_start(std::optional<Error> error);
   [[nodiscard]] std::uint64_t next_seed() { return seed_ += 0x9E3779B97F4A7C15ULL; }
 
-  // Takes over what a reply says of the cluster.
+  // Updates the cached cluster state from a reply.
   void observe(const wire::Response& response, Moment now);
 
   const Options options_;
   std::uint64_t seed_;
-  // Those given, then the nodes that the newest routing table names.
+  // The configured endpoints, followed by the nodes in the newest routing table.
   std::vector<std::string> endpoints_;
   RoutingCache routing_;
   std::vector<std::unique_ptr<ConnectionCore>> connections_;
@@ -186,15 +188,15 @@ class ClientCore {
   ConnectionCore::Limits limits_;
   std::optional<Starting> starting_;
   bool refreshing_ = false;
-  // A node has named its own address as that of the leader. So addresses lead elsewhere from here,
-  // as the local port of a tunnel does, and every call names the node that it is meant for.
+  // True once a node has redirected to the very address used to reach it. Addresses then resolve
+  // differently from here, as with the local port of a tunnel, so every call names its target node.
   bool addresses_differ_ = false;
-  // When to ask again who belongs to the cluster.
+  // When to refresh the cluster membership.
   Moment refresh_at_ = kMomentMax;
   bool stopped_ = false;
   std::uint64_t next_token_ = 1;
   std::map<std::uint64_t, Pending> pending_;
-  // Waiting calls, ordered by the end of their pause.
+  // Calls that are backing off, ordered by retry time.
   std::set<std::pair<Moment, std::uint64_t>> parked_;
   // The calls with Call::cancelled, and when to read it next.
   std::set<std::uint64_t> cancellable_;

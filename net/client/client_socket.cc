@@ -34,7 +34,7 @@ namespace {
 namespace asio = boost::asio;
 using boost::system::error_code;
 
-// Encrypted bytes that are written at once.
+// Maximum encrypted bytes per write.
 constexpr std::size_t kEncryptedMax = std::size_t{1} << 20;
 
 struct HostPort {
@@ -92,14 +92,14 @@ void ClientSocket::open(const std::string& address) {
   if (parts.host.empty() || !is_port(parts.port)) {
     asio::post(socket_.get_executor(), [self = shared_from_this()] {
       self->lose(Errc::kInvalidArgument,
-                 "an endpoint is written HOST:PORT, with a port from 1 to 65535");
+                 "invalid endpoint; expected HOST:PORT, with a port from 1 to 65535");
     });
     return;
   }
   resolver_.async_resolve(
       parts.host, parts.port, [self = shared_from_this()](error_code error, const auto& endpoints) {
         if (error) {
-          self->lose(Errc::kUnavailable, "the name cannot be resolved: " + error.message());
+          self->lose(Errc::kUnavailable, "cannot resolve the host name: " + error.message());
         } else if (!self->closed_) {
           self->connect(endpoints);
         }
@@ -115,8 +115,7 @@ void ClientSocket::connect(const asio::ip::tcp::resolver::results_type& found) {
   }
   if (endpoints.empty()) {
     lose({Errc::kPermissionDenied,
-          address_ + " is another machine, and there is no login: run 'logctl login', or add "
-                     "--insecure if you trust the network"});
+          address_ + " is a remote host, and no credentials are configured: run 'logctl login', or add --insecure if you trust the network"});
     return;
   }
   asio::async_connect(
@@ -211,7 +210,7 @@ bool ClientSocket::take_messages(std::vector<Message>& messages) {
     const Bytes header = received->header;
     if (header.size() > INT_MAX ||
         !message.response.ParseFromArray(header.data(), static_cast<int>(header.size()))) {
-      lose(Errc::kProtocol, "the node sent a header that is none");
+      lose(Errc::kProtocol, "the node sent a malformed message header");
       return false;
     }
     message.payload = std::move(received->payload);
@@ -307,7 +306,8 @@ void ClientSocket::lose(Error why) {
 
 void ClientSocket::close() {
   if (tls_ && !closed_ && encrypted_.empty()) {
-    // Best effort: what is being written would be mixed with it.
+    // Send close_notify on a best-effort basis, and only if it cannot interleave with a write in
+    // progress.
     tls_->close();
     error_code ignored;
     if (socket_.non_blocking(true, ignored); !tls_->output().empty()) {

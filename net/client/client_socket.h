@@ -1,5 +1,7 @@
 #pragma once
 
+// The client's socket layer: TCP, TLS and message framing.
+
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
 #include <cstddef>
@@ -24,15 +26,15 @@ struct SocketId {
   std::uint64_t generation = 0;
 };
 
-// A connection of the client, encrypted or not. It resolves the address, connects, splits received
-// bytes into messages, and combines queued messages into one write. It sets TCP_NODELAY, because
-// the producer already combines records.
+// One client connection, with or without TLS. It resolves the address, connects, splits received
+// bytes into messages, and coalesces queued messages into one write. It sets TCP_NODELAY because
+// the producer already batches records.
 //
-// A node that has the wrong key gets nothing but the handshake, and another machine gets no plain
-// text unless that was allowed. Both end with kPermissionDenied.
+// A node with the wrong key receives only the handshake, and plaintext is never sent to another
+// machine unless explicitly allowed. Both cases fail with kPermissionDenied.
 //
 // Created by AsioClient and kept alive by its own pending operations. Used only on the client's
-// thread. Reports everything as events and takes no decisions. There are no events after close().
+// thread. It only reports events and contains no policy. No events are delivered after close().
 class ClientSocket : public std::enable_shared_from_this<ClientSocket> {
  public:
   struct Message {
@@ -75,7 +77,8 @@ class ClientSocket : public std::enable_shared_from_this<ClientSocket> {
   void handshake();
   void read();
   void on_read(std::size_t bytes);
-  // Adds the complete messages that the reader has. False if the connection was lost over it.
+  // Appends the reader's complete messages to `messages`. Returns false if an error closed the
+  // connection.
   [[nodiscard]] bool take_messages(std::vector<Message>& messages);
   void write();
   // Encrypts what is queued, and writes it.

@@ -20,10 +20,10 @@ namespace lignum::net {
 
 namespace {
 
-// Of the deadline on the wire: beyond it the field says "very long".
+// Longer deadlines are clamped to this value on the wire.
 constexpr Moment kDeadlineMsMax = 3'600'000;
-// A tick that comes so late was held up here, and so was the reading of what has arrived: the node
-// is asked once more.
+// A tick this late means that the client itself was stalled and may have unread replies, so the
+// node is pinged again.
 constexpr Moment kLate = kSecond;
 
 std::uint32_t wire_deadline(Moment deadline, Moment now) {
@@ -49,7 +49,7 @@ void ConnectionCore::submit(std::uint64_t token, wire::Request request, Payload 
   if (busy || buggify(Buggify::kNetConnectionBusy)) {
     finish(token,
            Error(Errc::kOverloaded,
-                 "too many requests are on their way to " + options_.address + "; try again later"),
+                 "too many requests in flight to " + options_.address + "; try again later"),
            false);
     return;
   }
@@ -88,7 +88,7 @@ void ConnectionCore::cancel(std::uint64_t token) {
 
 void ConnectionCore::move_to(std::string address) {
   CHECK(!busy());
-  // A connection that pauses has closed its socket.
+  // A connection that is backing off has already closed its socket.
   if (usable() && state_ != State::kIdle) {
     effects_.emplace_back(CloseSocket{.generation = generation_});
   }
@@ -157,7 +157,7 @@ void ConnectionCore::on_hello(const wire::Response& response, Moment now) {
     return;
   }
   if (!response.has_hello() || response.hello().protocol_version() != kProtocolVersion) {
-    lose(Error(Errc::kUnsupported, options_.address + " speaks another version of the protocol"),
+    lose(Error(Errc::kUnsupported, options_.address + " uses an incompatible protocol version"),
          now);
     return;
   }
@@ -200,7 +200,7 @@ void ConnectionCore::on_message(std::uint64_t generation, wire::Response respons
   ++messages_received_;
   on_bytes(generation, now);
   if (const auto final_error = failure_of(response); response.id() == 0 && final_error) {
-    // The node says why it closes (docs/wire_protocol.md).
+    // The node reports why it is closing the connection (docs/wire_protocol.md).
     lose(*final_error, now);
     return;
   }
@@ -208,20 +208,20 @@ void ConnectionCore::on_message(std::uint64_t generation, wire::Response respons
     if (response.id() == hello_id_) {
       on_hello(response, now);
     } else {
-      lose(Error(Errc::kProtocol, options_.address + " answered a request that was not sent"), now);
+      lose(Error(Errc::kProtocol, options_.address + " replied to a request that was not sent"), now);
     }
     return;
   }
   const auto found = sent_.find(response.id());
   if (found == sent_.end()) {
-    return;  // an answer that came after its deadline, or came twice
+    return;  // a late or duplicate reply
   }
   sent_deadlines_.erase({found->second.deadline, found->first});
   CallResult result{.error = failure_of(response),
                     .maybe_processed = false,
                     .response = std::move(response),
                     .payload = std::move(payload)};
-  // Neither body nor failure tells nothing about what the server did.
+  // A response with neither a body nor a failure leaves the outcome unknown.
   result.maybe_processed = result.error.has_value() && !result.response.has_failure();
   finished_.push_back({.token = found->second.token, .result = std::move(result)});
   sent_.erase(found);
@@ -242,7 +242,7 @@ void ConnectionCore::on_lost(std::uint64_t generation, const Error& error, Momen
 }
 
 void ConnectionCore::lose(const Error& error, Moment now) {
-  // What the system said stays readable, the code says that another attempt may succeed.
+  // Keep the original message, but use a code that allows a retry.
   last_error_ = is_refusal(error) ? error : Error(Errc::kUnavailable, error.message());
   effects_.emplace_back(CloseSocket{.generation = generation_});
   state_ = State::kBackoff;
@@ -275,7 +275,7 @@ void ConnectionCore::on_tick(Moment now) {
       timer_ = kMomentMax;
     } else {
       attempt_timeout_ = std::min(2 * attempt_timeout_, options_.connect_timeout);
-      lose(Error(Errc::kUnavailable, options_.address + " did not answer in time"), now);
+      lose(Error(Errc::kUnavailable, options_.address + " did not respond in time"), now);
       timer_ = std::max(timer_, now + kInitialConnectTimeout);
       return;
     }
@@ -284,7 +284,7 @@ void ConnectionCore::on_tick(Moment now) {
   const bool missed = expire_sent(now);
   const Moment end = silence_end();
   if (missed || (pinged_at_ && now >= end && now < end + kLate)) {
-    lose(Error(Errc::kUnavailable, options_.address + " has fallen silent"), now);
+    lose(Error(Errc::kUnavailable, options_.address + " stopped responding"), now);
   } else if (now >= end) {
     ping(now);
   }
@@ -298,7 +298,7 @@ Moment ConnectionCore::silence_end() const {
 }
 
 void ConnectionCore::ping(Moment now) {
-  // Its answer is a sign of life like any other and is looked for nowhere.
+  // The reply only shows liveness, like any other message, so the ping is not tracked.
   wire::Request request;
   request.set_id(next_id_++);
   request.set_deadline_ms(wire_deadline(now + options_.ping_timeout, now));
@@ -326,7 +326,7 @@ bool ConnectionCore::expire_sent(Moment now) {
     const auto found = sent_.find(sent_deadlines_.begin()->second);
     silent = silent || messages_received_ == found->second.received_before;
     finish(found->second.token,
-           Error(Errc::kTimeout, options_.address + " did not answer before the deadline"), true);
+           Error(Errc::kTimeout, options_.address + " did not respond before the deadline"), true);
     sent_.erase(found);
     sent_deadlines_.erase(sent_deadlines_.begin());
   }

@@ -1,5 +1,7 @@
 #pragma once
 
+// The state machine of one client connection, free of I/O.
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -19,39 +21,39 @@
 
 namespace lignum::net {
 
-// The client's connection to one address, without the socket. It connects when it is first needed,
-// numbers requests, matches responses to them, and pauses after a failure.
+// The client's connection to one address, without the socket. It connects lazily, numbers requests,
+// matches responses to them, and backs off after a failure.
 //
-// Owned by ClientCore, which has one for each address; called on the client's thread only. It never
-// repeats a request: if the connection is lost, outstanding requests end with kUnavailable, and
-// ClientCore decides what to do. It never blocks, reads no clock and owns no socket: the shell
-// executes its effects and reports the results.
+// Owned by ClientCore, which has one per address; called only on the client's thread. It never
+// retries: if the connection is lost, outstanding requests end with kUnavailable and ClientCore
+// decides what to do. It never blocks or reads a clock; the I/O layer executes its effects and
+// reports the results.
 //
 //     kIdle --submit--> kConnecting --on_connected--> kHandshaking --hello reply--> kReady
 //       ^                    |                             |                          |
-//       +---- pause over -- kBackoff <----- any failure ---+--------------------------+
+//       +-- backoff over -- kBackoff <----- any failure ---+--------------------------+
 //
-// Silent nodes: if requests are outstanding and nothing has arrived for `ping_after`, the node is
-// pinged. If nothing arrives for `ping_timeout` either, the connection is lost. So a dead node
-// delays a request by at most the sum of the two, even if its deadline is minutes away.
+// If requests are outstanding and nothing has arrived for `ping_after`, the node is pinged. If
+// nothing arrives for a further `ping_timeout`, the connection is considered lost. A dead node
+// therefore delays a request by at most the sum of the two, even if its deadline is minutes away.
 //
-// The connection is also lost if a request misses its deadline and no complete message has arrived
-// since it was sent. Bytes alone do not count: if the length of a message was damaged, they would
-// arrive for ever without completing it.
+// The connection is also considered lost if a request misses its deadline and no complete message
+// has arrived since it was sent. Partial messages do not count: after a corrupt length prefix,
+// bytes could arrive forever without completing a message.
 //
-// The first attempt to connect has only kInitialConnectTimeout, so that a node that is gone holds
-// up no request that another node can serve. Each further one has twice as long, up to
-// `connect_timeout`. After an attempt without any reply, the pause is long enough to find another
+// The first connection attempt times out after kInitialConnectTimeout, so that a dead node does not
+// delay requests that another node can serve. The timeout doubles with each attempt, up to
+// `connect_timeout`. After an attempt with no reply, the backoff is long enough to find another
 // node.
 //
-// Idle connections are not pinged. Nor are those with so many outstanding requests that the server
+// Idle connections are not pinged, nor are those with so many outstanding requests that the server
 // has stopped reading.
 class ConnectionCore {
  public:
   struct Options {
     std::string address;      // host:port
     std::string client_name;  // for the server's logs
-    std::string user;         // of the login; empty: none
+    std::string user;         // empty if unauthenticated
     std::string key;
     bool acts_for_others = false;  // as in HelloRequest
     Moment connect_timeout = 5 * kSecond;
@@ -59,8 +61,8 @@ class ConnectionCore {
     Moment ping_timeout = kSecond + kSecond / 2;
     Backoff::Options backoff;
     std::uint64_t seed = 0;
-    // Called with the cluster id in the reply to each hello, before any request is sent. An error
-    // closes the connection. Null: every cluster will do.
+    // Called with the cluster ID from each hello reply, before any request is sent. An error closes
+    // the connection. If null, any cluster is accepted.
     std::function<Result<void>(const std::string&)> admit_cluster = nullptr;
   };
 
@@ -73,8 +75,8 @@ class ConnectionCore {
 
   enum class State : std::uint8_t { kIdle, kConnecting, kHandshaking, kReady, kBackoff };
 
-  // Effects for the shell. `generation` identifies a socket of this connection. The shell passes it
-  // with every event, and events of earlier sockets are ignored.
+  // Effects for the I/O layer. `generation` identifies one socket of this connection. It is passed
+  // back with every event, and events from earlier sockets are ignored.
   struct OpenSocket {
     std::uint64_t generation;
     std::string address;
@@ -97,15 +99,15 @@ class ConnectionCore {
 
   // Limit for unfinished requests. Above it submit() ends requests with kOverloaded.
   static constexpr std::size_t kOutstandingMax = 8192;
-  // With this many outstanding requests the node is not pinged: a server stops reading until it has
-  // answered some (docs/wire_protocol.md).
+  // With this many outstanding requests the node is not pinged, because a server stops reading
+  // until it has replied to some (docs/wire_protocol.md).
   static constexpr std::size_t kPingOutstandingMax = 4096;
   static constexpr Moment kInitialConnectTimeout = kSecond;
 
   explicit ConnectionCore(Options options);
 
-  // Sends the request, at once or after the handshake. It ends in exactly one Finished{token}.
-  // During the pause after a failure it ends with kUnavailable at once.
+  // Sends the request, immediately or after the handshake, and produces exactly one
+  // Finished{token}. During backoff the request fails immediately with kUnavailable.
   void submit(std::uint64_t token, wire::Request request, Payload payload, Moment deadline,
               Moment now);
 
@@ -114,9 +116,9 @@ class ConnectionCore {
 
   // True while requests have no result.
   [[nodiscard]] bool busy() const { return !waiting_.empty() || !sent_.empty(); }
-  // Gives the next attempt to connect the whole connect_timeout.
+  // Gives the next connection attempt the full connect_timeout.
   void use_full_connect_timeout() { attempt_timeout_ = options_.connect_timeout; }
-  // Connects without a request, unless a connection is open or pausing.
+  // Connects without a request, unless already connected or backing off.
   void probe(Moment now) {
     if (state_ == State::kIdle) open(now);
   }
@@ -140,18 +142,18 @@ class ConnectionCore {
   [[nodiscard]] Moment next_wakeup() const;
 
   [[nodiscard]] State state() const { return state_; }
-  // True unless the connection pauses after a failure.
+  // True unless the connection is backing off after a failure.
   [[nodiscard]] bool usable() const { return state_ != State::kBackoff; }
   // True if attempts to connect have failed, and none has ever succeeded.
   [[nodiscard]] bool unreachable() const { return !reached_ && last_error_.has_value(); }
-  // End of the pause. Only valid while !usable().
+  // When the backoff ends. Only valid while !usable().
   [[nodiscard]] Moment pause_end() const { return timer_; }
   // Why the last connection ended.
   [[nodiscard]] const std::optional<Error>& last_error() const { return last_error_; }
   [[nodiscard]] const Limits& limits() const { return limits_; }
   [[nodiscard]] const std::string& address() const { return options_.address; }
 
-  // Return the collected effects and results. The shell and ClientCore call them after every event.
+  // Return the accumulated effects and results. The owner calls them after every event.
   [[nodiscard]] std::vector<Effect> take_effects() { return std::exchange(effects_, {}); }
   [[nodiscard]] std::vector<Finished> take_finished() { return std::exchange(finished_, {}); }
 
@@ -175,7 +177,7 @@ class ConnectionCore {
   void on_hello(const wire::Response& response, Moment now);
   // False if the connection was closed instead.
   bool admit_cluster(Moment now);
-  // Ends all unfinished requests with kUnavailable and begins the pause.
+  // Fails all unfinished requests with kUnavailable and starts the backoff.
   void lose(const Error& error, Moment now);
   void finish(std::uint64_t token, Error error, bool maybe_processed);
   void expire_waiting(Moment now);
@@ -190,7 +192,7 @@ class ConnectionCore {
   State state_ = State::kIdle;
   // Time limit for connecting, and again for the handshake.
   Moment attempt_timeout_;
-  // End of connecting, of the handshake or of the pause, by state.
+  // When the connection attempt, handshake or backoff ends, depending on the state.
   Moment timer_ = kMomentMax;
   std::uint64_t generation_ = 0;
   std::uint64_t next_id_ = 1;

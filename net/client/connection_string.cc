@@ -26,11 +26,11 @@ namespace {
 
 std::unexpected<Error> refuse(std::string_view endpoint, std::string_view what) {
   return fail(Errc::kInvalidArgument,
-              fmt::format("'{}' is not an endpoint: {}; write HOST:PORT, as in {}", endpoint, what,
+              fmt::format("invalid endpoint '{}': {}; expected HOST:PORT, as in {}", endpoint, what,
                           kDefaultEndpoint));
 }
 
-// Beyond ASCII is left to the resolver.
+// Non-ASCII characters are left to the resolver.
 bool in_name(char character) {
   const auto byte = static_cast<unsigned char>(character);
   return byte >= 0x80 || (byte >= '0' && byte <= '9') || (byte >= 'a' && byte <= 'z') ||
@@ -62,7 +62,7 @@ Result<void> check_endpoint(std::string_view endpoint) {
     return refuse(endpoint, "it has no port");
   }
   if (const std::size_t scheme = endpoint.find("://"); scheme != std::string_view::npos) {
-    return refuse(endpoint, fmt::format("leave out the '{}'", endpoint.substr(0, scheme + 3)));
+    return refuse(endpoint, fmt::format("omit the '{}'", endpoint.substr(0, scheme + 3)));
   }
   TRY(check_host(endpoint, endpoint.substr(0, colon)));
   const std::string_view port = endpoint.substr(colon + 1);
@@ -86,7 +86,7 @@ Result<std::vector<std::string>> parse_endpoints(std::string_view text) {
   }
   if (!endpoints.empty()) return endpoints;
   return fail(Errc::kInvalidArgument,
-              fmt::format("no endpoint was given; write HOST:PORT, as in {}", kDefaultEndpoint));
+              fmt::format("no endpoint was given; expected HOST:PORT, as in {}", kDefaultEndpoint));
 }
 
 namespace {
@@ -94,11 +94,11 @@ namespace {
 constexpr std::string_view kScheme = "lignum://";
 constexpr std::string_view kKeyStart = "lgn_";
 constexpr std::string_view kSpace = " \t\r\n";
-// Of 32 bytes in base64url.
+// The length of 32 bytes in base64url.
 constexpr std::size_t kSecretLength = 43;
 
 std::unexpected<Error> refuse(std::string_view what) {
-  return fail(Errc::kInvalidArgument, fmt::format("the login line is wrong: {}", what));
+  return fail(Errc::kInvalidArgument, fmt::format("invalid connection string: {}", what));
 }
 
 bool in_base64url(char character) {
@@ -106,17 +106,17 @@ bool in_base64url(char character) {
          (character >= '0' && character <= '9') || character == '-' || character == '_';
 }
 
-// `name` is the part of the line that `text` is; `text` itself is not quoted.
+// `name` identifies the part for error messages, which never quote `text`.
 Result<void> check_secret(std::string_view name, std::string_view text) {
   if (text.size() < kSecretLength) {
-    return refuse(fmt::format("{} is incomplete; copy the whole line", name));
+    return refuse(fmt::format("{} is incomplete; copy the entire string", name));
   }
   if (text.size() == kSecretLength && std::ranges::all_of(text, in_base64url)) return {};
-  return refuse(fmt::format("{} has characters that do not belong there", name));
+  return refuse(fmt::format("{} contains invalid characters", name));
 }
 
 Result<void> check_user(std::string_view user, std::string_view key) {
-  if (user.empty()) return refuse("it has no user; it begins with lignum://USER:KEY@");
+  if (user.empty()) return refuse("it has no user; it must begin with lignum://USER:KEY@");
   if (!key.starts_with(kKeyStart)) {
     return refuse(fmt::format("the key must begin with {}", kKeyStart));
   }
@@ -127,7 +127,7 @@ Result<std::vector<std::string>> parse_cluster_keys(std::string_view text) {
   std::vector<std::string> keys;
   while (true) {
     const std::size_t comma = std::min(text.find(','), text.size());
-    TRY(check_secret("the public key of the cluster, its last part,", text.substr(0, comma)));
+    TRY(check_secret("the cluster's public key (the last part)", text.substr(0, comma)));
     keys.emplace_back(text.substr(0, comma));
     if (comma == text.size()) return keys;
     text.remove_prefix(comma + 1);
@@ -142,7 +142,7 @@ Result<ConnectionString> parse_connection_string(std::string_view text) {
   text = text.substr(first, text.find_last_not_of(kSpace) + 1 - first);
   if (!text.starts_with(kScheme)) return refuse(fmt::format("it must begin with {}", kScheme));
   if (text.find_first_of(kSpace) != std::string_view::npos) {
-    return refuse("there is a space or a line break in it; copy it as one line");
+    return refuse("it contains a space or a line break; copy it as one line");
   }
   text.remove_prefix(kScheme.size());
   // No part contains the character that ends it.
@@ -151,7 +151,7 @@ Result<ConnectionString> parse_connection_string(std::string_view text) {
   const std::size_t at = location.rfind('@');
   const std::size_t colon = location.find(':');
   if (at == std::string_view::npos || colon > at) {
-    return refuse("it has no user or no key; it begins with lignum://USER:KEY@");
+    return refuse("it has no user or no key; it must begin with lignum://USER:KEY@");
   }
   ConnectionString line{.user = std::string(location.substr(0, colon)),
                         .key = std::string(location.substr(colon + 1, at - colon - 1)),
@@ -160,14 +160,14 @@ Result<ConnectionString> parse_connection_string(std::string_view text) {
   TRY(check_user(line.user, line.key));
   const std::string_view endpoints = location.substr(at + 1);
   if (!endpoints.empty()) {
-    // The error quotes an address.
-    if (endpoints.contains(kKeyStart)) return refuse("there is a key among the addresses");
+    // Endpoint errors quote the address, which must not leak a key.
+    if (endpoints.contains(kKeyStart)) return refuse("the address list contains a key");
     auto parsed = parse_endpoints(endpoints);
     if (!parsed) return refuse(parsed.error().message());
     line.endpoints = *std::move(parsed);
   }
   if (slash == text.size()) {
-    return refuse("the public key of the cluster is missing at its end; copy the whole line");
+    return refuse("the cluster's public key is missing from the end; copy the entire string");
   }
   TRY_ASSIGN(keys, parse_cluster_keys(text.substr(slash + 1)));
   line.cluster_keys = std::move(keys);
@@ -189,7 +189,7 @@ Result<ClientAccess> read_access(const ClientOptions& options) {
                       .key = {},
                       .endpoints = options.endpoints};
   if (!options.login.empty() && !options.token.empty()) {
-    return fail(Errc::kInvalidArgument, "a client needs a login line or a token, not both");
+    return fail(Errc::kInvalidArgument, "specify either a connection string or a token, not both");
   }
   if (!options.login.empty()) {
     TRY_ASSIGN(line, parse_connection_string(options.login));

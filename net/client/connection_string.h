@@ -1,6 +1,7 @@
 #pragma once
 
-// How a client finds its nodes and proves who it is: endpoints and login lines.
+// Endpoints and connection strings: how a client locates a cluster and authenticates to it. Parsing
+// does no name resolution.
 
 #include <memory>
 #include <string>
@@ -13,62 +14,62 @@
 
 namespace lignum {
 
-// Parses the addresses of nodes. Pure: looks up no names.
+// The address used when none is configured.
 
 inline constexpr std::string_view kDefaultEndpoint = "127.0.0.1:7400";
 
-// Parses "host:port,[v6]:port". kInvalidArgument names the wrong address and the wrong part of it.
+// Parses "host:port,[v6]:port". kInvalidArgument identifies the invalid address and the invalid
+// part.
 [[nodiscard]] Result<std::vector<std::string>> parse_endpoints(std::string_view text);
 
-// Login lines: everything that a program needs to log in to a cluster, as `logctl users add` prints
-// it.
+// Everything that a program needs to log in to a cluster, as printed by `logctl users add`.
 //
 //     lignum://ada:lgn_x4...@10.0.0.1:7400,[::1]:7400/ZeuH...
 //              user key      addresses                public key of the cluster
 //
-// Pure. A line is a secret: no error quotes a key, and callers must not print one.
+// A connection string is a secret: errors never quote the key, and callers must not print it.
 
 struct ConnectionString {
   std::string user;
   // "lgn_" and 43 characters.
   std::string key;
-  // host:port. May be empty: the addresses are then known from elsewhere.
+  // host:port. May be empty if the addresses are configured separately.
   std::vector<std::string> endpoints;
-  // The public keys of clusters that are accepted, 43 characters of base64url each. At least one.
-  // Two prepare a program for a new token.
+  // The accepted cluster public keys, 43 base64url characters each. There is at least one; a second
+  // key allows the cluster token to be rotated.
   std::vector<std::string> cluster_keys;
   friend bool operator==(const ConnectionString&, const ConnectionString&) = default;
 };
 
-// Ignores space around the line. kInvalidArgument names the wrong part.
+// Ignores surrounding whitespace. kInvalidArgument identifies the invalid part.
 [[nodiscard]] Result<ConnectionString> parse_connection_string(std::string_view text);
 
-// parse_connection_string() returns an equal line for the text.
+// The inverse of parse_connection_string().
 [[nodiscard]] std::string format_connection_string(const ConnectionString& line);
 
 }  // namespace lignum
 
 namespace lignum::net {
 
-// How a client protects its connections. The same for all addresses, also for those that nodes
-// name.
+// How a client secures its connections. Applies to all addresses, including those learned from
+// nodes.
 struct TransportSecurity {
-  // Encrypts them. Null: plain text, and only within this machine.
+  // If null, connections are plaintext and restricted to this machine.
   std::shared_ptr<const TlsClient> tls;
-  // Plain text also to other machines. Has no effect with `tls`.
+  // Allows plaintext connections to other machines. Has no effect with `tls`.
   bool insecure = false;
 };
 
 struct ClientAccess {
   TransportSecurity protection;
-  // For the hello. Without a login both are empty.
+  // Credentials for the hello request. Both are empty for an unauthenticated client.
   std::string user;
   std::string key;
-  // Of the login line, otherwise those of the options.
+  // From the connection string if it has any, otherwise from the options.
   std::vector<std::string> endpoints;
 };
 
-// kInvalidArgument says what is wrong with the login line or the token. Quotes neither.
+// kInvalidArgument if the connection string or the token is invalid. The message quotes neither.
 [[nodiscard]] Result<ClientAccess> read_access(const ClientOptions& options);
 
 }  // namespace lignum::net

@@ -39,7 +39,7 @@ Errc code_of(std::uint32_t code) {
 
 }  // namespace
 
-Error unexpected_reply() { return {Errc::kProtocol, "the answer does not belong to the request"}; }
+Error unexpected_reply() { return {Errc::kProtocol, "the reply does not match the request"}; }
 
 StreamDescription description_of(const wire::StreamInfo& stream) {
   StreamDescription description{.id = StreamId(stream.id()),

@@ -11,13 +11,13 @@
 
 namespace lignum::net {
 
-// The error for a reply of another kind than the request.
+// Returns the error for a reply whose type does not match the request.
 [[nodiscard]] Error unexpected_reply();
 [[nodiscard]] StreamDescription description_of(const wire::StreamInfo& stream);
 // Includes the state of each shard.
 [[nodiscard]] StreamDescription description_of(const wire::DescribeStreamReply& reply);
 [[nodiscard]] NodeStat stat_of(const wire::StatReply& reply);
-// Decodes the message wire::Counts. kProtocol if it is damaged.
+// Decodes a wire::Counts message. kProtocol if it is malformed.
 [[nodiscard]] Result<Counts> counts_of(Bytes message);
 
 }  // namespace lignum::net

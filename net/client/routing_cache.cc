@@ -16,12 +16,11 @@ namespace lignum::net {
 Result<void> RoutingCache::admit_cluster(const std::string& id) {
   if (id == cluster_) return {};
   if (replaces(cluster_, id)) {
-    return fail(Errc::kUnavailable, "belongs to a cluster that a restored one has replaced");
+    return fail(Errc::kUnavailable, "belongs to a cluster that has been replaced by a restore");
   }
   if (!cluster_.empty() && !replaces(id, cluster_)) {
     return fail(Errc::kUnavailable,
-                "belongs to another cluster than the one that this client has used; start the "
-                "client again to use it");
+                "belongs to a different cluster than this client has been using; restart the client to use it");
   }
   // Most shards stay in their groups. Epochs of two restores of one cluster cannot be compared.
   cluster_ = id;

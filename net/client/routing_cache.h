@@ -1,5 +1,7 @@
 #pragma once
 
+// The client's cache of shard locations and group leaders.
+
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -14,40 +16,39 @@
 
 namespace lignum::net {
 
-// What the client knows about the location of shards: shard -> group -> address of the leader.
+// Maps shard -> group -> leader address.
 //
-// Owned by ClientCore; used only on the client's thread. It learns from every reply. Its content is
-// only a hint: nodes check what they serve, so a wrong entry costs one refusal (kNotLeader,
-// kNotFound) and a refresh, but never a wrong result.
+// Owned by ClientCore; used only on the client's thread. It is updated from every reply. Entries
+// are only hints: nodes validate each request, so a stale entry costs one refusal (kNotLeader,
+// kNotFound) and a refresh, but never causes a wrong result.
 class RoutingCache {
  public:
   // Largest number of shards. When it is reached, the cache is cleared.
   static constexpr std::size_t kShardsMax = 262144;
 
-  // Decides whether the client may use a node of the cluster with this id. The first cluster is
-  // accepted, and one that has taken its place (net/wire/cluster_lineage.h): then all that was
-  // known of the old one is forgotten. kUnavailable for others, with a text that follows the node's
-  // address.
+  // Decides whether the client may use a node with this cluster ID. Accepts the first cluster seen,
+  // and a successor of it (net/wire/cluster_lineage.h), in which case the cache is cleared. Returns
+  // kUnavailable for other clusters, with a message meant to follow the node's address.
   [[nodiscard]] Result<void> admit_cluster(const std::string& id);
 
-  // Takes routing information from a response. Ignores other responses, and routing tables older
-  // than the current one. A node that has no replica of a group does not know its leader: what it
-  // names does not replace a leader that is known.
+  // Updates the cache from a response. Ignores responses without routing information, and routing
+  // tables older than the current one. A node without a replica of a group does not know its
+  // leader, so its hint never replaces a known leader.
   void observe(const wire::Response& response);
 
   // Returns host:port of the leader of the shard's group, or nothing if the group or its leader is
   // unknown.
   [[nodiscard]] std::optional<std::string_view> leader_of(ShardKey shard) const;
 
-  // The same for a group. Group 0 creates and deletes streams.
+  // Returns the leader of a group. The metadata leader serves stream creation and deletion.
   [[nodiscard]] std::optional<std::string_view> leader_of(GroupId group) const;
 
   // Called with the refusal of a request for the shard, which may name its group.
   void correct_group(ShardKey shard, const wire::Failure& failure);
 
-  // Called when a node replied that it is not the leader of the shard's group. `hint` is the leader
-  // that it named. False if the leader is unknown after this, because there is no hint or the
-  // shard's group is not known. Then calls go to any node.
+  // Called when a node replies that it does not lead the shard's group. `hint` is the leader that
+  // it suggested. Returns false if the leader remains unknown because there is no hint or the
+  // shard's group is unknown; calls then go to any node.
   bool correct_leader(ShardKey shard, std::optional<std::string> hint);
   // The same for a group.
   bool correct_leader(GroupId group, std::optional<std::string> hint);
@@ -58,7 +59,7 @@ class RoutingCache {
   void observe_stream(const wire::StreamInfo& stream);
   void observe_table(const wire::RoutingReply& table);
 
-  // Empty before the first node has answered.
+  // The cluster ID. Empty until the first node has responded.
   std::string cluster_;
   Epoch epoch_;
   std::unordered_map<ShardKey, GroupId> groups_;

@@ -81,7 +81,7 @@ void put(const raft::Membership& membership, peer::Membership& out) {
 }
 
 std::unexpected<Error> broken(const char* what) {
-  return fail(Errc::kProtocol, std::string("a peer's message is malformed: ") + what);
+  return fail(Errc::kProtocol, std::string("malformed peer message: ") + what);
 }
 
 ReplicaId replica_of(const peer::Replica& in) {
@@ -115,7 +115,7 @@ Result<raft::Membership> membership_of(const peer::Membership& in) {
                        .learners_next = list(in.learners_next()),
                        .auto_leave = in.auto_leave(),
                        .recovery = in.recovery()};
-  if (!raft::validate(out)) return broken("a configuration that cannot be");
+  if (!raft::validate(out)) return broken("invalid configuration");
   return out;
 }
 
@@ -123,17 +123,17 @@ Result<Entry> entry_of(const peer::EntryHeader& in, const EntryContext& position
                        PayloadSplitter& payload) {
   if (in.kind() < static_cast<std::uint32_t>(EntryKind::kNoOp) ||
       in.kind() > static_cast<std::uint32_t>(EntryKind::kCommand)) {
-    return broken("an entry of an unknown kind");
+    return broken("unknown entry kind");
   }
   Entry entry{.header = header_of(in), .payload = {}};
   entry.header.group = position.group;
   entry.header.index = position.before.index.next();
-  if (entry.header.term < position.before.term) return broken("terms that do not rise");
+  if (entry.header.term < position.before.term) return broken("terms out of order");
   auto bytes = payload.cut(entry.header.payload_bytes);
-  if (!bytes) return broken("an entry longer than the message");
+  if (!bytes) return broken("entry is longer than the message");
   entry.payload = std::move(*bytes);
   if (crc32c(entry.payload.bytes()) != entry.header.payload_crc) {
-    return fail(Errc::kCorrupt, "an entry that a peer sent fails its checksum");
+    return fail(Errc::kCorrupt, "checksum mismatch in an entry received from a peer");
   }
   return entry;
 }

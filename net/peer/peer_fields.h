@@ -59,7 +59,7 @@ class PayloadSplitter {
 // kProtocol if the membership is not valid.
 [[nodiscard]] Result<raft::Membership> membership_of(const peer::Membership& in);
 
-// The fields of an entry header that are not sent, because they follow from the entry's place in
+// The fields of an entry header that are not sent, because they follow from the entry's position in
 // the message.
 struct EntryContext {
   GroupIncarnation group;

@@ -17,8 +17,8 @@
 
 namespace lignum::net {
 
-// A node tells the leader of group 0 that a user's key was used. At most once an hour for each key,
-// because the leader then records it for all nodes. net/peer/raft_codec.h encodes it.
+// Reports to the metadata leader that a user's key was used. Sent at most once an hour per key,
+// because the leader then records it for all nodes.
 struct KeyUse {
   ReplicaId from;
   ReplicaId to;
@@ -26,13 +26,13 @@ struct KeyUse {
   std::uint32_t number = 0;
 };
 
-// How a replica learns that its group has removed it: it may have missed the entry that says so.
+// Lets a replica learn that it was removed from its group, in case it missed that log entry.
 //
-// Its node asks once the catalogue wants the replica elsewhere. Only a leader replies, and only if
-// the committed members are without the one that asks. Then the files of the replica can be
-// deleted. net/peer/raft_codec.h encodes the messages.
+// Its node sends the request once the cluster metadata assigns the replica elsewhere. Only a leader
+// replies, and only if the committed membership excludes the requester. The replica's files can
+// then be deleted.
 //
-// A reply may arrive after the group has added the replica again. It therefore repeats the nonce of
+// A reply may arrive after the group has added the replica again. It therefore echoes the nonce of
 // its request, and the replica discards that nonce whenever a leader contacts it.
 
 struct LeaveRequest {
@@ -47,8 +47,8 @@ struct LeaveReply {
   std::uint64_t nonce = 0;
 };
 
-// The leader of `group` tells the leader of group 0 that it cannot promote the learner on `node`,
-// which does not reply. Sent once a second while that lasts.
+// The leader of `group` reports to the metadata leader that it cannot promote the learner on
+// `node`, which does not reply. Sent once a second while that lasts.
 struct StalledLearner {
   ReplicaId from;
   ReplicaId to;
@@ -56,7 +56,7 @@ struct StalledLearner {
   NodeId node{};
 };
 
-// The address that a node had at one of its starts. The one of its latest start is right.
+// The address that a node had at one of its starts. The latest start takes precedence.
 struct KnownAddress {
   NodeId node;
   // host:port
@@ -66,8 +66,8 @@ struct KnownAddress {
   friend bool operator==(const KnownAddress&, const KnownAddress&) = default;
 };
 
-// One reading of the sender's clocks, and the receiver's last reading sent back to it. Together
-// they tell the receiver how far the clocks are apart, and how long the messages took.
+// One reading of the sender's clocks, with an echo of the receiver's last reading. From these the
+// receiver computes the clock offset and the round-trip time.
 struct ClockReading {
   TimeUs wall_us = 0;
   std::int64_t monotonic_us = 0;
@@ -78,6 +78,7 @@ struct ClockReading {
   friend bool operator==(const ClockReading&, const ClockReading&) = default;
 };
 
+// Node-level state that is exchanged independently of any group: clocks and addresses.
 struct NodeGossip {
   static constexpr std::size_t kAddressesMax = 10'000;
 
@@ -85,20 +86,19 @@ struct NodeGossip {
   // Without the incarnation.
   ReplicaId to;
   ClockReading clock;
-  // Of all addresses that the sender knows. If the receiver has others, the two exchange them.
+  // Hash of all addresses that the sender knows. If the receiver's differs, the two exchange their
+  // addresses.
   std::uint64_t addresses_hash = 0;
   // Only if the receiver may lack some of them.
   std::vector<KnownAddress> addresses;
 };
 
-// How the nodes keep a stream within its limit in bytes, though its shards lie in groups with
-// different leaders.
+// Messages for size-based retention of a stream whose shards are in groups with different leaders.
 //
-//     leader of a data group ── SizeReport: the sizes of its shards ──► leader of group 0
-//                            ◄── SizeCuts: what to delete from each ──
+//     data group leader ── SizeReport: the sizes of its shards ──► metadata leader
+//                       ◄── SizeCuts: what to delete from each ──
 //
-// Both messages are sent again until their effect is seen, so they may be lost.
-// net/peer/raft_codec.h encodes them.
+// Both messages are resent until they take effect, so losing one is harmless.
 
 // A run of consecutive whole batches.
 struct OldChunk {
@@ -107,7 +107,7 @@ struct OldChunk {
   bool one_batch = false;
   friend bool operator==(const OldChunk&, const OldChunk&) = default;
 };
-// Largest number of pieces for one shard.
+// Maximum number of chunks for one shard.
 inline constexpr std::size_t kOldChunksMax = 64;
 
 struct ShardSize {
@@ -139,7 +139,7 @@ struct SizeReport {
 // Largest number of shards in one report. More are sent in several reports.
 inline constexpr std::size_t kSizedShardsMax = 512;
 
-// A stream that is larger than its limit.
+// A stream that exceeds its size limit.
 struct StreamExcess {
   StreamId stream;
   std::uint64_t limit = 0;
@@ -161,8 +161,8 @@ struct PeerMessage {
   GroupId group;
   // The incarnation of the sender's group. It identifies messages of another cluster.
   GroupIncarnation incarnation;
-  // The highest stamp that the sender's node has seen in any group
-  // (server/replica/clocks.h); 0 where the message does not tell.
+  // The highest append time that the sender's node has seen in any group (server/replica/clocks.h);
+  // 0 if the message does not carry it.
   TimeUs max_append_time = 0;
   // Only a leader sends it: the confirmed time of the group (server/replica/clocks.h).
   std::optional<std::int64_t> confirmed_us{};

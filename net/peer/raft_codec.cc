@@ -140,11 +140,11 @@ Result<raft::AppendEntries> decode(const peer::AppendEntries& in, GroupIncarnati
   LogId before = out.previous;
   for (const peer::EntryHeader& each : in.entries()) {
     TRY_ASSIGN(entry, entry_of(each, {.group = group, .before = before}, splitter));
-    if (entry.header.term > out.term) return broken("terms that do not rise");
+    if (entry.header.term > out.term) return broken("terms out of order");
     before = entry.header.id();
     out.entries.push_back(std::move(entry));
   }
-  if (!splitter.exhausted()) return broken("payload that belongs to no entry");
+  if (!splitter.exhausted()) return broken("payload belongs to no entry");
   if (out.commit > before.index) {
     return broken("a commit index beyond its entries");
   }
@@ -179,12 +179,12 @@ Result<RaftBody> decode_vote(const peer::PeerHeader& header) {
   if (header.has_request_vote()) {
     const peer::RequestVote& in = header.request_vote();
     const auto kind = campaign_of(in.kind());
-    if (!kind) return broken("an unknown kind of campaign");
+    if (!kind) return broken("unknown campaign kind");
     return raft::RequestVote{.term = Term(in.term()), .last = log_id_of(in.last()), .kind = *kind};
   }
   const peer::RequestVoteReply& in = header.request_vote_reply();
   const auto kind = campaign_of(in.kind());
-  if (!kind) return broken("an unknown kind of campaign");
+  if (!kind) return broken("unknown campaign kind");
   return raft::RequestVoteReply{.term = Term(in.term()),
                                 .candidacy = Term(in.candidacy()),
                                 .kind = *kind,
@@ -208,7 +208,7 @@ Result<RaftBody> decode_body(const peer::PeerHeader& header, const Payload& payl
                decode(header.append_entries(), GroupIncarnation(header.incarnation()), payload));
     return out;
   }
-  if (!payload.empty()) return broken("payload that belongs to no entry");
+  if (!payload.empty()) return broken("payload belongs to no entry");
   switch (header.body_case()) {
     case Body::kRequestVote:
     case Body::kRequestVoteReply:
@@ -252,7 +252,7 @@ Result<RaftBody> decode_body(const peer::PeerHeader& header, const Payload& payl
     case Body::BODY_NOT_SET:
       break;
   }
-  return broken("no body that this build knows");
+  return broken("missing or unknown body");
 }
 
 }  // namespace
@@ -282,7 +282,7 @@ EncodedPeerMessage encode_peer_message(const PeerMessage& message) {
 Result<PeerMessage> decode_peer_message(Bytes bytes, const Payload& payload) {
   peer::PeerHeader header;
   if (!header.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
-    return broken("it does not parse");
+    return broken("cannot parse the header");
   }
   if (!bounded(header.recovery())) return broken("a recovery out of bounds");
   if (!is_time(header.max_append_time_us()) || !is_time(header.confirmed_us()) ||
@@ -300,7 +300,7 @@ Result<PeerMessage> decode_peer_message(Bytes bytes, const Payload& payload) {
     return message;
   }
   if (header.has_node_gossip()) {
-    if (!payload.empty()) return broken("payload that belongs to no entry");
+    if (!payload.empty()) return broken("payload belongs to no entry");
     TRY_ASSIGN(gossip, decode(header));
     message.body = std::move(gossip);
     return message;

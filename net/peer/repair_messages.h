@@ -1,26 +1,26 @@
 #pragma once
 
-// The messages that repair a damaged log, as plain values (rules I). The damaged replica asks the
-// other members of its group one after the other. A leader is needed only if it is unknown how far
-// the damaged log reached.
+// The messages that repair a corrupt log, as plain values (invariants I). The corrupt replica
+// queries the other members of its group in turn. A leader is needed only if the end of the corrupt
+// log is unknown.
 //
-//     damaged                                     any other member
+//     corrupt replica                             any other member
 //       request (after, up to an entry) ----------->
 //                    <---------------------- reply (items, or kNothing)
 //       request (after the last item) ... until the range is complete
 //
-// A member that is damaged itself replies with the sound parts of its log. The requester accepts
-// only entries that continue its group chain and lead to the chain value that it knows
-// (storage/log/log_repair.h). One request is in flight at a time; a lost one is repeated.
+// A member whose own log is corrupt replies with the intact parts. The requester accepts only
+// entries that continue the group's hash chain and lead to the chain value that it knows
+// (storage/log/log_repair.h). One request is in flight at a time; a lost one is retried.
 // net/peer/raft_codec.h encodes the messages.
 //
-// If all members have cleaned the missing entries, the state is fetched instead. A sound member
-// sends its image in pieces, and the log up to that image is requested as above:
+// If all members have cleaned the missing entries, the state is fetched instead. An intact member
+// sends its snapshot file in chunks, and the log up to that snapshot is requested as above:
 //
-//     damaged                                     a sound member
-//       image request (of an entry at least) ------>
-//                    <------------- image (which one, its size, bytes), or none
-//       image request (that one, from byte) ... until its end
+//     corrupt replica                             an intact member
+//       snapshot file request (minimum index) ----->
+//                    <------------- snapshot file (id, size, bytes), or none
+//       snapshot file request (id, from byte) ... until its end
 
 #include <cstddef>
 #include <cstdint>
@@ -34,7 +34,7 @@
 
 namespace lignum::net {
 
-// Largest number of bytes of entries in one reply, as in a piece of a snapshot.
+// Maximum bytes of entries in one reply, as in a snapshot chunk.
 inline constexpr std::size_t kRepairChunkBytes = kSnapshotChunkBytes;
 
 struct RepairRequest {
@@ -49,7 +49,7 @@ struct RepairRequest {
 
 struct RepairReply {
   enum class RepairStatus : std::uint8_t {
-    kNothing,  // the member does not have the entries, is busy, or may not answer
+    kNothing,  // the member lacks the entries, is busy, or may not reply
     kItems,    // `items` follow `after`
     kEnd,      // leader only: its log ends at `after`, or has another history there
     kCleaned,  // leader only: its log begins after the requested entries
@@ -71,9 +71,9 @@ struct RepairSnapshotFileRequest {
   ReplicaId from;
   ReplicaId to;
   std::uint64_t number = 0;
-  // The image must contain at least this entry.
+  // The snapshot file must include at least this entry.
   Index least;
-  // The image whose transfer has begun. Empty: the newest one.
+  // The snapshot file whose transfer is in progress. Empty: the newest one.
   std::optional<LogId> snapshot_file;
   std::uint64_t from_byte = 0;
 };
@@ -84,10 +84,10 @@ struct RepairSnapshotFile {
   std::uint64_t number = 0;
   // As raft::Message::recovery. A requester that knows a newer recovery ignores this message.
   std::uint64_t recovery = 0;
-  // If this is not the requested image, that one no longer exists, and this is the beginning of a
-  // newer one.
+  // If this differs from the request, the requested snapshot file no longer exists, and this is the
+  // beginning of a newer one.
   LogId snapshot_file;
-  // 0: there is no suitable image now.
+  // 0: no suitable snapshot file is available.
   std::uint64_t snapshot_file_bytes = 0;
   std::uint64_t from_byte = 0;
   Payload bytes;

@@ -177,10 +177,10 @@ Result<void> decode(const peer::SnapshotOffer& in, SnapshotOffer& out) {
 
 Result<void> decode(const peer::SnapshotPull& in, SnapshotPull& out) {
   if (static_cast<std::size_t>(in.known_size()) > kSnapshotKnownMax) {
-    return broken("too many places of a log");
+    return broken("too many log positions");
   }
   if (in.want() > static_cast<std::uint32_t>(SnapshotPull::Want::kSnapshotFile)) {
-    return broken("an unknown want");
+    return broken("unknown pull kind");
   }
   out.session = in.session();
   out.snapshot = log_id_of(in.snapshot());
@@ -190,7 +190,7 @@ Result<void> decode(const peer::SnapshotPull& in, SnapshotPull& out) {
     if (!bounded(out.known.back())) return broken("an index out of bounds");
   }
   if (out.want == SnapshotPull::Want::kLog && out.known.size() != 1) {
-    return broken("a pull of entries after more or less than one place");
+    return broken("a log pull needs exactly one position");
   }
   out.snapshot_file_from = in.snapshot_file_from();
   return {};
@@ -213,18 +213,18 @@ Result<std::vector<storage::RetainedItem>> items_of(const In& in, const EntryCon
       item.skip_to = log_position_of(each.skip_to());
       if (!bounded(*item.skip_to) || item.skip_to->id.index <= before.index ||
           item.skip_to->id.term < before.term) {
-        return broken("a hole that leads backwards");
+        return broken("hole ends before it begins");
       }
       before = item.skip_to->id;
     } else {
-      if (!each.has_entry()) return broken("an item that this build does not know");
+      if (!each.has_entry()) return broken("unknown item kind");
       TRY_ASSIGN(entry, entry_of(each.entry(), {.group = after.group, .before = before}, splitter));
       item.entry = std::move(entry);
       before = item.entry.header.id();
     }
     items.push_back(std::move(item));
   }
-  if (!splitter.exhausted()) return broken("payload that belongs to no entry");
+  if (!splitter.exhausted()) return broken("payload belongs to no entry");
   return items;
 }
 
@@ -245,7 +245,7 @@ Result<void> decode(const peer::RepairRequest& in, RepairRequest& out) {
   if (!bounded(out.after)) return broken("an index out of bounds");
   if (!in.has_last()) return {};
   if (in.last() <= out.after.id.index.value() || !net::bounded(in.last())) {
-    return broken("a range that leads backwards");
+    return broken("range ends before it begins");
   }
   out.last = Index(in.last());
   return {};
@@ -254,7 +254,7 @@ Result<void> decode(const peer::RepairRequest& in, RepairRequest& out) {
 Result<void> decode(const peer::RepairReply& in, GroupIncarnation group, const Payload& payload,
                     RepairReply& out) {
   if (in.status() > static_cast<std::uint32_t>(RepairReply::RepairStatus::kCleaned)) {
-    return broken("an unknown answer");
+    return broken("unknown repair status");
   }
   out.number = in.number();
   out.status = static_cast<RepairReply::RepairStatus>(in.status());
@@ -268,14 +268,14 @@ Result<void> decode(const peer::RepairReply& in, GroupIncarnation group, const P
 
 Result<void> decode(const peer::RepairSnapshotFile& in, const Payload& payload,
                     RepairSnapshotFile& out) {
-  if (payload.size() > kSnapshotChunkBytes) return broken("a piece that is too large");
+  if (payload.size() > kSnapshotChunkBytes) return broken("chunk is too large");
   out.number = in.number();
   out.snapshot_file = log_id_of(in.snapshot_file());
   out.snapshot_file_bytes = in.snapshot_file_bytes();
   out.from_byte = in.from();
   if (out.from_byte > out.snapshot_file_bytes ||
       payload.size() > out.snapshot_file_bytes - out.from_byte) {
-    return broken("a piece that leads behind the end");
+    return broken("chunk extends past the end of the file");
   }
   out.bytes = payload;
   return {};
@@ -298,7 +298,7 @@ Result<SizeReport> size_report_of(const peer::SizeReport& in, const ReplicaId& f
   }
   for (const peer::SizedShard& each : in.shards()) {
     if (static_cast<std::size_t>(each.oldest_size()) > kOldChunksMax) {
-      return broken("too many pieces of a shard");
+      return broken("too many chunks for one shard");
     }
     if (!is_time(each.cut_us())) return broken("a time out of bounds");
     SizeReport::Shard& shard = out.shards.emplace_back();
@@ -307,7 +307,7 @@ Result<SizeReport> size_report_of(const peer::SizeReport& in, const ReplicaId& f
     shard.size.bytes = each.bytes();
     std::uint64_t left = each.bytes();
     for (const peer::OldChunk& chunk : each.oldest()) {
-      if (chunk.bytes() > left) return broken("pieces that are larger than their shard");
+      if (chunk.bytes() > left) return broken("chunks are larger than their shard");
       if (!is_time(chunk.last_us())) return broken("a time out of bounds");
       left -= chunk.bytes();
       shard.size.oldest.push_back(
@@ -336,7 +336,7 @@ Result<SizeCuts> size_cuts_of(const peer::SizeCuts& in, const ReplicaId& from,
   return out;
 }
 
-// Messages about members, sizes and keys. Returns false if it is another one.
+// Decodes messages about members, sizes and keys. Returns false for any other message.
 Result<bool> decode_gossip(const peer::PeerHeader& header, PeerMessage& message) {
   const ReplicaId from = replica_of(header.from());
   const ReplicaId to = replica_of(header.to());
@@ -399,7 +399,7 @@ Result<void> decode_snapshot(const peer::PeerHeader& header, const Payload& payl
     return {};
   }
   if (header.has_snapshot_file_chunk()) {
-    if (payload.size() > kSnapshotChunkBytes) return broken("a piece that is too large");
+    if (payload.size() > kSnapshotChunkBytes) return broken("chunk is too large");
     message.body = SnapshotFileChunk{.from = from,
                                      .to = to,
                                      .session = header.snapshot_file_chunk().session(),
@@ -414,7 +414,7 @@ Result<void> decode_snapshot(const peer::PeerHeader& header, const Payload& payl
     message.body = std::move(out);
     return {};
   }
-  if (!payload.empty()) return broken("payload that belongs to no entry");
+  if (!payload.empty()) return broken("payload belongs to no entry");
   TRY_ASSIGN(is_gossip, decode_gossip(header, message));
   if (is_gossip) return {};
   if (header.has_repair_snapshot_file_request()) {

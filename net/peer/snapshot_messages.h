@@ -1,19 +1,19 @@
 #pragma once
 
-// The messages that transfer a snapshot from a leader to a follower, as plain values. The follower
-// pulls the pieces.
+// The messages that transfer a snapshot (a snapshot file plus the retained log) from a leader to a
+// follower, as plain values. The follower pulls the chunks.
 //
-//     leader                                   follower
-//       offer (image of I, log up to I) ---->
-//                                        <---- pull kPosition (places that it knows)
-//       log, without items: begin there ---->
-//                                        <---- pull kLog (after that) ... until I
-//       log (items) ------------------------>
-//                                        <---- pull kSnapshotFile (from byte) ... until its end
-//       image (bytes) ---------------------->
+//     leader                                     follower
+//       offer (snapshot file and log up to I) -->
+//                                           <---- pull kPosition (positions that it has)
+//       log chunk, no items: begin here -------->
+//                                           <---- pull kLog (after that) ... until I
+//       log chunk (items) ---------------------->
+//                                           <---- pull kSnapshotFile (from byte) ... until its end
+//       file chunk (bytes) --------------------->
 //
 // The follower then passes raft::InstallSnapshot to its own core, whose reply goes to the leader.
-// One piece is in flight at a time: each pull acknowledges the previous piece, and a lost piece is
+// One chunk is in flight at a time: each pull acknowledges the previous chunk, and a lost chunk is
 // requested again. Every message names the session (raft::Session) and the snapshot's last entry,
 // so that late and duplicate messages are recognized. net/peer/raft_codec.h encodes the messages.
 
@@ -28,12 +28,11 @@
 
 namespace lignum::net {
 
-// Largest number of bytes of entries, or of an image, in one piece. A single larger entry is sent
-// alone.
+// Maximum bytes of entries, or of a snapshot file, in one chunk. A larger entry is sent alone.
 inline constexpr std::size_t kSnapshotChunkBytes = std::size_t{1} << 20;
 // Largest number of log positions in one pull.
 inline constexpr std::size_t kSnapshotKnownMax = 64;
-// Largest number of items in one piece: the smallest entry counts 160 bytes, and a hole may precede
+// Maximum number of items in one chunk: the smallest entry counts 160 bytes, and a hole may precede
 // each.
 inline constexpr std::size_t kSnapshotItemsMax = 2 * (kSnapshotChunkBytes / 160 + 2);
 
@@ -52,7 +51,7 @@ struct SnapshotOffer {
 
 struct SnapshotPull {
   enum class Want : std::uint8_t {
-    kNothing,       // the follower is still busy with the last piece; do not give up
+    kNothing,       // keepalive: the follower is still busy with the last chunk
     kPosition,      // which of the `known` positions (newest first) the leader's log shares
     kLog,           // the items after the single position in `known`
     kSnapshotFile,  // the bytes from `snapshot_file_from` on

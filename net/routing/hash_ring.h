@@ -24,7 +24,7 @@ namespace lignum::net {
 // Every group has kVirtualNodes points on a ring of 64-bit numbers. A shard belongs to the group of
 // the first point at or after its own hash. A new group takes over about 1/n of the shards, and no
 // shard moves between the other groups (Karger et al., 1997). The ring is only a proposal: the
-// placement recorded by group 0 is authoritative. Immutable; safe from any thread.
+// placement recorded by the metadata group is authoritative. Immutable; safe from any thread.
 //
 // Points: XXH3-64 over "ring", group number u32, virtual node u32. Shards: XXH3-64 over "shrd",
 // stream id u64, shard u32 (little-endian). kRingVersion must change whenever this does.

@@ -3,7 +3,7 @@
 // An immutable table of all streams, by name and id, with the group of each shard. It also has the
 // nodes, and the replicas of each group.
 //
-// The state machine of group 0 creates a new table whenever the catalogue changes. All threads
+// The state machine of the metadata group creates a new table whenever the cluster metadata changes. All threads
 // share it as shared_ptr<const RoutingTable>. `epoch` rises with every change.
 //
 // The streams are divided into kParts parts by id and by name. A new table shares unchanged parts
@@ -36,7 +36,7 @@ struct StreamRoute {
   std::string name;
   // The group that takes the appends, by shard number.
   std::vector<GroupId> shards;
-  std::int64_t retention_ms = -1;     // -1: for ever
+  std::int64_t retention_ms = -1;     // -1: forever
   std::int64_t retention_bytes = -1;  // -1: unlimited
   TimeUs created = 0;
   std::map<ShardNumber, MovedShard> moved{};
@@ -54,34 +54,35 @@ struct StreamRoute {
   friend bool operator==(const StreamRoute&, const StreamRoute&) = default;
 };
 
-// The version of the commands in the logs: it rises when older replicas would not understand one. A
-// node tells its version when it joins and when it says hello; 0: it did not. Raise it together
-// with storage::kDataFormatVersionCommands. 1: placement, and the token; 2: users; 3: consumer
-// groups; 4: moves of shards; 5: topic settings, and creators.
+// The version of the commands in the logs. It increases when older replicas would not understand a
+// command. A node reports its version when it joins and in its hello; 0 means not reported. Raise
+// it together with storage::kDataFormatVersionCommands.
+// 1: placement and the token; 2: users; 3: consumer groups; 4: shard moves; 5: topic settings and
+// creators.
 inline constexpr std::uint32_t kCommandVersion = 5;
 inline constexpr std::uint32_t kMovesCommandVersion = 4;
 inline constexpr std::uint32_t kConfigCommandVersion = 5;
 
 struct NodeRoute {
   ReplicaId replica;
-  // host:port; empty until the node has been heard of.
+  // host:port; empty until the node has announced it.
   std::string address;
   // Identify its latest known start; see NodeHello in net/proto/client.proto.
   std::uint64_t start = 0;
   std::uint64_t boot_id = 0;
   std::uint32_t command_version = 0;
-  // Nodes of one zone may fail together. Empty: a zone of its own.
+  // Nodes in one zone may fail together. Empty: the node is its own zone.
   std::string zone{};
   // Its replicas are moved to other nodes.
   bool draining = false;
   friend bool operator==(const NodeRoute&, const NodeRoute&) = default;
 };
 
-// Where the replicas of a group should be.
+// The desired replica placement of a group.
 struct GroupRoute {
   // The preferred leader first.
   std::vector<ReplicaId> replicas;
-  // The voters that the group began with. Empty: those that the cluster began with.
+  // The initial voters of the group. Empty: the initial members of the cluster.
   std::vector<ReplicaId> first_members;
   friend bool operator==(const GroupRoute&, const GroupRoute&) = default;
 };
@@ -117,11 +118,11 @@ class RoutingTable {
   }
 
   [[nodiscard]] Epoch epoch() const { return epoch_; }
-  // Members of the cluster in ascending order; empty before the cluster is initialised.
+  // Members of the cluster in ascending order; empty before the cluster is initialized.
   [[nodiscard]] std::span<const NodeRoute> nodes() const {
     return nodes_ ? std::span(*nodes_) : std::span<const NodeRoute>();
   }
-  // Of all groups, group 0 included; empty before the cluster is initialised.
+  // Covers all groups, including the metadata group; empty before the cluster is initialized.
   [[nodiscard]] const GroupRoutes& group_routes() const;
   // Data groups in ascending order.
   [[nodiscard]] const std::vector<GroupId>& groups() const { return groups_; }
@@ -146,7 +147,7 @@ class RoutingTable {
 
  private:
   Epoch epoch_;
-  // The default makes too_old_for() false for every id.
+  // The default makes too_old_for() false forevery id.
   StreamId next_stream_{UINT64_MAX};
   std::vector<GroupId> groups_;
   std::shared_ptr<const std::vector<NodeRoute>> nodes_;

@@ -1,12 +1,12 @@
 #pragma once
 
-// A shard that has moved is a chain of sections, each in one group (docs/design/0022-moves.md).
+// A shard that has moved is a list of sections, each in one group (docs/design/0022-moves.md).
 //
 //     section 0, group 3      section 1, group 9      section 2, group 3
-//     offsets 0 to 499        500 to 1799             from 1800; takes appends
+//     offsets 0 to 499        500 to 1799             from 1800; accepts appends
 //
-// A group stores each section like a shard of its own, under its stored number. So logs, retention
-// and backups know nothing of moves. Section 0 has the number of its shard. Plain values.
+// A group stores each section as a separate shard, under its stored number, so logs, retention and
+// backups are unaware of moves. Section 0 has the number of its shard. Plain values.
 
 #include <cstddef>
 #include <cstdint>
@@ -21,7 +21,7 @@ namespace lignum::net {
 // Stored number = section * kStoredStep + shard. It is decimal, so that people can read it.
 inline constexpr std::uint32_t kStoredStep = 10'000;
 inline constexpr std::uint32_t kSectionNumberMax = UINT32_MAX / kStoredStep - 1;
-// A shard with so many older sections cannot move, which keeps the catalogue small.
+// A shard with this many older sections cannot move, which keeps the cluster metadata small.
 inline constexpr std::size_t kOlderSectionsMax = 8;
 
 [[nodiscard]] inline ShardKey stored_key(ShardKey shard, std::uint32_t section) {
@@ -38,11 +38,11 @@ inline constexpr std::size_t kOlderSectionsMax = 8;
 struct Section {
   std::uint32_t number = 0;
   GroupId group{};
-  // Where it began, even if these records are deleted.
+  // The first offset of the section, even if those records were deleted.
   Offset first{};
   // Its records were appended after this time, and those of older sections before it.
   TimeUs after = 0;
-  // When the catalogue learned of it; 0 until then.
+  // When it was recorded in the cluster metadata; 0 until then.
   TimeUs listed = 0;
   friend bool operator==(const Section&, const Section&) = default;
 };
@@ -54,7 +54,7 @@ struct PlannedMove {
   friend bool operator==(const PlannedMove&, const PlannedMove&) = default;
 };
 
-// What the catalogue knows of a shard that has moved, or should.
+// The metadata of a shard that has moved or has a planned move.
 struct MovedShard {
   // The oldest first, with consecutive numbers. Never empty.
   std::vector<Section> sections;

@@ -42,7 +42,7 @@ namespace {
 
 constexpr auto kAwait = asio::as_tuple(asio::use_awaitable);
 
-// How a loop ends. Nothing in it throws but for want of memory, and then the process ends.
+// The completion handler of a loop. Only allocation failures throw, and they terminate the process.
 void end_loop(const std::exception_ptr& thrown) { CHECK(thrown == nullptr); }
 
 Moment steady_moment() {
@@ -50,7 +50,7 @@ Moment steady_moment() {
   return std::chrono::duration_cast<std::chrono::microseconds>(now).count();
 }
 
-// The scheduler of a lane, which its io_context owns.
+// The scheduler of a reactor, which its io_context owns.
 class TurnService final : public asio::execution_context::service {
  public:
   // NOLINTNEXTLINE(*-identifier-naming,*-non-const-global-variables): as Asio requires.
@@ -66,7 +66,7 @@ class TurnService final : public asio::execution_context::service {
 
 TurnScheduler& scheduler_of(tcp::socket& socket) {
   asio::execution_context& context = asio::query(socket.get_executor(), asio::execution::context);
-  // NOLINTNEXTLINE(cppcoreguidelines-pro-type-static-cast-downcast): every lane is an io_context.
+  // NOLINTNEXTLINE(cppcoreguidelines-pro-type-static-cast-downcast): every reactor is an io_context.
   return asio::use_service<TurnService>(static_cast<asio::io_context&>(context)).scheduler;
 }
 
@@ -99,7 +99,7 @@ void Connection::start() {
   });
   error_code ignored;
   socket_.set_option(tcp::no_delay(true), ignored);
-  // The kernel's probes find a peer that vanished without a word.
+  // TCP keepalive detects a peer that disappeared without closing the connection.
   socket_.set_option(asio::socket_base::keep_alive(true), ignored);
   error_code error;
   socket_.non_blocking(true, error);
@@ -137,7 +137,7 @@ void Connection::on_tick(Moment now, const LoginSlots& logins, bool requires_log
     close();
     return;
   }
-  // Idle for a whole tick: the pending read, which owns the buffer, is called off.
+  // Idle for a whole tick: cancel the pending read, which holds the buffer.
   if (!std::exchange(active_, false) && session_->holds_buffer() && reading_) {
     error_code ignored;
     socket_.cancel(ignored);
@@ -246,13 +246,14 @@ void Connection::take_turn() {
 
 bool Connection::advance_session() {
   for (std::size_t round = 0; round < kRoundsMax; ++round) {
-    // Bytes that come after the end are read and discarded: a reset would discard the last replies.
+    // Input after the end is read and discarded, because a reset would discard the last replies.
     if (closed() || lingering_) return true;
     const bool more = session_->advance();
     const bool at_bound = !session_->wants_read();
     flush(more);
     charge_buffers();
-    // Output that left may have lifted a bound, and requests that were read before may wait there.
+    // Sending may have brought the session below a limit, unblocking requests that were already
+    // read.
     const bool lifted = at_bound && !closed() && !lingering_ && session_->wants_read();
     if (!more && !lifted) return true;
     if (info_.turn_is_over()) break;
@@ -302,7 +303,7 @@ asio::awaitable<void> Connection::run_writing(std::shared_ptr<Connection> self) 
 
 void Connection::linger() {
   lingering_ = true;
-  // Requests without a reply stay unanswered: the peer was told that the connection ends.
+  // Outstanding requests get no reply: the peer already knows that the connection is closing.
   session_->close();
   error_code ignored;
   socket_.shutdown(tcp::socket::shutdown_send, ignored);

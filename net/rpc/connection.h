@@ -1,5 +1,7 @@
 #pragma once
 
+// A TCP connection that moves bytes between a socket and its Session.
+
 #include <atomic>
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/buffer.hpp>
@@ -18,22 +20,20 @@
 
 namespace lignum::net {
 
-// A server connection: passes bytes between a socket and its Session.
-//
 // Created by a ListenerReactor, and also kept alive by its own pending operations. All methods are
-// called on the lane. There are at most two coroutines: run_reading runs while the session wants to
-// read, run_writing while the socket accepts no more bytes. Output is written at once, as much as
-// possible with one system call. The session checks deadlines when the lane ticks. Closing the
-// socket ends all waits.
+// called on the reactor. There are at most two coroutines: run_reading runs while the session wants
+// to read, and run_writing while the socket's send buffer is full. Output is written immediately,
+// with as few system calls as possible. The session checks deadlines at each tick. Closing the
+// socket cancels all waits.
 //
-// Closing: the peer must still get the last bytes of a finished session. It is sent a FIN and has
+// The peer must still receive the last bytes of a finished session, so it is sent a FIN and has
 // kLingerDeadline to read them. A plain close() could cause a reset that discards them.
 class Connection : public std::enable_shared_from_this<Connection> {
  public:
   static constexpr Moment kLingerDeadline = 1 * kSecond;
 
-  // Sets `facts.closed`. `on_closed` is called once, on the lane, possibly while the lane iterates
-  // over its connections, so it must not remove the connection.
+  // Sets `info.closed`. `on_closed` is called once, on the reactor, possibly during an iteration
+  // over the connections, so it must not remove the connection.
   Connection(boost::asio::ip::tcp::socket socket, ConnectionInfo info,
              const SessionFactory& make_session, ConnectionCounters& counters,
              std::move_only_function<void()> on_closed);
@@ -52,10 +52,10 @@ class Connection : public std::enable_shared_from_this<Connection> {
 
  private:
   static constexpr std::size_t kGatherMax = 64;
-  // How often the session advances before other connections of the lane have their turn.
+  // How often the session advances before it yields to other connections of the reactor.
   static constexpr std::size_t kRoundsMax = 16;
 
-  // True if the session has had its time to become trusted.
+  // True if the session has missed its deadline to become trusted.
   [[nodiscard]] bool misses_login(Moment now, const LoginSlots& logins, bool requires_login);
   // Charges the buffers to the login slot or the client. Closes the connection if they do not fit.
   void charge_buffers();
@@ -80,7 +80,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
 
   boost::asio::ip::tcp::socket socket_;
   TurnScheduler& turns_;
-  // When the present turn began.
+  // Start time of the current turn.
   Moment turn_start_ = 0;
   std::shared_ptr<std::atomic<bool>> closed_;
   ConnectionInfo info_;

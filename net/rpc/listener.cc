@@ -72,14 +72,14 @@ bool ConnectionLimiter::wait_empty(std::chrono::milliseconds deadline) {
 
 namespace {
 
-// The connections of one listener on one lane.
+// The connections of one listener on one reactor.
 //
 // Owned by Listener and by its own posted tasks. One timer serves all connections: at each tick
 // every session checks its deadlines. Without connections the timer stops. All methods except the
-// constructor are called on the lane.
+// constructor are called on the reactor.
 class ListenerReactor : public std::enable_shared_from_this<ListenerReactor> {
  public:
-  // Shared by all lanes of a listener, and outlives them.
+  // Shared by all reactors of a listener, and outlives them.
   struct Shared {
     Shared(SessionFactory sessions, const ListenerOptions& options)
         : make_session(std::move(sessions)),
@@ -102,7 +102,7 @@ class ListenerReactor : public std::enable_shared_from_this<ListenerReactor> {
 
   [[nodiscard]] boost::asio::io_context& context() { return context_; }
 
-  // Adds a connection that the census has admitted. Calls leave() of the census when it is closed.
+  // Adds a connection that the limiter has admitted. Calls the limiter's leave() when it is closed.
   void add(boost::asio::ip::tcp::socket socket, ConnectionInfo info, std::string address);
   void drain();
   void close();
@@ -142,7 +142,7 @@ void ListenerReactor::add(asio::ip::tcp::socket socket, ConnectionInfo info, std
     return;
   }
   const std::uint64_t id = info.connection;
-  // Posted, because a connection may close in the midst of a walk over all of them.
+  // Posted, because a connection may close during an iteration over all connections.
   auto forget = [weak = weak_from_this(), id] {
     const auto self = weak.lock();
     if (!self) return;
@@ -171,7 +171,7 @@ void ListenerReactor::forget(std::uint64_t id) {
   connections_.erase(found);
   shared_->counters.connections_open.fetch_sub(1);
   if (connections_.empty()) timer_.cancel();
-  // This comes last, because the thread that waits for it may then stop the lanes.
+  // This comes last, because the thread that waits for it may then stop the reactors.
   shared_->limiter.leave(address, admission);
 }
 
@@ -209,12 +209,12 @@ using boost::system::error_code;
 namespace {
 
 constexpr auto kAwait = asio::as_tuple(asio::use_awaitable);
-// How long accepting pauses where the process has no file descriptor left.
+// How long accepting pauses when the process runs out of file descriptors.
 constexpr std::chrono::milliseconds kAcceptPause{100};
-// For who started a node that cannot listen.
+// Advice for the operator of a node that cannot listen.
 std::string_view next_step(const error_code& error) {
   if (error == asio::error::address_in_use) {
-    return "; stop what serves there, or choose another with --listen";
+    return "; stop the process that uses this address, or choose another with --listen";
   }
   if (error == boost::system::errc::address_not_available) {
     return "; choose an address of this machine with --listen";
@@ -237,7 +237,7 @@ Result<void> bind_to(tcp::acceptor& acceptor, const std::string& host, std::uint
   const tcp::endpoint endpoint = found.begin()->endpoint();
   acceptor.open(endpoint.protocol(), error);
   if (error) return refuse(error);
-  // A restarted node takes its port at once, in spite of old connections in TIME_WAIT.
+  // Lets a restarted node bind its port despite old connections in TIME_WAIT.
   acceptor.set_option(tcp::acceptor::reuse_address(true), error);
   if (error) return refuse(error);
   acceptor.bind(endpoint, error);
@@ -254,7 +254,7 @@ Result<void> listen_on(tcp::acceptor& acceptor, const std::string& host, std::ui
 
 }  // namespace
 
-// Outlives its Listener for as long as something that it started still runs.
+// Outlives its Listener while any of its asynchronous operations is pending.
 class Listener::Impl : public std::enable_shared_from_this<Listener::Impl> {
  public:
   Impl(ListenerOptions options, const std::vector<asio::io_context*>& reactors,
@@ -314,7 +314,7 @@ class Listener::Impl : public std::enable_shared_from_this<Listener::Impl> {
         self->admit(std::move(socket), reactor);
       } else if (error != asio::error::connection_aborted) {
         // Out of descriptors or memory: the listening socket would be ready again at once.
-        self->report(fmt::format("cannot accept connections, trying again every {} ms: {}",
+        self->report(fmt::format("cannot accept connections, retrying every {} ms: {}",
                                  kAcceptPause.count(), error.message()));
         self->pause_.expires_after(kAcceptPause);
         co_await self->pause_.async_wait(kAwait);
@@ -333,7 +333,7 @@ class Listener::Impl : public std::enable_shared_from_this<Listener::Impl> {
     error_code error;
     const tcp::endpoint peer = socket.remote_endpoint(error);
     if (error) return;
-    // Nobody else can have an address of this machine.
+    // A remote peer cannot have an address of this machine.
     asio::ip::address own = socket.local_endpoint(error).address();
     const bool local = peer.address().is_loopback() || peer.address() == own;
     if (own.is_v6() && own.to_v6().is_v4_mapped()) {
@@ -344,7 +344,7 @@ class Listener::Impl : public std::enable_shared_from_this<Listener::Impl> {
         shared_->limiter.admit(address, local) == ConnectionLimiter::Admission::kProvisional;
     if (provisional) {
       shared_->counters.connections_refused.fetch_add(1);
-      report("connections are refused: as many are open as are taken at most");
+      report("connection limit reached, refusing connections (see limits.connections)");
     }
     shared_->counters.connections_accepted.fetch_add(1);
     const auto number =
@@ -373,7 +373,8 @@ class Listener::Impl : public std::enable_shared_from_this<Listener::Impl> {
 
   template <class Use>
   void for_each_reactor(Use use) {
-    // By way of the acceptor's lane: after the connections that it admitted before it stopped.
+    // Posted through the acceptor's reactor, so that it runs after all admitted connections were
+    // added.
     asio::post(acceptor_.get_executor(), [self = shared_from_this(), use] {
       for (const auto& reactor : self->reactors_) {
         asio::post(reactor->context(), [reactor, use] { use(*reactor); });
@@ -386,7 +387,7 @@ class Listener::Impl : public std::enable_shared_from_this<Listener::Impl> {
   const std::shared_ptr<ListenerReactor::Shared> shared_;
   std::vector<std::shared_ptr<ListenerReactor>> reactors_;
   const std::function<void(const std::string&)> report_;
-  // On the first lane, as what follows.
+  // This and the following members are used on the first reactor.
   tcp::acceptor acceptor_;
   asio::steady_timer pause_;
   std::uint64_t last_connection_ = 0;

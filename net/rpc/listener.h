@@ -1,6 +1,6 @@
 #pragma once
 
-// Accepts connections: Listener, and the count that limits them.
+// Accepts TCP connections and enforces the connection limits.
 
 #include <chrono>
 #include <cstddef>
@@ -22,17 +22,17 @@ class io_context;  // NOLINT(readability-identifier-naming): Asio's
 
 namespace lignum::net {
 
-// Counts the connections, in total and for each address, and enforces their limits. Shared by the
-// acceptor, which calls admit(), and the lanes, which call the other methods. Thread-safe.
+// Counts connections, in total and per address, and enforces their limits. Shared by the acceptor,
+// which calls admit(), and the reactors, which call the other methods. Thread-safe.
 //
-// Connections above a limit are taken on trial, so that anonymous clients lock out neither nodes
-// nor users: a connection may stay if it proves the token or logs in. Until then it holds a login
-// slot.
+// Connections above a limit are admitted provisionally, so that anonymous clients cannot lock out
+// nodes or users: such a connection may stay if it proves the token or logs in. Until then it holds
+// a login slot.
 class ConnectionLimiter {
  public:
   struct Caps {
     std::size_t connections_max = 0;
-    // Does not count for this machine.
+    // Does not apply to local connections.
     std::size_t connections_per_address_max = 0;
   };
   enum class Admission : std::uint8_t { kAdmitted, kProvisional };
@@ -41,7 +41,7 @@ class ConnectionLimiter {
 
   // Counts a connection. `local`: it comes from this machine.
   [[nodiscard]] Admission admit(const std::string& address, bool local) EXCLUDES(mutex_);
-  // `admission` is what admit() has returned.
+  // Removes a connection. `admission` is the result of admit().
   void leave(const std::string& address, Admission admission) EXCLUDES(mutex_);
   // Waits until there are no connections. Returns false if the deadline passes first.
   [[nodiscard]] bool wait_empty(std::chrono::milliseconds deadline) EXCLUDES(mutex_);
@@ -52,36 +52,36 @@ class ConnectionLimiter {
   ConditionVariable empty_;
   std::size_t total_ GUARDED_BY(mutex_) = 0;
   std::map<std::string, std::size_t> per_address_ GUARDED_BY(mutex_);
-  // The part of total_ that is on trial.
+  // The number of provisional connections in total_.
   std::size_t provisional_count_ GUARDED_BY(mutex_) = 0;
 };
 
 struct ListenerOptions {
   std::string host = "127.0.0.1";
-  std::uint16_t port = 0;  // 0: any free one
+  std::uint16_t port = 0;  // 0: any free port
   std::size_t connections_max = 10'000;
   std::size_t connections_per_address_max = 5'000;
-  // How often sessions are asked about their deadlines.
+  // How often sessions check their deadlines.
   std::chrono::milliseconds tick{1'000};
-  // Tells the operator why no connection is accepted. Called on the first lane, at first and then
-  // every Listener::kReportEvery while it lasts.
+  // Reports to the operator why connections cannot be accepted. Called on the first reactor,
+  // immediately and then every Listener::kReportEvery while the condition lasts.
   std::function<void(const std::string&)> report = [](const std::string&) {};
-  // For connections that are on trial, or that have to log in.
+  // For connections that are provisional or have to log in.
   LoginSlots logins{};
-  // True if clients have to log in. Called on any lane.
+  // True if clients have to log in. Called on any reactor.
   std::function<bool()> requires_login = [] { return false; };
 };
 
-// Listens on one address and gives each connection a Session.
+// Listens on one address and creates a Session for each connection.
 //
-// Owned by the server of a protocol. Connections are distributed over the lanes, and each stays on
-// its lane. start(), drain() and stop() are called by one thread.
+// Owned by the server of a protocol. Connections are distributed over the reactors, and each stays
+// on its reactor. start(), drain() and stop() are called by one thread.
 class Listener {
  public:
   static constexpr std::chrono::seconds kReportEvery{10};
 
-  // `lanes` (Lanes::contexts()) must not be empty, and must outlive the listener and its
-  // connections. `make_session` is called on the connection's lane.
+  // `reactors` (Reactors::contexts()) must not be empty, and must outlive the listener and its
+  // connections. `make_session` is called on the connection's reactor.
   Listener(ListenerOptions options, const std::vector<boost::asio::io_context*>& reactors,
            SessionFactory make_session);
   // Calls stop().
@@ -92,7 +92,7 @@ class Listener {
   // Checks whether start() would succeed, by listening for a moment. Errors as start().
   [[nodiscard]] static Result<void> try_address(const std::string& host, std::uint16_t port);
 
-  // Reserves the address. Afterwards port() is known, but nobody can connect yet. kUnavailable
+  // Binds the address. Afterwards port() is known, but clients cannot connect yet. kUnavailable
   // names the address and the problem.
   Result<void> bind();
   // Accepts connections. Calls bind() first if necessary.
@@ -100,13 +100,13 @@ class Listener {
   // The port; valid after bind().
   [[nodiscard]] std::uint16_t port() const;
 
-  // Accepts no more connections, and drains the sessions of the others. Returns at once.
+  // Stops accepting connections and drains the existing sessions. Returns immediately.
   void drain();
-  // Closes all connections and returns at once. The lanes must continue to run until the sockets
+  // Closes all connections and returns at once. The reactors must continue to run until the sockets
   // are closed.
   void stop();
   // Waits until the last connection is closed, after drain() or stop(). Returns false if the
-  // deadline passes first. Must not be called on a lane.
+  // deadline passes first. Must not be called on a reactor.
   [[nodiscard]] bool wait_closed(std::chrono::milliseconds deadline);
 
   [[nodiscard]] const ConnectionCounters& counters() const;

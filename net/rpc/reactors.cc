@@ -49,7 +49,7 @@ Reactors::Reactors(const ReactorsOptions& options) {
       Reactor& reactor = *reactors_.emplace_back(std::make_unique<Reactor>());
       reactor.thread = std::thread([&reactor, spin = options.spin] { reactor.run(spin); });
       // Visible in `top -H` and `perf`. Failure is harmless.
-      pthread_setname_np(reactor.thread.native_handle(), fmt::format("lane-{}", i).c_str());
+      pthread_setname_np(reactor.thread.native_handle(), fmt::format("reactor-{}", i).c_str());
     }
   } catch (...) {
     // Destroying a running std::thread would end the process.

@@ -1,11 +1,11 @@
 #pragma once
 
-// The threads that run the node. Each lane is one thread with one event loop.
+// The threads that run the node. Each reactor is one thread with one event loop.
 //
-// Owned by App, which creates it first and destroys it after everything that lives on a lane. A
-// replica or a connection stays on one lane for life, so it needs no lock. Lanes communicate by
-// posting values. The tasks of a lane run one after the other; tasks posted by the same thread run
-// in that order. A task must not block. If a task throws, the process ends.
+// Owned by App, which creates it first and destroys it after everything that runs on a reactor. A
+// replica or a connection stays on one reactor for its lifetime, so it needs no lock. Reactors
+// communicate by posting values. A reactor runs its tasks sequentially; tasks posted by the same
+// thread run in that order. A task must not block. If a task throws, the process terminates.
 //
 // Only the two context() methods expose Asio, for the files that open sockets.
 
@@ -24,7 +24,7 @@ namespace lignum::net {
 struct ReactorsOptions {
   // At least one. Usually the number of cores.
   std::size_t count = 1;
-  // How long an idle lane polls before it sleeps; zero: not at all. Waking up costs 40-80 us at the
+  // How long an idle reactor polls before it sleeps; zero: not at all. Waking up costs 40-80 us at the
   // next message, and polling uses that much CPU time after each burst.
   std::chrono::microseconds spin{0};
 };
@@ -43,22 +43,22 @@ class Reactors {
 
   [[nodiscard]] std::size_t count() const;
 
-  // Runs `task` on the lane after the tasks that are already queued. May be called from any thread.
-  // After the lanes have stopped, tasks are not run; they are destroyed with this object.
+  // Runs `task` on the reactor after the tasks that are already queued. May be called from any thread.
+  // After the reactors have stopped, tasks are not run; they are destroyed with this object.
   void post(std::size_t reactor, Task task);
-  // The same, but not before `delay` has passed.
+  // Like post(), but not before `delay` has passed.
   void post_after(std::size_t reactor, std::chrono::microseconds delay, Task task);
 
-  // The event loop of a lane. Lives as long as this object.
+  // The event loop of a reactor. Lives as long as this object.
   [[nodiscard]] boost::asio::io_context& context(std::size_t reactor);
   [[nodiscard]] std::vector<boost::asio::io_context*> contexts();
 
-  // Waits until no task, timer or socket operation is left on any lane, and ends the threads.
-  // Everything that keeps a lane busy must have been told to stop before. Must not be called on a
-  // lane. May be called again.
+  // Waits until no task, timer or socket operation is left on any reactor, and joins the threads.
+  // The caller must first stop everything that keeps a reactor busy. Must not be called on a
+  // reactor. Idempotent.
   void finish();
   // Ends the threads after their current tasks. Queued tasks are destroyed with this object without
-  // being run. Must not be called on a lane. May be called again.
+  // being run. Must not be called on a reactor. May be called again.
   void stop();
 
  private:

@@ -21,7 +21,7 @@ namespace lignum::net {
 
 namespace {
 
-// Deadlines are noticed this much late at most.
+// The maximum delay in detecting a missed deadline.
 constexpr Moment kTickMax = 1 * kSecond;
 
 std::chrono::milliseconds tick_of(const ServerSession::Options& session) {
@@ -30,7 +30,7 @@ std::chrono::milliseconds tick_of(const ServerSession::Options& session) {
                                    kMillisecond);
 }
 
-// Connections may outlive the server, and need what they share.
+// Connections may outlive the server, so the factory co-owns their shared state.
 SessionFactory make_plain_sessions(std::shared_ptr<RpcSession::Shared> shared,
                                    const RpcServerOptions& options) {
   return [shared = std::move(shared), for_nodes = options.for_nodes, for_kafka = options.for_kafka](

@@ -1,5 +1,7 @@
 #pragma once
 
+// The TCP server for Lignum's native protocol.
+
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -23,7 +25,7 @@ namespace lignum::net {
 
 struct RpcServerOptions {
   std::string host = "127.0.0.1";
-  std::uint16_t port = 7400;  // 0: any free one
+  std::uint16_t port = 7400;  // 0: any free port
   ServerSession::Options session;
   std::size_t connections_max = 10'000;
   std::size_t connections_per_address_max = 5'000;
@@ -34,7 +36,7 @@ struct RpcServerOptions {
   std::function<std::unique_ptr<Session>(std::shared_ptr<RpcSession::Shared>, const ConnectionInfo&,
                                          std::move_only_function<void()> wake)>
       for_kafka;
-  // Serves encrypted connections, too. Null: only plain text.
+  // Enables TLS connections as well. Null: plaintext only.
   std::shared_ptr<const TlsServer> tls;
   // See ListenerOptions::report.
   std::function<void(const std::string&)> report = [](const std::string&) {};
@@ -50,7 +52,7 @@ struct RpcServerOptions {
 // get kShuttingDown, and connections without outstanding requests are closed.
 class RpcServer {
  public:
-  // `lanes` (Lanes::contexts()) must not be empty. Lanes and handler must outlive the server and
+  // `reactors` (Reactors::contexts()) must not be empty. Reactors and handler must outlive the server and
   // its connections. Replies may outlive all of them.
   RpcServer(const RpcServerOptions& options, const std::vector<boost::asio::io_context*>& reactors,
             RequestHandler& handler);

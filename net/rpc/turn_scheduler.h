@@ -1,9 +1,9 @@
 #pragma once
 
-// Shares the CPU time of one lane fairly among the accounts whose connections it serves.
+// Shares the CPU time of one reactor fairly among the accounts whose connections it serves.
 //
 // A small request can cost milliseconds, and one user can have thousands of connections. So each
-// account may work for one quantum, over all its connections, and must then wait until the lane has
+// account may work for one quantum, over all its connections, and must then wait until the reactor has
 // run everything else that is ready. This is deficit round robin (Shreedhar and Varghese, 1995).
 
 #include <cstddef>
@@ -18,7 +18,7 @@
 
 namespace lignum::net {
 
-// Used on its lane only. Reads no clock: connections measure their own turns.
+// Used on its reactor only. Reads no clock: connections measure their own turns.
 class TurnScheduler {
  public:
   using Task = std::move_only_function<void()>;
@@ -30,7 +30,7 @@ class TurnScheduler {
   // Identity::kInternalAccount gets as much time as this many users.
   static constexpr Moment kInternalWeight = 8;
 
-  // `post` runs a task on the lane, after those that are ready now. It must not run one after the
+  // `post` runs a task on the reactor, after those that are ready now. It must not run one after the
   // scheduler was destroyed.
   explicit TurnScheduler(std::function<void(Task)> post) : post_(std::move(post)) {}
 

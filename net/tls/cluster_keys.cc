@@ -33,7 +33,7 @@ namespace lignum::net {
 
 namespace {
 
-// The labels must never change: with another one a cluster would have other keys.
+// The labels must never change, because the keys of existing clusters are derived from them.
 constexpr std::string_view kNodeLabel = "lignum node key 1";
 constexpr std::string_view kSignerLabel = "lignum certificate signer 1";
 constexpr std::string_view kBackupLabel = "lignum backup signature 1\n";
@@ -157,7 +157,7 @@ void add_extension(X509& certificate, X509& issuer, int kind, const char* value)
   CHECK(X509_add_ext(&certificate, extension.get(), -1) == 1);
 }
 
-// For certificates that only carry a key: no clock of the cluster may make them invalid.
+// For certificates that only carry a key: their validity must not depend on any clock.
 void set_no_expiry(X509& certificate) {
   CHECK(ASN1_TIME_set_string_X509(X509_getm_notBefore(&certificate), "19700101000000Z") == 1);
   CHECK(ASN1_TIME_set_string_X509(X509_getm_notAfter(&certificate), "99991231235959Z") == 1);
@@ -173,7 +173,7 @@ std::shared_ptr<X509> make_node_certificate(EVP_PKEY& key) {
 }
 
 std::shared_ptr<X509> make_authority(EVP_PKEY& key, std::string_view public_key) {
-  // Programs find the signer by its name, so clusters need different ones.
+  // Clients look up the issuer by name, so each cluster needs a distinct name.
   std::shared_ptr<X509> certificate =
       begin_certificate(key, fmt::format("Lignum cluster {}", public_key.substr(0, 12)));
   set_no_expiry(*certificate);
@@ -215,7 +215,7 @@ Result<void> add_names(X509& certificate, const std::vector<std::string>& names)
     GENERAL_NAME* const one = general_name(name);
     if (one == nullptr) {
       return fail(Errc::kInvalidArgument,
-                  fmt::format("'{}' is neither a host name nor an address", name));
+                  fmt::format("'{}' is not a valid host name or IP address", name));
     }
     CHECK(sk_GENERAL_NAME_push(all.get(), one) > 0);
   }
@@ -233,8 +233,7 @@ Result<std::shared_ptr<const ClusterKeys>> ClusterKeys::derive(std::string_view 
   });
   if (token.size() != kTokenDigits || !digits) {
     return fail(Errc::kInvalidArgument,
-                "a cluster's token has 64 hexadecimal digits in lower case; copy the file 'token' "
-                "from the data directory of a node");
+                "a cluster token must have 64 lowercase hexadecimal digits; copy the file 'token' from the data directory of a node");
   }
   std::shared_ptr<ClusterKeys> keys(new ClusterKeys());
   keys->node_key_ = node_key_from(derive_bytes(token, kNodeLabel));
@@ -275,7 +274,7 @@ Result<ClusterKeys::Certificate> ClusterKeys::sign_certificate(
   const std::shared_ptr<EVP_PKEY> key(EVP_EC_gen("P-256"), EVP_PKEY_free);
   CHECK(key != nullptr);
   const std::shared_ptr<X509> certificate = begin_certificate(*key, "Lignum node");
-  // Browsers refuse two certificates of one signer with the same number.
+  // Browsers reject two certificates with the same issuer and serial number.
   std::array<std::uint8_t, 16> number{};
   CHECK(RAND_bytes(number.data(), number.size()) == 1);
   const std::shared_ptr<BIGNUM> serial(BN_bin2bn(number.data(), number.size(), nullptr), BN_free);

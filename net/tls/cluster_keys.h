@@ -1,5 +1,7 @@
 #pragma once
 
+// Derives the cluster's key pairs and certificates from the cluster token.
+
 #include <openssl/types.h>
 
 #include <memory>
@@ -12,30 +14,30 @@
 
 namespace lignum::net {
 
-// The keys of a cluster. Every node computes the same ones from the cluster's token, so nobody
-// issues, copies or renews them. Immutable, so all threads may use it.
+// Every node derives the same keys from the token, so they never have to be issued, copied or
+// renewed. Immutable and thread-safe.
 //
-// There are two: an Ed25519 key, which nodes and holders of the token show to each other, and a
-// P-256 key that signs certificates for programs that are not ours (curl, browsers). A certificate
-// that the second key signed never passes as one of a node.
+// There are two keys: an Ed25519 key with which nodes and token holders authenticate to each other,
+// and a P-256 key that signs certificates for third-party clients (curl, browsers). A certificate
+// signed by the second key is never accepted as a node certificate.
 class ClusterKeys {
  public:
   // A certificate with its key, as PEM text.
   struct Certificate {
-    std::string chain;  // the certificate, then that of its signer
+    std::string chain;  // the certificate, followed by that of its issuer
     std::string key;
   };
 
-  // How long certificates for foreign programs are valid. Browsers refuse longer ones.
+  // Validity of certificates for third-party clients. Browsers reject longer periods.
   static constexpr int kValidDays = 397;
 
-  // `token` is the text of the file `token`. kInvalidArgument if it is no token.
+  // `token` is the content of the file `token`. kInvalidArgument if it is malformed.
   [[nodiscard]] static Result<std::shared_ptr<const ClusterKeys>> derive(std::string_view token);
 
-  // The public key of the nodes, as it stands in login lines: 43 characters of base64url.
+  // The nodes' public key as it appears in connection strings: 43 characters of base64url.
   [[nodiscard]] const std::string& public_key() const { return public_key_; }
 
-  // What a node shows: its key, and a certificate around it. Names and dates in it do not count.
+  // The key and certificate that a node presents. Peers ignore the certificate's names and dates.
   [[nodiscard]] EVP_PKEY& node_key() const { return *node_key_; }
   [[nodiscard]] X509& node_certificate() const { return *node_certificate_; }
 
@@ -43,11 +45,11 @@ class ClusterKeys {
   // digest, so the signature is valid neither in a handshake nor in a certificate.
   [[nodiscard]] std::string sign_backup(std::string_view digest) const;
 
-  // The certificate that foreign programs have to trust, as PEM text. All nodes return equivalent
-  // ones.
+  // The CA certificate that third-party clients must trust, as PEM text. All nodes return
+  // equivalent certificates.
   [[nodiscard]] const std::string& authority() const { return authority_text_; }
-  // Signs a certificate with a new key for a server with these names (host names and addresses).
-  // It is valid from a day before `now` on. kInvalidArgument if a name cannot be in a certificate.
+  // Issues a server certificate with a new key for these host names and addresses. It is valid from
+  // one day before `now`. kInvalidArgument if a name is not allowed in a certificate.
   [[nodiscard]] Result<Certificate> sign_certificate(const std::vector<std::string>& names,
                                                      TimeMs now) const;
 
@@ -62,7 +64,8 @@ class ClusterKeys {
   std::string authority_text_;
 };
 
-// The key of a certificate in the form of ClusterKeys::public_key(). Empty if it is no Ed25519 key.
+// Returns a certificate's key in the form of ClusterKeys::public_key(). Empty if it is not an
+// Ed25519 key.
 [[nodiscard]] std::string public_key_of(const X509& certificate);
 
 // True if `text` has the form of ClusterKeys::public_key().

@@ -24,15 +24,15 @@ namespace lignum::net {
 
 namespace {
 
-// The first bytes of TLS records that can begin a server's answer.
+// The record types with which a server's reply can begin.
 constexpr std::byte kAlert{0x15};
 constexpr std::byte kHandshake{0x16};
-// Those of nodes have 300 bytes.
+// Node certificates have about 300 bytes.
 constexpr long kPeerCertificateMax = 4096;
 
 }  // namespace
 
-// OpenSSL's end of the buffers. Its functions have the signatures that OpenSSL wants.
+// OpenSSL's end of the buffers. Its functions have the signatures that OpenSSL requires.
 struct TlsEngine::Pipe {
   static TlsEngine& engine_of(BIO* bio) { return *static_cast<TlsEngine*>(BIO_get_data(bio)); }
 
@@ -79,8 +79,8 @@ struct TlsEngine::Pipe {
     return bio;
   }
 
-  // In place of the usual check of names, dates and signatures. TLS itself has the peer prove that
-  // it has the private key.
+  // Replaces the usual verification of names, dates and signatures. The TLS handshake itself proves
+  // that the peer has the private key.
   static int check_peer(X509_STORE_CTX* peer, void* /*unused*/) {
     const auto* const ssl = static_cast<const SSL*>(
         X509_STORE_CTX_get_ex_data(peer, SSL_get_ex_data_X509_STORE_CTX_idx()));
@@ -100,13 +100,12 @@ std::shared_ptr<SSL_CTX> make_tls_context() {
   SSL_CTX* const raw = context.get();
   CHECK(SSL_CTX_set_min_proto_version(raw, TLS1_2_VERSION) == 1);
   CHECK(SSL_CTX_set_max_proto_version(raw, TLS1_3_VERSION) == 1);
-  // A ticket that a client does not read before it closes makes it lose what it read last
-  // (openssl/openssl#10880).
+  // A client that closes without reading a session ticket can lose data (openssl/openssl#10880).
   SSL_CTX_set_options(raw, SSL_OP_NO_TICKET | SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION);
   CHECK(SSL_CTX_set_num_tickets(raw, 0) == 1);
   SSL_CTX_set_session_cache_mode(raw, SSL_SESS_CACHE_OFF);
   SSL_CTX_set_mode(raw, SSL_MODE_RELEASE_BUFFERS);
-  // Nobody has logged in yet when it arrives.
+  // The certificate arrives before authentication, so its size is limited.
   SSL_CTX_set_max_cert_list(raw, kPeerCertificateMax);
   // With other groups first in openssl.cnf a handshake takes six times as long.
   CHECK(SSL_CTX_set1_groups_list(raw, "X25519:P-256") == 1);
@@ -167,7 +166,7 @@ void TlsEngine::commit(std::size_t bytes) {
   CHECK(received_end_ <= kInputBytes);
   input_used_ = std::max(input_used_, received_end_);
   readable_ = true;
-  // Nothing counts that comes after the end.
+  // Input after the end of the stream is ignored.
   if (ended_ || error_) received_ = received_end_ = 0;
 }
 
@@ -201,7 +200,7 @@ std::size_t TlsEngine::read(std::span<std::byte> space) {
 }
 
 std::size_t TlsEngine::write(std::span<const Bytes> buffers) {
-  // Small pieces share a record: each costs 22 bytes and a microsecond.
+  // Small buffers share a record, because each record costs 22 bytes and a microsecond.
   std::array<std::byte, kRecordBytes> shared;
   std::size_t filled = 0;
   std::size_t taken = 0;
@@ -230,7 +229,7 @@ void TlsEngine::encrypt(Bytes record) {
   std::size_t bytes = 0;
   ERR_clear_error();
   const int result = SSL_write_ex(ssl_, record.data(), record.size(), &bytes);
-  // The buffer takes everything, so it cannot be "later".
+  // The output buffer accepts everything, so OpenSSL never requests a retry.
   if (result != 1 || bytes != record.size()) error_ = explain();
 }
 
@@ -284,16 +283,15 @@ void TlsEngine::on_stop(int result) {
 Error TlsEngine::explain() const {
   if (wrong_key_ && role_ == Role::kClient) {
     return {Errc::kPermissionDenied,
-            "the node there has another key than the cluster of this login: it belongs to another "
-            "cluster, the token was rotated, or the connection is intercepted. Nothing was sent"};
+            "the node's key does not match the cluster key of this login: it belongs to another cluster, the token was rotated, or the connection is intercepted. Nothing was sent"};
   }
   if (plain_peer_) {
     return {Errc::kUnsupported,
-            "no encrypted connection is possible there; is it an older version of Lignum?"};
+            "the server does not support TLS; is it an older version of Lignum?"};
   }
   const char* const reason = ERR_reason_error_string(ERR_peek_error());
-  return {Errc::kUnavailable, std::string("the encrypted connection failed: ") +
-                                  (reason == nullptr ? "the other side broke it off" : reason)};
+  return {Errc::kUnavailable, std::string("TLS connection failed: ") +
+                                  (reason == nullptr ? "closed by the peer" : reason)};
 }
 
 }  // namespace lignum::net

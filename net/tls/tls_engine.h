@@ -3,8 +3,8 @@
 // One end of an encrypted connection (TLS), without the socket. Input and output: bytes. It never
 // blocks and reads no clock, so tests can cut and change every byte.
 //
-//     socket --prepare(), commit()--> [engine] --read()--> plain text
-//     socket <--output(), sent()----- [engine] <--write()-- plain text
+//     socket --prepare(), commit()--> [engine] --read()--> plaintext
+//     socket <--output(), sent()----- [engine] <--write()-- plaintext
 //
 // Memory: at most kInputBytes of what the peer sent, and little more than `output_max` of what it
 // has not taken. At these limits input is not wanted and write() takes nothing. An idle connection
@@ -26,7 +26,7 @@
 
 namespace lignum::net {
 
-// The server name by which Lignum's own programs ask for a node.
+// The server name (SNI) that Lignum's own programs request when they connect to a node.
 inline constexpr std::string_view kNodeServerName = "lignum";
 
 // Public keys (ClusterKeys::public_key()) that a peer may have.
@@ -36,19 +36,20 @@ using PeerKeys = std::vector<std::string>;
 // and AEAD cipher suites that the configuration of the machine cannot change. Engines with this
 // context accept certificates only by their key.
 [[nodiscard]] std::shared_ptr<SSL_CTX> make_tls_context();
-// The same for connections between Lignum's own programs: only TLS 1.3, with keys as nodes have.
+// Like make_tls_context(), for connections between Lignum's own programs: TLS 1.3 only, with node
+// keys.
 [[nodiscard]] std::shared_ptr<SSL_CTX> make_node_context();
 
 class TlsEngine {
  public:
   static constexpr std::size_t kInputBytes = std::size_t{64} << 10;
   static constexpr std::size_t kOutputMax = std::size_t{64} << 10;
-  // The largest piece that TLS encrypts at once.
+  // The maximum plaintext size of a TLS record.
   static constexpr std::size_t kRecordBytes = std::size_t{16} << 10;
 
   enum class Role : std::uint8_t { kClient, kServer };
 
-  // `peer_keys`: the peer's certificate must have one of these keys. A server lets in clients
+  // `peer_keys`: the peer's certificate must have one of these keys. A server also accepts clients
   // without a certificate.
   TlsEngine(std::shared_ptr<SSL_CTX> context, Role role, PeerKeys peer_keys,
             std::size_t output_max = kOutputMax);
@@ -67,16 +68,16 @@ class TlsEngine {
   // After the handshake: the peer has shown that it has one of `peer_keys`.
   [[nodiscard]] bool peer_has_key() const;
 
-  // Decrypts into `room` and returns the number of bytes. Less than the room means that nothing is
-  // left. Only after the handshake, as write().
+  // Decrypts into `space` and returns the number of bytes. A short read means that no input is
+  // left. Like write(), only valid after the handshake.
   [[nodiscard]] std::size_t read(std::span<std::byte> space);
   // False if read() would certainly return nothing.
   [[nodiscard]] bool readable() const { return readable_ && !error_ && !ended_; }
   // True if write() would take something.
   [[nodiscard]] bool wants_output() const { return !error_ && output().size() < output_max_; }
-  // Encrypts the pieces, in order, and returns how many bytes it took.
+  // Encrypts the buffers in order, and returns the number of bytes consumed.
   [[nodiscard]] std::size_t write(std::span<const Bytes> buffers);
-  // Tells the peer that nothing more follows. Without that, it knows that the stream was cut.
+  // Sends close_notify. Without it, the peer treats the stream as truncated.
   void close();
 
   // The encrypted bytes to send next. Valid until the next call of another method.
@@ -85,9 +86,9 @@ class TlsEngine {
   // Moves the output to the caller, who sends it later. `spare` is an empty buffer to use again.
   [[nodiscard]] std::vector<std::byte> take_output(std::vector<std::byte> spare);
 
-  // The peer has said that nothing more follows. It may still read.
+  // True if the peer has sent close_notify. It may still read.
   [[nodiscard]] bool ended() const { return ended_; }
-  // Why the connection cannot be used. kPermissionDenied: the peer has another key.
+  // The error that made the connection unusable. kPermissionDenied: the peer has an unexpected key.
   [[nodiscard]] const std::optional<Error>& error() const { return error_; }
 
   [[nodiscard]] bool holds_buffer() const { return input_ != nullptr || output_.capacity() > 0; }
@@ -107,7 +108,7 @@ class TlsEngine {
   void on_stop(int result);
   [[nodiscard]] Error explain() const;
 
-  // Before ssl_, which uses it.
+  // Declared before ssl_, which uses it.
   const std::shared_ptr<SSL_CTX> context_;
   const Role role_;
   const PeerKeys peer_keys_;
@@ -125,7 +126,7 @@ class TlsEngine {
   bool closed_ = false;
   bool wrong_key_ = false;
   bool has_received_ = false;
-  // The first byte of the peer is not one of TLS.
+  // The peer's first byte does not start a TLS record.
   bool plain_peer_ = false;
   std::optional<Error> error_;
   SSL* ssl_;

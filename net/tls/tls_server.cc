@@ -34,7 +34,7 @@ namespace {
 // The first byte of a TLS connection. Messages of our protocol begin with 'L'.
 constexpr std::byte kTlsHandshake{0x16};
 
-// Of the extension in a ClientHello: lengths and kind before the name (RFC 6066, section 3).
+// Offset of the name in the ClientHello's server_name extension (RFC 6066, section 3).
 constexpr std::size_t kNameAt = 5;
 
 std::string_view requested_server_name(SSL* ssl) {
@@ -62,15 +62,15 @@ Result<void> use_certificate(SSL_CTX& context, const ClusterKeys::Certificate& c
                                   X509_free);
   if (!own) return refuse("the certificate is not in PEM format");
   const std::shared_ptr<BIO> secret = open(certificate.key);
-  // Without a function, OpenSSL would ask for a password on the terminal.
+  // Without a callback, OpenSSL would prompt for a password on the terminal.
   const auto no_password = [](char*, int, int, void*) { return 0; };
   const std::shared_ptr<EVP_PKEY> key(
       PEM_read_bio_PrivateKey(secret.get(), nullptr, no_password, nullptr), EVP_PKEY_free);
-  if (!key) return refuse("the key of the certificate is not in PEM format, or has a password");
-  if (SSL_CTX_use_certificate(&context, own.get()) != 1) return refuse("the certificate is unfit");
+  if (!key) return refuse("the private key is not in PEM format, or is password-protected");
+  if (SSL_CTX_use_certificate(&context, own.get()) != 1) return refuse("OpenSSL rejected the certificate");
   if (SSL_CTX_use_PrivateKey(&context, key.get()) != 1 ||
       SSL_CTX_check_private_key(&context) != 1) {
-    return refuse("the key does not belong to the certificate");
+    return refuse("the private key does not match the certificate");
   }
   while (X509* const signer = PEM_read_bio_X509(chain.get(), nullptr, nullptr, nullptr)) {
     CHECK(SSL_CTX_add0_chain_cert(&context, signer) == 1);
@@ -140,7 +140,7 @@ struct TlsServer::Contexts {
     if (ours) {
       CHECK(SSL_set_SSL_CTX(ssl, self.nodes.get()) != nullptr);
       CHECK(SSL_set_min_proto_version(ssl, TLS1_3_VERSION) == 1);
-      // Only here: a browser that is asked for a certificate shows a dialogue.
+      // Request a client certificate only here, because browsers would show a dialog.
       SSL_set_verify(ssl, SSL_VERIFY_PEER, nullptr);
     }
     return SSL_CLIENT_HELLO_SUCCESS;
@@ -171,7 +171,7 @@ std::unique_ptr<TlsEngine> TlsServer::accept() const {
     const MutexLock lock(mutex_);
     now = contexts_;
   }
-  // The engine keeps all of them.
+  // The aliasing pointer keeps all contexts alive for the engine.
   return std::make_unique<TlsEngine>(std::shared_ptr<SSL_CTX>(now, now->first.get()),
                                      TlsEngine::Role::kServer, now->peer_keys);
 }

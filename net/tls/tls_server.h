@@ -1,5 +1,7 @@
 #pragma once
 
+// The server side of TLS: keys, certificates and the factory for encrypted sessions.
+
 #include <memory>
 #include <string>
 
@@ -21,12 +23,11 @@ struct ChainValidity {
 // `chain` is in PEM format, and TlsServer::set_certificate() has accepted it. Thread-safe.
 [[nodiscard]] ChainValidity validity_of(const std::string& chain);
 
-// The keys of a server, and the sessions that use them. One port serves encrypted connections and
-// plain text: the first byte tells which one it is.
+// One port serves both TLS and plaintext; the first byte of a connection distinguishes them.
 //
-// Lignum's own programs ask for the server name `lignum`. They get TLS 1.3 with the cluster's key,
-// and may show a certificate with that key themselves. All others get TLS 1.2 or 1.3 with the
-// certificate for foreign programs.
+// Lignum's own programs request the server name `lignum`. They get TLS 1.3 with the cluster key,
+// and may present a client certificate with that key. Third-party clients get TLS 1.2 or 1.3 with
+// the certificate from set_certificate().
 //
 // Shared by the servers of a node. Thread-safe; changes apply to new connections.
 class TlsServer {
@@ -35,15 +36,15 @@ class TlsServer {
   explicit TlsServer(std::shared_ptr<const ClusterKeys> keys = nullptr);
 
   void set_keys(std::shared_ptr<const ClusterKeys> keys) EXCLUDES(mutex_);
-  // Sets the certificate for foreign programs. kInvalidArgument says what is wrong with it; the
-  // earlier one then stays.
+  // Sets the certificate for third-party clients. On kInvalidArgument, which describes the problem,
+  // the previous certificate stays in use.
   Result<void> set_certificate(const ClusterKeys::Certificate& certificate) EXCLUDES(mutex_);
 
   // Returns the engine of a new connection.
   [[nodiscard]] std::unique_ptr<TlsEngine> accept() const;
 
-  // Returns a factory that calls `inner` with what the connection has proved. This object must
-  // outlive the factory and its sessions.
+  // Returns a factory that calls `inner` with the outcome of the handshake in ConnectionInfo. This
+  // object must outlive the factory and its sessions.
   [[nodiscard]] SessionFactory sessions(SessionFactory inner) const;
 
  private:
@@ -51,7 +52,7 @@ class TlsServer {
 
   mutable Mutex mutex_;
   std::shared_ptr<const ClusterKeys> keys_ GUARDED_BY(mutex_);
-  // Empty: foreign programs are refused.
+  // Empty: third-party clients are refused.
   ClusterKeys::Certificate certificate_ GUARDED_BY(mutex_);
   std::shared_ptr<const Contexts> contexts_ GUARDED_BY(mutex_);
 };

@@ -63,7 +63,7 @@ bool TlsSession::handshake() {
 }
 
 void TlsSession::decrypt() {
-  // What the reader of the inner session has room for; advance() is called again for the rest.
+  // Only as much as the inner session can accept; advance() is called again for the rest.
   if (engine_->readable() && inner_->wants_read()) {
     const std::size_t bytes = engine_->read(inner_->prepare());
     if (bytes > 0) inner_->commit(bytes);
@@ -145,7 +145,7 @@ SessionFactory TlsClient::sessions(SessionFactory inner,
                                    std::function<void(const Error&)> on_error) const {
   return [engine_of = *this, make = std::move(inner), report = std::move(on_error)](
              const ConnectionInfo& about, std::move_only_function<void()> to_wake) {
-    // This side speaks first.
+    // The client sends the first message.
     to_wake();
     return std::make_unique<TlsSession>(
         engine_of.dial(),

@@ -1,6 +1,6 @@
 #pragma once
 
-// An encrypted connection around any session, and the keys of the side that dials.
+// A TLS wrapper for any Session, and the client-side TLS configuration.
 
 #include <openssl/types.h>
 
@@ -20,11 +20,11 @@
 
 namespace lignum::net {
 
-// Encrypts a connection: the session inside it reads and writes plain text. The inner session is
-// made after the handshake, because only then it is known what the peer has proved.
+// Encrypts a connection; the inner session reads and writes plaintext. The inner session is created
+// after the handshake, because only then is the peer's identity known.
 //
-// If the peer says that nothing more follows, the inner session is drained: replies to what was
-// received still go out.
+// If the peer sends close_notify, the inner session is drained: requests that were already received
+// still get their replies.
 class TlsSession final : public Session {
  public:
   // `has_token`: see ConnectionInfo.
@@ -60,14 +60,14 @@ class TlsSession final : public Session {
 
  private:
   static constexpr Moment kHandshakeDeadline = 5 * kSecond;
-  // In which the peer must take some of the output. The inner session does not see that it waits.
+  // Time within which the peer must read some output. The inner session cannot see this stall.
   static constexpr Moment kStallDeadline = 60 * kSecond;
-  // Pieces of the inner session that are encrypted together.
+  // Number of the inner session's output buffers that are encrypted together.
   static constexpr std::size_t kGatherMax = 64;
 
   // False while the handshake is not complete.
   [[nodiscard]] bool handshake();
-  // Passes on what was received, as far as the inner session takes it.
+  // Passes decrypted input to the inner session while it accepts more.
   void decrypt();
   void encrypt();
 
@@ -76,7 +76,7 @@ class TlsSession final : public Session {
   std::move_only_function<void(const Error&)> on_error_;
   std::unique_ptr<Session> inner_;
   std::optional<Moment> opened_;
-  // Since when the output waits.
+  // The time since which output has been pending.
   std::optional<Moment> waiting_;
   bool made_progress_ = false;
   // The inner session has more to do at once.
@@ -87,13 +87,13 @@ class TlsSession final : public Session {
   bool late_ = false;
 };
 
-// What the dialling side of an encrypted connection expects of a node, and shows to it. Immutable,
-// so all threads may use it.
+// Client-side TLS configuration: the keys expected from a node, and the key presented to it.
+// Immutable and thread-safe.
 //
-// Nothing but the handshake is sent to a node that does not have an expected key.
+// Only the handshake is sent to a node that does not have an expected key.
 class TlsClient {
  public:
-  // Accepts nodes with one of these public keys, and shows none.
+  // Accepts nodes with one of these public keys, and presents no client certificate.
   explicit TlsClient(PeerKeys node_keys);
   // Accepts nodes of this cluster, and proves to them that this side has the cluster's token.
   explicit TlsClient(const ClusterKeys& keys);

@@ -291,7 +291,7 @@ void Grant::release() {
     const MutexLock lock(pool.mutex);
     cancelled = account_state_->waiters.extract(ticket_);
     if (cancelled && account_state_->waiters.empty()) std::erase(pool.queued, account_state_);
-    // A cancelled grant returns nothing, but may have held up the ones behind it.
+    // A cancelled grant returns no units, but may have blocked the waiters after it.
     wakes = pool.give_back(*account_state_, cancelled ? 0 : units_);
     if (--account_state_->grants == 0)
       pool.account_states.erase(pool.account_states.find(account_state_->account));

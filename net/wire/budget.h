@@ -8,8 +8,7 @@
 //
 //     An account may take units if, afterwards, it holds no more than remains free.
 //
-// So one greedy account gets half of the pool, two converge on a third each, and a newcomer finds
-// room. As an exception for large requests, the only grant of an account may take all but an
+// So one greedy account gets half of the pool, two converge on a third each, and a newcomer finds free capacity. As an exception for large requests, the only grant of an account may take all but an
 // eighth of the pool.
 //
 // Nothing here blocks, reads a clock or starts a thread, so the simulator runs the same code.
@@ -27,8 +26,8 @@
 
 namespace lignum::net {
 
-// Who is charged. Reads and writes are separate, so a user's waiting appends do not block the same
-// user's queries.
+// The party that is charged. Reads and writes are separate accounts, so a user's waiting appends do
+// not block the same user's queries.
 struct Account {
   // kConnection is for the buffers of open connections, which outlast requests.
   enum class Direction : std::uint8_t { kRead, kWrite, kConnection };
@@ -107,9 +106,9 @@ class Budget {
   std::shared_ptr<Pool> pool_;
 };
 
-// Units that one piece of work holds, or waits for. Used by one thread at a time, and may move
-// between threads. A default-constructed grant belongs to no pool and has no limit; it is for code
-// that also runs outside a node, and for tests.
+// Units that one operation holds or waits for. Used by one thread at a time, and may move between
+// threads. A default-constructed grant belongs to no pool and has no limit; it is for code that
+// also runs outside a node, and for tests.
 class Grant {
  public:
   Grant();
@@ -149,7 +148,7 @@ class Grant {
 
 // The pools of a node. docs/limits.md lists their sizes.
 struct Budgets {
-  // Bytes of requests and replies, and of what they unpack and collect.
+  // Bytes of requests and replies, including the data that they decompress and collect.
   Budget memory;
   // Bytes of the requests that the node's own front ends send for users who were charged already.
   Budget internal_memory;

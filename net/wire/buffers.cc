@@ -23,9 +23,9 @@ constexpr std::size_t kGrowth = 4;
 // smaller than that.
 constexpr std::size_t kFastGrowth = 16;
 constexpr std::size_t kFastGrowthMax = std::size_t{1} << 20;
-// Small replies share a piece up to this size: one buffer and one iovec for a hundred of them.
+// Small replies share a buffer up to this size, so a hundred of them need only one iovec.
 constexpr std::size_t kSendBufferBytes = std::size_t{32} << 10;
-// Payload slices up to this size are copied into the piece: cheaper than an iovec of their own.
+// Payload slices up to this size are copied, which is cheaper than a separate iovec.
 constexpr std::size_t kCopiedSliceMax = 1024;
 
 }  // namespace

@@ -1,6 +1,6 @@
 #pragma once
 
-// The buffers of a connection, whatever its protocol. Each is used by one thread.
+// Protocol-independent read and send buffers for a connection. Not thread-safe.
 
 #include <cstddef>
 #include <cstdint>
@@ -15,7 +15,7 @@
 
 namespace lignum::net {
 
-// The bytes that were received and are not understood yet. Its owner knows where messages end.
+// Received bytes that have not been parsed yet. Its owner knows where messages end.
 //
 // Small messages share one chunk, which is reused. It starts at kFirstChunkBytes and grows while
 // reads fill it, so a quiet connection needs little memory. A larger message gets its own buffer,
@@ -27,7 +27,7 @@ class ReadBuffer {
   static constexpr std::size_t kChunkBytes = std::size_t{64} << 10;
   static constexpr std::size_t kCopyMax = std::size_t{16} << 10;
 
-  // Each message begins with `prefix_bytes` that tell its size.
+  // Each message begins with a prefix of `prefix_bytes` that determines its size.
   ReadBuffer(std::size_t prefix_bytes, std::size_t message_bytes_max)
       : prefix_bytes_(prefix_bytes), message_bytes_max_(message_bytes_max), wanted_(prefix_bytes) {}
   void set_message_bytes_max(std::size_t bytes) { message_bytes_max_ = bytes; }
@@ -39,12 +39,12 @@ class ReadBuffer {
 
   // Valid until the next prepare() or release().
   [[nodiscard]] Bytes unread() const { return {buffer_.get() + begin_, filled()}; }
-  // The message at the front has this size. True if all of it is there.
+  // Sets the size of the message at the front. Returns true if it has been received completely.
   [[nodiscard]] bool await(std::size_t bytes);
   // Returns a part of unread() that may be kept. Below kCopyMax it is a copy, so that it does not
   // keep the chunk alive.
   [[nodiscard]] Payload cut(std::size_t at, std::size_t bytes);
-  // Passes over the message that await() has found complete.
+  // Consumes the message for which await() returned true.
   void pop();
   // After pop(): replaces the buffer of a large message, so that only its payload keeps it alive.
   void trim();
@@ -84,7 +84,7 @@ class ReadBuffer {
   std::size_t proven_ = 0;
 };
 
-// The bytes that are to be sent. Small parts share a buffer, large ones are not copied.
+// The queue of bytes to send. Small writes are coalesced; large payloads are not copied.
 class SendQueue {
  public:
   // Calls `append` with a buffer, to which it appends bytes.
@@ -102,7 +102,7 @@ class SendQueue {
   void sent(std::size_t bytes);
 
   [[nodiscard]] std::size_t bytes() const { return bytes_; }
-  // Since the connection was opened.
+  // Total since the connection was opened.
   [[nodiscard]] std::uint64_t bytes_sent() const { return bytes_sent_; }
   // The memory that is kept for the next reply.
   [[nodiscard]] std::size_t spare_bytes() const { return spare_.capacity(); }
@@ -111,7 +111,7 @@ class SendQueue {
   void release_idle() { spare_ = std::vector<std::byte>(); }
 
  private:
-  // Either an own buffer, to which further small parts are appended, or a payload.
+  // Either an owned buffer, to which further small writes are appended, or a shared payload.
   struct Buffer {
     std::vector<std::byte> own;
     Payload shared;
@@ -120,15 +120,15 @@ class SendQueue {
   std::vector<std::byte>& open_buffer();
 
   std::deque<Buffer> buffers_;
-  // The buffer of a piece that was sent, reused for the next one.
+  // A buffer that was sent completely, retained for reuse.
   std::vector<std::byte> spare_;
-  // Number of bytes of the first piece that were sent.
+  // Number of bytes of the first buffer that were already sent.
   std::size_t begin_ = 0;
   std::size_t bytes_ = 0;
   std::uint64_t bytes_sent_ = 0;
 };
 
-// A counter that should advance, and the time since which it has not.
+// Detects stalls: tracks a counter and the time at which it last advanced.
 struct Progress {
   std::uint64_t position = 0;
   std::optional<Moment> since;

@@ -1,5 +1,7 @@
 #pragma once
 
+// Client credentials: key hashing, and the timer that closes connections whose key was revoked.
+
 #include <array>
 #include <cstddef>
 #include <cstdint>
@@ -9,17 +11,17 @@
 
 namespace lignum::net {
 
-// What is stored and compared in place of a user's key: its SHA-256. Keys are 32 random bytes, so
-// nobody can guess them, and a slow hash would add nothing.
+// The SHA-256 of a user's key, which is stored and compared instead of the key. Keys are 32 random
+// bytes and cannot be guessed, so a slow password hash is unnecessary.
 using KeyHash = std::array<std::byte, 32>;
 
 [[nodiscard]] KeyHash hash_key(std::string_view key);
 
-// Compares in a time that does not depend on the bytes.
+// Compares in constant time.
 [[nodiscard]] bool is_same_key(const KeyHash& left, const KeyHash& right);
 
-// Who a client says it is. Users and their keys change, so this is compared with them for each
-// request.
+// The credentials that a client presented. Users and keys can change, so the credentials are
+// verified again for each request.
 struct Login {
   std::string user;
   KeyHash key{};

@@ -39,8 +39,8 @@ class LoginSlots {
   };
 
   // Must make the connection close soon. Called at most once, without a lock, on the thread of the
-  // connection that needs the room, and possibly after the slot was destroyed. So it should only
-  // post a task, through a weak pointer.
+  // connection that caused the eviction, and possibly after the slot was destroyed. It should
+  // therefore only post a task, through a weak pointer.
   using Evict = std::move_only_function<void()>;
 
   // The slot of one connection. Destroy it when the connection authenticates or closes.

@@ -1,6 +1,6 @@
 #pragma once
 
-// Counts the memory that one request unpacks and collects, and charges it to the request's grant.
+// Counts the memory that one request decompresses and collects, and charges it to the request's grant.
 // See docs/design/0031-budgets.md.
 //
 // Code charges before it allocates, or directly after an allocation of bounded size. Amounts are

@@ -67,7 +67,7 @@ Result<MessageReader::Lengths> MessageReader::parse_prefix(Bytes prefix) const {
   const auto version = std::to_integer<unsigned>(prefix[kVersionAt]);
   if (version != kMessageVersion) {
     return fail(Errc::kUnsupported,
-                fmt::format("message version {}; this side speaks {}", version, kMessageVersion));
+                fmt::format("unsupported message version {} (expected {})", version, kMessageVersion));
   }
   const Lengths lengths{.header = load_le<std::uint32_t>(prefix, kHeaderBytesAt),
                         .payload = load_le<std::uint32_t>(prefix, kPayloadBytesAt),
@@ -99,7 +99,7 @@ Result<std::optional<ReceivedMessage>> MessageReader::next() {
 
   const Bytes body = unread.subspan(kPrefixBytes, lengths.header + lengths.payload);
   if (crc32c(body, crc32c(unread.first(kCrcAt))) != lengths.crc) {
-    return fail(Errc::kCorrupt, "a message failed its checksum");
+    return fail(Errc::kCorrupt, "message checksum mismatch");
   }
   ReceivedMessage message{.header = body.first(lengths.header),
                           .payload = buffer_.cut(kPrefixBytes + lengths.header, lengths.payload)};

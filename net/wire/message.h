@@ -54,7 +54,7 @@ struct MessageLimits {
 // after them. The lengths must fit into 31 bits (CHECKed).
 void append_message(std::vector<std::byte>& out, const google::protobuf::MessageLite& header,
                     std::span<const Payload> payload);
-// The same in a new buffer.
+// Like append_message(), but returns a new buffer.
 [[nodiscard]] std::vector<std::byte> encode_message(const google::protobuf::MessageLite& header,
                                                     std::span<const Payload> payload);
 

@@ -1,5 +1,7 @@
 #pragma once
 
+// Protocol detection, which lets clients, nodes and Kafka clients share one port.
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -15,8 +17,8 @@
 
 namespace lignum::net {
 
-// The session of a connection before it is known who connected: reads the first bytes, then creates
-// the session for them and passes them on to it.
+// The initial session of a connection. Reads the first bytes, creates the session for the protocol
+// that they indicate, and then delegates to that session.
 class ProtocolDetector final : public Session {
  public:
   // Creates the session for a connection that begins with these bytes, at least one. Returns null
@@ -29,8 +31,9 @@ class ProtocolDetector final : public Session {
   explicit ProtocolDetector(Decide decide) : decide_(std::move(decide)) {}
 
   enum class PeerKind : std::uint8_t { kUnknown, kClient, kNode, kKafka };
-  // Tells who begins a connection with these bytes; kUnknown if more are needed. Whatever is
-  // neither a node's hello nor a request of Kafka counts as a client, which then gets the error.
+  // Classifies a connection by its first bytes; returns kUnknown if more are needed. Anything that
+  // is neither a node's hello nor a Kafka request is treated as a client, whose session reports the
+  // error.
   [[nodiscard]] static PeerKind detect_peer(Bytes first);
 
   [[nodiscard]] bool wants_read() const override { return !inner_ || inner_->wants_read(); }
@@ -62,7 +65,7 @@ class ProtocolDetector final : public Session {
  private:
   static constexpr Moment kHelloDeadline = 5 * kSecond;
 
-  // Gives the guest what was read before.
+  // Passes the bytes that were already read to the inner session.
   void forward_first_bytes(Bytes first);
 
   Decide decide_;

@@ -46,7 +46,7 @@ PendingReply::~PendingReply() {
   if (!box_) return;
   wire::Response response;
   response.mutable_failure()->set_code(static_cast<std::uint32_t>(Errc::kInternal));
-  response.mutable_failure()->set_message("the request was dropped without an answer");
+  response.mutable_failure()->set_message("the request was dropped without a reply");
   (*this)(std::move(response), {});
 }
 
@@ -63,7 +63,7 @@ void PendingReply::operator()(wire::Response response, std::vector<Payload> payl
 
 namespace {
 
-// Kept for logs and `stat`: never more than this of what a client calls itself.
+// Client names, which appear in logs and `stat`, are truncated to this length.
 constexpr std::size_t kClientNameBytesMax = 128;
 
 }  // namespace
@@ -104,7 +104,7 @@ void RpcSession::cancel(const wire::Request& request) {
 }
 
 bool RpcSession::advance() {
-  // Handlers that answer at once need not wake the lane.
+  // Handlers that reply immediately need not wake the reactor.
   replies_->hold();
   // The node may have learned the key since.
   if (session_.identity().kind == Identity::Kind::kUnauthenticated && !session_.broken()) {
@@ -126,7 +126,7 @@ bool RpcSession::advance() {
       reply(std::move(each));
     }
   }
-  // Requests that were left at a bound have been read already: no further byte may come for them.
+  // Requests that were blocked by a limit were already read, so no further input may trigger them.
   return woken || stops_early || (at_bound && session_.wants_read());
 }
 
@@ -169,7 +169,7 @@ void RpcSession::greet(const wire::HelloRequest& hello, std::uint64_t id) {
   }
   if (provisional_ && !context_.has_token && context_.login == nullptr) {
     return session_.reject_client(
-        Error(Errc::kOverloaded, "this node has as many connections as it takes; retry"));
+        Error(Errc::kOverloaded, "connection limit reached on this node; retry later"));
   }
   shared_.handler.greet(context_, PendingReply(replies_, id));
 }

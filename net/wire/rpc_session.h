@@ -27,16 +27,16 @@
 
 namespace lignum::net {
 
-// What other threads have for one connection, until its lane collects it.
+// A queue of items that other threads post to one connection, until its reactor collects them.
 //
-// Shared by the connection and its outstanding requests, whose limit also limits its size. Several
-// items wake the lane only once. After close() items are dropped, so a request may outlive the
-// connection and the lanes.
+// Shared by the connection and its outstanding requests, so the request limit bounds its size.
+// Consecutive items wake the reactor only once. After close() items are dropped, so a request may
+// outlive the connection and the reactors.
 template <class Item>
 class Inbox {
  public:
-  // `wake` must make the lane call collect() soon. It is called from any thread, while the lock of
-  // the box is held.
+  // `wake` must make the reactor call collect() soon. It is called from any thread, with the
+  // inbox's lock held.
   explicit Inbox(std::move_only_function<void()> wake) : wake_(std::move(wake)) {}
 
   // May be called from any thread.
@@ -47,8 +47,8 @@ class Inbox {
     if (!std::exchange(awake_, true)) wake_();
   }
 
-  // The other methods are called on the lane only. After hold(), put() does not wake the lane,
-  // because the lane will call collect() anyway. After collect(), it does again.
+  // The remaining methods are called on the reactor only. Between hold() and collect(), put() does
+  // not wake the reactor, because it will call collect() anyway.
   void hold() EXCLUDES(mutex_) {
     const MutexLock lock(mutex_);
     awake_ = true;
@@ -59,7 +59,8 @@ class Inbox {
     return std::exchange(items_, {});
   }
   void close() EXCLUDES(mutex_) {
-    // Destroyed after the lock: payloads may be large, and `wake` may own what waits for it.
+    // Destroyed after the lock is released: payloads may be large, and `wake` may own objects that
+    // wait for the lock.
     std::vector<Item> dropped;
     std::move_only_function<void()> wake;
     const MutexLock lock(mutex_);
@@ -99,7 +100,7 @@ class PendingReply {
   PendingReply& operator=(const PendingReply&) = delete;
   ~PendingReply();
 
-  // At most once.
+  // Must be called at most once.
   void operator()(wire::Response response, std::vector<Payload> payload);
 
  private:
@@ -120,41 +121,43 @@ struct RequestContext {
   bool has_token = false;
   // The client's name from its hello.
   std::string client;
-  // From its hello; null without one.
+  // The credentials from the hello; null if there were none.
   std::shared_ptr<const Login> login;
-  // It asks for others: each request says for whom.
+  // The client acts on behalf of other users; each request names one.
   bool acts_for_others = false;
   std::size_t reactor = 0;
   // Becomes true when the connection closes: work for it may be dropped.
   std::shared_ptr<const std::atomic<bool>> closed;
   // The request's grant, which may be grown for the reply until that is sent. Null for a hello.
   std::shared_ptr<Grant> memory{};
-  // Of a search; null for other requests. Becomes true when the client cancels it or the connection
+  // Null unless the request is a search. Becomes true when the client cancels it or the connection
   // closes.
   std::shared_ptr<const std::atomic<bool>> cancelled{};
 };
 
 // Sends the reply to one request. Called at most once, from any thread. If it is destroyed without
-// a call, the client gets kInternal, so no client waits for ever.
+// a call, the client receives kInternal, so no client waits forever.
 using Reply = std::move_only_function<void(wire::Response, std::vector<Payload>)>;
 
+// The application side of an RpcSession. Shared by all connections, so it must be thread-safe.
 class RequestHandler {
  public:
   virtual ~RequestHandler() = default;
-  // True if the key of `login` is no longer valid, so that its connections are closed. Called on a
-  // connection's lane every few seconds. Must not block.
+  // True if the key of `login` is no longer valid, in which case its connections are closed. Called
+  // on a connection's reactor every few seconds. Must not block.
   [[nodiscard]] virtual bool is_revoked(const Login& /*login*/) const { return false; }
-  // Decides whether the client of a new connection is let in. A failure in the response ends the
-  // connection; otherwise the response is ignored. Called on the connection's lane, once, before
+  // Decides whether to accept the client of a new connection. A failure in the response ends the
+  // connection; otherwise the response is ignored. Called once on the connection's reactor, before
   // any request. Must not block or throw.
   virtual void greet(const RequestContext& /*context*/, Reply reply) {
     reply(wire::Response(), {});
   }
-  // Says who the client is. Called on the connection's lane after the hello and at each tick.
+  // Returns the client's identity. Called on the connection's reactor after the hello and at each
+  // tick.
   [[nodiscard]] virtual Identity identify(const RequestContext& context) const {
     return {.kind = context.has_token ? Identity::Kind::kToken : Identity::Kind::kAnonymous};
   }
-  // Called on the connection's lane. Must not block or throw.
+  // Handles one request. Called on the connection's reactor. Must not block or throw.
   virtual void handle(const RequestContext& context, wire::Request request, Payload payload,
                       Reply reply) = 0;
 };
@@ -171,8 +174,8 @@ class RpcSession final : public Session {
     const ServerSession::Options options;
     RequestHandler& handler;
     std::atomic<std::uint64_t> requests{0};
-    // Open sessions of clients that have shown neither a login nor the cluster's token.
-    // Shared with the sessions it counts: some are destroyed after this object.
+    // Number of open sessions whose clients presented neither credentials nor the cluster token.
+    // Shared with those sessions, because some are destroyed after this object.
     const std::shared_ptr<std::atomic<std::uint32_t>> without_login =
         std::make_shared<std::atomic<std::uint32_t>>(0);
   };
@@ -207,7 +210,7 @@ class RpcSession final : public Session {
   void close() override;
 
  private:
-  // Number of requests that are passed on before replies are collected.
+  // Number of requests that are dispatched before replies are collected.
   static constexpr std::size_t kDispatchMax = 64;
 
   void greet(const wire::HelloRequest& hello, std::uint64_t id);
@@ -225,7 +228,7 @@ class RpcSession final : public Session {
   std::shared_ptr<std::atomic<std::uint32_t>> without_login_;
   std::shared_ptr<ReplyBox> replies_;
   ServerSession session_;
-  // The flags of the outstanding searches, by request id.
+  // Cancellation flags of the outstanding searches, by request id.
   std::map<std::uint64_t, std::shared_ptr<std::atomic<bool>>> searches_;
 };
 

@@ -1,6 +1,6 @@
 #pragma once
 
-// Which requests are searches. Only these use the search pool, and only these can be cancelled.
+// Identifies search requests. Only searches use the search pool and can be cancelled.
 
 #include "net/proto/client.pb.h"
 

@@ -171,7 +171,7 @@ bool ServerSession::admit(const wire::Request& request) {
     return false;
   }
   if (request.has_hello()) {
-    refuse(id, Error(Errc::kInvalidArgument, "the handshake has been done already"));
+    refuse(id, Error(Errc::kInvalidArgument, "the handshake is already complete"));
     return false;
   }
   if (request.has_ping()) {
@@ -182,7 +182,7 @@ bool ServerSession::admit(const wire::Request& request) {
     return false;
   }
   if (request.body_case() == wire::Request::BODY_NOT_SET) {
-    refuse(id, Error(Errc::kUnsupported, "this node does not know that kind of request"));
+    refuse(id, Error(Errc::kUnsupported, "this node does not support the request type"));
     return false;
   }
   return true;
@@ -195,7 +195,7 @@ bool ServerSession::greet(const wire::Request& request) {
   }
   if (request.hello().protocol_version() != kProtocolVersion) {
     abort_session(Error(Errc::kUnsupported,
-                        fmt::format("protocol version {}; this node speaks {}",
+                        fmt::format("unsupported protocol version {}; this node supports version {}",
                                     request.hello().protocol_version(), kProtocolVersion)));
     return false;
   }
@@ -229,10 +229,11 @@ void ServerSession::reply(std::uint64_t id, wire::Response response, std::vector
   outstanding_.erase(found);
   response.set_id(id);
   const std::size_t header = response.ByteSizeLong();
-  // The client could only break off. What is made of many parts comes in pages or is cut short.
+  // The client would have to close the connection. Replies with many parts are paginated or
+  // truncated.
   if (header > options_.limits.header_bytes_max) {
     refuse(id,
-           Error(Errc::kTooLarge, fmt::format("the answer takes {} bytes; at most {} can be sent",
+           Error(Errc::kTooLarge, fmt::format("the reply has {} bytes; at most {} can be sent",
                                               header, options_.limits.header_bytes_max)));
     return;
   }
@@ -260,13 +261,13 @@ void ServerSession::refuse(std::uint64_t id, const Error& error) {
 }
 
 void ServerSession::send(const wire::Response& response, std::vector<Payload> payload) {
-  // After the last word nothing more is said.
+  // Nothing is sent after the final error.
   if (broken_) return;
   output_.write([&](std::vector<std::byte>& own) { append_message(own, response, payload); });
   for (Payload& slice : payload) output_.add(std::move(slice));
   if (output_.bytes() > options_.output_bytes_hard_max) {
     output_.clear();
-    broken_ = Error(Errc::kOverloaded, "the client does not take its replies");
+    broken_ = Error(Errc::kOverloaded, "the client does not read its replies");
   }
 }
 
@@ -286,22 +287,22 @@ bool ServerSession::on_tick(Moment now) {
   std::optional<Error> late;
   if (!started_) started_ = now;
   if (!handshaken_ && now - *started_ >= options_.handshake_deadline) {
-    late = Error(Errc::kTimeout, "the client did not shake hands in time");
+    late = Error(Errc::kTimeout, "timed out waiting for the client's handshake");
   }
   account_.settle_buffers();
   if (!broken_ && account_.has_waited(now, options_.stall_deadline)) {
     late = account_.memory().exhausted();
   }
-  // A message that waits at one of our own bounds is not the peer's fault.
+  // A message that is blocked by one of our own limits is not the peer's fault.
   if (reader_.at_boundary() || !wants_read()) {
     reading_.since.reset();
   } else if (reading_.stalled(messages_read_, now, options_.stall_deadline)) {
-    late = Error(Errc::kTimeout, "the client did not finish a message in time");
+    late = Error(Errc::kTimeout, "timed out waiting for the rest of a message");
   }
   if (output_.bytes() == 0) {
     writing_.since.reset();
   } else if (writing_.stalled(output_.bytes_sent(), now, options_.stall_deadline)) {
-    late = Error(Errc::kTimeout, "the client does not take its replies");
+    late = Error(Errc::kTimeout, "the client does not read its replies");
   }
   if (!late) return false;
   if (!broken_) broken_ = std::move(late);

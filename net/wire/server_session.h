@@ -1,9 +1,11 @@
 #pragma once
 
-// The server's end of a connection to a client, without the socket. Input: bytes and time. Output:
+// The server-side state machine of the client protocol: handshake, limits and deadlines.
+
+// Serves one client connection, without the socket. Input: bytes and time. Output:
 // requests and bytes.
 //
-// Owned by an RpcSession and called on its lane only. It never blocks, reads no clock and owns no
+// Owned by an RpcSession and called on its reactor only. It never blocks, reads no clock and owns no
 // socket, so tests and the simulator run the same class.
 //
 // Memory: before the handshake, messages are limited by MessageLimits::before_handshake(), and
@@ -19,9 +21,9 @@
 // disconnected. A client is also disconnected if its handshake or a message takes too long, or if
 // it does not read its replies.
 //
-//     kHello --hello--> kGreeted --welcome()--> kServing --drain()--> kDraining --> finished
-//        \                 \ reject_client()           \                      \----> broken,
-//        finished
+//     kHello --hello--> kGreeted --accept_client()--> kServing --drain()--> kDraining --> finished
+//
+// reject_client(), or an error in any state, makes the session broken() and then finished().
 
 #include <cstddef>
 #include <cstdint>
@@ -81,7 +83,8 @@ class ServerSession {
   // possibly after the session was destroyed, when memory has arrived: call next_request().
   ServerSession(const Options& options, std::function<void()> wake);
 
-  // Says who the client is; anonymous at first. Ends the connection if the user has too many.
+  // Sets the client's identity, which is initially anonymous. Ends the connection if the user has
+  // too many connections.
   void set_identity(Identity identity);
   [[nodiscard]] const Identity& identity() const { return account_.identity(); }
   // See Session.
@@ -89,7 +92,7 @@ class ServerSession {
   [[nodiscard]] bool charge_buffers(std::size_t bytes) { return account_.charge_buffers(bytes); }
 
   // Reading: prepare(), commit(n), then next_request() until it returns nothing. The first request
-  // is the client's hello. Nothing is read after it until welcome() or reject_client() is called.
+  // is the client's hello. Nothing is read after it until accept_client() or reject_client() is called.
   [[nodiscard]] std::span<std::byte> prepare() { return reader_.prepare(); }
   void commit(std::size_t n) { reader_.commit(n); }
   [[nodiscard]] std::optional<Incoming> next_request();
@@ -100,7 +103,7 @@ class ServerSession {
   void release_idle();
   [[nodiscard]] bool holds_buffer() const { return reader_.holds_buffer(); }
 
-  // Lets the client in, or ends the connection with an error.
+  // Completes the handshake, or ends the connection with an error.
   void accept_client();
   void reject_client(Error why);
   // Sends the reply to the request `id`, which must be outstanding (CHECKed). Sets the id of the
@@ -109,7 +112,7 @@ class ServerSession {
   void reply(std::uint64_t id, wire::Response response, std::vector<Payload> payload,
              std::shared_ptr<Grant> memory);
 
-  // Writing: fills `pieces` from the front with the bytes to send next and returns how many it
+  // Writing: fills `buffers` from the front with the bytes to send next and returns how many it
   // filled. The views are valid until the next call of reply(), next_request() or sent().
   [[nodiscard]] std::size_t output(std::span<Bytes> buffers) const {
     return output_.output(buffers);
@@ -154,7 +157,7 @@ class ServerSession {
   MessageReader reader_;
   // The client has sent a key in its hello.
   bool has_key_ = false;
-  // Id of the hello that nobody has decided about yet.
+  // Id of the hello that awaits accept_client() or reject_client().
   std::optional<std::uint64_t> pending_hello_;
   bool handshaken_ = false;
   bool draining_ = false;

@@ -1,11 +1,12 @@
 #pragma once
 
-// The protocol of one connection, without the socket. Input: bytes and time. Output: bytes. A
-// session reads no clock and never blocks, so the simulator runs the same sessions as a node.
+// The interface for the protocol state of one connection, without the socket. Input: bytes and
+// time. Output: bytes. A session reads no clock and never blocks, so the simulator runs the same
+// sessions as a node.
 //
-// A SessionFactory creates a session for each connection. The connection owns it and calls it on
-// its lane only. It repeats: read if wants_read(), commit(), advance(), write output(). A session
-// at one of its limits stops reading; TCP then slows the peer down.
+// A SessionFactory creates a session for each connection. The connection owns the session and calls
+// it only on its reactor, in a loop: read if wants_read(), commit(), advance(), write output(). A
+// session that reaches a limit stops reading, and TCP applies backpressure to the peer.
 
 #include <atomic>
 #include <cstddef>
@@ -25,8 +26,8 @@ namespace lignum::net {
 struct ConnectionCounters {
   std::atomic<std::uint64_t> connections_open{0};
   std::atomic<std::uint64_t> connections_accepted{0};
-  std::atomic<std::uint64_t> connections_refused{0};  // over a cap
-  std::atomic<std::uint64_t> connections_broken{0};   // broke the protocol
+  std::atomic<std::uint64_t> connections_refused{0};  // over a limit
+  std::atomic<std::uint64_t> connections_broken{0};   // violated the protocol
   std::atomic<std::uint64_t> connections_stalled{0};  // missed a deadline
   std::atomic<std::uint64_t> bytes_received{0};
   std::atomic<std::uint64_t> bytes_sent{0};
@@ -51,8 +52,8 @@ class Session {
   // True if it stopped early to let other connections have their turn: call it again.
   [[nodiscard]] virtual bool advance() = 0;
 
-  // Fills `pieces` from the front with the bytes to send next and returns how many it filled. The
-  // views live until the next call of advance() or sent().
+  // Fills `buffers` from the front with the bytes to send next and returns how many it filled. The
+  // views are valid until the next call of advance() or sent().
   [[nodiscard]] virtual std::size_t output(std::span<Bytes> buffers) const = 0;
   // The first `bytes` of the output were sent.
   virtual void sent(std::size_t bytes) = 0;
@@ -64,16 +65,16 @@ class Session {
   virtual void drain() = 0;
   // True if nothing is left to do: close the connection when the output has been sent.
   [[nodiscard]] virtual bool finished() const = 0;
-  // The peer has proved that it belongs to the cluster, or its key was verified. It needs no login
-  // slot, and may stay although there are too many connections.
+  // True if the peer has proved that it belongs to the cluster, or its key was verified. It then
+  // needs no login slot, and may stay connected above the connection limit.
   [[nodiscard]] virtual bool is_trusted() const { return false; }
   // The memory of the connection that no request or reply is charged for.
   [[nodiscard]] virtual std::size_t buffer_bytes() const { return 0; }
   // Charges the client for `bytes`, which is buffer_bytes() of the outermost session. False if they
   // do not fit into its share: close the connection.
   [[nodiscard]] virtual bool charge_buffers(std::size_t /*bytes*/) { return true; }
-  // Names the client whose share of the lane's time advance() uses. Empty if it has no limit. The
-  // view is valid until the next call of a method that is not const.
+  // The account that is charged for the reactor time used by advance(). Empty if there is no limit.
+  // The view is valid until the next call of a non-const method.
   [[nodiscard]] virtual std::string_view account() const { return {}; }
   // True if the peer violated the protocol or missed a deadline.
   [[nodiscard]] virtual bool broken() const = 0;
@@ -81,9 +82,9 @@ class Session {
   virtual void close() = 0;
 };
 
-// Facts about the connection of a session. Cheap to copy; may outlive the connection.
+// Describes the connection of a session. Cheap to copy; may outlive the connection.
 struct ConnectionInfo {
-  // Counts the connections of a listener.
+  // Sequence number of the connection within its listener.
   std::uint64_t connection = 0;
   // host:port
   std::string peer;
@@ -92,15 +93,14 @@ struct ConnectionInfo {
   // The peer runs on this machine.
   bool local = false;
   bool encrypted = false;
-  // The peer has proved that it has the cluster's token: it is a node or an administrator of the
-  // machines.
+  // The peer has proved that it has the cluster token: it is a node or a machine administrator.
   bool has_token = false;
-  // There are too many connections: it ends within two seconds unless Session::is_trusted().
+  // Accepted above a connection limit: closed within two seconds unless Session::is_trusted().
   bool provisional = false;
   std::size_t reactor = 0;
   // Becomes true when the connection closes: work for it may be dropped.
   std::shared_ptr<const std::atomic<bool>> closed;
-  // For advance() only: true if it has worked long enough and should stop early. May be empty.
+  // For advance() only: true if the time slice is used up and it should yield. May be empty.
   std::function<bool()> turn_is_over{};
 };
 

@@ -1,6 +1,6 @@
 #pragma once
 
-// What one client connection holds of the node's pools, whatever its protocol.
+// Protocol-independent accounting of what one client connection holds of the node's pools.
 
 #include <cstddef>
 #include <cstdint>
@@ -17,7 +17,7 @@
 
 namespace lignum::net {
 
-// Who is on a connection, as far as the node has verified it.
+// The identity of a client, as far as the node has verified it.
 struct Identity {
   enum class Kind : std::uint8_t {
     // A login is required, and no key has been verified.
@@ -35,7 +35,7 @@ struct Identity {
   // See Account::name.
   std::string name{};
 
-  // The lane account of the nodes' own clients, which carry the requests of many users.
+  // The reactor account of the nodes' internal clients, which carry the requests of many users.
   static constexpr std::string_view kInternalAccount = "(internal)";
 
   // For Session::account(). Clients that have not logged in share one.
@@ -47,13 +47,13 @@ struct Identity {
   friend bool operator==(const Identity&, const Identity&) = default;
 };
 
-// Owned by a session and used on its lane. It holds the user's place in the connections pool, the
-// memory of the request that is being received, of unsent replies, and of the connection's buffers.
+// Owned by a session and used on its reactor. Holds the user's unit of the connections pool, and
+// the memory of the request being received, of unsent replies, and of the connection's buffers.
 class SessionAccount {
  public:
   // An append exists once as received, and up to twice more on its way to the disk.
   static constexpr std::size_t kCopies = 3;
-  // What every request takes besides its bytes, including a small reply.
+  // Fixed overhead of every request, including a small reply.
   static constexpr std::size_t kRequestBytes = std::size_t{2} << 10;
 
   // `budgets` must outlive all calls. `wake` is called on any thread, possibly after this object

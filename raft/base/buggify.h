@@ -1,15 +1,14 @@
 #pragma once
 
-// Rare but legal behaviour that the simulator can switch on.
+// Buggify points: rare but legal behavior that the simulator can enable, as in FoundationDB.
 //
-// Some places of the product may behave in two ways: take a short cut or not, refuse or accept, do
-// little or much. Such a place asks buggify(...) whether to do the rare thing. Both ways are
-// correct, and only speed may depend on the choice. The idea is
-// from FoundationDB.
+// Where the code has two correct choices (take a fast path or not, reject or accept, use a small or
+// a large batch), it calls buggify(...) to decide whether to take the rare one. Only performance
+// may depend on the result.
 //
-// Only the simulator sets a decider, on its own thread and from its seed, so it tests the same code
-// as the product runs. In the product the cost is a load of a thread-local null pointer and a
-// branch (docs/design/0005-buggify.md).
+// Only the simulator installs a decider, on its own thread and driven by its seed, so it tests the
+// same code that runs in production. There a point costs one thread-local load and a branch
+// (docs/design/0005-buggify.md).
 
 #include <array>
 #include <cstddef>
@@ -72,19 +71,19 @@ struct BuggifyPoint {
 inline constexpr std::array<BuggifyPoint, 40> kBuggifyPoints = {{
     {.point = Buggify::kRaftShortFetch,
      .name = "raft-short-fetch",
-     .what = "a leader asks for one entry at a time"},
+     .what = "the leader fetches one entry at a time"},
     {.point = Buggify::kRaftShortSupply,
      .name = "raft-short-supply",
-     .what = "of what was read for a follower one entry is used"},
+     .what = "only the first entry fetched for a follower is sent"},
     {.point = Buggify::kRaftWindowFull,
      .name = "raft-window-shut",
-     .what = "a window counts as full"},
+     .what = "the in-flight window is treated as full"},
     {.point = Buggify::kRaftProbeAgain,
      .name = "raft-probe-again",
-     .what = "a follower that was in step is probed again"},
+     .what = "an up-to-date follower is probed again"},
     {.point = Buggify::kRaftForceSnapshot,
      .name = "raft-snapshot-anyway",
-     .what = "a follower is sent a snapshot that could be sent entries"},
+     .what = "a follower is sent a snapshot although entries would suffice"},
     {.point = Buggify::kRaftEarlyElection,
      .name = "raft-early-election",
      .what = "an election timeout is the shortest allowed"},
@@ -93,28 +92,28 @@ inline constexpr std::array<BuggifyPoint, 40> kBuggifyPoints = {{
      .what = "a leader sends heartbeats before they are due"},
     {.point = Buggify::kRaftProposalRefused,
      .name = "raft-proposal-refused",
-     .what = "a leader takes no more entries for now"},
+     .what = "the leader rejects a proposal as overloaded"},
     {.point = Buggify::kRaftMessageDropped,
      .name = "raft-message-dropped",
-     .what = "a message finds no room in the output"},
+     .what = "an outgoing message is dropped"},
     {.point = Buggify::kStorageEarlyRoll,
      .name = "storage-early-roll",
      .what = "the log rolls to the next segment before it must"},
     {.point = Buggify::kStorageEarlyFlush,
      .name = "storage-early-flush",
-     .what = "another flush leaves beside the one that is out"},
+     .what = "a flush starts while another is in progress"},
     {.point = Buggify::kStorageNotPrepared,
      .name = "storage-not-prepared",
      .what = "the next segment seems not to be ready"},
     {.point = Buggify::kStorageCacheMiss,
      .name = "storage-cache-miss",
-     .what = "the tail cache does not have it"},
+     .what = "a tail cache lookup misses"},
     {.point = Buggify::kStorageCacheEvicted,
      .name = "storage-cache-evicted",
-     .what = "the tail cache forgets all it has"},
+     .what = "the tail cache is cleared"},
     {.point = Buggify::kStorageMarkerDelayed,
      .name = "storage-marker-delayed",
-     .what = "no marker is written this time"},
+     .what = "a sync marker is delayed"},
     {.point = Buggify::kStorageShortRead,
      .name = "storage-short-read",
      .what = "a read of the log returns one entry"},
@@ -123,22 +122,22 @@ inline constexpr std::array<BuggifyPoint, 40> kBuggifyPoints = {{
      .what = "there is no segment to clean this time"},
     {.point = Buggify::kStorageSmallStateFile,
      .name = "storage-small-state-file",
-     .what = "a new file of terms and votes has room for one group"},
+     .what = "a new hard state file has capacity for only one group"},
     {.point = Buggify::kStorageSmallChunk,
      .name = "storage-small-chunk",
-     .what = "a chunk of an image is closed before it is large"},
+     .what = "a snapshot file chunk is closed early"},
     {.point = Buggify::kServerCheckpointNow,
      .name = "server-checkpoint-now",
      .what = "a checkpoint begins before it is due"},
     {.point = Buggify::kServerFreshSnapshotFile,
      .name = "server-fresh-image",
-     .what = "a snapshot is made anew before it is sent"},
+     .what = "a new snapshot file is written before it is sent"},
     {.point = Buggify::kServerMarkerNow,
      .name = "server-marker-now",
      .what = "a group counts as idle at once"},
     {.point = Buggify::kServerLateLaunch,
      .name = "server-late-launch",
-     .what = "a flush leaves after what is committed was applied"},
+     .what = "a flush starts only after committed entries are applied"},
     {.point = Buggify::kServerRecentForgotten,
      .name = "server-recent-forgotten",
      .what = "no applied entry is kept for followers"},
@@ -150,7 +149,7 @@ inline constexpr std::array<BuggifyPoint, 40> kBuggifyPoints = {{
      .what = "a queued append is dropped as if its connection had closed"},
     {.point = Buggify::kServerAppendQueued,
      .name = "server-append-queued",
-     .what = "an append waits although there is room"},
+     .what = "an append is queued although there is capacity"},
     {.point = Buggify::kServerWaitersFull,
      .name = "server-waiters-full",
      .what = "too many appends wait"},
@@ -159,22 +158,22 @@ inline constexpr std::array<BuggifyPoint, 40> kBuggifyPoints = {{
      .what = "too many reads wait"},
     {.point = Buggify::kServerParkFull,
      .name = "server-park-full",
-     .what = "a read that could wait is answered empty"},
+     .what = "a read that could wait returns an empty reply"},
     {.point = Buggify::kServerShortRead,
      .name = "server-short-read",
-     .what = "a read is answered with one batch"},
+     .what = "a read returns only one batch"},
     {.point = Buggify::kServerProducerBlock,
      .name = "server-producer-block",
      .what = "producer ids are taken one at a time"},
     {.point = Buggify::kServerEntriesDropped,
      .name = "server-entries-dropped",
-     .what = "a leader's entries find no room in the log"},
+     .what = "the log rejects the leader's entries for lack of space"},
     {.point = Buggify::kNetBatchClosed,
      .name = "net-batch-closed",
      .what = "a batch takes no further record"},
     {.point = Buggify::kNetOneInFlight,
      .name = "net-one-in-flight",
-     .what = "a producer waits for the answer to what it sent"},
+     .what = "a producer keeps only one request in flight"},
     {.point = Buggify::kNetRetryAtOnce,
      .name = "net-retry-at-once",
      .what = "a producer tries again without a pause"},
@@ -183,13 +182,13 @@ inline constexpr std::array<BuggifyPoint, 40> kBuggifyPoints = {{
      .what = "an attempt to append is given up early"},
     {.point = Buggify::kNetShortRead,
      .name = "net-short-read",
-     .what = "a tail asks for as little as it may"},
+     .what = "a tail requests the minimum read size"},
     {.point = Buggify::kNetNoWait,
      .name = "net-no-wait",
      .what = "a tail does not ask the server to wait"},
     {.point = Buggify::kNetConnectionBusy,
      .name = "net-connection-busy",
-     .what = "too many requests are on their way to a node"},
+     .what = "too many requests are in flight to a node"},
 }};
 
 // In the order of the enum.
@@ -207,7 +206,7 @@ class BuggifyDecider {
   [[nodiscard]] virtual bool decide(Buggify point) = 0;
 };
 
-// The decider of this thread; always null in the product.
+// The decider of this thread; always null in production.
 inline constinit thread_local BuggifyDecider* buggify_decider = nullptr;
 
 [[nodiscard]] inline bool buggify(Buggify point) {

@@ -1,18 +1,19 @@
 #pragma once
 
-// CHECK stays on in release builds: a broken invariant stops the process before it can harm data.
+// Assertions and fatal errors. CHECK stays enabled in release builds, so that a violated invariant
+// stops the process before it can corrupt data.
 
 #include <source_location>
 #include <string_view>
 
 namespace lignum {
 
-// Writes `text`, which consists of whole lines. It must return soon even if nobody reads the
-// output, because the process ends only afterwards. Called from any thread.
+// Writes `text`, which consists of complete lines. It must return promptly even if the output is
+// not being read, because the process exits only afterwards. Called from any thread.
 using FatalMessageWriter = void (*)(std::string_view text);
 
-// The default writes to stderr and waits as long as that takes. That suits a command-line tool; a
-// server sets a writer that does not block.
+// The default writer blocks on stderr. That suits a command-line tool; a server installs a
+// non-blocking writer.
 void set_fatal_message_writer(FatalMessageWriter writer);
 
 void write_fatal_message(std::string_view text);

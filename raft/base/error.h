@@ -1,10 +1,10 @@
 #pragma once
 
-// The error type of the whole product.
+// Error and Result<T>, used by all layers.
 //
-// An operation that can fail returns Result<T>. A programmer's mistake is a CHECK
-// (raft/base/check.h). A failed write or sync of live data stops the process. Exceptions do not
-// leave the file that calls the library: Boost, LevelDB and protobuf errors become an Error there.
+// An operation that can fail returns Result<T>. A programming error fails a CHECK
+// (raft/base/check.h). A failed write or sync of live data stops the process. Exceptions from
+// Boost, LevelDB and protobuf are converted to Error in the file that calls the library.
 
 #include <cstdint>
 #include <expected>
@@ -14,43 +14,43 @@
 
 namespace lignum {
 
-// All ways in which an operation can fail. The numbers are part of the wire protocol: never reuse
-// one. tests/tidy checks that each has an exit code in cli/output/exit_code.cc.
+// Error codes. The numbers are part of the wire protocol: never reuse one. tests/tidy checks that
+// each has an exit code in cli/output/exit_code.cc.
 enum class Errc : std::uint8_t {
-  kInvalidArgument = 1,    // the request itself is wrong; repeating it cannot help
+  kInvalidArgument = 1,    // the request is invalid; retrying cannot help
   kNotFound = 2,           // no such stream, shard, file or context
   kAlreadyExists = 3,      // a stream of that name exists with other settings
   kTooLarge = 4,           // a record, batch, message or name is over its limit
   kOffsetOutOfRange = 5,   // the offset is above the watermark
-  kTrimmed = 6,            // the offset is below the first one that is kept: a gap
+  kTrimmed = 6,            // the offset is below the first retained one: a gap
   kOffsetMismatch = 7,     // conditional append: the shard's next offset is not the expected one
   kOutOfSequence = 8,      // idempotent append: a sequence number is missing
-  kUnknownProducer = 9,    // the shard has no session of this producer, and may have forgotten one
+  kUnknownProducer = 9,    // the shard has no state for this producer; it may have expired
   kProducerFenced = 10,    // a newer epoch of this producer exists
   kNotLeader = 11,         // another node leads the group, or no node does yet
   kUnavailable = 12,       // the service cannot be reached or is not ready
   kTimeout = 13,           // the deadline passed, and the operation certainly did not happen
   kOverloaded = 14,        // a bounded queue is full; back off and retry
   kNoSpace = 15,           // the disk is full: appends are refused, reads and trims work
-  kCorrupt = 16,           // bytes failed their checksum: damage, reported and never served
+  kCorrupt = 16,           // checksum mismatch; corrupt data is reported and never served
   kIo = 17,                // the operating system refused a read or an open
   kUnsupported = 18,       // a version, codec or feature this build does not have
   kShuttingDown = 19,      // the node is draining
   kUnknownOutcome = 20,    // the operation may or may not have happened
   kProtocol = 21,          // the peer broke the wire protocol
   kLocked = 22,            // another process owns the data directory
-  kPermissionDenied = 23,  // the caller may not do this
-  kCancelled = 24,         // the caller gave up
-  kSkew = 25,              // a closed time later than any clock or record was asked for
+  kPermissionDenied = 23,  // the caller lacks the required permission
+  kCancelled = 24,         // the caller cancelled the operation
+  kSkew = 25,              // the requested closed time is ahead of every clock and record
   kInternal = 26,          // a bug; the message says where
-  kHalted = 27,            // the group stopped because of damage and needs an operator
-  kTooManyFiles = 28,      // the process may not open another file
-  kOtherHistory = 29,      // the log was put back to an earlier state since the reader was there
-  kUnauthenticated = 30,   // the caller must log in, or its login is wrong
+  kHalted = 27,            // the group halted because of corruption and needs an operator
+  kTooManyFiles = 28,      // the process reached its open file limit
+  kOtherHistory = 29,      // the log was reset to an earlier state since the reader's last read
+  kUnauthenticated = 30,   // credentials are missing or invalid
 };
 inline constexpr Errc kErrcLast = Errc::kUnauthenticated;
 
-// Stable lower-case name, such as "not-found": logs, JSON output and docs use it.
+// Returns a stable lowercase name, such as "not-found", for logs, JSON output and docs.
 [[nodiscard]] std::string_view errc_name(Errc code);
 
 // A code and a short message that says what failed, where, and what to do next.
@@ -107,8 +107,8 @@ using Result = std::expected<T, Error>;
 
 namespace lignum {
 
-// True if the system was short of something: room, descriptors, memory. Nothing is damaged or lost,
-// and the same call can succeed later.
+// True if a resource was exhausted: disk space, file descriptors or memory. No data is corrupt or
+// lost, and the same call can succeed later.
 [[nodiscard]] inline bool is_shortage(const Error& error) {
   return error.code() == Errc::kNoSpace || error.code() == Errc::kTooManyFiles ||
          error.code() == Errc::kOverloaded;

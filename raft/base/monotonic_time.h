@@ -1,7 +1,7 @@
 #pragma once
 
-// Time in the deterministic code of the network layer, of clients and servers. The code never reads
-// a clock; its caller passes the time in.
+// Monotonic time for the deterministic code in clients and servers. That code never reads a clock;
+// its caller passes the time in.
 
 #include <cstdint>
 

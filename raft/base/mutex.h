@@ -43,8 +43,8 @@ class LIGNUM_THREAD_ANNOTATION(scoped_lockable) MutexLock {
   Mutex& mutex_;
 };
 
-// Callers write a wait as a loop over the condition. So the analysis sees that guarded members are
-// read under their lock.
+// Callers wait in an explicit loop rather than with a predicate, so that the analysis sees guarded
+// members being read under their lock.
 class ConditionVariable {
  public:
   void wait(Mutex& mutex) REQUIRES(mutex) {

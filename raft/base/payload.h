@@ -1,8 +1,7 @@
 #pragma once
 
-// Shared bytes, such as the record batch of an entry on its way from the socket to the
-// disk and back. Copies share the bytes; a slice keeps them alive. Bytes that are
-// shared never change, so any thread may read them.
+// A reference-counted byte buffer, such as the record batch of an entry. Copies and slices share
+// the bytes and keep them alive. Shared bytes are immutable, so any thread may read them.
 
 #include <cstddef>
 #include <memory>
@@ -27,10 +26,10 @@ class Payload {
   // `owner` keeps the bytes of `view` alive.
   Payload(std::shared_ptr<const void> owner, Bytes view) : owner_(std::move(owner)), view_(view) {}
 
-  // The same for a part of a buffer that nobody else reads or writes any more.
+  // Wraps `part` of `buffer`. No other code may read or write that range afterwards.
   [[nodiscard]] static Payload from_exclusive_range(std::shared_ptr<void> buffer,
                                                     std::span<std::byte> part) {
-    // A count of its own, which tells who else has this part.
+    // A separate reference count lets unshare() detect whether this range is shared.
     Payload payload(std::make_shared<std::shared_ptr<void>>(std::move(buffer)), part);
     payload.exclusive_data_ = part.data();
     return payload;
@@ -47,8 +46,8 @@ class Payload {
     return Payload(owner_, view_.subspan(offset, length));
   }
 
-  // Returns the bytes for a change that no other Payload sees: they are copied first, unless this
-  // one alone has them. Valid until this Payload is copied or sliced.
+  // Returns the bytes for modification, copying them first unless this Payload is their only owner
+  // (copy-on-write). Valid until this Payload is copied or sliced.
   [[nodiscard]] std::span<std::byte> unshare() {
     if (exclusive_data_ == nullptr || owner_.use_count() != 1) *this = copy_of(view_);
     return {exclusive_data_, view_.size()};
@@ -57,7 +56,7 @@ class Payload {
  private:
   std::shared_ptr<const void> owner_;
   Bytes view_;
-  // The start of view_, if only those who share owner_ have these bytes.
+  // The start of view_ if these bytes are reachable only through owner_; otherwise null.
   std::byte* exclusive_data_ = nullptr;
 };
 

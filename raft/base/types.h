@@ -1,11 +1,11 @@
 #pragma once
 
-// Ids and other small values that all parts of the product share.
+// Strongly typed ids and other small value types used by all layers.
 //
-// An id is created explicitly from a number and read with value(). There are two kinds: `Id` is
-// only a name; `Position` also counts, so it has a successor and a distance. Different ids do not
-// convert into each other: an Offset (position of a record in a shard) is never computed from an
-// Index (position of an entry in a group's Raft log).
+// An id is constructed explicitly from a number and read with value(). An `Id` is opaque; a
+// `Position` also has a successor and a distance. Different types do not convert into each other:
+// an Offset (position of a record in a shard) is never computed from an Index (position of an entry
+// in a group's Raft log).
 
 #include <array>
 #include <compare>
@@ -58,7 +58,7 @@ using Offset = Position<struct OffsetTag>;
 using Epoch = Position<struct EpochTag>;
 
 using NodeId = Id<struct NodeIdTag, std::uint32_t>;
-// A Raft group. Group 0 is the meta group.
+// Identifies a Raft group. The metadata group has id 0.
 using GroupId = Id<struct GroupIdTag, std::uint32_t>;
 // Created with a group. Distinguishes groups that got the same number.
 using GroupIncarnation = Id<struct GroupIncarnationTag, std::uint64_t>;
@@ -68,13 +68,12 @@ using NodeIncarnation = Id<struct NodeIncarnationTag, std::uint64_t>;
 using StreamId = Id<struct StreamIdTag, std::uint64_t>;
 using ShardNumber = Id<struct ShardNumberTag, std::uint32_t>;
 using SegmentId = Id<struct SegmentIdTag, std::uint64_t>;
-// Allocated in blocks by group 0. The Kafka format stores it as a signed 64-bit number.
+// Allocated in blocks by the metadata group. The Kafka format stores it as a signed 64-bit number.
 using ProducerId = Id<struct ProducerIdTag, std::int64_t>;
 
 inline constexpr GroupId kMetaGroup{0};
 
-// Microseconds since the Unix epoch. Only code at the edges reads clocks; all other code is given
-// the time.
+// Microseconds since the Unix epoch. Only adapters read clocks; all other code is passed the time.
 using TimeUs = std::int64_t;
 // Milliseconds since the Unix epoch, as in Kafka record batches.
 using TimeMs = std::int64_t;
@@ -100,7 +99,7 @@ struct LogId {
   friend constexpr auto operator<=>(const LogId&, const LogId&) = default;
 };
 
-// A 128-bit XXH3 chain value (docs/log_format.md). Detects accidents, not attacks.
+// A 128-bit XXH3 hash chain value (docs/log_format.md). Detects accidental corruption, not attacks.
 struct Hash128 {
   std::uint64_t low = 0;
   std::uint64_t high = 0;

@@ -28,16 +28,16 @@ constexpr std::array<std::pair<Permission, std::string_view>, 5> kNames = {
 
 std::unexpected<Error> nodes_only_error() {
   return fail(Errc::kPermissionDenied,
-              "only the nodes of the cluster may do this; show its token with --token-file");
+              "this operation requires the cluster token; pass it with --token-file");
 }
 
-// Of a client without a login.
+// Checks a client without a login.
 Result<void> check_unauthenticated(const AccessTable& users, const AccessPolicy& policy,
                                    Permission permission) {
   if (policy.insecure && permission != Permission::kChangeUsers) return {};
   if (!users.empty()) {
     return fail(Errc::kUnauthenticated,
-                "log in first: 'logctl login' takes the line that 'logctl users add' has printed");
+                "log in first: pass the connection string printed by 'logctl users add' to 'logctl login'");
   }
   if (!policy.reachable && !policy.insecure) return {};
   return fail(Errc::kUnauthenticated,
@@ -54,11 +54,10 @@ Result<void> check_user(const User& user, Permission permission, std::string_vie
                             "users set {} --admin",
                             user.name, user.name));
   }
-  // It may contain anything, and the message repeats it.
+  // The message quotes the name, so it must be validated first.
   if (permission == Permission::kGroup && !check_name("consumer group", name)) {
     return fail(Errc::kPermissionDenied,
-                fmt::format("user '{}' may not use this consumer group; an administrator can allow "
-                            "it with: logctl users set {} --group 'BEGINNING*'",
+                fmt::format("user '{}' may not use this consumer group; an administrator can allow it with: logctl users set {} --group 'PREFIX*'",
                             user.name, user.name));
   }
   TRY(check_stream_name(name));
@@ -68,8 +67,7 @@ Result<void> check_user(const User& user, Permission permission, std::string_vie
   }
   if (permission == Permission::kAnyPermission) {
     return fail(Errc::kPermissionDenied,
-                fmt::format("user '{}' has no right on {}; an administrator can give it one with: "
-                            "logctl users set {} --read '{}' (or --write)",
+                fmt::format("user '{}' has no permission on {}; an administrator can grant one with: logctl users set {} --read '{}' (or --write)",
                             user.name, name, user.name, name));
   }
   return fail(Errc::kPermissionDenied,
@@ -86,11 +84,10 @@ Result<void> check_login(const AccessTable& users, const net::Login& login, Perm
   const User* const user = find_user(users, login);
   if (user != nullptr) return check_user(*user, permission, name);
   if (login.user.empty()) {
-    return fail(Errc::kUnauthenticated, "the login is wrong: no user has this key");
+    return fail(Errc::kUnauthenticated, "authentication failed: no user has this key");
   }
   return fail(Errc::kUnauthenticated,
-              fmt::format("the login is wrong: there is no user '{}' with this key. An "
-                          "administrator makes a new key with: logctl users key add {}",
+              fmt::format("authentication failed: there is no user '{}' with this key. An administrator can create a new key with: logctl users key add {}",
                           login.user, login.user));
 }
 
@@ -161,7 +158,7 @@ Result<void> check_access(const AccessTable& users, const AccessPolicy& policy,
                           const Caller& caller, Permission permission, std::string_view name) {
   if (permission == Permission::kNothing) return {};
   if (caller.acts_for_others) {
-    // Only holders of the token may act for others, and each request must say for whom.
+    // Only holders of the token may act for others, and each request must name the user.
     if (!caller.has_token || caller.acts_for.empty()) {
       return fail(Errc::kPermissionDenied, "a request for another user does not name that user");
     }
@@ -175,7 +172,7 @@ Result<void> check_access(const AccessTable& users, const AccessPolicy& policy,
     return {};
   }
   if (permission == Permission::kToken) {
-    // A cluster on one machine, to try things out: its nodes get the token from each other.
+    // In a single-machine trial cluster, the nodes get the token from each other.
     if (users.empty() && !policy.reachable && caller.local) return {};
     return nodes_only_error();
   }

@@ -1,5 +1,7 @@
 #pragma once
 
+// The identity of a request's sender, shared by all protocols.
+
 #include <fmt/format.h>
 
 #include <memory>
@@ -9,29 +11,28 @@
 
 namespace lignum::server {
 
-// Who sent a request, whatever the protocol.
+// A client's address and credentials.
 struct Caller {
-  // In place of a user, for requests of a node's own client: the node itself, and clients without a
-  // login.
+  // Pseudo-users for requests of the internal client: the node itself, and unauthenticated clients.
   static constexpr const char* kNode = "__node";
   static constexpr const char* kAnybody = "__anybody";
 
   // host:port
   std::string address;
-  // What the client calls itself, in its hello or in the HTTP header User-Agent. Nothing proves it.
+  // The client's self-reported name, from its hello or the HTTP User-Agent header. Not verified.
   std::string name;
   // The client runs on this machine.
   bool local = false;
   bool encrypted = false;
-  // It has proved that it has the cluster's token.
+  // The client has proved that it holds the cluster token.
   bool has_token = false;
-  // What it has shown; null without a login.
+  // The credentials that the client presented; null without a login.
   std::shared_ptr<const net::Login> login{};
-  // It is the client of a node and asks for others; the user for whom it sent this request.
+  // True for a node's internal client, which sends requests on behalf of the user `acts_for`.
   bool acts_for_others = false;
   std::string acts_for{};
 
-  // The node itself, where it asks its own services.
+  // Returns the identity with which a node calls its own services.
   [[nodiscard]] static Caller node() {
     return {.address = {},
             .name = "logd",
@@ -41,7 +42,7 @@ struct Caller {
             .acts_for = kNode};
   }
 
-  // For logs. The name may contain anything: escape it.
+  // Returns a description for logs. The name is untrusted and must be escaped.
   [[nodiscard]] std::string describe() const {
     return name.empty() ? address : fmt::format("{} ({})", address, name);
   }

@@ -1,5 +1,7 @@
 #pragma once
 
+// Token buckets for the per-user quotas of one node.
+
 #include <cstdint>
 #include <map>
 #include <string>
@@ -9,23 +11,23 @@
 
 namespace lignum::server {
 
-// Holds users to the bytes per second that they may write and read on this node.
+// Enforces the bytes per second that each user may write and read on this node.
 //
-// One bucket for each user and direction, whatever thread or protocol the bytes come by. It has
-// room for one second, and may fall below zero: so a batch larger than that passes, too, and what
-// follows waits for longer. Until the bucket is full enough again everything of that direction is
-// delayed or refused; otherwise later batches would overtake an earlier one. Thread-safe.
+// There is one bucket per user and flow, shared by all threads and protocols. A bucket holds one
+// second's worth and may go negative, so a larger batch is still admitted and later requests wait
+// longer. Until the bucket has refilled sufficiently, every request of that flow is delayed or
+// refused; otherwise later batches would overtake an earlier one. Thread-safe.
 class RateLimits {
  public:
-  // The last two do not count bytes, but microseconds of CPU time and producer ids.
+  // The last two count microseconds of CPU time and producer ids instead of bytes.
   enum class Flow : std::uint8_t { kWrite, kRead, kSearchCpu, kProducerIds };
 
-  // Returns the µs after which the user may go on. Takes `bytes` out of the bucket only if that is
-  // at most `wait_max_us`. `rate` is in bytes per second; 0: no limit. `now_us` is monotonic.
+  // Returns the delay in µs after which the user may proceed. Deducts `bytes` only if that is at
+  // most `wait_max_us`. `rate` is in bytes per second; 0: no limit. `now_us` is monotonic.
   [[nodiscard]] std::int64_t admit(std::string_view user, Flow flow, std::uint64_t rate,
                                    std::uint64_t bytes, std::int64_t now_us,
                                    std::int64_t wait_max_us = 0) EXCLUDES(mutex_);
-  // Takes out bytes whose number was not known when they were admitted.
+  // Deducts bytes that were not yet known when the request was admitted.
   void charge(std::string_view user, Flow flow, std::uint64_t rate, std::uint64_t bytes,
               std::int64_t now_us) EXCLUDES(mutex_);
 
@@ -34,7 +36,8 @@ class RateLimits {
     double bytes = 0;
     std::int64_t at_us = 0;
   };
-  // A full bucket says nothing: those of users that are gone are forgotten with the others.
+  // A full bucket carries no information, so full buckets are evicted at this size, including those
+  // of removed users.
   static constexpr std::size_t kBucketsMax = 4096;
 
   [[nodiscard]] Bucket& refill(std::string_view user, Flow flow, std::uint64_t rate,

@@ -89,20 +89,21 @@ class App::Impl {
   void reload(const Result<Settings>& settings);
 
  private:
-  // Fails if group 0 has retired the token of this node.
+  // Fails if the metadata group has retired this node's token.
   [[nodiscard]] Result<void> check_token() const;
-  // Ends the process at once.
+  // Logs `why` and exits immediately.
   [[noreturn]] void end(const Error& why);
   Result<void> open_groups();
-  // The groups begin when other nodes can be reached, and find this one.
+  // Sets up peer links and the server. Must precede start_groups().
   Result<void> connect_cluster(const Joined& joined, const StartNumber& start);
-  // Returns when they serve. A damaged catalogue is repaired first, from other nodes.
+  // Returns once the groups are serving. Corrupt cluster metadata is first repaired from other
+  // nodes.
   Result<void> start_groups();
-  // After the port is open. Only an address that was asked for must be free.
+  // Called after the main port is open. A bind failure is fatal only for an explicit address.
   Result<void> open_http();
-  // Returns the level before.
+  // Returns the previous level.
   Result<std::string> change_log_level(std::string_view level);
-  // Where clients are served.
+  // Returns the host:port on which clients are served.
   [[nodiscard]] std::string bound_address() const;
   Result<void> announce();
   [[nodiscard]] NodeInfo node_info();
@@ -115,7 +116,7 @@ class App::Impl {
   Latencies latencies_;
   http::UnauthenticatedClients unauthenticated_;
   NodeClock clock_;
-  // In the order of making; unmade in reverse by stop().
+  // In order of construction; stop() destroys them in reverse.
   std::unique_ptr<NodeStorage> storage_;
   std::unique_ptr<TokenFile> token_file_;
   NodeKeys keys_;
@@ -176,7 +177,7 @@ void App::Impl::watch_directory() {
   end(Error(
       there.error().code(),
       there.error().message() +
-          ". New records would be lost, so the node stops; see docs/operating/disk-failure.md"));
+          ". Stopping the node because new records would be lost; see docs/operating/disk-failure.md"));
 }
 
 Result<void> App::Impl::check_token() const {
@@ -228,7 +229,7 @@ Result<void> App::Impl::open_groups() {
   idle_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{.threads = 1, .idle = true});
   search_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{
       .threads = resources_->budgets().searches.options().units, .nice = kRequestThreadNice});
-  // One core is left to the flush workers and the kernel.
+  // Leave one core for the flush workers and the kernel.
   reactors_ = std::make_unique<net::Reactors>(
       net::ReactorsOptions{.count = options.reactors == 0 ? cores - 1 : options.reactors});
   const Pools pools{.flush = flush_pool_.get(),
@@ -333,15 +334,15 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
 
 Result<void> App::Impl::start_groups() {
   const bool needs_others = host_->router().hosted_group(kMetaGroup)->wants_repair();
-  // Shared: they may begin after a failed start.
+  // Shared because the callback may run after a failed start.
   auto serving = std::make_shared<std::promise<void>>();
   host_->start([serving] { serving->set_value(); });
-  // The answers of the other nodes come in here.
+  // Repair needs the server, which receives the replies of other nodes.
   if (needs_others) TRY(server_->start());
   listening_ = needs_others;
   serving->get_future().wait();
   serving_ = true;
-  // Again: the rotation may be in the log after the checkpoint.
+  // Check again: the rotation may be in the log after the checkpoint.
   TRY(check_token());
   TRY(token_file_->store(token_file_->token()));
   refresh_users(host_->router());
@@ -438,14 +439,13 @@ Result<void> App::Impl::announce() {
   if (!report_.made && report_.groups != options.groups + 1 &&
       settings_.sources.contains("groups")) {
     logging_.write(Severity::kWarn,
-                   fmt::format("groups = {} is for a new data directory; this one has {}",
+                   fmt::format("groups = {} applies only to a new data directory; this one has {}",
                                options.groups, report_.groups - 1));
   }
   ready_ = true;
   const Result<void> written = port_file_.write(server_->port());
   if (!written && written.error().code() == Errc::kTooManyFiles) {
-    return fail(Errc::kTooManyFiles, fmt::format("{}: {} are allowed; raise LimitNOFILE= of the "
-                                                 "service, or 'ulimit -n'",
+    return fail(Errc::kTooManyFiles, fmt::format("{}: the limit is {}; raise LimitNOFILE= of the service, or 'ulimit -n'",
                                                  written.error().message(), resources_->files()));
   }
   TRY(written);
@@ -471,7 +471,7 @@ bool App::Impl::stop() {
     server_->drain();
   }
   if (serving_) {
-    // Shared: a group that hangs may still call it after the wait was given up.
+    // Shared because a stuck group may run the callback after the wait has timed out.
     auto groups = std::make_shared<std::promise<void>>();
     auto stopped = groups->get_future();
     host_->stop([groups] { groups->set_value(); });
@@ -479,9 +479,9 @@ bool App::Impl::stop() {
   }
   if (links_) links_->stop();
   if (server_) {
-    // Ends the connections of other nodes, too.
+    // This also closes peer connections.
     server_->drain();
-    // Answers that were just given still leave.
+    // Give pending replies time to be sent.
     if (!server_->wait_closed(std::min(left(), std::chrono::milliseconds(500)))) server_->stop();
     in_time = server_->wait_closed(left()) && in_time;
   }
@@ -512,7 +512,7 @@ void App::Impl::reload(const Result<Settings>& settings) {
                                settings.error().message(), logging_.level()));
     return;
   }
-  // Settings have only levels that exist.
+  // The level was validated when the settings were parsed.
   CHECK(change_log_level(settings->options.log_level).has_value());
 }
 

@@ -1,5 +1,7 @@
 #pragma once
 
+// The top-level object of logd.
+
 #include <chrono>
 #include <cstdint>
 #include <memory>
@@ -11,16 +13,17 @@
 
 namespace lignum::server {
 
-// The whole logd process: creates all its parts in order, and destroys them in the reverse order.
+// Creates the components of the logd process in order, and destroys them in reverse.
 //
-//   start   logging, data directory and its lock, state store, pools, lanes, groups (recovery),
+//   start   logging, data directory and its lock, state store, pools, reactors, groups (recovery),
 //           socket; then the ready line, the port file, READY=1
-//   stop    socket drains, groups stop (checkpoint, marker), socket closes, lanes end, pools end
+//   stop    drain the socket, stop the groups (checkpoint, sync marker), close the socket,
+//           stop the reactors, stop the pools
 //
-// Owned by main; used by one thread.
+// Owned by main(). Not thread-safe.
 class App {
  public:
-  // Time limit of a stop.
+  // Time limit for stop().
   static constexpr std::chrono::milliseconds kStopMax{4500};
 
   explicit App(Settings settings);
@@ -29,27 +32,27 @@ class App {
   App(const App&) = delete;
   App& operator=(const App&) = delete;
 
-  // Starts the process; it serves when this returns. Fails with kLocked (data directory),
+  // Starts the node and returns once it is serving. Fails with kLocked (data directory),
   // kUnavailable (address), kCorrupt, kIo, kNoSpace and others. The message names the object.
   Result<void> start();
-  // Stops everything in order. Returns true if that took at most kStopMax. May be called again.
+  // Shuts down gracefully. Returns true if that took at most kStopMax. Idempotent.
   bool stop();
 
-  // Checks that the data directory is still the one that was opened. If somebody removed, moved or
-  // replaced it, acknowledged records would be lost, so the process exits at once with code 7.
+  // Checks that the data directory is still the one that was opened. If it was removed, moved or
+  // replaced, acknowledged records would be lost, so the process exits immediately with code 7.
   // Called about once a second.
   void watch_directory();
-  // Returns memory that malloc keeps after a burst to the system. Called about once a second.
+  // Returns memory that malloc retains after a burst to the OS. Called about once a second.
   void release_memory();
 
   // The port that the server listens on. Valid after start().
   [[nodiscard]] std::uint16_t port() const;
   // The port for HTTP; 0 without HTTP. Valid after start().
   [[nodiscard]] std::uint16_t http_port() const;
-  // The pools that callers share. Valid after start().
+  // The resource pools shared by all callers. Valid after start().
   [[nodiscard]] const net::Budgets& budgets() const;
-  // Applies the log level of a configuration that was read again. If it could not be read, logs
-  // that and keeps the level.
+  // Applies the log level of a reloaded configuration. If reloading failed, logs the error and
+  // keeps the current level.
   void reload(const Result<Settings>& settings);
 
  private:

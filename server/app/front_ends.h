@@ -1,5 +1,7 @@
 #pragma once
 
+// The protocol front ends on the node's main port.
+
 #include <functional>
 #include <memory>
 #include <string>
@@ -19,14 +21,13 @@
 
 namespace lignum::server {
 
-// What serves the clients on the node's port: Lignum's own protocol, and Kafka's. Also has what
-// HTTP shares with them.
+// Serves the native and Kafka protocols, and owns the objects that they share with HTTP.
 //
-// Owned by App. Must outlive the lanes.
+// Owned by App. Must outlive the reactors.
 class FrontEnds {
  public:
   struct Deps {
-    // These outlive it.
+    // These must outlive the FrontEnds.
     const ServiceContext& node;
     Logging& logging;
     Latencies& latencies;
@@ -38,7 +39,7 @@ class FrontEnds {
 
   explicit FrontEnds(Deps deps);
 
-  // Lets a server with these options take Kafka clients.
+  // Makes a server with these options accept Kafka clients.
   void serve_kafka(net::RpcServerOptions& options);
   // `endpoint` is the host:port of that server. Called once, before it accepts connections.
   void set_endpoint(std::string endpoint);
@@ -49,9 +50,10 @@ class FrontEnds {
   [[nodiscard]] InternalClients& clients() { return *clients_; }
   // See AsioClient::start_call(). Valid after set_endpoint().
   void call_cluster(net::Call call, net::Moment time_limit);
-  // Ends what the node's own client does, and all that it is asked later.
+  // Cancels all current and future requests of the internal client.
   void cancel_clients();
-  // Ends its thread. Called when the lanes have stopped, and before they are destroyed.
+  // Stops the internal client's thread. Call it after the reactors have stopped and before they are
+  // destroyed.
   void close_clients() { clients_.reset(); }
 
  private:

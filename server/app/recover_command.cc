@@ -31,7 +31,7 @@ struct GroupPlan {
 };
 using Plans = std::map<GroupId, GroupPlan>;
 
-// A data directory that is locked and opened, and not served.
+// A data directory that is locked and open, but not served.
 struct OpenedNode {
   std::unique_ptr<NodeStorage> storage;
   std::unique_ptr<OfflineNode> node;
@@ -43,10 +43,10 @@ bool wanted(const RecoverRequest& request, GroupId group) {
 
 Result<OpenedNode> open_node(const RecoverDeps& deps) {
   std::error_code error;
-  // Opening it would make it.
+  // Check first, because opening would create the directory.
   if (!std::filesystem::exists(deps.data + "/" + storage::kIdentityFileName, error)) {
     return fail(Errc::kNotFound,
-                fmt::format("{}: there is no data of a node here; choose its directory with --data",
+                fmt::format("{}: no node data found; specify the data directory with --data",
                             deps.data));
   }
   OpenedNode opened;
@@ -75,12 +75,11 @@ Result<void> print_report(const RecoverRequest& request, const RecoverDeps& deps
   }
   for (const GroupId group : opened.node->unread()) {
     if (!wanted(request, group)) continue;
-    return fail(Errc::kIo, fmt::format("group {} cannot be read now, so its line is missing. A "
-                                       "plan without it may lose records: try again",
+    return fail(Errc::kIo, fmt::format("cannot read group {}, so it is missing from the report. A plan without it may lose records: try again",
                                        group.value()));
   }
   if (any) return {};
-  return fail(Errc::kNotFound, fmt::format("{}: there is no such group here", deps.data));
+  return fail(Errc::kNotFound, fmt::format("{}: no such group on this node", deps.data));
 }
 
 Result<Plans> read_plans(const RecoverRequest& request, const RecoverDeps& deps) {
@@ -121,7 +120,7 @@ Result<void> carry_out(const Plans& plans, const RecoverDeps& deps) {
       return fail(
           Errc::kInvalidArgument,
           fmt::format(
-              "group {}: this is the data of node {}, which is not in the files of --survivors",
+              "group {}: this data directory belongs to node {}, which is not in the --survivors files",
               group.value(), node.value()));
     }
     TRY_ASSIGN(now, opened.node->recover({.group = group, .survivor = *report}, each.plan));

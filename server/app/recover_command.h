@@ -1,13 +1,13 @@
 #pragma once
 
-// The command `logd recover-group`: recovers a group after a majority of its voters was lost for
-// ever.
+// The command `logd recover-group`, which recovers a group that has permanently lost a majority of
+// its voters.
 //
-//     without --survivors     prints the facts about this node's replicas
-//     --survivors, --dry-run  prints what the recovery would do; opens no data directory
-//     --survivors             does this node's part of the recovery
+//     without --survivors     prints a report on this node's replicas
+//     --survivors, --dry-run  prints the recovery plan; opens no data directory
+//     --survivors             performs this node's part of the recovery
 //
-// raft/recovery.h and docs/operating/lost-quorum.md explain the recovery. One thread; blocks.
+// See raft/recovery.h and docs/operating/lost-quorum.md. Single-threaded and blocking.
 
 #include <functional>
 #include <string>
@@ -24,13 +24,14 @@ struct RecoverDeps {
   std::string data;
   Now now;
   std::function<Result<std::string>(const std::string&)> read_file;
-  // Print text to stdout, and remarks to stderr.
+  // `print` writes to stdout, `warn` to stderr.
   std::function<void(const std::string&)> print;
   std::function<void(const std::string&)> warn;
 };
 
-// Runs the command. Fails with kInvalidArgument if the facts allow no recovery or do not match this
-// node's replicas, and with kNotFound, kLocked, kCorrupt, kIo and others for the data directory.
+// Runs the command. Fails with kInvalidArgument if the reports allow no recovery or do not match
+// this node's replicas, and with kNotFound, kLocked, kCorrupt, kIo and others for the data
+// directory.
 Result<void> recover_groups(const RecoverRequest& request, const RecoverDeps& deps);
 
 }  // namespace lignum::server

@@ -51,23 +51,23 @@ std::string_view change_of(const wire::UsersRequest& users) {
   return {};
 }
 
-// The rights that a user gets, or the key that it loses.
+// Describes the permissions that a user is granted, or the key that is removed.
 std::string detail_of(const wire::UsersRequest& users) {
   if (users.has_remove_key()) return "key " + number(users.remove_key().number());
   if (!users.has_add() && !users.has_set()) return {};
   std::string rules;
   for (const wire::Rule& rule : (users.has_add() ? users.add() : users.set()).rules()) {
-    // This right includes all others, and must not be cut off.
+    // This permission includes all others and must not be lost to truncation.
     if (rule.permission() == "admin") return "admin";
     rules += fmt::format("{}{} {}", rules.empty() ? "" : ", ", rule.permission(), rule.names());
   }
-  return rules.empty() ? "no rights" : rules;
+  return rules.empty() ? "no permissions" : rules;
 }
 
 AuditedAction audited_action_of(const wire::UsersRequest& users) {
   const std::string_view change = change_of(users);
   if (change.empty()) return {.action = "list users", .changes = false};
-  // One of them is set.
+  // Exactly one of these fields is set.
   return {.action = change,
           .name = users.add().name() + users.set().name() + users.remove() + users.add_key() +
                   users.remove_key().user(),
@@ -225,7 +225,7 @@ void ServiceHandler::serve(Call call, Respond respond) {
   if (!open_) return respond(failure(Error(Errc::kUnavailable, "the node is starting; retry")));
   const wire::Request& request = call.request;
   const std::int64_t append_from = request.has_append() ? context_.router.now().monotonic_us : 0;
-  // There are too many appends and reads to prepare what only a refusal needs.
+  // Appends and reads are too frequent to prepare an audit entry that only a refusal needs.
   const std::uint64_t stream = request.append().stream() + request.read().stream();
   AuditedAction audited{.action = {}, .changes = false};
   if (stream == 0) audited = audited_action_of(request, *context_.router.table());

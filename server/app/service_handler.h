@@ -1,5 +1,7 @@
 #pragma once
 
+// Connects the RPC server to the services.
+
 #include <atomic>
 #include <cstdint>
 #include <string>
@@ -17,31 +19,31 @@
 
 namespace lignum::server {
 
-// Passes requests from connections to the services, measures how long appends take, and logs
-// logins, refusals, and changes of anything but the ends of logs. Refusals of a node's own client
-// are left out: its front end knows who really asks, and logs them itself. Refuses requests until
-// open() is called. Owned by App; all arguments must outlive it.
+// Dispatches requests to the services, measures append latency, and writes the access log: logins,
+// refusals, and all changes other than appends. Refusals of an internal client are omitted, because
+// its front end knows the real caller and logs them itself. Refuses requests until open() is
+// called. Owned by App; all arguments must outlive it.
 class ServiceHandler final : public net::RequestHandler {
  public:
   ServiceHandler(const ServiceContext& context, AccessLog& log, Latencies& latencies)
       : context_(context), log_(log), latencies_(latencies) {}
-  // From now on the groups serve. May be called from any thread.
+  // Starts accepting requests. Thread-safe.
   void open() { open_ = true; }
   [[nodiscard]] bool is_revoked(const net::Login& login) const override;
   void greet(const net::RequestContext& context, net::Reply reply) override;
   [[nodiscard]] net::Identity identify(const net::RequestContext& context) const override;
   void handle(const net::RequestContext& context, wire::Request request, Payload payload,
               net::Reply reply) override;
-  // handle(), for a request that another front end has made.
+  // Like handle(), for a request built by another front end.
   void serve(Call call, Respond respond);
   [[nodiscard]] bool is_open() const { return open_; }
 
-  // What a request does, for the log.
+  // Describes a request for the access log.
   struct AuditedAction {
     std::string_view action;
     std::string name{};
     std::string detail{};
-    // More than the end of a log.
+    // True if the request changes state other than by appending.
     bool changes = true;
   };
 

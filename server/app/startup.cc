@@ -56,14 +56,14 @@
 
 namespace lignum::server {
 
-// Forwards to the database of the moment.
+// A state store that forwards to the current LevelDB database.
 //
-// Where the disk is too full to open one there is none until a later call can: groups live without
-// it, and write all of their state when it is there again.
+// If the disk is too full to open the database, later calls retry. Groups run without it, and write
+// their full state once it is available.
 //
-// One that proves damaged while groups write to it is dropped, and they go on with an empty one.
-// They would write only what has changed since, so each is refused until it has dropped what was
-// its own: which a group does after a checkpoint that failed, and then writes all of its state.
+// A database that turns out to be corrupt during a write is replaced by an empty one. Groups
+// normally write only incremental changes, so a group's writes are refused until it has dropped its
+// own prefix. A group does that after a failed checkpoint, and then writes its full state.
 class NodeStorage::Store final : public storage::StateStore {
  public:
   Result<void> write(const std::vector<storage::StateWrite>& batch) override {
@@ -71,7 +71,7 @@ class NodeStorage::Store final : public storage::StateStore {
     if (replaced_ &&
         !std::ranges::all_of(batch, [this](const auto& each) { return knows(each); })) {
       return fail(Errc::kUnavailable,
-                  path_ + ": the state database was damaged and is written again");
+                  path_ + ": the state database was corrupt and is being rebuilt");
     }
     return note_outcome(database_->write(batch));
   }
@@ -92,7 +92,7 @@ class NodeStorage::Store final : public storage::StateStore {
     path_ = path;
     auto opened = storage::LevelDbStateStore::open(path);
     if (!opened && opened.error().code() == Errc::kCorrupt) {
-      // It is never the only copy: image and log bring everything back.
+      // The database is never the only copy: it is rebuilt from the snapshot file and the log.
       TRY(storage::LevelDbStateStore::destroy(path));
       opened = storage::LevelDbStateStore::open(path);
     }
@@ -108,11 +108,11 @@ class NodeStorage::Store final : public storage::StateStore {
   }
 
  private:
-  // None where a damaged one was closed, or none could be opened.
+  // Reopens the database if a corrupt one was closed or an earlier open failed.
   Result<void> ensure_database() {
     if (database_ != nullptr) return {};
     TRY(unopened_ ? open(path_) : reset());
-    return unopened_ ? fail(Errc::kNoSpace, path_ + ": no room to open the state database")
+    return unopened_ ? fail(Errc::kNoSpace, path_ + ": not enough disk space to open the state database")
                      : Result<void>();
   }
   Result<void> note_outcome(Result<void> outcome) {
@@ -130,7 +130,7 @@ class NodeStorage::Store final : public storage::StateStore {
   std::string path_;
   std::unique_ptr<storage::LevelDbStateStore> database_;
   bool unopened_ = false;
-  // Since the start; and the prefixes that were dropped after that.
+  // Whether the database was replaced since startup, and the prefixes dropped since then.
   bool replaced_ = false;
   std::set<std::string> started_;
 };
@@ -174,7 +174,7 @@ Result<void> NodeStorage::reset_state_store() { return store_->reset(); }
 
 namespace {
 
-// Errors of files begin with "/the/path: ".
+// File errors begin with "/the/path: ".
 bool names(const std::string& message, const std::filesystem::path& directory) {
   if (message.contains(directory.string() + "/")) return true;
   for (auto each = directory; each.has_relative_path(); each = each.parent_path()) {
@@ -192,7 +192,7 @@ Error explain_permission(const Error& why, const std::string& path) {
   if (why.message().contains("Permission denied")) {
     const std::string command =
         std::filesystem::exists(path, ignored) ? "chown -R" : "install -d -o";
-    next = fmt::format("give it to that user ('sudo {} {} {}'), or {}", command, user_name(), path,
+    next = fmt::format("change its owner ('sudo {} {} {}'), or {}", command, user_name(), path,
                        next);
   }
   return {why.code(), fmt::format("{}. The user {} cannot use the data directory: {}",
@@ -201,7 +201,7 @@ Error explain_permission(const Error& why, const std::string& path) {
 
 namespace {
 
-// Of a new cluster with so many data groups.
+// Generates the identity of a new cluster with `groups` data groups.
 BootstrapOptions generate_identity(std::uint32_t groups) {
   std::random_device random;
   BootstrapOptions bootstrap{.groups = groups};
@@ -212,14 +212,13 @@ BootstrapOptions generate_identity(std::uint32_t groups) {
 
 Result<Joined> join_another(storage::Directory& root, const Options& options,
                             const std::string& token, Logging& logging) {
-  // A port that is still to be chosen is told later.
+  // An ephemeral port is announced later.
   TRY_ASSIGN(listen, parse_host_port(options.listen));
   std::string address = options.advertise;
   if (address.empty() && listen.port != 0) address = options.listen;
   if (options.join == address) {
     return fail(Errc::kInvalidArgument,
-                fmt::format("--join names this node itself ({}); name another node of the cluster, "
-                            "or leave it out to begin a new cluster",
+                fmt::format("--join names this node itself ({}); name another node of the cluster, or omit it to start a new cluster",
                             address));
   }
   logging.write(Severity::kInfo, fmt::format("joining the cluster of {}", options.join));
@@ -232,7 +231,7 @@ Result<Joined> join_another(storage::Directory& root, const Options& options,
              .report = [&](const std::string& text) { logging.write(Severity::kWarn, text); }});
 }
 
-// Reads the token file that a member on this machine has named.
+// Reads the token file whose path a member on this machine has reported.
 Result<std::string> read_member_token(const Joined& joined, const Options& options) {
   TRY_ASSIGN(member, parse_host_port(options.join));
   const auto token =
@@ -240,8 +239,7 @@ Result<std::string> read_member_token(const Joined& joined, const Options& optio
   const auto keys = net::ClusterKeys::derive(token.value_or(""));
   if (keys && (*keys)->public_key() == joined.cluster_key) return token;
   return fail(Errc::kPermissionDenied,
-              fmt::format("to join the cluster of {} this node needs its token, and cannot read it "
-                          "from {}: name a copy of that file with --token-file",
+              fmt::format("joining the cluster of {} requires its token, which cannot be read from {}: pass a copy of that file with --token-file",
                           options.join, joined.token_file));
 }
 
@@ -253,7 +251,7 @@ std::uint64_t generate_number() {
 }
 
 std::string generate_token() {
-  // The keys of the cluster follow from it, so only the kernel's generator is good enough.
+  // The cluster keys are derived from the token, so it must come from the kernel's CSPRNG.
   std::array<std::uint8_t, 32> bytes{};
   CHECK(::getentropy(bytes.data(), bytes.size()) == 0);
   return fmt::format("{:02x}", fmt::join(bytes, ""));
@@ -277,8 +275,7 @@ Result<Joined> find_cluster(storage::Directory& root, const Options& options, To
   TRY(token.load(options.token_file));
   if (token.given_differs()) {
     logging.write(Severity::kWarn,
-                  fmt::format("{} has another token than the data directory, whose file 'token' "
-                              "counts; to renew the token replace both",
+                  fmt::format("ignoring {}: it differs from the file 'token' in the data directory; to rotate the token, replace both",
                               options.token_file));
   }
   TRY_ASSIGN(exists, root.exists(storage::kIdentityFileName));
@@ -286,8 +283,7 @@ Result<Joined> find_cluster(storage::Directory& root, const Options& options, To
   if (exists) {
     if (!options.join.empty()) {
       logging.write(Severity::kInfo,
-                    fmt::format("the data directory has a cluster already; --join only helps to "
-                                "find its other nodes, at {}",
+                    fmt::format("the data directory already belongs to a cluster; --join {} is only used to find its other nodes",
                                 options.join));
     }
     if (!token.token().empty()) return joined;
@@ -321,7 +317,7 @@ SegmentStoreOptions segment_options(const Options& options, const Resources& res
   SegmentStoreOptions segments{.tail_cache_bytes = resources.memory().cache,
                                .search_index_memory_bytes = resources.memory().search_index};
   if (options.search_indexes) segments.describe = describe_batch;
-  // An older build would take packed segments for damage.
+  // An older build would report compressed segments as corrupt.
   const auto raise = [&storage] {
     return storage.raise_format(storage::kDataFormatVersionCompressed);
   };
@@ -380,7 +376,7 @@ net::RpcServerOptions rpc_options(const Options& options, const Resources& resou
   rpc.session.budgets = resources.budgets();
   rpc.report = [&resources, &logging](const std::string& text) {
     logging.write(Severity::kWarn,
-                  fmt::format("{} ({} files may be open)", text, resources.files()));
+                  fmt::format("{} (open file limit: {})", text, resources.files()));
   };
   return rpc;
 }

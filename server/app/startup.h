@@ -1,7 +1,7 @@
 #pragma once
 
-// The steps of a start that App takes: open the data directory, settle the node's identity and
-// address, and turn settings into the options of each part.
+// The startup steps of App: open the data directory, determine the node's identity and address, and
+// convert settings into the options of each component.
 
 #include <cstdint>
 #include <memory>
@@ -30,8 +30,8 @@ namespace lignum::server {
 
 // The data directory of a running node on a real disk: its lock, its files, and its state store.
 //
-// Owned by App; opened first, closed last. The state store is used through a handle that stays
-// valid when a damaged LevelDB database is deleted and created again.
+// Owned by App; opened first, closed last. The state store is accessed through a handle that stays
+// valid when a corrupt LevelDB database is deleted and recreated.
 class NodeStorage {
  public:
   // Opens and locks the directory. Fails with kLocked if another process serves it, or with kIo,
@@ -41,13 +41,13 @@ class NodeStorage {
   NodeStorage(const NodeStorage&) = delete;
   NodeStorage& operator=(const NodeStorage&) = delete;
 
-  // Fails with kNotFound if the directory or its lock is no longer the one that was opened, because
-  // somebody removed, moved or replaced it. May be called from any thread.
+  // Fails with kNotFound if the directory or its lock file was removed, moved or replaced since it
+  // was opened. Thread-safe.
   [[nodiscard]] Result<void> check() const;
 
   [[nodiscard]] storage::Directory& root() { return *root_; }
   [[nodiscard]] storage::StateStore& state_store();
-  // Deletes the database and creates an empty one. Must be called before any lane uses it.
+  // Deletes the database and creates an empty one. Must be called before any reactor uses it.
   Result<void> reset_state_store();
   // As storage::raise_identity(). May be called from any thread.
   [[nodiscard]] Result<void> raise_format(std::uint32_t version) EXCLUDES(format_mutex_);
@@ -62,39 +62,40 @@ class NodeStorage {
   Mutex format_mutex_;
 };
 
-// How the logs of a node are opened. `storage` must outlive them.
+// Returns the options for opening the node's logs. `storage` must outlive the logs.
 [[nodiscard]] SegmentStoreOptions segment_options(const Options& options,
                                                   const Resources& resources, NodeStorage& storage);
 
-// Adds the next step to an error that says that this user may not use the data directory `path`, a
-// file in it, or the folder in which it would be created. Returns other errors unchanged.
+// Adds a suggested fix to a permission error on the data directory `path`, a file in it, or a
+// parent directory. Returns other errors unchanged.
 [[nodiscard]] Error explain_permission(const Error& why, const std::string& path);
 
-// Who a new node is: what it draws at random, and the cluster that it belongs to.
+// Returns a random 64-bit number, for incarnations and seeds.
 
 [[nodiscard]] std::uint64_t generate_number();
-// 64 hexadecimal digits.
+// Returns a random cluster token of 64 hexadecimal digits.
 [[nodiscard]] std::string generate_token();
-// "lgn_" and 32 random bytes as 43 characters (base64url).
+// Returns "lgn_" followed by 32 random bytes as 43 characters (base64url).
 [[nodiscard]] std::string generate_user_key();
 
-// Returns what a new data directory is made from: a cluster of its own, or the one that the node is
-// told to join, which it then waits for (join.h). `token` then has the token of that cluster, if
-// there is one yet. A data directory that has a cluster keeps it.
+// Determines the cluster of a new data directory: either a new one, or the one named by --join, in
+// which case the call blocks until the node has joined (join.h). `token` then holds that cluster's
+// token, if it has one yet. An existing data directory keeps its cluster.
 [[nodiscard]] Result<Joined> find_cluster(storage::Directory& root, const Options& options,
                                           TokenFile& token, Logging& logging);
 
-// Raises the format version in `identity` when all nodes understand the newest commands: an older
-// build must not open logs that may contain them. `table` may be null. Returns false if that has to
-// be tried again, because a node is older or the disk is full.
+// Raises the format version in `identity` once all nodes support the newest commands, because an
+// older build must not open logs that may contain them. `table` may be null. Returns false if the
+// caller must retry later, because a node is older or the disk is full.
 [[nodiscard]] bool raise_format(NodeStorage& storage, const net::RoutingTable* table);
 
-// Fails if a new data directory would be made for an address that cannot be listened on. If there
-// is one, its lock says more.
+// Fails if the data directory is new and the listen address cannot be bound. An existing directory
+// is not checked, because its lock gives the more helpful error.
 [[nodiscard]] Result<void> check_new_address(const Options& options);
 
-// Idle groups cost little because they send so few heartbeats, and a silent leader is replaced
-// after one to two seconds. A killed one is replaced sooner: its connections end.
+// The Raft tick. It is long enough that idle groups send few heartbeats; an unresponsive leader is
+// replaced after one to two seconds. A killed leader is replaced sooner, because its connections
+// close.
 inline constexpr std::int64_t kTickUs = 200'000;
 
 // `seed` must differ at every start.
@@ -104,7 +105,7 @@ inline constexpr std::int64_t kTickUs = 200'000;
 [[nodiscard]] LoggingOptions logging_options(const Options& options);
 [[nodiscard]] MetaDefaults stream_defaults(const Options& options);
 [[nodiscard]] AccessPolicy access_policy(const Options& options);
-// Without the keys and the hello. The arguments must outlive the server.
+// The result has no TLS keys and no hello yet. The arguments must outlive the server.
 [[nodiscard]] net::RpcServerOptions rpc_options(const Options& options, const Resources& resources,
                                                 Logging& logging);
 // Returns the reply to the hello of a client or node.

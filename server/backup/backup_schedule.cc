@@ -49,14 +49,14 @@ class BackupSchedule::Worker {
     // A cluster that has never had a stream needs no backup. Often it is about to be deleted,
     // because its node was meant to join another one.
     bool has_streams = false;
-    // How the node reaches the cluster with all rights.
+    // Options for a client with full access to the cluster.
     ClientOptions client;
     std::string cluster_key;
   };
 
   void run() EXCLUDES(mutex_);
   void stop() EXCLUDES(mutex_);
-  // After stop(). False if the thread does not end soon.
+  // Called after stop(). Returns false if the thread does not exit promptly.
   bool wait_for_end() EXCLUDES(mutex_);
   using Lines = std::vector<std::pair<Severity, std::string>>;
   Lines update(Node node) EXCLUDES(mutex_);
@@ -68,10 +68,10 @@ class BackupSchedule::Worker {
   static constexpr Duration kCheckIntervalMin = std::chrono::milliseconds(500);
   static constexpr Duration kCheckIntervalMax = std::chrono::minutes(5);
   static constexpr Duration kCheckIntervalWhileDue = std::chrono::seconds(30);
-  // The pause after a failure doubles, up to the time between two looks.
+  // The backoff after a failure doubles, up to the check interval.
   static constexpr Duration kFirstRetry = std::chrono::seconds(5);
 
-  // Returns the facts for the next turn; nothing if the thread shall end.
+  // Returns the node's state for the next iteration, or nothing if the thread should exit.
   std::optional<Node> wait_until(Clock::time_point time) EXCLUDES(mutex_);
   // Returns the time until a backup is due.
   Result<Duration> turn(const Node& node) EXCLUDES(mutex_);
@@ -85,9 +85,9 @@ class BackupSchedule::Worker {
 
   const Options options_;
   const std::string cluster_;
-  // Ends the present turn.
+  // Cancels the current iteration.
   std::atomic<bool> interrupted_ = false;
-  // Only for the thread.
+  // Accessed only by the worker thread.
   Clock::time_point next_expiry_;
 
   mutable Mutex mutex_;
@@ -98,10 +98,10 @@ class BackupSchedule::Worker {
   bool stopping_ GUARDED_BY(mutex_) = false;
   bool ended_ GUARDED_BY(mutex_) = false;
   Lines lines_ GUARDED_BY(mutex_);
-  // The age grows from here, also while the store does not answer.
+  // The reported age keeps growing from this time, even while the store is unreachable.
   Clock::time_point age_from_ GUARDED_BY(mutex_) = Clock::now();
   net::BackupAges ages_ GUARDED_BY(mutex_);
-  // Why the last turn failed, and the remarks of the last backup.
+  // The error of the last iteration, and the warnings of the last backup.
   std::string failure_ GUARDED_BY(mutex_);
   std::string warnings_ GUARDED_BY(mutex_);
   TimeUs warnings_of_ GUARDED_BY(mutex_) = 0;
@@ -109,7 +109,7 @@ class BackupSchedule::Worker {
 };
 
 void BackupSchedule::Worker::run() {
-  // Appends get the processors first. Linux has a priority for each thread.
+  // Give appends priority for the CPU. On Linux, priorities are per thread.
   constexpr int kNice = 10;
   ::setpriority(PRIO_PROCESS, static_cast<id_t>(::gettid()), kNice);
   const Duration check_interval =
@@ -151,11 +151,11 @@ std::optional<BackupSchedule::Worker::Node> BackupSchedule::Worker::wait_until(
 }
 
 Result<BackupSchedule::Worker::Duration> BackupSchedule::Worker::turn(const Node& node) {
-  // Each time, so that new credentials and keys are used without a restart.
+  // Reopened each time, so that new credentials and keys take effect without a restart.
   TRY_ASSIGN(store, storage::open_store(options_.backup_to, interrupted_));
   net::BackupKeys keys{.clusters = {node.cluster_key}};
   TRY_ASSIGN(due, check_backups(*store, keys));
-  // On every node, so that a missing file is reported before that node leads.
+  // Read on every node, so that a missing file is reported before that node becomes the leader.
   TRY_ASSIGN(encryption, net::read_backup_keys(options_.backup_key_file));
   keys.encryption = std::move(encryption);
   bool is_needed = node.has_streams;
@@ -181,7 +181,7 @@ Result<BackupSchedule::Worker::Duration> BackupSchedule::Worker::check_backups(
   TRY_ASSIGN(now, store.now());
   const MutexLock lock(mutex_);
   if (ages.complete) age_from_ = Clock::now() - Duration(std::max<TimeUs>(now - *ages.complete, 0));
-  // The remarks are about a backup that is no longer the newest one.
+  // The warnings concern a backup that is no longer the newest.
   if (ages.newest > warnings_of_) warnings_.clear();
   ages_ = std::move(ages);
   return Duration(ages_.due(now, Duration(options_.backup_every).count()) - now);
@@ -210,7 +210,7 @@ Result<void> BackupSchedule::Worker::back_up(storage::ObjectStore& store, const 
   for (const std::string& warning : outcome.warnings) report(Severity::kWarn, warning);
   report(
       Severity::kInfo,
-      fmt::format("{} records, {} are in {} (copied now: {} in {})",
+      fmt::format("{} records, {} stored in {} (copied now: {} in {})",
                   grouped(outcome.backup.records()), human_bytes(outcome.backup.bytes()),
                   options_.backup_to, human_bytes(outcome.copied.bytes_done),
                   human_duration(std::chrono::ceil<std::chrono::seconds>(Clock::now() - started))));
@@ -224,16 +224,17 @@ Result<void> BackupSchedule::Worker::back_up(storage::ObjectStore& store, const 
 }
 
 void BackupSchedule::Worker::expire(net::BackupRepository repository, const std::string& newest) {
-  // It reads the lists of all backups, so frequent backups do not each do it.
+  // Expiry reads the object lists of all backups, so it does not run after each of frequent
+  // backups.
   constexpr int kExpiriesPerKeep = 32;
   if (Clock::now() < next_expiry_) return;
-  // Also with keep = forever there is what interrupted backups have left.
+  // Even with keep = forever, interrupted backups leave orphan objects.
   const Duration keep = options_.backup_keep.value_or(std::chrono::days(36500));
   const auto expired = net::expire_backups(repository, newest, keep.count());
   if (!expired && expired.error().code() == Errc::kCancelled) return;
   next_expiry_ = Clock::now() + std::min<Duration>(keep, std::chrono::days(30)) / kExpiriesPerKeep;
   const std::string error = expired ? expired->error : expired.error().message();
-  if (!error.empty()) report(Severity::kWarn, "old backups stay for now: " + error);
+  if (!error.empty()) report(Severity::kWarn, "cannot delete old backups: " + error);
   const std::string deleted = expired ? net::describe(*expired) : "";
   if (!deleted.empty()) report(Severity::kInfo, deleted);
 }

@@ -1,5 +1,7 @@
 #pragma once
 
+// Scheduled backups (docs/design/0018-backup.md).
+
 #include <memory>
 #include <string>
 #include <thread>
@@ -11,13 +13,13 @@
 
 namespace lignum::server {
 
-// Makes the backups of `backup.to`, and watches their age (docs/design/0018-backup.md).
+// Takes the backups configured by `backup.to`, and monitors their age.
 //
-// Every node reads the age from the store. The node that leads group 0 also makes a backup when one
-// is due, and then deletes old ones. Nothing is remembered on the node, so any node can continue.
+// Every node reads the age from the object store. The metadata leader also takes a backup when one
+// is due, and then deletes expired ones. Nodes keep no local state, so any node can take over.
 //
-// Owned by App. The work is done by a thread of its own, which touches nothing else of the node: a
-// store that hangs holds up neither appends nor a stop.
+// Owned by App. The work runs on a dedicated thread that shares no other state with the node, so an
+// unresponsive store blocks neither appends nor shutdown.
 class BackupSchedule {
  public:
   // Starts the thread. `cluster` is the cluster's id as hexadecimal digits.
@@ -27,10 +29,10 @@ class BackupSchedule {
   BackupSchedule(const BackupSchedule&) = delete;
   BackupSchedule& operator=(const BackupSchedule&) = delete;
 
-  // Tells the thread what the node knows, and logs what the thread has to report. `endpoint` is
-  // host:port of the node. Called by the main thread about once a second.
+  // Passes the node's current state to the thread, and logs the thread's messages. `endpoint` is
+  // the node's host:port. Called by the main thread about once a second.
   void on_tick(const ServiceContext& node, const std::string& endpoint, Logging& logging);
-  // Interrupts the work for good, and returns at once.
+  // Cancels current and future work. Does not block.
   void stop();
 
   // May be called from any thread.

@@ -51,15 +51,15 @@ namespace lignum::server {
 
 namespace {
 
-// Writes the log of a new group, and the image of its state at the last entry.
+// Writes the log of a new group, and a snapshot file of its state at the last entry.
 //
-// The log begins with a hole, so that the group cannot start without the image. For one thread;
-// blocks.
+// The log begins with a hole, so that the group cannot start without the snapshot file.
+// Single-threaded and blocking.
 class GroupWriter {
  public:
   struct Deps {
-    // The directories groups/ and images/, in which there is nothing of this group yet. They must
-    // outlive the writer.
+    // The directories groups/ and images/, which must not contain this group yet. They must outlive
+    // the writer.
     storage::Directory& logs;
     storage::Directory& snapshot_files;
     GroupId group;
@@ -69,11 +69,11 @@ class GroupWriter {
   };
   [[nodiscard]] static Result<std::unique_ptr<GroupWriter>> create(const Deps& deps);
 
-  // Adds a batch that was appended later than those before. Group, index, term and chain of its
-  // header are set here.
+  // Adds a batch with a later append time than all previous ones. Sets the group, index, term and
+  // hash chain of its header.
   [[nodiscard]] Result<void> add(Entry batch);
-  // Closes the time of the group up to `closed`, and makes the log and an image of `machine`
-  // durable. Only the destructor may be called after it.
+  // Advances the group's closed time to `closed`, and makes the log and a snapshot file of
+  // `machine` durable. Only the destructor may be called afterwards.
   [[nodiscard]] Result<void> finish(TimeUs closed, const StateMachine& machine);
 
  private:
@@ -84,7 +84,7 @@ class GroupWriter {
 
   const Deps deps_;
   std::unique_ptr<storage::Directory> directory_;
-  // What the log wants to do in the background.
+  // Background work that the log has requested.
   std::deque<std::pair<Work, WorkDone>> work_;
   std::unique_ptr<storage::SegmentedLog> log_;
   std::unique_ptr<storage::StagedLog> stage_;
@@ -119,7 +119,7 @@ Result<void> GroupWriter::open() {
   TRY_ASSIGN(opened, storage::SegmentedLog::open(*directory_, options, {}));
   log_ = std::move(opened.log);
   stage_ = log_->begin_stage({});
-  // Any chain will do, but no two groups should have the same.
+  // The initial hash is arbitrary, but should differ between groups.
   position_ = {.id = {.term = kFirstTerm, .index = Index(1)},
                .chain = {.low = deps_.incarnation.value(), .high = 1}};
   items_.push_back({.skip_to = position_, .entry = {}});
@@ -157,7 +157,7 @@ Result<void> GroupWriter::finish(TimeUs closed, const StateMachine& machine) {
   auto job = log_->take_restore(std::move(stage_));
   TRY(job->run());
   log_->complete_restore(std::move(job));
-  // The empty segment with which the log was made is removed.
+  // This removes the empty segment with which the log was created.
   while (!work_.empty()) {
     auto [work, done] = std::move(work_.front());
     work_.pop_front();
@@ -187,7 +187,7 @@ Result<void> GroupWriter::write_snapshot_file(const StateMachine& machine) {
   return snapshot_file->finish();
 }
 
-// Removes a directory that has a directory with files for each group.
+// Removes a directory that contains one subdirectory of files per group.
 Result<void> remove_groups(storage::Directory& root, const std::string& name) {
   TRY_ASSIGN(exists, root.exists(name));
   if (!exists) return {};
@@ -204,7 +204,7 @@ Result<void> remove_groups(storage::Directory& root, const std::string& name) {
   return root.remove(name);
 }
 
-// Marks the directory, and removes what an interrupted restore has left.
+// Creates the file `restoring`, and removes the remains of an interrupted restore.
 Result<void> begin(storage::Directory& root) {
   TRY(check_restorable(root));
   TRY_ASSIGN(started, root.exists(storage::kRestoringFileName));
@@ -236,7 +236,7 @@ class Restore {
     }
     TRY(read_metadata());
     TRY(find_sections());
-    // Until here nothing was changed.
+    // Nothing has been modified before this point.
     TRY(begin(root_));
     TRY_ASSIGN(votes, storage::HardStateFile::create(root_));
     for (const GroupId group : metadata_.data_groups()) TRY(votes->make_space(group));
@@ -268,7 +268,7 @@ class Restore {
         TRY(metadata_.restore(pair.key(), pair.value()));
       }
     }
-    if (!metadata_.cluster()) return fail(Errc::kCorrupt, "the catalogue of the backup is empty");
+    if (!metadata_.cluster()) return fail(Errc::kCorrupt, "the cluster metadata in the backup is empty");
     metadata_.rebuild_for_restore(
         options_.cluster.bytes,
         {.replica = self_, .address = {}, .command_version = net::kCommandVersion});
@@ -279,7 +279,7 @@ class Restore {
   Result<void> restore_user(const schema::StatePair& pair) {
     schema::UserRecord user;
     if (!user.ParseFromString(pair.value())) {
-      return fail(Errc::kCorrupt, "a user in the catalogue of the backup cannot be decoded");
+      return fail(Errc::kCorrupt, "cannot decode a user in the cluster metadata of the backup");
     }
     if (!options_.keep_user_keys) user.clear_keys();
     outcome_.users.push_back(pair.key().substr(1));
@@ -320,8 +320,8 @@ class Restore {
   // By the number of the section.
   using Sections = std::map<std::uint32_t, Part>;
 
-  // The catalogue of a backup may be ahead of its records, or behind them. So the sections of each
-  // shard are those that the groups have.
+  // The metadata in a backup may be newer or older than its records, so the sections of each shard
+  // are taken from the groups.
   Result<void> find_sections() {
     const auto table = metadata_.table();
     for (const GroupId group : metadata_.data_groups()) {
@@ -346,11 +346,11 @@ class Restore {
     return {};
   }
 
-  // Makes `parts` a chain that begins with records, and returns it. The newest section takes
-  // appends again.
+  // Turns `parts` into a contiguous list of sections that begins with records, and returns it. The
+  // newest section accepts appends again.
   std::vector<net::Section> join(Sections& parts) const {
     for (auto at = std::prev(parts.end()); at != parts.begin(); --at) {
-      // This one was trimmed. So the older ones were deleted before, after their state was read.
+      // This section was trimmed, so the older ones were deleted after their state was read.
       if (net::is_complete(backup_) && std::prev(at)->second.end.next() < at->second.end.start()) {
         parts.erase(parts.begin(), at);
         break;
@@ -363,7 +363,7 @@ class Restore {
     std::vector<net::Section> sections;
     Part* before = nullptr;
     for (std::uint32_t number = parts.begin()->first; number <= parts.rbegin()->first; ++number) {
-      // The backup does not have a section that began late and took no record.
+      // The backup lacks a section that began late and received no records.
       if (!parts.contains(number)) {
         Part& empty = parts[number] = *before;
         empty.end.set_start(empty.end.next());
@@ -389,7 +389,7 @@ class Restore {
     return part == shard->second.end() || part->second.group != group ? nullptr : &part->second;
   }
 
-  // A group that began after the moment has none.
+  // A group that was created after the backup's point in time has no batches.
   Result<void> copy_batches(GroupId group, GroupWriter& writer) {
     const auto found = groups_.find(group.value());
     if (found == groups_.end()) return {};
@@ -405,7 +405,7 @@ class Restore {
         const EntryHeader& header = batch.header;
         bytes_read_ += batch.payload.size();
         const Part* const part = part_of(header.shard, group);
-        // They were deleted before the backup, or their stream while it was made.
+        // Skip records that were deleted before the backup, or whose stream was deleted during it.
         if (part == nullptr ||
             header.base_offset.value() + header.record_count <= part->end.start())
           continue;
@@ -438,7 +438,7 @@ class Restore {
         shard.first = part.section.first;
         shard.after = part.section.after;
         shard.successor = part.successor;
-        // Producers that live on are ahead of the backup: all of them count as forgotten.
+        // Surviving producers are ahead of the backup, so all of them count as evicted.
         shard.producers.restore_evicted(ProducerId(metadata_.next_producer().value() - 1));
         TRY(shards->restore(shard_key_text(net::stored_key(key, number)),
                             encode_shard_record(shard)));
@@ -463,7 +463,7 @@ class Restore {
   const schema::BackupRecord& backup_;
   const RestoreOptions& options_;
   const ReplicaId self_{.node = NodeId(1), .incarnation = options_.incarnation};
-  // By number; those that the backup has.
+  // The groups in the backup, by number.
   std::map<std::uint32_t, const schema::GroupBackup*> groups_;
   MetaState metadata_;
   std::map<ShardKey, Sections> shards_;
@@ -480,8 +480,7 @@ Result<void> check_restorable(const storage::Directory& root) {
   for (const std::string& name : names) {
     if (name == storage::kLockFileName || name == "lost+found") continue;
     return fail(Errc::kAlreadyExists,
-                fmt::format("{} is not empty ('{}' is there). Records are never replaced: choose "
-                            "another directory with --data, or empty this one",
+                fmt::format("{} is not empty (it contains '{}'). A restore never overwrites data: choose another directory with --data, or empty this one",
                             root.path(), name));
   }
   return {};

@@ -1,14 +1,17 @@
 #pragma once
 
-// Writes the data directory of a new cluster from a backup (docs/design/0018-backup.md).
+// Writes the data directory of a new cluster from a backup (docs/design/0018-backup.md), in this
+// order:
 //
-//   restoring | groups/<n>: hole, batches, mark | images/<n> | token | identity | restoring is
-//   removed
+//   1. the file `restoring`
+//   2. groups/<n>: hole, batches, closed-time entry
+//   3. images/<n>, token, identity
+//   4. `restoring` is removed
 //
 // The directory then looks as if the node had just received each group as a snapshot. A node does
-// not start while the file `restoring` is there (check_not_restoring). So a restore may be killed
-// at any moment: the next one removes what is there and begins again. Deterministic; one thread;
-// blocks.
+// not start while `restoring` exists (check_not_restoring), so a restore may be killed at any time:
+// the next one removes the partial data and starts over. Deterministic, single-threaded and
+// blocking.
 
 #include <cstdint>
 #include <functional>
@@ -36,7 +39,8 @@ struct RestoreOptions {
     return Result<void>();
   };
   SegmentStoreOptions segments;
-  // If false, users keep their rights but lose their keys. Only for an authenticated backup.
+  // If false, users keep their permissions but lose their keys. Set it only for an authenticated
+  // backup.
   bool keep_user_keys = false;
 };
 
@@ -47,15 +51,16 @@ struct RestoreOutcome {
   std::vector<std::string> users;
 };
 
-// kAlreadyExists if the directory has anything but what an interrupted restore has left.
+// Fails with kAlreadyExists unless the directory is empty or holds only an interrupted restore.
 [[nodiscard]] Result<void> check_restorable(const storage::Directory& root);
 
-// Restores `backup`, which `folder` returned. The caller must hold the lock of the directory.
+// Restores `backup`, which `repository` returned. The caller must hold the directory's lock.
 //
-// Offsets, keys, order and times of the records stay. Places, members, ids and ages begin anew, and
-// all producers count as forgotten. Everything that is read is checked: kCorrupt and kNotFound name
-// a damaged or missing object. kUnsupported: the backup is from a newer version. Errors of
-// check_restorable(); kNoSpace and kIo for the directory. After a failure `restoring` stays there.
+// Record offsets, keys, order and timestamps are preserved. Placement, membership, ids and ages are
+// reset, and all producers count as expired. All input is verified: kCorrupt and kNotFound name a
+// corrupt or missing object. Fails with kUnsupported if the backup is from a newer version, with
+// the errors of check_restorable(), and with kNoSpace or kIo for the directory. A failure leaves
+// `restoring` in place.
 [[nodiscard]] Result<RestoreOutcome> restore_backup(storage::Directory& root,
                                                     net::BackupRepository& repository,
                                                     const schema::BackupRecord& backup,

@@ -76,13 +76,12 @@ Result<std::string> choose_cluster(const RestoreRequest& request, storage::Objec
 }
 
 std::unexpected<Error> explain_corruption(const Error& error) {
-  // A forged backup has the exit code of a damaged one.
+  // A forged backup has the same exit code as a corrupt one.
   if (error.code() == Errc::kUnauthenticated) return fail(Errc::kCorrupt, error.message());
   if (error.code() != Errc::kCorrupt && error.code() != Errc::kNotFound)
     return std::unexpected(error);
   return fail(error.code(), error.message() +
-                                ". 'logctl backup verify' shows which backups are "
-                                "damaged; choose an earlier one with --at");
+                                ". 'logctl backup verify' shows which backups are corrupt; choose an earlier one with --at");
 }
 
 // The keys that authenticate and decrypt the backup.
@@ -92,8 +91,7 @@ Result<net::BackupKeys> keys_for_restore(const RestoreRequest& request, const Re
   if (!request.cluster_key.empty()) {
     if (!net::is_public_key(request.cluster_key)) {
       return fail(Errc::kInvalidArgument,
-                  "--cluster-key needs the cluster's public key: the 43 characters after the last "
-                  "'/' of a login line");
+                  "--cluster-key needs the cluster's public key: the 43 characters after the last '/' of a connection string");
     }
     keys.clusters = {request.cluster_key};
   } else if (request.old_cluster_is_gone && !deps.token_file.empty()) {
@@ -104,14 +102,14 @@ Result<net::BackupKeys> keys_for_restore(const RestoreRequest& request, const Re
   return keys;
 }
 
-// Reads the file of a backup, and refuses it if the folder's keys do.
+// Reads the file of a backup, and rejects it if the repository's keys do not accept it.
 Result<schema::BackupRecord> read_accepted(net::BackupRepository& repository,
                                            const std::string& name, const RestoreRequest& request,
                                            const RestoreDeps& deps) {
   TRY_ASSIGN(backup, repository.backup(name));
   const auto accepted = repository.keys().check(backup);
   if (accepted) return backup;
-  std::string advice = "Name a file that has this key with --backup-key-file";
+  std::string advice = "Pass a file that contains this key with --backup-key-file";
   if (!repository.keys().accepts_signer(backup)) {
     advice = fmt::format(
         "Either {} that the cluster had then, or the backup is forged; --at "
@@ -119,7 +117,7 @@ Result<schema::BackupRecord> read_accepted(net::BackupRepository& repository,
         request.cluster_key.empty() ? deps.token_file + " does not have the token"
                                     : "--cluster-key is not the key");
   } else if (backup.key_id().empty()) {
-    advice = "Add --cluster-key to check its signature, or leave out the backup key file";
+    advice = "Add --cluster-key to check its signature, or omit the backup key file";
   }
   return fail(accepted.error().code(), fmt::format("{}/backups/{}: {}. {}", repository.cluster(),
                                                    name, accepted.error().message(), advice));
@@ -157,7 +155,7 @@ Result<std::optional<TimeUs>> latest_time(const RestoreRequest& request, TimeUs 
   return time % kSecondUs == 0 ? time + kSecondUs - 1 : time;
 }
 
-// Names begin with the time, so a damaged backup after `until` does not matter.
+// Names begin with the time, so a corrupt backup after `until` does not matter.
 bool is_later(const Result<schema::BackupRecord>& backup, const std::string& name,
               std::optional<TimeUs> until) {
   if (!until) return false;
@@ -177,7 +175,7 @@ Result<Chosen> choose(const RestoreRequest& request, const RestoreDeps& deps,
     if (request.old_cluster_is_gone) TRY(check_not_rotated(repository, name));
     auto read = read_accepted(repository, name, request, deps);
     if (is_later(read, name, until)) continue;
-    // The operator has deleted a damaged file, as 'logctl backup verify' advises.
+    // The operator has deleted a corrupt file, as 'logctl backup verify' advises.
     if (!read && file.deleted && read.error().code() == Errc::kCorrupt) continue;
     if (!read && file.deleted && read.error().code() == Errc::kUnauthenticated) {
       deps.warn("skipping a deleted backup: " + read.error().message());
@@ -191,8 +189,7 @@ Result<Chosen> choose(const RestoreRequest& request, const RestoreDeps& deps,
     }
     ++incomplete;
     deps.warn(
-        fmt::format("the backup of {} lacks records, so an earlier one is looked for; "
-                    "--incomplete takes it",
+        fmt::format("skipping the backup of {} because it lacks records; use --incomplete to restore it",
                     rfc3339(backup.moment_us(), Zone::kLocal)));
   }
   return fail(Errc::kNotFound, fmt::format("{} has no {}backup{}; see 'logctl backup ls'",
@@ -215,20 +212,16 @@ Result<std::string> choose_token(const RestoreRequest& request, const RestoreDep
   if (is_old) {
     return fail(
         Errc::kInvalidArgument,
-        fmt::format("{} has the token of the cluster that the backup is of. If that cluster "
-                    "is gone for ever, add --old-cluster-is-gone; if not, leave out "
-                    "--token-file, so that the new cluster gets a token of its own, and "
-                    "authenticate the backup with --cluster-key={}",
+        fmt::format("{} contains the token of the backed-up cluster. If that cluster is permanently gone, add --old-cluster-is-gone; otherwise omit --token-file, so that the new cluster gets its own token, and authenticate the backup with --cluster-key={}",
                     deps.token_file, keys->public_key()));
   }
   return fail(
       Errc::kInvalidArgument,
-      fmt::format("{} does not have the token of the cluster that the backup is of. Without "
-                  "--old-cluster-is-gone any token will do, but clients must log in anew",
+      fmt::format("{} does not have the token of the backed-up cluster. Without --old-cluster-is-gone any token is accepted, but clients must log in again",
                   deps.token_file));
 }
 
-// Of the file system on which the directory is or would be made.
+// Returns the free bytes of the file system that contains, or would contain, the directory.
 std::optional<std::uint64_t> free_bytes(std::filesystem::path path) {
   std::error_code error;
   path = std::filesystem::absolute(path, error);
@@ -241,7 +234,7 @@ std::optional<std::uint64_t> free_bytes(std::filesystem::path path) {
 
 Result<void> check_space(const RestoreRequest& request, const RestoreDeps& deps,
                          const schema::BackupRecord& backup) {
-  // A segment has its full size while it is written.
+  // A segment is preallocated to its full size while it is written.
   constexpr std::uint64_t kOverheadBytes = std::uint64_t{80} << 20;
   const std::uint64_t needed = backup.bytes() + kOverheadBytes;
   const auto free = free_bytes(deps.data);
@@ -249,7 +242,7 @@ Result<void> check_space(const RestoreRequest& request, const RestoreDeps& deps,
     deps.print(fmt::format("{} needs at least {}{}\n", deps.data, human_bytes(needed),
                            free ? fmt::format("; {} are free", human_bytes(*free)) : ""));
   }
-  // What an interrupted restore has written is deleted first.
+  // The data of an interrupted restore is deleted first, which frees space.
   std::error_code error;
   const bool again = std::filesystem::exists(deps.data + "/" + storage::kRestoringFileName, error);
   if (!free || *free > needed || again) return {};
@@ -267,7 +260,7 @@ Result<storage::ClusterId> make_cluster_id(const RestoreRequest& request, const 
     return id;
   }
   if (backup.cluster_id().size() != id.bytes.size()) {
-    return fail(Errc::kCorrupt, "the backup does not say which cluster it is of");
+    return fail(Errc::kCorrupt, "the backup has no valid cluster id");
   }
   const std::string successor = net::successor_id(backup.cluster_id(), deps.now.wall_us);
   std::memcpy(id.bytes.data(), successor.data(), id.bytes.size());
@@ -285,12 +278,11 @@ void print_outcome(const RestoreRequest& request, const RestoreDeps& deps,
                          counted_streams(outcome.streams),
                          rfc3339(backup.moment_us(), Zone::kLocal)));
   if (!outcome.users.empty()) {
-    deps.print(fmt::format("users of that time, also those deleted since: {}\n",
+    deps.print(fmt::format("restored users (including any deleted since the backup): {}\n",
                            fmt::join(outcome.users, ", ")));
     if (!request.old_cluster_is_gone) {
       deps.print(
-          fmt::format("their keys were not restored; make new ones with: logctl "
-                      "--endpoints HOST:PORT --token-file {}/{} users key add NAME\n",
+          fmt::format("their keys were not restored; create new ones with: logctl --endpoints HOST:PORT --token-file {}/{} users key add NAME\n",
                       deps.data, storage::kTokenFileName));
     }
   }
@@ -302,7 +294,7 @@ void print_outcome(const RestoreRequest& request, const RestoreDeps& deps,
 }  // namespace
 
 Result<void> run_restore(const RestoreRequest& request, const RestoreDeps& deps) {
-  // A signal ends the process.
+  // No cancellation is needed, because a signal terminates the process.
   const std::atomic<bool> never = false;
   TRY_ASSIGN(store, storage::open_store(request.url, never));
   if (const auto all = store->include_old_versions(); !all) deps.warn(all.error().message());
@@ -319,9 +311,7 @@ Result<void> run_restore(const RestoreRequest& request, const RestoreDeps& deps)
                          human_bytes(backup.bytes()), chosen.cluster));
   if (keys.empty()) {
     deps.warn(fmt::format(
-        "warning: this backup is not authenticated, so its records and the rights of its users may "
-        "be forged. It is signed with cluster key {}; if your login lines do not end with that "
-        "key, do not use it. --cluster-key makes this check",
+        "warning: this backup is not authenticated, so its records and user permissions may be forged. It is signed with cluster key {}; do not use it unless your connection strings end with that key. --cluster-key performs this check",
         backup.cluster_key()));
   }
   TRY(check_space(request, deps, backup));

@@ -1,9 +1,9 @@
 #pragma once
 
-// The command `logd restore`: makes the data directory of a new cluster from a backup.
+// The command `logd restore`, which creates the data directory of a new cluster from a backup.
 //
-// Chooses the backup and the token, and says what it did and what comes next; restore.h does the
-// work. docs/operating/backup.md is for operators. One thread; blocks.
+// It selects the backup and the token, and prints the result and the next steps; restore.h does the
+// work. See docs/operating/backup.md. Single-threaded and blocking.
 
 #include <cstdint>
 #include <functional>
@@ -24,19 +24,19 @@ struct RestoreDeps {
   // The file of backup.key_file; may be empty.
   std::string key_file{};
   Now now;
-  // Random numbers, and a new token.
+  // Generators for random numbers and for a new token.
   std::function<std::uint64_t()> make_number;
   std::function<std::string()> make_token;
-  // Print text to stdout, and remarks to stderr.
+  // `print` writes to stdout, `warn` to stderr.
   std::function<void(const std::string&)> print;
   std::function<void(const std::string&)> warn;
-  // Only if stderr is a terminal: prints a line that the next one replaces.
+  // Prints a line that the next one overwrites. Set only if stderr is a terminal.
   std::function<void(const std::string&)> progress = nullptr;
 };
 
-// Runs the command. kInvalidArgument: the flags or the token do not fit. kNotFound: there is no
-// such backup. kLocked: a logd uses the directory. kCorrupt: the backup is damaged or
-// forged. kUnsupported: its backup key is missing. Other errors as for restore_backup().
+// Runs the command. kInvalidArgument: the flags or the token are invalid. kNotFound: there is no
+// such backup. kLocked: a logd is using the directory. kCorrupt: the backup is corrupt or forged.
+// kUnsupported: its backup key is missing. Other errors as for restore_backup().
 [[nodiscard]] Result<void> run_restore(const RestoreRequest& request, const RestoreDeps& deps);
 
 }  // namespace lignum::server

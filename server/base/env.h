@@ -1,5 +1,7 @@
 #pragma once
 
+// The environment in which a replica runs: clocks, tasks, thread pools, a timer and the network.
+
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -18,28 +20,28 @@ struct Now {
   std::int64_t monotonic_us = 0;
 };
 
-// Runs once, on a lane.
+// Runs once, on a reactor.
 using Task = std::move_only_function<void()>;
-// Runs once, on a thread of a pool. Must not touch the state of a lane.
+// Runs once, on a thread of a pool. Must not touch the state of a reactor.
 using Work = std::move_only_function<Result<void>()>;
-// Runs once, on the lane that submitted the work.
+// Runs once, on the reactor that submitted the work.
 using WorkDone = std::move_only_function<void(Result<void>)>;
 
-// The thread pool that runs a piece of work.
+// Selects the thread pool that runs a Work item.
 enum class Pool : std::uint8_t {
   kFlush,       // writes and syncs of live data, for several groups at a time
   kRead,        // reads from disk; never wait for a flush
-  kBackground,  // checkpoints, images, cleaning: one thread, in the order of submission
-  kPrepare,     // fills later segments with zeros; one thread, in order. Appends may wait for it
-  kIdle,        // finders and packing; one thread, in order, which runs only while a core is free
-  kSearch,      // steps of searches; one thread for each unit of net::Budgets::searches
+  kBackground,  // checkpoints, snapshot files, cleaning; one thread, in order
+  kPrepare,     // zero-fills future segments; one thread, in order. Appends may wait for it
+  kIdle,        // search indexing and compression; one thread, in order, only on an idle CPU
+  kSearch,      // search steps; one thread for each unit of net::Budgets::searches
 };
 
 enum class Severity : std::uint8_t { kDebug, kInfo, kWarn, kError };
 
-// Tells tasks and callbacks whether the object that made them still exists. Declare it as the last
-// member, and capture `alive = lifetime_.flag()`. The flag is read and cleared on the object's
-// lane.
+// Lets tasks and callbacks detect whether the object that created them still exists. Declare it as
+// the last member, and capture `alive = lifetime_.flag()`. The flag is read and cleared on the
+// object's reactor.
 class Lifetime {
  public:
   Lifetime() = default;
@@ -53,13 +55,13 @@ class Lifetime {
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };
 
-// The interface between a replica and everything outside its lane: clocks, threads, a timer, other
-// nodes, the operator.
+// The interface between a replica and everything outside its reactor: clocks, threads, a timer,
+// other nodes and the operator log.
 //
-// A replica is deterministic: the same calls and results give the same behaviour.
-// server/process/asio_env.h implements the ports with Asio and thread pools; tests and
-// simulations use a queue of events. A replica does not own its ports. Methods are called from the
-// replica's lane unless they say otherwise; all callbacks run on that lane.
+// A replica is deterministic: the same calls and results produce the same behavior.
+// server/process/asio_env.h implements this interface with Asio and thread pools; tests and
+// simulations use an event queue. A replica does not own its Env. Methods are called on the
+// replica's reactor unless noted otherwise, and all callbacks run on that reactor.
 class Env {
  public:
   virtual ~Env() = default;
@@ -67,14 +69,14 @@ class Env {
   // May be called from any thread.
   [[nodiscard]] virtual Now now() const = 0;
 
-  // Runs `task` on this lane after the current task has returned. Tasks run in the order of the
+  // Runs `task` on this reactor after the current task has returned. Tasks run in the order of the
   // calls. May be called from any thread.
   virtual void post(Task task) = 0;
 
-  // Runs `work` on a pool, then `done` on this lane. Work for kFlush runs and completes in the
-  // order of submission, one piece at a time, and is never refused. After a failure no further work
-  // for kFlush runs (see disk_failed). The queues of the other pools are bounded: if one is full,
-  // `work` does not run and `done` gets kOverloaded.
+  // Runs `work` on a pool, then `done` on this reactor. Work for kFlush runs and completes in
+  // submission order, one item at a time, and is never refused. After a failure no further work for
+  // kFlush runs (see disk_failed). The queues of the other pools are bounded: if one is full,
+  // `work` does not run and `done` receives kOverloaded.
   virtual void run(Pool pool, Work work, WorkDone done) = 0;
 
   // Sets the callback of the timer. Called once, by the replica, before the first wake_at().
@@ -84,7 +86,7 @@ class Env {
 
   // Sends a message to another node. Never blocks or fails, but the message may be lost,
   // duplicated, delayed or reordered; it is never altered. If too many messages wait for a node,
-  // further ones are dropped. May be called by several threads at once.
+  // further ones are dropped. May be called by several threads concurrently.
   virtual void send(net::PeerMessage message) = 0;
 
   // A write or sync of live data failed. In production this does not return: the process stops

@@ -1,6 +1,6 @@
 #pragma once
 
-// The error for requests to a replica that has halted because its log is damaged.
+// The error for requests to a replica that has halted because its log is corrupt.
 
 #include <string>
 
@@ -9,7 +9,7 @@
 
 namespace lignum::server {
 
-// A replica that has halted, and the facts that its error message needs.
+// Describes a halted replica for halted_error().
 struct HaltedReplica {
   NodeId node;
   GroupId group;
@@ -20,8 +20,8 @@ struct HaltedReplica {
   bool readable = false;
 };
 
-// Returns an error with the damage and what to do next: kHalted, or kNotLeader if the group has
-// other members, which can lead it.
+// Returns an error that describes the corruption and the next step. The code is kHalted, or
+// kNotLeader if the group has other members that can lead it.
 [[nodiscard]] Error halted_error(const HaltedReplica& replica);
 
 }  // namespace lignum::server

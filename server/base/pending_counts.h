@@ -1,13 +1,15 @@
 #pragma once
 
+// Counters of in-progress requests, used to detect leaks.
+
 #include <cstdint>
 #include <string>
 
 namespace lignum::server {
 
-// The unfinished requests of a group and the memory that they use. Each count has a limit at which
-// the group refuses requests. All counts are zero if no request is open; otherwise there is a leak,
-// and the group refuses requests sooner or later.
+// The in-progress requests of a group and the memory that they use. Each count has a limit at which
+// the group refuses requests. All counts must be zero when no request is in progress; otherwise
+// there is a leak, which eventually makes the group refuse requests.
 struct PendingCounts {
   // Callers that wait until an entry is applied.
   std::uint64_t entries_awaited = 0;
@@ -15,14 +17,14 @@ struct PendingCounts {
   std::uint64_t reads_unconfirmed = 0;
   // Reads that wait for new records.
   std::uint64_t reads_parked = 0;
-  // Appends that wait for room or for their shard.
+  // Appends that wait for space or for their shard.
   std::uint64_t appends_queued = 0;
   std::uint64_t queued_bytes = 0;
   // Batches and drops that are admitted and not applied yet.
   std::uint64_t in_flight = 0;
   // Entries from the leader that wait for a segment.
   std::uint64_t incoming_bytes = 0;
-  // Uncommitted entries, and messages that followers have not answered.
+  // Uncommitted entries, and messages that followers have not acknowledged.
   std::uint64_t uncommitted_bytes = 0;
   std::uint64_t unanswered_bytes = 0;
   // Clients that wait for a producer id.

@@ -69,7 +69,7 @@ Result<void> ConfiguredState::restore(std::string_view key, std::string_view val
 
 Result<raft::ConfigAt> ConfiguredState::decode(std::string_view value) {
   const Bytes bytes = std::as_bytes(std::span(value));
-  if (bytes.size() < kIndexBytes) return fail(Errc::kCorrupt, "a configuration cut short");
+  if (bytes.size() < kIndexBytes) return fail(Errc::kCorrupt, "truncated Raft configuration");
   TRY_ASSIGN(membership, raft::decode_membership(bytes.subspan(kIndexBytes)));
   return raft::ConfigAt{.index = Index(load_le<std::uint64_t>(bytes, 0)),
                         .membership = std::move(membership)};

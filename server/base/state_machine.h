@@ -1,5 +1,8 @@
 #pragma once
 
+// The interface of a group's replicated state machine, and a wrapper that adds the Raft
+// configuration to its state.
+
 #include <functional>
 #include <string>
 #include <string_view>
@@ -17,7 +20,7 @@ namespace lignum::server {
 //
 // The state is an ordered set of key-value pairs. A checkpoint (LevelDB) gets the pairs that
 // changed since the previous one, so that the store and these changes are always the whole state.
-// Called only from the replica's lane. Must not read a clock, the routing table or anything else
+// Called only on the replica's reactor. Must not read a clock, the routing table or anything else
 // that is not in the log.
 class StateMachine {
  public:
@@ -25,7 +28,7 @@ class StateMachine {
 
   // Applies one committed entry. Gets every entry once, in index order. Entries of kinds that the
   // state machine does not use only advance its time. kCorrupt: the entry contradicts the state
-  // (rule A1); the replica halts and reports damage.
+  // (invariant A1); the replica halts and reports corruption.
   virtual Result<void> apply(const Entry& entry) = 0;
 
   // Returns the pairs that changed since the last call, including deletions. Keys have no group
@@ -43,9 +46,9 @@ class StateMachine {
 
 // A state machine together with the group's configuration (its members) at the last applied entry.
 //
-// The log defines the configuration, but its beginning is deleted in time. So the configuration is
-// also stored with the state, in checkpoints and images, as a pair with a key of its own. Owned by
-// a replica, or by the host during a start; called from that lane.
+// The log defines the configuration, but its beginning is eventually deleted. So the configuration
+// is also stored with the state, in checkpoints and snapshot files, as a pair with a key of its
+// own. Owned by a replica, or by the host during a start; called on that reactor.
 class ConfiguredState final : public StateMachine {
  public:
   // Sorts before every key of a state machine.
@@ -73,7 +76,7 @@ class ConfiguredState final : public StateMachine {
   StateMachine& machine_;
   raft::ConfigAt first_;
   raft::ConfigAt config_;
-  // At first, too: a store may lack the pair, and every image needs it.
+  // Initially true, because the store may lack the pair and every snapshot file needs it.
   bool changed_ = true;
 };
 

@@ -38,7 +38,7 @@ Result<void> check_name(std::string_view what, std::string_view name) {
                             name.size(), kStreamNameBytesMax));
   }
   if (name == "." || name == "..") {
-    return fail(Errc::kInvalidArgument, fmt::format("'.' and '..' are not {} names", what));
+    return fail(Errc::kInvalidArgument, fmt::format("'.' and '..' are not valid {} names", what));
   }
   const auto* const bad = std::find_if_not(name.begin(), name.end(), allowed);
   if (bad != name.end()) {
@@ -55,7 +55,7 @@ Result<void> check_new_name(std::string_view what, std::string_view name) {
   if (name.starts_with('-')) {
     return fail(
         Errc::kInvalidArgument,
-        fmt::format("a {} name must not begin with '-': a command line takes it for a flag", what));
+        fmt::format("a {} name must not begin with '-', which command lines parse as a flag", what));
   }
   return {};
 }
@@ -74,7 +74,7 @@ Result<void> check_new_stream_name(std::string_view name) {
 Result<void> check_shard_count(std::uint32_t shards) {
   if (shards == 0 || shards > kShardsPerStreamMax) {
     return fail(Errc::kInvalidArgument,
-                fmt::format("shards = {}; a stream has 1 to {}", shards, kShardsPerStreamMax));
+                fmt::format("shards = {}; must be between 1 and {}", shards, kShardsPerStreamMax));
   }
   return {};
 }
@@ -82,14 +82,14 @@ Result<void> check_shard_count(std::uint32_t shards) {
 Result<void> check_retention(std::string_view field, std::int64_t value) {
   if (value < -1) {
     return fail(Errc::kInvalidArgument,
-                fmt::format("{} = {}; it is 0 or more, or -1 for no limit", field, value));
+                fmt::format("{} = {}; must be 0 or more, or -1 for no limit", field, value));
   }
   return {};
 }
 
 namespace {
 
-// Limits as users write them.
+// Formats a limit in the syntax that users write.
 std::string print_time(std::int64_t ms) {
   constexpr std::array<std::pair<std::int64_t, char>, 4> kUnits = {
       {{86'400'000, 'd'}, {3'600'000, 'h'}, {60'000, 'm'}, {1'000, 's'}}};

@@ -1,6 +1,6 @@
 #pragma once
 
-// Checks the names and settings of streams.
+// Validation of stream names and settings.
 
 #include <cstddef>
 #include <cstdint>
@@ -12,12 +12,11 @@
 
 namespace lignum::server {
 
-// Checks the name, the number of shards and the retention of a stream. Names follow Kafka's rules
-// for topics, and new ones must not begin with '-'.
+// Stream names follow Kafka's rules for topics, and new ones must not begin with '-'.
 
 inline constexpr std::size_t kStreamNameBytesMax = 249;
 inline constexpr std::uint32_t kShardsPerStreamMax = 1024;
-// Limit for the streams of a cluster.
+// Maximum number of streams in a cluster.
 inline constexpr std::size_t kStreamsMax = 50'000;
 
 // The internal stream whose shards keep the consumer groups. It holds no records.
@@ -31,11 +30,11 @@ inline constexpr std::string_view kConsumersStream = "__consumer_offsets";
 // not repeat bytes that a terminal could interpret as commands.
 [[nodiscard]] Result<void> check_stream_name(std::string_view name);
 
-// True for the one stream that Lignum keeps for itself, `__consumer_offsets`.
+// True for Lignum's only internal stream, `__consumer_offsets`.
 [[nodiscard]] bool is_internal_stream(std::string_view name);
 
-// The check for a new stream of a user. The name must also not begin with '-', because command
-// lines take that for a flag, nor be that of the internal stream.
+// Validates the name of a new user stream. In addition to check_stream_name(), the name must not
+// begin with '-', which command lines parse as a flag, and must not be that of the internal stream.
 [[nodiscard]] Result<void> check_new_stream_name(std::string_view name);
 
 // Valid: 1 .. kShardsPerStreamMax.
@@ -52,8 +51,8 @@ struct StreamSettings {
   net::StreamConfig config{};
 };
 
-// Fails with kAlreadyExists if the stream has other settings than `wanted`. The message names each
-// one.
+// Fails with kAlreadyExists if the stream's settings differ from `wanted`. The message lists each
+// difference.
 [[nodiscard]] Result<void> check_same_settings(const net::StreamRoute& stream,
                                                const StreamSettings& wanted);
 

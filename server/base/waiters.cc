@@ -32,7 +32,7 @@ void Waiters::add(LogId id, std::int64_t deadline_monotonic_us, Callback callbac
 
 void Waiters::applied(LogId id) {
   while (!waiters_.empty() && waiters_.front().id.index <= id.index) {
-    // Taken out first: the callback may add a waiter.
+    // Remove the waiter first, because the callback may add another.
     Waiter waiter = std::move(waiters_.front());
     waiters_.pop_front();
     waiter.callback(waiter.id == id ? ProposalOutcome::kApplied : ProposalOutcome::kLost);
@@ -85,7 +85,7 @@ void ReadWaiters::add(std::uint64_t id, std::int64_t deadline_monotonic_us, Call
 
 void ReadWaiters::on_read_ready(const raft::ReadState& read, Index applied) {
   const auto found = unconfirmed_.find(read.id);
-  // It may have expired.
+  // The read may have expired.
   if (found == unconfirmed_.end()) return;
   Waiter waiter = std::move(found->second);
   unconfirmed_.erase(found);
@@ -99,7 +99,7 @@ void ReadWaiters::on_read_ready(const raft::ReadState& read, Index applied) {
 }
 
 void ReadWaiters::applied(Index index) {
-  // Taken out first: a callback may add a waiter.
+  // Remove the waiter first, because the callback may add another.
   while (!ready_.empty() && ready_.begin()->first <= index) {
     Waiter waiter = std::move(ready_.begin()->second);
     ready_.erase(ready_.begin());
@@ -125,7 +125,7 @@ void ReadWaiters::expire(std::int64_t monotonic_us) {
   take_expired(unconfirmed_);
   take_expired(ready_);
   for (Waiter& waiter : late) {
-    waiter.callback(fail(Errc::kTimeout, "no majority confirmed the leader in time"));
+    waiter.callback(fail(Errc::kTimeout, "timed out waiting for a majority to confirm the leader"));
   }
 }
 
@@ -161,7 +161,7 @@ void EpochWaiters::add(Waiter waiter) {
   if (stopped_) return waiter.callback({});
   std::erase_if(waiters_, [](const Waiter& each) { return each.closed && *each.closed; });
   if (waiters_.size() >= kEpochWaitersMax) {
-    return waiter.callback(fail(Errc::kOverloaded, "too many clients watch the cluster here"));
+    return waiter.callback(fail(Errc::kOverloaded, "too many clients are watching the cluster on this node"));
   }
   waiters_.push_back(std::move(waiter));
 }

@@ -1,7 +1,7 @@
 #pragma once
 
-// Requests that wait: for an entry to be applied, for a read index, or for a change of the
-// catalogue.
+// Queues of requests that wait for an entry to be applied, for a read index, or for a metadata
+// change.
 
 #include <atomic>
 #include <cstddef>
@@ -31,7 +31,7 @@ enum class ProposalOutcome : std::uint8_t { kApplied, kLost, kUnknown };
 // A waiter waits for a (term, index), not for an index alone, because after a change of leadership
 // another entry may have the same index. Each callback is called exactly once, never during add().
 //
-// Owned by a replica; called from its lane.
+// Owned by a replica; called on its reactor.
 class Waiters {
  public:
   using Callback = std::move_only_function<void(ProposalOutcome)>;
@@ -68,13 +68,13 @@ class Waiters {
   std::int64_t earliest_ = 0;
 };
 
-// Linearizable reads that must wait. A read waits first until the core confirms that this replica
-// still leads (thesis 6.4), and then until the state is applied up to the confirmed index.
+// Pending linearizable reads. A read first waits until the Raft core confirms that this replica
+// still leads (Raft thesis 6.4), and then until the state is applied up to the confirmed index.
 //
-// Owned by a replica; called from its lane. Holds at most kReadWaitersMax reads;
-// raft::Options::reads_max limits those without a confirmation. Each callback is called exactly
-// once: with success if the read may be served from the applied state, otherwise with kNotLeader
-// (leadership changed: ask again), kTimeout or the error of fail_all().
+// Owned by a replica; called on its reactor. Holds at most kReadWaitersMax reads;
+// raft::Options::reads_max limits the unconfirmed ones. Each callback is called exactly once: with
+// success if the read may be served from the applied state, otherwise with kNotLeader (leadership
+// changed; retry), kTimeout or the error of fail_all().
 class ReadWaiters {
  public:
   using Callback = std::move_only_function<void(Result<void>)>;
@@ -105,10 +105,10 @@ class ReadWaiters {
   std::int64_t earliest_ = std::numeric_limits<std::int64_t>::max();
 };
 
-// Clients that wait for a newer catalogue: the long poll behind `logctl cluster watch`.
+// Clients that wait for newer cluster metadata: the long poll behind `logctl cluster watch`.
 //
-// Owned by the meta group, called on its lane. Each waiter ends exactly once: when the catalogue's
-// epoch is above the one that the client knows, at its deadline, or when the group stops.
+// Owned by the metadata group, called on its reactor. Each waiter ends exactly once: when the
+// metadata epoch is above the one that the client knows, at its deadline, or when the group stops.
 
 class EpochWaiters {
  public:
@@ -119,19 +119,20 @@ class EpochWaiters {
     std::int64_t deadline_monotonic_us = 0;
     // Becomes true when the client's connection closes. Null if that is not known.
     std::shared_ptr<const std::atomic<bool>> closed;
-    // Without an error, even if nothing has changed; kOverloaded if too many wait.
+    // Receives success even if nothing has changed, or kOverloaded if there are too many waiters.
     std::move_only_function<void(Result<void>)> callback;
   };
 
-  // After stop() the waiter ends at once. Waiters whose connection has closed make room.
+  // After stop() the waiter completes immediately. Waiters whose connection has closed are evicted
+  // to make space.
   void add(Waiter waiter);
-  // The catalogue has this epoch now.
+  // Completes the waiters that are satisfied by the new metadata epoch.
   void reached(Epoch epoch);
   // Ends the waiters whose deadline is at or before `monotonic_us`.
   void expire(std::int64_t monotonic_us);
   // Ends all waiters.
   void stop();
-  // Empty if nobody waits.
+  // Empty if there are no waiters.
   [[nodiscard]] std::optional<std::int64_t> earliest_deadline() const;
 
  private:

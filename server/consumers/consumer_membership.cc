@@ -40,7 +40,7 @@ std::optional<std::string> instance_of(const schema::ConsumerMember& member) {
   return member.has_instance() ? std::optional(member.instance()) : std::nullopt;
 }
 
-// Replies if somebody waits.
+// Replies to the pending request, if there is one.
 template <class T, class Value>
 void fail_waiting(CoordinatorCallback<T>& callback, Value value) {
   if (callback) std::exchange(callback, nullptr)(std::move(value));
@@ -98,8 +98,8 @@ CoordinatorResult<ConsumerMembership::Member*> ConsumerMembership::find(
     found->second.inherited = false;
     return &found->second;
   }
-  // The earlier coordinator may have replaced an inherited member by this one, and not stored that.
-  // To be fenced is fatal for a client.
+  // The previous coordinator may have replaced an inherited member with this one without storing
+  // that. Do not fence it, because fencing is fatal for a client.
   const auto holder = claim.instance ? find_instance(*claim.instance) : members_.end();
   const bool replaced = holder != members_.end() && !holder->second.inherited;
   return std::unexpected(replaced ? CoordinatorError::kFenced : CoordinatorError::kUnknownMember);
@@ -155,7 +155,8 @@ void ConsumerMembership::join(JoinParams params, std::string new_id, std::int64_
   if (const auto admitted = admit(params, has_former ? &former->second : nullptr); !admitted) {
     return callback(std::unexpected(admitted.error()));
   }
-  // It has lost the reply. A leader that joins a stable group wants to assign again.
+  // The member has lost the reply. A leader that rejoins a stable group, however, wants to
+  // reassign.
   const bool settled =
       phase_ == Phase::kAssigning || (phase_ == Phase::kStable && params.member.id() != leader_);
   if (!is_new && settled && has_same_protocols(former->second.record, params.member)) {
@@ -197,7 +198,7 @@ void ConsumerMembership::begin_rebalance(std::int64_t now) {
   if (phase_ == Phase::kEmpty) gather_until_ = now + kFirstJoinUs;
   if (phase_ != Phase::kJoining) phase_end_ = phase_end(now);
   phase_ = Phase::kJoining;
-  // An assignment that is not on its way into the log is of no use any more.
+  // An assignment that has not been proposed yet is obsolete.
   if (std::exchange(assigned_, false)) unsaved_ = false;
   for (auto& [id, member] : members_) {
     if (member.syncing) member.last_seen_at = now;
@@ -212,7 +213,8 @@ void ConsumerMembership::complete_join_if_due(std::int64_t now) {
   const auto has_joined = [](const auto& each) { return each.second.joining != nullptr; };
   if (now < phase_end_ && !std::ranges::all_of(members_, has_joined)) return;
   for (auto each = members_.begin(); each != members_.end();) {
-    // Nobody would ever use its id, and its shards would be idle for a whole session.
+    // A disconnected member never learns its id, so its shards would be idle for a whole session
+    // timeout.
     const bool abandoned = each->second.closed != nullptr && *each->second.closed;
     each = has_joined(*each) && !abandoned ? std::next(each)
                                            : remove(each, CoordinatorError::kUnknownMember);
@@ -250,7 +252,7 @@ std::string ConsumerMembership::choose_protocol() const {
   for (const auto& [id, member] : members_) {
     const auto first = std::ranges::find_if(
         member.record.protocols(), [&](const auto& each) { return votes.contains(each.name()); });
-    // admit() has seen to it that there is one.
+    // admit() guarantees that there is one.
     ++votes.at(first->name());
   }
   const auto most =
@@ -358,7 +360,7 @@ CoordinatorResult<void> ConsumerMembership::check_commit(const MemberIdentity& c
   if (claim.generation < 0 && members_.empty()) return {};
   if (const auto member = renew_session(claim, now); !member)
     return std::unexpected(member.error());
-  // It knows the new generation, but not yet which shards it owns.
+  // The member knows the new generation, but not yet which shards it owns.
   if (phase_ == Phase::kAssigning) return std::unexpected(CoordinatorError::kRebalancing);
   return {};
 }

@@ -1,5 +1,7 @@
 #pragma once
 
+// The membership and rebalance state machine of a consumer group.
+
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
@@ -17,15 +19,15 @@
 
 namespace lignum::server {
 
-// Why a request of a consumer is refused.
+// The reason why a consumer's request is refused.
 enum class CoordinatorError : std::uint8_t {
-  kNotCoordinator,    // ask the leader of the shard
+  kNotCoordinator,    // retry at the shard's leader
   kUnavailable,       // retry; a commit may have happened
   kUnknownMember,     // join as a new member
   kOtherGeneration,   // join again
   kRebalancing,       // join again
   kFenced,            // another member has taken over the instance id
-  kNoCommonProtocol,  // the members could not agree on how to share the shards
+  kNoCommonProtocol,  // the members share no assignment protocol
   kBadTimeout,        // the session timeout is out of range
   kFull,              // a limit of the consumer group or its shard is reached
   kHasMembers,        // only possible without members
@@ -34,15 +36,15 @@ enum class CoordinatorError : std::uint8_t {
 
 template <class T>
 using CoordinatorResult = std::expected<T, CoordinatorError>;
-// Called exactly once, on the group's lane. Must not call into the object that calls it.
+// Called exactly once, on the Raft group's reactor. Must not reenter the object that calls it.
 template <class T>
 using CoordinatorCallback = std::move_only_function<void(CoordinatorResult<T>)>;
 
-// Who a consumer says it is.
+// The identity that a consumer claims.
 struct MemberIdentity {
   // Empty: not a member.
   std::string member{};
-  // A name that stays the same over restarts (KIP-345).
+  // The static member id, which survives restarts (KIP-345).
   std::optional<std::string> instance{};
   std::int32_t generation = -1;
   // The user who sends a commit. Empty in a cluster without users.
@@ -50,13 +52,13 @@ struct MemberIdentity {
 };
 
 struct JoinParams {
-  // With an empty id for a new member; without an assignment.
+  // The id is empty for a new member. Has no assignment.
   schema::ConsumerMember member;
-  // All members must name the same one: "consumer", "connect".
+  // Must be the same for all members, such as "consumer" or "connect".
   std::string protocol_type;
-  // Becomes true when nobody waits for the reply any more. May be null.
+  // Becomes true when the client has disconnected. May be null.
   std::shared_ptr<const std::atomic<bool>> closed{};
-  // As in Claim.
+  // As in MemberIdentity.
   std::string user{};
 };
 
@@ -69,52 +71,52 @@ struct Generation {
   struct Peer {
     std::string id;
     std::optional<std::string> instance;
-    // What it has sent for `protocol`.
+    // The member's metadata for `protocol`.
     std::string data;
   };
-  // Only for the leader.
+  // Filled in only for the leader.
   std::vector<Peer> peers;
 };
 
 struct Assignment {
   std::string member;
-  // Only the members understand it.
+  // Opaque to the server.
   std::string data;
-  // What the front end has recognised in it, for people.
+  // The shards that the front end decoded from `data`, for display.
   std::vector<ShardKey> shards{};
 };
 
-// The members of one consumer group, and their rebalances: Kafka's classic protocol
+// The members of one consumer group and their rebalances. Implements Kafka's classic protocol
 // ("Kafka Client-side Assignment Proposal", KIP-62, KIP-345).
 //
 //     kEmpty ─ join ─► kJoining ─ all have joined ─► kAssigning ─ assignment is stored ─► kStable
 //                         ▲                              │                                  │
-//                         └─────── a member comes, goes, falls silent or changes ◄──────────┘
+//                         └────── a member joins, leaves, times out or changes ◄────────────┘
 //
-// A member learns its assignment only after that is stored. So a new coordinator continues with the
-// stored members, and no two members of a generation own one shard.
+// A member learns its assignment only after it is stored. A new coordinator therefore resumes with
+// the stored members, and no two members of a generation own the same shard.
 //
-// Owned by a Coordinator. Pure: times are monotonic microseconds from the caller. After each call
-// the owner looks at take_unsaved() and deadline().
+// Owned by a Coordinator. Does no I/O; the caller passes times in monotonic microseconds. After
+// each call the owner must check take_unsaved() and deadline().
 class ConsumerMembership {
  public:
   enum class Phase : std::uint8_t { kEmpty, kJoining, kAssigning, kStable };
 
   static constexpr std::size_t kMembersMax = 1000;
   static constexpr int kProtocolsMax = 32;
-  // Limit for what all members have sent when they joined.
+  // Maximum total size of the members' join metadata.
   static constexpr std::size_t kBytesMax = std::size_t{2} << 20;
   static constexpr std::int32_t kSessionMinMs = 1000;
   static constexpr std::int32_t kSessionMaxMs = 3'600'000;
-  // Members that start together share the first rebalance.
+  // Delay of the first rebalance, so that members that start together share it.
   static constexpr std::int64_t kFirstJoinUs = 300'000;
   static constexpr std::int64_t kSaveRetryUs = 1'000'000;
 
   ConsumerMembership() = default;
-  // Continues a stored generation. All sessions begin again.
+  // Resumes a stored generation. All session timeouts restart.
   ConsumerMembership(const schema::ConsumerMembers& stored, std::int64_t now);
 
-  // A new member gets `new_id`, which no member has ever had. Replies when the rebalance is
+  // A new member gets `new_id`, which must never have been used. Replies when the rebalance is
   // complete.
   void join(JoinParams params, std::string new_id, std::int64_t now,
             CoordinatorCallback<Generation> callback);
@@ -124,44 +126,44 @@ class ConsumerMembership {
   [[nodiscard]] CoordinatorResult<void> heartbeat(const MemberIdentity& claim, std::int64_t now);
   // The claim needs an id or an instance; its generation does not matter.
   [[nodiscard]] CoordinatorResult<void> leave(const MemberIdentity& claim, std::int64_t now);
-  // Whether offsets may be committed: by a member of this generation, or by anybody while there are
-  // no members.
+  // Checks whether offsets may be committed: by a member of this generation, or by any client while
+  // there are no members.
   [[nodiscard]] CoordinatorResult<void> check_commit(const MemberIdentity& claim, std::int64_t now);
 
-  // Removes silent members and ends phases that are due.
+  // Removes members whose sessions have expired, and ends phases that have timed out.
   void on_timer(std::int64_t now);
-  // When on_timer() has something to do; it may be later. Empty: never.
+  // Returns the earliest time at which on_timer() may have work. Empty: never.
   [[nodiscard]] std::optional<std::int64_t> deadline() const;
-  // Replies to all who wait. Only the destructor may be called after it.
+  // Replies to all pending requests. Only the destructor may be called afterwards.
   void resign();
 
-  // Returns the members if they have to be stored, as StoredConsumers::members. The owner reports
-  // the outcome by saved(); until then nothing else is returned.
+  // Returns the members, encoded as StoredConsumers::members, if they need to be stored. Returns
+  // nothing more until the owner reports the outcome with saved().
   [[nodiscard]] std::optional<std::string> take_unsaved(std::int64_t now);
   void saved(CoordinatorResult<void> outcome, std::int64_t now);
-  // No members, and nothing to store.
+  // True if there are no members and nothing is left to store.
   [[nodiscard]] bool is_over() const { return members_.empty() && !unsaved_ && !saving_; }
 
   [[nodiscard]] Phase phase() const { return phase_; }
   [[nodiscard]] const std::string& protocol_type() const { return protocol_type_; }
   [[nodiscard]] schema::ConsumerMembers record() const;
-  // About the memory of the members, without their assignments.
+  // The approximate memory use of the members, excluding their assignments.
   [[nodiscard]] std::size_t bytes() const { return bytes_; }
   [[nodiscard]] static std::size_t bytes_of(const schema::ConsumerMember& member);
-  // The part of bytes() that is freed if `member` joins: that of the member which it replaces.
+  // Returns the size of the member that `member` would replace by joining.
   [[nodiscard]] std::size_t bytes_replaced_by(const schema::ConsumerMember& member) const;
 
  private:
   struct Member {
     schema::ConsumerMember record;
     std::size_t bytes = 0;
-    // Its session does not end while it waits for a reply.
+    // The session does not expire while the member waits for a reply.
     std::int64_t last_seen_at = 0;
     CoordinatorCallback<Generation> joining = nullptr;
     CoordinatorCallback<std::string> syncing = nullptr;
-    // Set while it has not been told its id.
+    // Set until the member has received its id.
     std::shared_ptr<const std::atomic<bool>> closed{};
-    // It was stored by an earlier coordinator, and this one has not heard of it yet.
+    // The member was stored by an earlier coordinator and has not contacted this one yet.
     bool inherited = false;
     [[nodiscard]] std::optional<std::int64_t> expiry() const;
   };
@@ -170,19 +172,19 @@ class ConsumerMembership {
   [[nodiscard]] Members::iterator find_instance(std::string_view instance);
   // Returns the member that the claim names, whatever its generation.
   [[nodiscard]] CoordinatorResult<Member*> find(const MemberIdentity& claim);
-  // The same if the generation is right. Renews its session.
+  // Like find(), but also checks the generation and renews the session.
   [[nodiscard]] CoordinatorResult<Member*> renew_session(const MemberIdentity& claim,
                                                          std::int64_t now);
-  // `former` is the member whose place the wish takes, or null.
+  // `former` is the member that the joining one replaces, or null.
   [[nodiscard]] CoordinatorResult<void> admit(const JoinParams& params, const Member* former) const;
-  // Tells the member `why` if it waits.
+  // Fails the member's pending request, if any, with `why`.
   Members::iterator remove(Members::iterator member, CoordinatorError why);
   void begin_rebalance(std::int64_t now);
   void complete_join_if_due(std::int64_t now);
   void assign(std::vector<Assignment> assignments);
   [[nodiscard]] std::string choose_protocol() const;
   [[nodiscard]] Generation generation_for(const std::string& member) const;
-  // The time by which the slowest member must have done its part of a phase that begins now.
+  // Returns the deadline of a phase that begins now, as set by the slowest member.
   [[nodiscard]] std::int64_t phase_end(std::int64_t now) const;
 
   Members members_;
@@ -192,7 +194,7 @@ class ConsumerMembership {
   std::string protocol_type_;
   std::string protocol_;
   std::string leader_;
-  // Of kJoining and kAssigning.
+  // The deadline of kJoining or kAssigning.
   std::int64_t phase_end_ = 0;
   // kJoining does not end before this.
   std::optional<std::int64_t> gather_until_;

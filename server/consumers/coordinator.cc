@@ -34,11 +34,11 @@ namespace lignum::server {
 
 namespace {
 
-// All consumer groups are looked at together, at most so often.
+// Minimum interval between sweeps over all consumer groups.
 constexpr std::int64_t kSweepEveryUs = 50'000;
-// Commands that one round of tidying proposes.
+// Maximum number of commands that one cleanup round proposes.
 constexpr std::size_t kCleanupCommandsMax = 256;
-// Of the client's name in the id of a member.
+// Maximum length of the client name within a member id.
 constexpr std::size_t kClientInIdBytesMax = 128;
 
 }  // namespace
@@ -69,7 +69,7 @@ Coordinator::Coordinator(Replica& replica, Env& env, const ShardState& state, Ho
 
 void Coordinator::charge_memory() {
   const std::size_t bytes = state_.consumers().bytes() + member_bytes_;
-  // A replica cannot refuse its state. The limits bound it.
+  // A replica cannot refuse replicated state, so overdraw. ConsumerLimits bounds the amount.
   if (bytes > memory_.units()) memory_.overdraw(bytes - memory_.units());
   if (bytes < memory_.units()) memory_.shrink(memory_.units() - bytes);
 }
@@ -114,13 +114,13 @@ void Coordinator::settle(ActiveGroups::iterator live) {
   if (auto unsaved = members.take_unsaved(now_us())) {
     const bool empty = unsaved->empty();
     if (empty) unsaved = encode_empty(live->first, members.protocol_type());
-    // The outcome may come at once, and settles it again.
+    // The callback may run immediately, and calls settle() again.
     return propose(
         live->first.home, encode_set_members(live->first, *unsaved, creator, limits_.shard_bytes),
         EntryUse::kTakesSpace,
         [this, live, empty, leadership_epoch = leadership_epoch_](CoordinatorResult<void> outcome) {
           if (leadership_epoch != leadership_epoch_) return;
-          // It is smaller than any members, so none are stored that it must replace.
+          // The empty record is smaller than any member list, so kFull means that none is stored.
           if (empty && !outcome && outcome.error() == CoordinatorError::kFull) outcome = {};
           live->second.members.saved(outcome, now_us());
           settle(live);
@@ -188,7 +188,7 @@ bool Coordinator::has_capacity(const ActiveGroup& live,
   if (live.creator.empty()) return member_bytes_ + bytes <= factor * limits_.member_bytes;
   const std::size_t added = bytes - std::min(bytes, live.members.bytes_replaced_by(member));
   if (added == 0) return true;
-  // The rule of net/wire/budget.h: afterwards the creator holds no more than remains free.
+  // As in net/wire/budget.h: afterwards the creator must hold no more than remains free.
   const auto held = creator_bytes_.find(live.creator);
   const std::size_t free =
       limits_.member_bytes - std::min(limits_.member_bytes, member_bytes_ + added);
@@ -210,7 +210,7 @@ void Coordinator::join(const ConsumerKey& key, JoinParams params,
     if (fresh) active_groups_.erase(live);
     return callback(std::unexpected(CoordinatorError::kFull));
   }
-  // The time tells it from the ids of other leaders, and of the cluster before a restore.
+  // The time distinguishes it from the ids of other leaders, and of the cluster before a restore.
   std::string id =
       fmt::format("{}-{:x}-{:x}", params.member.client().substr(0, kClientInIdBytesMax),
                   env_.now().wall_us, ++members_created_);
@@ -236,7 +236,7 @@ CoordinatorResult<void> Coordinator::heartbeat(const ConsumerKey& key,
   TRY(check_serving(key.home));
   const auto live = active_groups_.find(key);
   if (live == active_groups_.end()) return std::unexpected(CoordinatorError::kUnknownMember);
-  // It only moves a deadline further away, so there is nothing to settle.
+  // A heartbeat only extends a deadline, so settle() is not needed.
   return live->second.members.heartbeat(claim, now_us());
 }
 
@@ -276,7 +276,7 @@ void Coordinator::forget(const ConsumerKey& key, CoordinatorCallback<void> callb
             live->second.members.phase() != ConsumerMembership::Phase::kEmpty) {
           return callback(std::unexpected(CoordinatorError::kHasMembers));
         }
-        // The departure of the last member may still be on its way into the state.
+        // The departure of the last member may not be applied yet.
         if (live == active_groups_.end() && state_.consumers().find(key) == nullptr) {
           return callback(std::unexpected(CoordinatorError::kNotFound));
         }
@@ -342,7 +342,7 @@ std::vector<std::string> Coordinator::names(ShardKey home) const {
 }
 
 std::optional<std::int64_t> Coordinator::on_timer(const Now& now) {
-  // Covers a start, a snapshot and a lost leadership.
+  // This covers startup, snapshot installation and loss of leadership.
   charge_memory();
   if (!replica_.admitting()) {
     // A replica that halts does not report that it has lost the leadership.
@@ -386,7 +386,7 @@ bool Coordinator::cleanup() {
     if (!deleted.empty()) commands.emplace_back(key.home, encode_forget_streams(key, deleted));
   }
   for (auto& [home, command] : commands) {
-    // The next round finds again what fails.
+    // The next round retries failures.
     propose(home, std::move(command), EntryUse::kFreesSpace,
             [](CoordinatorResult<void> /*outcome*/) {});
   }

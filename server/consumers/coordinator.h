@@ -1,5 +1,7 @@
 #pragma once
 
+// The consumer group coordinator: membership and committed offsets.
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -28,7 +30,8 @@ namespace lignum::server {
 // Limit for the name of a consumer group. It may contain any bytes, but must not be empty.
 inline constexpr std::size_t kConsumerGroupNameBytesMax = 1024;
 
-// Where a consumer group lives: the shard that its name selects as a key, and that shard's group.
+// The shard that stores a consumer group, selected by using its name as a key, and that shard's
+// Raft group.
 struct ConsumerGroupLocation {
   ConsumerKey key;
   GroupId group;
@@ -37,7 +40,7 @@ struct ConsumerGroupLocation {
 [[nodiscard]] std::optional<ConsumerGroupLocation> find_home(const net::RoutingTable& table,
                                                              const std::string& name);
 
-// Everything that is known of a consumer group.
+// The full state of a consumer group.
 struct ConsumerGroupView {
   ConsumerMembership::Phase phase = ConsumerMembership::Phase::kEmpty;
   schema::ConsumerMembers members;
@@ -46,31 +49,31 @@ struct ConsumerGroupView {
   TimeUs active = 0;
 };
 
-// The memory that consumer groups may take on a node, in bytes.
+// Memory limits for consumer groups on a node, in bytes.
 struct ConsumerLimits {
   // The stored offsets and members in one shard.
   std::size_t shard_bytes = ConsumerTable::kShardBytesMax;
-  // The live members in one data group. Those that join again may reach twice as much.
+  // The live members in one data group. Rejoining members may use up to twice as much.
   std::size_t member_bytes = std::size_t{32} << 20;
-  // What both take now is charged to this pool, on every replica. Empty: it is not charged.
+  // Every replica charges the current use of both to this pool. Empty: no accounting.
   std::optional<net::Budget> memory{};
 };
 
 // Serves the consumer groups in the shards of one data group, while this replica leads it.
 //
-// Owned by the data group; called on its lane. Offsets, and the members after each rebalance, go
-// through the group's log (consumer_table.h). Sessions and unfinished rebalances are in memory. A
-// new leader continues with the stored members, so its election causes no rebalance.
+// Owned by the data group; called on its reactor. Offsets, and the members after each rebalance,
+// are replicated through the Raft log (consumer_table.h). Sessions and rebalances in progress are
+// kept in memory. A new leader resumes with the stored members, so an election causes no rebalance.
 //
-// Every request is denied with kNotCoordinator if this replica does not lead, and with kUnavailable
+// Every request fails with kNotCoordinator if this replica is not the leader, and with kUnavailable
 // if the shard is not open.
 class Coordinator {
  public:
-  // Offsets are forgotten after so long without members and commits.
+  // Offsets expire after this long without members or commits.
   static constexpr std::int64_t kOffsetRetentionMs = std::int64_t{7} * 24 * 3'600'000;
-  // A consumer group without members and offsets is forgotten after so long, as in Kafka.
+  // A consumer group without members or offsets expires after this long, as in Kafka.
   static constexpr std::int64_t kEmptyRetentionMs = 600'000;
-  // Time limit of a commit, and of a confirmation.
+  // Timeout for a commit or a leadership confirmation.
   static constexpr std::int64_t kDeadlineUs = 5'000'000;
   static constexpr std::int64_t kCleanupIntervalUs = 60'000'000;
 
@@ -78,15 +81,15 @@ class Coordinator {
     std::function<Result<LogId>(Payload, EntryUse)> propose;
     // True if it is certain that the stream was deleted.
     std::function<bool(StreamId)> is_deleted;
-    // As AgeTracker::appended_before(): by confirmed time, so a wrong clock forgets nothing.
+    // As AgeTracker::appended_before(). It uses confirmed time, so a wrong clock expires nothing.
     std::function<std::optional<TimeUs>(std::int64_t age_ms)> appended_before;
   };
 
-  // The references must outlive it.
+  // The references must outlive this object.
   Coordinator(Replica& replica, Env& env, const ShardState& state, Hooks hooks,
               ConsumerLimits limits);
 
-  // This replica begins to admit, or does not any more.
+  // Called when this replica starts and stops admitting proposals as leader.
   void begin();
   void end();
   // Returns when to call it next, in monotonic microseconds.
@@ -95,7 +98,7 @@ class Coordinator {
   // Updates the charge to the memory pool. Called on every replica after its state has changed.
   void charge_memory();
 
-  // See Membership.
+  // See ConsumerMembership.
   void join(const ConsumerKey& key, JoinParams params, CoordinatorCallback<Generation> callback);
   void sync(const ConsumerKey& key, const MemberIdentity& claim,
             std::vector<Assignment> assignments, CoordinatorCallback<std::string> callback);
@@ -108,12 +111,12 @@ class Coordinator {
               CoordinatorCallback<void> callback);
   // Deletes a consumer group without members.
   void forget(const ConsumerKey& key, CoordinatorCallback<void> callback);
-  // Deletes its offsets in these shards. Replies when that is on a majority of disks.
+  // Deletes the consumer group's offsets in `shards`. Replies when that is on a majority of disks.
   void forget_offsets(const ConsumerKey& key, const std::set<ShardKey>& shards,
                       CoordinatorCallback<void> callback);
 
-  // Calls `tell` when this replica has confirmed that it still leads. Only then are view() and
-  // names() current: a leader that is cut off would send consumers back to old offsets.
+  // Calls `callback` once this replica has confirmed its leadership. Only then are view() and
+  // names() current: a partitioned leader would send consumers back to old offsets.
   void when_current(CoordinatorCallback<void> callback);
   // Empty if the consumer group does not exist.
   [[nodiscard]] std::optional<ConsumerGroupView> view(const ConsumerKey& key) const;
@@ -126,7 +129,7 @@ class Coordinator {
  private:
   struct ActiveGroup {
     ConsumerMembership members;
-    // Its part of member_bytes_.
+    // This group's share of member_bytes_.
     std::size_t counted = 0;
     // As in StoredConsumers.
     std::string creator{};
@@ -137,15 +140,15 @@ class Coordinator {
   // True if the memory for members allows `member` to join.
   [[nodiscard]] bool has_capacity(const ActiveGroup& live,
                                   const schema::ConsumerMember& member) const;
-  // Called after each change of a membership: stores it, counts it, and sets the timer. Removes it
-  // if it is over.
+  // Called after each membership change: stores the members, updates the accounting and sets the
+  // timer. Removes the entry if is_over().
   void settle(ActiveGroups::iterator live);
   // Returns the members of a consumer group as they are stored.
   [[nodiscard]] schema::ConsumerMembers stored_members(const ConsumerKey& key) const;
-  // Returns what to store in their place when the last member has left.
+  // Returns the value to store after the last member has left.
   [[nodiscard]] std::string encode_empty(const ConsumerKey& key, const std::string& type) const;
   void propose(ShardKey home, Payload command, EntryUse use, CoordinatorCallback<void> callback);
-  // Forgets idle consumer groups, and the offsets of deleted streams. False if some are left.
+  // Deletes idle consumer groups and the offsets of deleted streams. Returns false if work remains.
   [[nodiscard]] bool cleanup();
   [[nodiscard]] std::int64_t now_us() const { return env_.now().monotonic_us; }
 
@@ -158,9 +161,9 @@ class Coordinator {
   // The consumer groups with members.
   ActiveGroups active_groups_;
   std::size_t member_bytes_ = 0;
-  // The same by creator. Without entries of 0.
+  // member_bytes_ by creator. Has no zero entries.
   std::map<std::string, std::size_t> creator_bytes_;
-  // Rises with each end(), so that outcomes from an earlier leadership are ignored.
+  // Incremented by end(), so that outcomes from an earlier leadership are ignored.
   std::uint64_t leadership_epoch_ = 0;
   std::uint64_t members_created_ = 0;
   std::optional<std::int64_t> due_at_;

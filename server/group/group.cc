@@ -52,7 +52,7 @@ Result<LogId> Group::propose_entry(Payload command, TimeUs min_append_time) {
 
 void Group::on_halted() {
   settle();
-  // It hears of no new leader from now on.
+  // A halted replica does not learn of new leaders.
   leader_.set(std::nullopt);
   if (replica_.log_corrupt()) corrupt_();
 }

@@ -1,6 +1,6 @@
 #pragma once
 
-// What data groups and the meta group have in common.
+// The base class of data groups and the metadata group.
 
 #include <atomic>
 #include <cstdint>
@@ -22,9 +22,10 @@
 
 namespace lignum::server {
 
-// The last known leader of a group, for replies that are made on other lanes.
+// The last known leader of a group, for replies that are built on other reactors.
 //
-// Written on the group's lane, read from any thread. It may be outdated, but is never torn.
+// Written on the group's reactor and read from any thread. The value may be stale, but is never
+// torn.
 class LeaderHint {
  public:
   void set(const std::optional<ReplicaId>& leader) {
@@ -41,17 +42,17 @@ class LeaderHint {
   std::atomic<std::uint64_t> packed_ = 0;
 };
 
-// A replica with its state machine: the common base of the meta group and the data groups. Starts
-// and stops the replica, and passes messages of other nodes to it.
+// A replica with its state machine. Starts and stops the replica, and passes messages from other
+// nodes to it.
 //
-// Owned by the group's seat (hosted_group.h). Stays on one lane, where every method is called
-// unless its comment says otherwise.
+// Owned by its HostedGroup (hosted_group.h). All methods are called on one reactor unless noted
+// otherwise.
 class Group : public ReplicaOwner {
  public:
   Group(const Group&) = delete;
   Group& operator=(const Group&) = delete;
 
-  // Starts the replica. Calls `settled` once: at once if the group has other members, otherwise
+  // Starts the replica. Calls `settled` once: immediately if the group has other members, otherwise
   // when this replica serves or was halted.
   virtual void start(Task settled);
   // See Replica::stop.
@@ -64,16 +65,16 @@ class Group : public ReplicaOwner {
   [[nodiscard]] ReplicaStatus status() const { return replica_.status(); }
 
   [[nodiscard]] virtual PendingCounts pending_counts() const = 0;
-  // For observers such as the simulator. They change nothing.
+  // For observers such as the simulator, which must not modify the replica.
   [[nodiscard]] Replica& replica() { return replica_; }
   // Reads the whole group, for backups.
   [[nodiscard]] GroupReader& group_reader() { return group_reader_; }
-  // The leader, as far as this node knows. From any thread.
+  // The leader, as far as this node knows. May be called from any thread.
   [[nodiscard]] std::optional<NodeId> leader() const { return leader_.get(); }
 
  protected:
-  // `machine` contains all entries up to `applied`. `damaged` is called when the replica was halted
-  // because its log cannot be read.
+  // `machine` contains all entries up to `applied`. `on_corruption` is called when the replica
+  // halts because its log cannot be read.
   Group(ReplicaDeps deps, const AppliedPosition& applied, std::unique_ptr<StateMachine> machine,
         Env& env, std::function<void()> on_corruption);
 
@@ -82,7 +83,7 @@ class Group : public ReplicaOwner {
   void settle();
   // The refusal for requests while the replica does not admit.
   [[nodiscard]] Refusal not_admitting() const;
-  // The caller has checked that there is room. Fails like Replica::propose.
+  // The caller has checked that there is space. Fails like Replica::propose.
   Result<LogId> propose_entry(Payload command, TimeUs min_append_time = 0);
 
   Env& env_;

@@ -53,17 +53,17 @@ void add_shard(const ShardState& shards, ShardKey key, schema::GroupState& state
 }  // namespace
 
 std::optional<std::string> backup_value(std::string_view key, std::string_view value) {
-  // Restored records begin a new period of retention: nobody has counted the time since.
+  // Restored records start a new retention period, because time was not counted since the backup.
   if (key == "ages") return std::nullopt;
-  // What shards remember of producers: those that live on are ahead of it.
+  // Exclude producer state, because producers that are still running are ahead of it.
   if (key.starts_with('s')) {
     const auto parsed = parse_state_key(key);
     if (parsed && parsed->producer) return std::nullopt;
   }
-  // Without members, everybody joins again after a restore and reads the offsets of the backup.
-  // Keys of streams in group 0 also begin with 't', but they are shorter.
+  // Strip the members, so that all consumers rejoin after a restore and read the backed-up offsets.
+  // Stream keys in the metadata group also begin with 't', but they are shorter.
   if (ConsumerTable::home_of(key)) return ConsumerTable::without_members(value);
-  // Places of replicas.
+  // Replica placement.
   if (key.starts_with('g')) return std::nullopt;
   if (key == "c") {
     schema::ClusterRecord record;
@@ -111,7 +111,7 @@ GroupStatePage GroupReader::page_after(const std::string& after_key) const {
       page.more = true;
       return;
     }
-    // With the framing of the pair, and the ShardEnd that may come with it.
+    // Allows for the framing of the pair and the ShardEnd that may accompany it.
     constexpr std::size_t kBesidePair = 80;
     bytes += key.size() + retained->size() + kBesidePair;
     schema::StatePair& pair = *page.state.add_pairs();
@@ -136,9 +136,9 @@ void GroupReader::close(const GroupBatchesRequest& request, Reply<GroupBatches> 
         std::unexpected(Refusal{.error = replica_.refusal(), .leader = replica_.other_leader()}));
   }
   if (request.until > latest_close(replica_, env_.now())) {
-    return reply(refuse(Errc::kSkew, "a backup asks for a time that is later than every clock"));
+    return reply(refuse(Errc::kSkew, "the requested backup time is ahead of every clock in the cluster"));
   }
-  // A full disk is when a backup is needed most.
+  // Use the reserve, because a backup is needed most when the disk is full.
   switch (replica_.space(0, EntryUse::kFreesSpace)) {
     case storage::SpaceStatus::kReady:
       break;
@@ -149,7 +149,7 @@ void GroupReader::close(const GroupBatchesRequest& request, Reply<GroupBatches> 
       return reply(refuse(replica_.space_error()));
   }
   if (!replica_.can_wait()) {
-    return reply(refuse(Errc::kOverloaded, "too many requests wait; retry"));
+    return reply(refuse(Errc::kOverloaded, "too many pending requests; retry"));
   }
   Entry closed_time_entry;
   closed_time_entry.header.kind = EntryKind::kNoOp;
@@ -159,7 +159,7 @@ void GroupReader::close(const GroupBatchesRequest& request, Reply<GroupBatches> 
       *id, request.deadline_monotonic_us,
       [this, request, reply = std::move(reply)](ProposalOutcome outcome) mutable {
         if (outcome == ProposalOutcome::kApplied) return fetch(request, std::move(reply));
-        reply(refuse(Errc::kUnavailable, "the group could not close its time; retry"));
+        reply(refuse(Errc::kUnavailable, "the group could not advance its closed time; retry"));
       });
   CHECK(waits.has_value());
 }
@@ -193,7 +193,7 @@ void GroupReader::finish(const GroupBatchesRequest& request,
                          Result<std::vector<storage::RetainedItem>> items, Index to,
                          Reply<GroupBatches> reply) {
   if (!items) {
-    // Another replica may have what is damaged here.
+    // Another replica may have an intact copy.
     if (items.error().code() == Errc::kCorrupt) replica_.halt_unreadable(items.error());
     return reply(refuse(items.error()));
   }

@@ -1,5 +1,7 @@
 #pragma once
 
+// Reads the state and the batches of an entire group, for backups.
+
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -42,11 +44,11 @@ struct GroupBatches {
   TimeUs closed_time = 0;
 };
 
-// Reads a whole group by append time, for backups: its state, and its batches.
+// Reads a group's state by key, and its batches by append time.
 //
-// Append times rise strictly in a group (rule F1), so a range of them names the same batches on
-// every replica, whatever was cleaned there. Owned by a group; called on its lane. Bytes are read
-// on the pool for cold reads.
+// Append times are strictly increasing within a group (invariant F1), so a time range identifies
+// the same batches on every replica, regardless of log cleaning. Owned by a group; called on its
+// reactor. Disk reads run on the read pool.
 class GroupReader {
  public:
   // Limits of one reply. Each batch takes up to 70 bytes of the message's header.
@@ -59,13 +61,13 @@ class GroupReader {
   [[nodiscard]] TimeUs now() const { return env_.now().wall_us; }
   // Replies with the closed time, after everything that was committed before this call was applied.
   void closed_time(std::int64_t deadline_monotonic_us, Reply<TimeUs> reply);
-  // The same with the pairs whose keys are greater than `after_key`, as far as they belong into a
-  // backup.
+  // Like closed_time(), and also returns a page of the pairs that belong in a backup and whose keys
+  // are greater than `after_key`.
   void state(const std::string& after_key, std::int64_t deadline_monotonic_us,
              Reply<GroupStatePage> reply);
-  // Replies when no later record can get a time up to `until`: the leader commits a mark if
-  // necessary. Leaves out batches that were trimmed. kNotLeader, kSkew if `until` is later than any
-  // clock, kCorrupt and kIo if the log cannot be read.
+  // Replies when no later record can get an append time up to `until`; the leader commits a
+  // closed-time entry if necessary. Omits trimmed batches. Errors: kNotLeader, kSkew if `until` is
+  // ahead of every clock, and kCorrupt or kIo if the log cannot be read.
   void batches(const GroupBatchesRequest& request, Reply<GroupBatches> reply);
 
  private:
@@ -79,13 +81,13 @@ class GroupReader {
   Replica& replica_;
   Env& env_;
   const StateMachine& machine_;
-  // The same machine, if it has shards. Group 0 has none.
+  // `machine_` as a ShardState. Null for the metadata group.
   const ShardState* const shards_;
   Lifetime lifetime_;
 };
 
-// Returns the value with which a pair of a state machine goes into a backup, or nothing if it does
-// not. Everything belongs into a backup, except for what holds only in the present cluster.
+// Returns the value to back up for a state machine pair, or nothing if the pair is excluded. Only
+// data that is specific to the current cluster is excluded.
 [[nodiscard]] std::optional<std::string> backup_value(std::string_view key, std::string_view value);
 
 }  // namespace lignum::server

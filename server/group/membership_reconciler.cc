@@ -18,15 +18,16 @@ namespace lignum::server {
 
 namespace {
 
-// Below this number of voters no second one is taken in.
+// No second voter is added unless at least this many are desired.
 constexpr std::size_t kVotersMin = 3;
 
 bool holds(std::span<const ReplicaId> replicas, const ReplicaId& replica) {
   return std::ranges::find(replicas, replica) != replicas.end();
 }
 
-// It answers, and lacks no more than `lag_max` entries. A new member counts as active before it has
-// ever replied: its node may not have made it yet.
+// True if the replica responds and lags by at most `lag_max` entries. A new member counts as active
+// before it has ever replied, although its node may not have created it yet; hence the check of
+// `match`.
 bool ready(std::span<const raft::PeerStatus> peers, const ReplicaId& replica, Index last,
            std::uint64_t lag_max) {
   const auto peer = std::ranges::find(peers, replica, &raft::PeerStatus::replica);
@@ -130,7 +131,7 @@ std::optional<std::int64_t> MembershipReconciler::on_timer(const Now& now) {
   if (!replica_.admitting() || complete()) return std::nullopt;
   if (next_tick_ <= now.monotonic_us) {
     next_tick_ = now.monotonic_us + kTickUs;
-    // An old copy of the catalogue must not take away who has just joined.
+    // Stale metadata must not remove a member that has just joined.
     metadata_.when_current([this, alive = lifetime_.flag()] {
       if (*alive) step();
     });
@@ -149,10 +150,10 @@ void MembershipReconciler::step() {
   };
   if (std::ranges::any_of(changes, removes_self)) {
     if (move_leadership()) return;
-    // Nobody else votes yet that should lead. It stays until somebody does.
+    // No other desired voter can lead yet. This leader stays until one can.
     std::erase_if(changes, removes_self);
   }
-  // What is refused now is tried again at the next tick.
+  // A refused change is retried at the next tick.
   if (!changes.empty()) static_cast<void>(replica_.change_membership(changes));
 }
 
@@ -161,7 +162,7 @@ void MembershipReconciler::report_stalled() const {
   const std::vector<raft::PeerStatus> peers = core.peers();
   const DesiredMembers wanted = keep_members(metadata_.wanted(), core.membership(), peers);
   for (const raft::PeerStatus& peer : peers) {
-    // A replica that moved away and back is not late while its predecessor still votes.
+    // A replica that moved away and back is not stalled while its predecessor still votes.
     const bool votes =
         std::ranges::count(core.membership().voters, peer.replica.node, &ReplicaId::node) > 0;
     if (!peer.recently_active && !votes && holds(wanted.voters, peer.replica)) {
@@ -177,7 +178,7 @@ bool MembershipReconciler::move_leadership() {
   for (const ReplicaId& replica : wanted.voters) {
     if (replica == core.self() || !core.membership().is_voter(replica)) continue;
     if (!ready(peers, replica, core.last().index, kLagMax)) continue;
-    // What is refused now is tried again at the next tick.
+    // A refused transfer is retried at the next tick.
     static_cast<void>(replica_.transfer_leadership(replica));
     return true;
   }
@@ -221,7 +222,7 @@ void LeaderBalancer::on_tick(const Now& now) {
   if (now.monotonic_us - *ready_since_us_ < pause_us_) return;
   ready_since_us_.reset();
   pause_us_ = std::min(2 * pause_us_, kPauseMaxUs);
-  // What is refused now is tried again after the next pause.
+  // A refused transfer is retried after the next pause.
   static_cast<void>(replica_.transfer_leadership(preferred));
 }
 

@@ -1,6 +1,6 @@
 #pragma once
 
-// Gives a group the members and the leader that the catalogue wants.
+// Drives a group's membership and leadership towards the placement in the cluster metadata.
 
 #include <cstdint>
 #include <functional>
@@ -19,7 +19,7 @@
 
 namespace lignum::server {
 
-// Who should belong to a group.
+// The desired membership of a group.
 struct DesiredMembers {
   std::vector<ReplicaId> voters;
   std::vector<ReplicaId> learners;
@@ -27,45 +27,46 @@ struct DesiredMembers {
   bool single_voter = false;
 };
 
-// Returns the next change on the way from the members `now` to those that the catalogue wants;
-// empty if there is none, or not yet. If fewer than three should vote, a second voter would only be
-// one more that must answer: it stays a learner. Learners become voters once all of them answer and
-// lack no more than `lag_max` entries of `last`: in one change, so that a group of one grows to
-// three at once. A group shrinks only to `single_voter`, and only while that replica answers.
+// Returns the next change from the membership `now` towards the desired one, or nothing if no
+// change is needed or possible yet. If fewer than three voters are desired, a second member stays a
+// learner, because as a voter it would only reduce availability. Learners are promoted once all of
+// them respond and are at most `lag_max` entries behind `last`. They are promoted in one change, so
+// that a group of one grows directly to three. A group shrinks only to `single_voter`, and only
+// while that replica responds.
 [[nodiscard]] std::vector<raft::MemberChange> next_member_changes(
     const raft::Membership& now, const DesiredMembers& metadata,
     std::span<const raft::PeerStatus> peers, Index last, std::uint64_t lag_max);
 
-// Returns the members that the catalogue wants for `group`, without those whose address is not
-// known yet. Every node has group 0: those that should not vote are learners. None without a table.
+// Returns the members that the cluster metadata assigns to `group`, except those whose address is
+// not known yet. Every node has a replica of the metadata group; those that should not vote are
+// learners. Empty if `table` is null.
 [[nodiscard]] DesiredMembers desired_members(const net::RoutingTable* table, GroupId group);
 
-// Returns `wanted` with the replicas that are members already in the place of others on the same
-// nodes.
+// Returns `wanted`, with existing members substituted for other replicas on the same nodes.
 //
-// A group may be moved away from a node and back before it has followed. The catalogue then wants a
-// new replica there, but the node can make it only when the group has removed the old one. That one
-// is as good, if it answers. `peers` are those of a leader.
+// A group may be moved away from a node and back before its membership has changed. The metadata
+// then assigns a new replica to that node, which can create it only after the group has removed the
+// old one. The old one is equivalent if it responds. `peers` is the leader's view of its peers.
 [[nodiscard]] DesiredMembers keep_members(DesiredMembers wanted, const raft::Membership& now,
                                           std::span<const raft::PeerStatus> peers);
 
-// Gives a group the members that the catalogue wants: each new node becomes a learner first and
-// votes once it has caught up.
+// Changes a group's membership to match the cluster metadata. Each new replica joins as a learner
+// and becomes a voter once it has caught up.
 //
-// Owned by a group, called on its lane; only a leader acts. One step at a time, tried again every
-// kTickUs while something is missing. A member that the catalogue has no more stays until
-// its successor votes: the two change places in one joint change.
+// Owned by a group; called on its reactor. Only the leader acts. It takes one step at a time and
+// retries every kTickUs until the membership matches. A member that is no longer desired stays
+// until its successor votes; the two are swapped in one joint consensus change.
 class MembershipReconciler {
  public:
   static constexpr std::int64_t kTickUs = 1'000'000;
-  // Entries that a learner may lack when it becomes a voter; commits wait for it then.
+  // Maximum lag, in entries, at which a learner is promoted. Commits may wait for it afterwards.
   static constexpr std::uint64_t kLagMax = 1000;
 
   struct ClusterMetadata {
-    // Who should belong to the group, as far as is known here; nobody while nothing is.
+    // Returns the desired members according to the local metadata; empty if they are unknown.
     std::function<DesiredMembers()> wanted = [] { return DesiredMembers(); };
-    // Calls back on this lane when `wanted` holds everything that was committed before. Never, if
-    // that cannot be confirmed.
+    // Runs the task on this reactor once `wanted` reflects everything committed before the call.
+    // Never runs it if that cannot be confirmed.
     std::function<void(Task)> when_current = [](const Task& /*task*/) {};
     // Called once per tick for each learner that should become a voter but does not reply.
     std::function<void(NodeId)> stalled = [](NodeId /*node*/) {};
@@ -74,18 +75,19 @@ class MembershipReconciler {
   MembershipReconciler(Replica& replica, ClusterMetadata metadata)
       : replica_(replica), metadata_(std::move(metadata)) {}
 
-  // The members are those that are wanted.
+  // True if the membership is the desired one.
   [[nodiscard]] bool complete() const;
-  // Takes the next step if this replica leads and one is due. Returns when it wants to be called
-  // again; none if no member is missing.
+  // Takes the next step if this replica leads and a step is due. Returns when to call it again, or
+  // nothing if no member is missing.
   std::optional<std::int64_t> on_timer(const Now& now);
 
  private:
   void step();
   void report_stalled() const;
-  // Gives the leadership to a voter that stays in the group. Returns false if no such voter is
-  // ready. A leader never removes itself: it could be the only replica with the entry that removes
-  // it. Then it would not vote for the others, who lack the entry, and could not be elected itself.
+  // Transfers leadership to a voter that stays in the group. Returns false if no such voter is
+  // ready. A leader never removes itself, because it could be the only replica with the entry that
+  // removes it. It would then neither vote for the others, which lack the entry, nor be electable
+  // itself.
   [[nodiscard]] bool move_leadership();
   [[nodiscard]] DesiredMembers wanted() const;
 
@@ -98,15 +100,15 @@ class MembershipReconciler {
 // Returns the voter chosen by the group's number. `members` must have a voter.
 [[nodiscard]] ReplicaId preferred_leader(GroupId group, const raft::Membership& members);
 
-// Spreads the leaders of the groups evenly over the nodes.
+// Spreads group leaders evenly over the nodes.
 //
-// Every group has a preferred leader: the first of the replicas that the catalogue wants. If the
-// catalogue names none, it is one of the voters, chosen by the group's number. If another replica
-// leads, it hands the leadership over after the preferred leader has been ready for 30 s. This
-// pause doubles each time, so a node that keeps giving its leadership away (a slow disk, a wrong
-// clock) is asked less and less.
+// Every group has a preferred leader: the first replica that the cluster metadata assigns to it or,
+// if there is none, a voter chosen by the group's number. Any other leader transfers leadership
+// after the preferred leader has been ready for 30 s. This delay doubles each time, so a node that
+// keeps giving up leadership (because of a slow disk or a wrong clock) receives it less and less
+// often.
 //
-// Owned by a group, called on its lane.
+// Owned by a group; called on its reactor.
 class LeaderBalancer {
  public:
   static constexpr std::int64_t kCheckIntervalUs = 1'000'000;
@@ -116,7 +118,7 @@ class LeaderBalancer {
   // election timeout which members have replied.
   static constexpr std::int64_t kSilenceUs = 2'000'000;
 
-  // `wanted` returns the replicas that the catalogue wants, the preferred leader first.
+  // `wanted` returns the replicas that the cluster metadata specifies, the preferred leader first.
   LeaderBalancer(Replica& replica, std::function<std::vector<ReplicaId>()> wanted)
       : replica_(replica), wanted_(std::move(wanted)) {}
 

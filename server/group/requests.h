@@ -1,6 +1,6 @@
 #pragma once
 
-// The requests to a group and its replies, as plain values for the services.
+// The request and reply types that the services exchange with a group.
 
 #include <algorithm>
 #include <atomic>
@@ -28,9 +28,9 @@ namespace lignum::server {
 
 class SearchStep;
 
-// What was appended to the data groups of this node since its process started. Any thread.
+// Totals appended to this node's data groups since the process started. Thread-safe.
 //
-// The groups share it, so it never falls: a replica that moves away does not take its part along.
+// The groups share the counters, so they do not decrease when a replica moves to another node.
 struct AppendCounters {
   std::atomic<std::uint64_t> records = 0;
   std::atomic<std::uint64_t> bytes = 0;
@@ -44,7 +44,7 @@ struct ShardBounds {
   std::optional<TimeUs> last_append = std::nullopt;
   // Append time of the record before `start`, if an older section has handed it over.
   std::optional<TimeUs> before_start = std::nullopt;
-  // Set if they are those of a sealed section.
+  // Set if the bounds belong to a sealed section.
   std::optional<net::Section> successor = std::nullopt;
   // As in Shard.
   TimeUs event_time_lead = 0;
@@ -59,7 +59,7 @@ struct ShardBounds {
 struct Refusal {
   Error error;
   std::optional<ShardBounds> bounds = std::nullopt;
-  // kNotLeader: the node to ask instead, if known.
+  // For kNotLeader: the node to contact instead, if known.
   std::optional<NodeId> leader = std::nullopt;
   // If a read begins at records that cannot be read: the first offset after them.
   std::optional<Offset> readable_from = std::nullopt;
@@ -75,7 +75,7 @@ struct Refusal {
 // The reply to a request that succeeded and returns no data.
 struct Done {};
 
-// Called exactly once, on the group's lane, possibly inside the call that received it.
+// Called exactly once, on the group's reactor, possibly inside the call that received it.
 template <class T>
 using Reply = std::move_only_function<void(std::expected<T, Refusal>)>;
 
@@ -83,7 +83,7 @@ struct AppendRequest {
   ShardKey shard;
   // One record batch v2. Not shared, because the group fills in its base offset.
   Payload batch;
-  // The front door's findings about the batch.
+  // The result of batch validation.
   BatchSummary summary;
   std::optional<Offset> expected_offset;
   std::int64_t deadline_monotonic_us = 0;
@@ -96,10 +96,10 @@ struct AppendRequest {
   bool keeps_order = false;
   // Once this is true, the append is dropped if it is still queued. May be null.
   std::shared_ptr<const std::atomic<bool>> abandoned = {};
-  // Names the account. Accounts take turns in the queue; the appends of each keep their order.
+  // The account for fair queueing. The appends of one account keep their order.
   std::string account{};
-  // The append waits until this monotonic time, because its user is above the write rate. These
-  // times do not decrease for one user, so the order of its appends is kept.
+  // The append waits until this monotonic time, because its user has exceeded the write quota.
+  // These times never decrease for one user, so the order of its appends is preserved.
   std::int64_t not_before_us = 0;
 };
 
@@ -121,7 +121,7 @@ struct ReadRequest {
   // Waits at the watermark until this time. Does not wait if it is in the past.
   std::int64_t deadline_monotonic_us = 0;
   std::uint32_t level_mask = kLevelMaskAll;
-  // Leaves out the batches that it does not want. May be null.
+  // Filters the batches. May be null.
   std::shared_ptr<SearchStep> search = {};
   // Also replies once the group's closed time has reached this.
   std::optional<TimeUs> close;
@@ -133,7 +133,7 @@ struct ReadRequest {
   bool bounds_only = false;
   // Once this is true, the read does not wait any more; see DataGroup::wake_reads(). May be null.
   std::shared_ptr<const std::atomic<bool>> canceled = {};
-  // Grown for the batches of the reply, on the group's lane. If memory is short, the reply has
+  // Grown for the batches of the reply, on the group's reactor. If memory is short, the reply has
   // fewer batches, or is kOverloaded. May be null.
   std::shared_ptr<net::Grant> memory = {};
 };
@@ -153,7 +153,7 @@ struct OffsetsRequest {
   // As in ReadRequest.
   bool linearizable = false;
   std::int64_t confirm_by_monotonic_us = 0;
-  // In place of `at`: find the first record that is kept from here on.
+  // Alternative to `at`: find the first retained record at or after this offset.
   std::optional<Offset> from = std::nullopt;
   bool with_bytes = false;
 };
@@ -162,9 +162,9 @@ struct OffsetsOutcome {
   ShardBounds bounds;
   std::optional<Offset> offset;
   TimeUs closed_time = 0;
-  // Append time of the record at `offset`, if the log can tell.
+  // Append time of the record at `offset`, if known.
   std::optional<TimeUs> offset_time = std::nullopt;
-  // As in ShardStatusOutcome, if it was asked for.
+  // As in ShardStatusOutcome, if requested.
   std::uint64_t bytes = 0;
 };
 
@@ -174,7 +174,7 @@ struct TrimOutcome {
 
 struct ShardStatusOutcome {
   ShardBounds bounds;
-  std::uint64_t bytes = 0;  // also 0 if the log cannot tell now
+  std::uint64_t bytes = 0;  // also 0 if the size is currently unknown
   TimeUs last_append = 0;
   Hash128 chain;
   std::uint32_t producers = 0;

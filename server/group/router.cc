@@ -28,7 +28,7 @@ namespace lignum::server {
 
 namespace {
 
-// The catalogue has the section, or will never have it.
+// True if the metadata lists the section, or never will.
 bool is_settled(const net::RoutingTable& table, ShardKey stored) {
   const ShardKey shard = net::shard_of(stored);
   const net::StreamRoute* const stream = table.find(shard);
@@ -83,7 +83,7 @@ void Router::send_request(net::Call call, std::int64_t limit_us) const {
   call.request.set_acts_for(Caller::kNode);
   if (internal_client_) return internal_client_(std::move(call), limit_us);
   net::CallResult result;
-  result.error = Error(Errc::kUnavailable, "this node cannot ask others");
+  result.error = Error(Errc::kUnavailable, "this node has no internal client to reach other nodes");
   call.done(std::move(result));
 }
 
@@ -172,9 +172,10 @@ std::expected<void, Refusal> Router::on_group(GroupId group,
     return refuse(halted_error(
         {.node = node_, .group = group, .corruption = there->corruption(), .alone = alone_}));
   }
-  // Whoever sits there when the lane comes to it.
+  // Use whichever Group is installed when the task runs.
   there->env().post([there, use = std::move(use)]() mutable {
-    // The caller is too late by much more than any thread is delayed, and runs into its deadline.
+    // A release during the call would need a delay far longer than any thread's. The request is
+    // then dropped and times out.
     if (!there->released()) use(*there->data());
   });
   return {};

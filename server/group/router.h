@@ -1,5 +1,7 @@
 #pragma once
 
+// Routes requests to the groups on this node, and publishes the cluster metadata to all threads.
+
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
@@ -28,20 +30,20 @@ class DataGroup;
 class HostedGroup;
 class MetaGroup;
 
-// Finds the group of a request and runs code on that group's lane. May be called from any thread.
+// Finds the group of a request and runs code on that group's reactor. Thread-safe.
 //
-// Owned by the group host; must outlive the connections. Two tables are replaced as a whole while
-// the router is used: the routing table, by group 0, and the table of seats, by the host. A reader
-// keeps the table that it got. A group that could not be opened has a seat without a group;
-// requests to it fail with the reason.
+// Owned by the group host; must outlive the connections. Two tables are replaced atomically while
+// the router is in use: the routing table, by the metadata group, and the table of hosted groups,
+// by the host. A reader keeps the version that it obtained. A group that could not be opened has a
+// HostedGroup without a Group; requests to it fail with the reason.
 class Router {
  public:
   using TablePtr = std::shared_ptr<const net::RoutingTable>;
-  // The seats of the data groups.
+  // The data groups on this node.
   using HostedGroups = std::map<GroupId, HostedGroup*>;
   using HostedGroupsPtr = std::shared_ptr<const HostedGroups>;
 
-  // Called before any request. The seat must outlive the router.
+  // Called before any request. `hosted_group` must outlive the router.
   void set_meta(HostedGroup* hosted_group) { meta_ = hosted_group; }
   // Sets the id of this node, and whether the cluster started with this node alone.
   void set_node(NodeId node, bool alone) {
@@ -51,85 +53,90 @@ class Router {
   // True if this node knows no other node in the cluster. May be called from any thread.
   [[nodiscard]] bool alone() const { return alone_; }
 
-  // The newest routing table; null only until group 0 is open. May be called from any thread.
+  // The newest routing table; null only until the metadata group is open. May be called from any
+  // thread.
   [[nodiscard]] TablePtr table() const EXCLUDES(mutex_);
-  // Called on the meta group's lane.
+  // Called on the metadata group's reactor.
   void set_table(TablePtr table) EXCLUDES(mutex_);
 
   // All producer ids that were allocated, as far as this node knows, are below this. May be called
-  // from any thread; set on the meta group's lane.
+  // from any thread; set on the metadata group's reactor.
   [[nodiscard]] ProducerId producers_end() const { return ProducerId(producers_end_.load()); }
   void set_producers_end(ProducerId end) { producers_end_.store(end.value()); }
 
-  // The cluster's token (server/state/meta/cluster_map.h), as this node has it. From any thread.
+  // The cluster's token (server/state/meta/cluster_map.h), as this node has it. May be called from
+  // any thread.
   [[nodiscard]] std::string cluster_token() const EXCLUDES(mutex_);
   // Called before the groups start.
   void set_cluster_token(const std::string& token) EXCLUDES(mutex_);
-  // The state of that token in this node's copy of group 0. From any thread.
+  // The state of that token in this node's copy of the metadata group. May be called from any
+  // thread.
   [[nodiscard]] TokenState token_state() const { return token_state_.load(); }
   void set_token_state(TokenState state) { token_state_.store(state); }
   // True if the token is retired, or this node has missed a rotation (see ClusterLinks). The token
-  // then grants nothing here. From any thread.
+  // then grants nothing here. May be called from any thread.
   [[nodiscard]] bool rejects_token() const {
     return missed_rotation_.load() || token_state() == TokenState::kRetired;
   }
   // Returns the previous value.
   bool set_missed_rotation(bool missed) { return missed_rotation_.exchange(missed); }
 
-  // The users of the cluster, as far as this node knows; never null. From any thread.
+  // The users of the cluster, as far as this node knows; never null. May be called from any thread.
   using UsersPtr = std::shared_ptr<const AccessTable>;
   [[nodiscard]] UsersPtr users() const EXCLUDES(mutex_);
-  // Called on the meta group's lane.
+  // Called on the metadata group's reactor.
   void set_users(UsersPtr users) EXCLUDES(mutex_);
 
-  // False until group 0 has confirmed, once since the start, that the users are current: a
-  // checkpoint may be older than the first user. From any thread.
+  // False until the metadata group has confirmed, once since the start, that the users are current:
+  // a checkpoint may be older than the first user. May be called from any thread.
   [[nodiscard]] bool knows_users() const { return users_confirmed_us_.load() != kUnconfirmed; }
   // True if users() contains all changes that were committed more than `age_us` ago.
   [[nodiscard]] bool knows_users_within(std::int64_t age_us) const;
-  // Group 0 has answered a request for confirmation that was made at this monotonic time. Called
-  // on the meta group's lane.
+  // Records that the metadata group has confirmed a read index requested at this monotonic time.
+  // Called on the metadata group's reactor.
   void note_users_known(std::int64_t requested_us) const;
-  // True at most 20 times a second: then the caller may tell group 0 that a key was used. From any
-  // thread.
+  // Rate-limits reports of key use to the metadata group: returns true at most 20 times per second.
+  // May be called from any thread.
   [[nodiscard]] bool may_note_key(std::int64_t monotonic_us) const;
 
-  // The sections of a shard of `stream`: those of the catalogue, and later ones that the groups of
-  // this node know of. So a shard continues without group 0. From any thread.
+  // Returns the sections of a shard of `stream`: those in the cluster metadata, and later ones
+  // known to the local groups. A shard therefore stays available without the metadata group. May be
+  // called from any thread.
   [[nodiscard]] std::vector<net::Section> sections(const net::StreamRoute& stream,
                                                    ShardNumber shard) const;
   [[nodiscard]] net::Section newest_section(const net::StreamRoute& stream,
                                             ShardNumber shard) const;
-  // A group has applied an entry that begins this section. From any thread.
+  // A group has applied an entry that begins this section. May be called from any thread.
   void learn_section(ShardKey shard, const net::Section& section) EXCLUDES(mutex_);
 
-  // Sends a request of this node through its inner client, which finds leaders and retries. It
-  // ends within `limit_us`, and `call.done` runs on any thread. From any thread.
+  // Sends a request through this node's internal client, which finds leaders and retries. The
+  // request completes within `limit_us`, and `call.done` runs on an arbitrary thread. May be called
+  // from any thread.
   void send_request(net::Call call, std::int64_t limit_us) const;
-  // Called before the groups start. Without a client, ask() fails with kUnavailable.
+  // Set before the groups start. Without a client, send_request() fails with kUnavailable.
   using InternalClient = std::function<void(net::Call, std::int64_t limit_us)>;
   void set_internal_client(InternalClient client) { internal_client_ = std::move(client); }
 
-  // Runs `use` on the lane of `group`. If this node has no replica of it the refusal is kNotLeader
-  // and names a node that should have one. kHalted for a group that could not be opened, kNotFound
-  // for one that does not exist. Then `use` is not called.
+  // Runs `use` on the reactor of `group`. If this node has no replica of it the refusal is
+  // kNotLeader and names a node that should have one. kHalted for a group that could not be opened,
+  // kNotFound for one that does not exist. Then `use` is not called.
   std::expected<void, Refusal> on_group(GroupId group,
                                         std::move_only_function<void(DataGroup&)> use) const;
-  // Runs `use` on the lane of the meta group. If that group is not open yet, `use` is dropped;
-  // nothing is served before it is open.
+  // Runs `use` on the reactor of the metadata group. If that group is not open yet, `use` is
+  // dropped; nothing is served before it is open.
   void on_meta(std::move_only_function<void(MetaGroup&)> use) const;
 
-  // The newest table of seats; never null. A seat stays valid after it was removed from the table.
-  // May be called from any thread.
+  // The newest table of hosted groups; never null. A hosted group stays valid after it was removed
+  // from the table. May be called from any thread.
   [[nodiscard]] HostedGroupsPtr hosted_groups() const EXCLUDES(mutex_);
   // May be called from any thread.
   void set_hosted_groups(HostedGroupsPtr hosted_groups) EXCLUDES(mutex_);
-  // The seat of a group, including the meta group. Null if this node has none.
+  // Returns the HostedGroup of any group, including the metadata group. Null if this node has none.
   [[nodiscard]] HostedGroup* hosted_group(GroupId group) const EXCLUDES(mutex_);
-  // The leader of the meta group, if this node knows it. May be called from any thread.
+  // The leader of the metadata group, if this node knows it. May be called from any thread.
   [[nodiscard]] std::optional<NodeId> meta_leader() const;
-  // Another node that should have a replica of `group`: each call names the next one. From any
-  // thread.
+  // Another node that should have a replica of `group`: each call names the next one. May be called
+  // from any thread.
   [[nodiscard]] std::optional<NodeId> other_replica_node(GroupId group) const;
   [[nodiscard]] AppendCounters& appended() { return appended_; }
   [[nodiscard]] const AppendCounters& appended() const { return appended_; }
@@ -153,7 +160,7 @@ class Router {
   AppendCounters appended_;
   mutable Mutex mutex_;
   TablePtr table_ GUARDED_BY(mutex_);
-  // By stored key, until the catalogue lists them. Nearly always there are none.
+  // Sections by stored key, until the cluster metadata lists them. Almost always empty.
   std::map<ShardKey, net::Section> learned_ GUARDED_BY(mutex_);
   std::atomic<bool> has_learned_ = false;
   std::string cluster_token_ GUARDED_BY(mutex_);

@@ -14,7 +14,7 @@ namespace lignum::server {
 TimeUs StreamSizes::cut(ShardKey shard, std::uint64_t limit) const {
   const MutexLock lock(mutex_);
   TimeUs cut = 0;
-  // A decision for another limit does not hold any more.
+  // A decision made for a different limit is obsolete.
   const auto entry = shards_.find(shard);
   if (entry != shards_.end() && entry->second.limit == limit) cut = entry->second.report_data.cut;
   const auto excess = excess_.find(shard.stream);

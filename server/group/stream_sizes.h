@@ -1,5 +1,7 @@
 #pragma once
 
+// Node-local state for size-based retention.
+
 #include <cstdint>
 #include <map>
 #include <optional>
@@ -12,19 +14,19 @@
 
 namespace lignum::server {
 
-// The sizes of the shards that this node leads, for retention by size, and what the leader of
-// group 0 has decided to delete from them (server/state/meta/stream_limits.h).
+// The sizes of the shards that this node leads, and the metadata leader's decisions on what to
+// delete from them (server/state/meta/stream_limits.h).
 //
-// Owned by the group host, shared by its groups; called from any thread. Once a second the leader
-// of a data group reports its shards, and deletes what cut() says. The meta group sends the sizes
-// to the leader of group 0 and stores its decisions here (server/group/meta/size_reporter.h).
+// Owned by the group host and shared by its groups; thread-safe. Once a second the leader of a data
+// group reports its shards and trims them as cut() specifies. The metadata group sends the sizes to
+// the metadata leader and stores its decisions here (server/group/meta/size_reporter.h).
 class StreamSizes {
  public:
   // A shard is sent again after this time, even if nothing has changed.
   static constexpr std::int64_t kRepeatUs = 5'000'000;
-  // A shard that its group reports no more, because it has halted, is forgotten after this time.
+  // A shard that is no longer reported, because its group has halted, is forgotten after this time.
   static constexpr std::int64_t kSilentUs = 60'000'000;
-  // A stream counts as too large for this long after the leader of group 0 last said so.
+  // A stream counts as too large for this long after the metadata leader last said so.
   static constexpr std::int64_t kExcessUs = 10'000'000;
 
   // Returns the append time up to which the records of the shard must be deleted, so that its
@@ -40,13 +42,13 @@ class StreamSizes {
   // The shard was dropped, or this node does not lead its group any more.
   void forget(ShardKey shard) EXCLUDES(mutex_);
 
-  // Returns the shards to report to the leader of group 0: those that have changed since the last
+  // Returns the shards to report to the metadata leader: those that have changed since the last
   // call, and all others every kRepeatUs.
   [[nodiscard]] std::vector<net::SizeReport::Shard> take_updates(std::int64_t now_us)
       EXCLUDES(mutex_);
-  // Another node leads group 0 now: it has to learn everything.
+  // Schedules all shards to be sent again, because the metadata leader has changed.
   void resend_all() EXCLUDES(mutex_);
-  // Stores the decisions of the leader of group 0.
+  // Stores the decisions of the metadata leader.
   void apply_decisions(std::span<const net::StreamExcess> streams, std::int64_t now_us)
       EXCLUDES(mutex_);
 

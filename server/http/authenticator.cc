@@ -40,12 +40,12 @@ namespace {
 
 constexpr std::chrono::microseconds kConfirmWithin = std::chrono::seconds(5);
 
-// The words of access_table.cc are for `logctl`.
+// The messages in access_table.cc are written for `logctl`.
 constexpr const char* kLoginWanted =
-    "log in with the name and the key of a user, such as: curl --user NAME:KEY";
+    "authentication required; log in with a user name and key, such as: curl --user NAME:KEY";
 
-// True if the header says that a proxy sends the request of another machine. Grafana names its
-// clients, also those on this machine.
+// True if the header indicates that a proxy has forwarded the request from another machine. Grafana
+// also lists clients on this machine.
 bool is_forwarded(const std::pair<std::string, std::string>& header) {
   const auto& [name, value] = header;
   if (name != "x-forwarded-for") {
@@ -58,13 +58,11 @@ bool is_forwarded(const std::pair<std::string, std::string>& header) {
   });
 }
 
-// A proxy on this machine would let in everybody who reaches it.
+// A proxy on this machine would give local access to every client that can reach it.
 Result<void> check_proxy(const Request& request) {
   if (std::ranges::none_of(request.headers, is_forwarded)) return {};
   return fail(Errc::kPermissionDenied,
-              "a proxy has sent this request, and this cluster has no users yet: everybody could "
-              "do everything. Add a user first: logctl --token-file DATA-DIRECTORY/token users add "
-              "NAME --admin");
+              "requests through a proxy are refused while the cluster has no users, because every client would have full access. Add a user first: logctl --token-file DATA-DIRECTORY/token users add NAME --admin");
 }
 
 bool is_status_request(const Request& request) {
@@ -115,8 +113,7 @@ Result<std::shared_ptr<const net::Login>> login_of(std::string_view authorizatio
   const std::size_t colon = text.find(':');
   if (colon == std::string::npos) {
     return fail(Errc::kUnauthenticated,
-                "the header Authorization must be Basic with the name and the key of a user, or "
-                "Bearer KEY");
+                "the Authorization header must be Basic with a user name and key, or Bearer KEY");
   }
   return make_login(std::string_view(text).substr(0, colon),
                     std::string_view(text).substr(colon + 1));
@@ -152,20 +149,21 @@ Result<void> Authenticator::check_head(Exchange& exchange, Permission permission
   const Request& request = exchange.request();
   auto login = login_of(request.header("authorization"));
   if (login) exchange.set_login(*login);
-  // Strangers do not fill the node's memory, wherever they send a body to.
+  // Unauthenticated clients must not fill the node's memory, so a body requires a login on every
+  // route.
   const bool is_public = permission == Permission::kNothing && !has_body(request);
   if (!is_public) {
     if (!login) return std::unexpected(login.error());
     const Requirement requirement{.permission = Permission::kLogin,
                                   .status_only = is_status_request(request)};
-    // First, because a node that has just started learns here that there are users.
+    // This comes first, because a node that has just started learns here that users exist.
     TRY(check(exchange.caller(), requirement, Freshness::kCached));
   }
   const auto users = node_.router.users();
   if (!is_public && users->empty() && !node_.access.insecure) TRY(check_proxy(request));
-  // A browser keeps logins by host name, so a rebinding page has none.
+  // A browser stores credentials by host name, so a DNS rebinding page has none.
   const bool serves_anybody = users->empty() || node_.access.insecure;
-  // Load balancers send probes under any name, and neither a probe nor the page has data.
+  // Load balancers send probes under any host name, and neither probes nor the web UI contain data.
   if (serves_anybody && (!is_public || exchange.options().loopback) &&
       acting_user(*users, exchange.caller()) == nullptr) {
     TRY(check_host(request));
@@ -190,8 +188,7 @@ Result<void> Authenticator::check_host(const Request& request) const {
   }
   constexpr std::size_t kHostNameMax = 253;
   return fail(Errc::kPermissionDenied,
-              fmt::format("this node serves clients without a login only under its own names, not "
-                          "as {}; add a user and log in, or add the name to the setting tls.names",
+              fmt::format("this node serves unauthenticated clients only under its own host names, not as {}; add a user and log in, or add the name to the setting tls.names",
                           name.substr(0, kHostNameMax)));
 }
 
@@ -225,19 +222,19 @@ Result<void> Authenticator::check(const Caller& caller, const Requirement& requi
   const Router& router = node_.router;
   Result<void> checked = check_requirement(router, node_.access, caller, requirement);
   if (!checked && rules == Freshness::kNewest) {
-    // Shared: the answer may come after the wait was given up.
+    // Shared, because the reply may arrive after the wait has timed out.
     const auto reply = std::make_shared<std::promise<Result<void>>>();
     auto future = reply->get_future();
     authorize(router, node_.access, caller, requirement,
               router.now().monotonic_us + kConfirmWithin.count(),
               [reply](Result<void> decided) { reply->set_value(std::move(decided)); });
     if (future.wait_for(2 * kConfirmWithin) != std::future_status::ready) {
-      return fail(Errc::kUnavailable, "the rules of access cannot be looked up now");
+      return fail(Errc::kUnavailable, "cannot look up permissions now; retry later");
     }
     try {
       checked = future.get();
     } catch (const std::future_error&) {
-      return fail(Errc::kUnavailable, "this node does not know who may use it yet");
+      return fail(Errc::kUnavailable, "this node has not loaded the users yet; retry later");
     }
   }
   const bool unauthenticated = !checked && checked.error().code() == Errc::kUnauthenticated &&

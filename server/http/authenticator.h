@@ -1,5 +1,7 @@
 #pragma once
 
+// Authentication and authorization of HTTP requests (docs/design/0017-access.md).
+
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -21,67 +23,70 @@
 
 namespace lignum::server::http {
 
-// Which rules decide.
+// How current the access rules for a check must be.
 enum class Freshness : std::uint8_t {
-  // Those that this node knows. Never blocks.
+  // Use the rules cached on this node. Never blocks.
   kCached,
-  // The newest ones: before a refusal, group 0 is asked. Blocks for kConfirmWithin at most.
+  // Confirm a refusal with the metadata group. Blocks for at most kConfirmWithin.
   kNewest,
 };
 
-// Decides who is let in, and what they may do (docs/design/0017-access.md). Any thread may use it.
+// Verifies a caller's credentials and permissions. Thread-safe.
 class Authenticator {
  public:
-  // The node outlives it. `host_names` are the names, or patterns with '*', besides localhost
-  // under which clients without a login may reach it.
+  // `node` must outlive this object. `host_names` lists the names, or patterns with '*', under
+  // which unauthenticated clients may reach the node, in addition to localhost.
   explicit Authenticator(const ServiceContext& node, std::vector<std::string> host_names = {})
       : node_(node), host_names_(std::move(host_names)) {}
 
-  // Decides from its head whether a request may be served, with the rules that this node knows.
-  // `right` is what its address needs. Sets the login of the caller, and, also for a refused
-  // request, the account: the user of a verified key, or the address if no login is required.
+  // Decides from the request head and the cached rules whether a request may be served.
+  // `permission` is what its route requires. Sets the caller's login and, even for a refused
+  // request, the account: the user of a verified key, or the client address if no login is
+  // required.
   [[nodiscard]] Result<void> admit(Exchange& exchange, Permission permission) const;
-  // Brings this node's rules up to date after admit() has returned `refusal`. If `confirmed` gets
-  // no error, admit() decides again. It is called once, on any thread. Never blocks.
+  // Refreshes this node's rules after admit() has returned `refusal`. If `confirmed` receives no
+  // error, the caller should run admit() again. `confirmed` is called once, on any thread. Never
+  // blocks.
   void confirm(const Caller& caller, Error refusal, AuthorizationCallback confirmed) const;
-  // False if clients without a login are served.
+  // False if unauthenticated clients are served.
   [[nodiscard]] bool requires_login() const;
-  // Whether the caller has what it needs.
+  // Checks that the caller satisfies `requirement`.
   [[nodiscard]] Result<void> check(const Caller& caller, const Requirement& requirement,
                                    Freshness rules) const;
-  // As whom the node asks for the caller (Request.acts_for): kAnybody without a valid login.
+  // Returns the user on whose behalf the node sends requests (Request.acts_for), or kAnybody
+  // without a valid login.
   [[nodiscard]] std::string user_of(const Caller& caller) const;
 
  private:
   // Rejects DNS rebinding: a web page can make its own host name resolve to this node.
   [[nodiscard]] Result<void> check_host(const Request& request) const;
   [[nodiscard]] Result<void> check_head(Exchange& exchange, Permission permission) const;
-  // Whether the caller may append what the request will bring.
+  // Checks that the caller may append the records in the request body, which is not read yet.
   [[nodiscard]] Result<void> check_writer(const Request& request, const Caller& caller) const;
-  // Whether the caller has `right`, kRead or kWrite, for at least one stream.
+  // Checks that the caller has `permission` (kRead or kWrite) on at least one stream.
   [[nodiscard]] Result<void> check_any_stream(const Caller& caller, Permission permission) const;
 
   const ServiceContext& node_;
   const std::vector<std::string> host_names_;
 };
 
-// Takes the login from the header Authorization: "Basic" with name and key, or "Bearer KEY". Null
-// without the header. kUnauthenticated if it is something else.
+// Parses an Authorization header: "Basic" with a name and a key, or "Bearer KEY". Returns null if
+// the header is absent, and kUnauthenticated for any other form.
 [[nodiscard]] Result<std::shared_ptr<const net::Login>> login_of(std::string_view authorization);
 
-// Counts the clients that use HTTP without a login, by their addresses. An operator gives each of
-// them a login before the node stops to serve everybody (--insecure).
+// Counts unauthenticated HTTP clients by address, so that an operator can give each of them
+// credentials before turning off --insecure.
 //
-// Most of them connect for a moment only, so each counts for kRemembered after its last request.
-// Owned by App; any thread may use it.
+// Most clients connect only briefly, so each is counted for kRemembered after its last request.
+// Owned by App; thread-safe.
 class UnauthenticatedClients {
  public:
   using Clock = std::chrono::steady_clock;
   static constexpr std::chrono::minutes kRemembered{10};
-  // More are not told apart.
+  // The maximum number of addresses that are tracked.
   static constexpr std::size_t kMax = 1000;
 
-  // Exists while a request is served. `address`: host:port, or empty for a client with a login.
+  // Lives while a request is served. `address` is host:port, or empty for an authenticated client.
   class ActiveRequest {
    public:
     ActiveRequest(UnauthenticatedClients& unauthenticated, std::string_view address);

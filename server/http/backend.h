@@ -1,6 +1,6 @@
 #pragma once
 
-// What the handlers of all HTTP requests share.
+// State and services shared by all HTTP request handlers.
 
 #include <atomic>
 #include <chrono>
@@ -31,15 +31,14 @@
 
 namespace lignum::server::http {
 
-// The state of all nodes as JSON. Many pages may look at once; the nodes are asked at most once a
-// second. Any thread may use it.
+// Caches the state of all nodes as JSON. Many browsers may poll it, so the nodes are queried at
+// most once per second. Thread-safe.
 class ClusterState {
  public:
-  // The clients outlive it.
+  // `clients` must outlive this object.
   explicit ClusterState(const InternalClients& clients) : clients_(clients) {}
 
-  // Blocks for up to two seconds for each node that does not answer. `client` belongs to whoever
-  // asks.
+  // Blocks for up to two seconds for each unresponsive node. `client` acts for the requesting user.
   [[nodiscard]] Result<std::string> json(Client& client, const NodeStat& own) EXCLUDES(mutex_);
 
  private:
@@ -51,20 +50,20 @@ class ClusterState {
   std::chrono::steady_clock::time_point seen_at_ GUARDED_BY(mutex_);
 };
 
-// All consumer groups and their lag, for the metrics. The nodes are asked at most once in
-// kFreshFor. Any thread may use it.
+// Caches all consumer groups and their lag for the metrics. The nodes are queried at most once per
+// kFreshFor. Thread-safe.
 class ConsumerLags {
  public:
   using Groups = std::shared_ptr<const std::vector<ConsumerGroup>>;
 
-  // Router and clients outlive it.
+  // `router` and `clients` must outlive this object.
   ConsumerLags(const Router& router, const InternalClients& clients)
       : router_(router), clients_(clients) {}
 
-  // False until the cluster has had a consumer group. Asks no other node.
+  // False until the cluster has had a consumer group. Contacts no other node.
   [[nodiscard]] bool in_use() const;
-  // Blocks for kTimeout at most. Null if the consumer groups cannot be listed in that time. It
-  // checks no rights.
+  // Blocks for at most kTimeout, and returns null if the consumer groups cannot be listed in that
+  // time. Does not check permissions.
   [[nodiscard]] Groups groups() EXCLUDES(mutex_);
 
  private:
@@ -83,8 +82,8 @@ struct KnownStream {
   std::uint32_t shards = 0;
 };
 
-// Creates the streams that are appended to, logs for whom, and remembers which exist, for all
-// users. Any thread may use it.
+// Creates streams on their first append, logs the user responsible, and caches which streams exist.
+// Shared by all users; thread-safe.
 class KnownStreams {
  public:
   explicit KnownStreams(AccessLog& log) : log_(log) {}
@@ -93,11 +92,11 @@ class KnownStreams {
   // default settings, or the error is kNotFound if `create` is false.
   [[nodiscard]] Result<KnownStream> find(const std::string& name, bool create, UserClient& client)
       EXCLUDES(mutex_);
-  // An append has found that it does not exist any more.
+  // Evicts a stream that an append has found to be deleted.
   void forget(const std::string& name) EXCLUDES(mutex_);
 
  private:
-  // More are looked up each time.
+  // The cache capacity. Further streams are looked up on every request.
   static constexpr std::size_t kStreamsMax = 10'000;
 
   AccessLog& log_;
@@ -105,28 +104,28 @@ class KnownStreams {
   std::map<std::string, KnownStream, std::less<>> streams_ GUARDED_BY(mutex_);
 };
 
-// Remembers where the newest lines are that this node has appended for clients of Loki.
+// Caches the positions of the lines that this node has most recently appended for Loki clients.
 //
-// These clients rely on Loki's rule that a line with the same labels, time and text is stored once:
-// an agent that was killed reads the end of its files again, and sends it with new lines. Such a
-// request is no repetition of an earlier one, so its batches have new ids (ContentAppend). Other
-// nodes do not know these lines, nor does this one after a restart.
+// These clients rely on Loki storing a line with the same labels, time and text only once: an agent
+// that was killed rereads the end of its files and sends it together with new lines. Such a request
+// is not an exact retry, so its batches have new IDs (ContentAppend). The cache is local to this
+// node and is lost on restart.
 //
-// Any thread may use it.
+// Thread-safe.
 class RecentLines {
  public:
   struct Position {
     StreamId stream;
     ShardNumber shard;
-    // Of the batch that has the line.
+    // The offset of the batch that contains the line.
     Offset offset;
   };
 
   // Up to twice as many lines are remembered.
   static constexpr std::size_t kLinesMax = 100'000;
 
-  // `print` is a hash of the line, with its labels and time. A writer can make a line for any hash,
-  // so the lines of one stream must never stand for those of another one.
+  // `fingerprint` is a hash of the line, its labels and its time. A writer can craft a line for any
+  // hash, so a line of one stream must never match a line of another.
   [[nodiscard]] std::optional<Position> find(StreamId stream, std::uint64_t fingerprint)
       EXCLUDES(mutex_);
   void add(std::uint64_t fingerprint, const Position& position) EXCLUDES(mutex_);
@@ -139,46 +138,46 @@ class RecentLines {
   Lines older_ GUARDED_BY(mutex_);
 };
 
-// Counts the writes that this node has rejected, for the metrics. Any thread may use it.
+// Counts the writes that this node has rejected, for the metrics. Thread-safe.
 struct Rejections {
-  // Records in Loki and OTLP requests: for a stream that the user may not write, and malformed or
-  // for a stream that cannot be created.
+  // Records in Loki and OTLP requests. Forbidden: the user may not write to the stream. Invalid:
+  // the record is malformed, or its stream cannot be created.
   std::atomic<std::uint64_t> forbidden_records = 0;
   std::atomic<std::uint64_t> invalid_records = 0;
-  // Requests of users above their write rate.
+  // Requests from users above their write quota.
   std::atomic<std::uint64_t> rate_limited_requests = 0;
 };
 
-// What the handler of one request uses.
+// The dependencies of one request's handler.
 struct Backend {
-  // A client of the whole cluster, which begins with this node. So every node serves every stream,
-  // and requests continue while leaders change. It may do what the caller may do.
+  // A cluster client that bootstraps from this node, so every node serves every stream and requests
+  // survive leader changes. It has the caller's permissions.
   UserClient& client;
   KnownStreams& streams;
   RecentLines& recent_lines;
   ClusterState& cluster;
   ConsumerLags& consumers;
-  // Asks this node itself for the caller, or for kNode; blocks for a moment.
+  // Sends a request to the local node on behalf of the caller or of kNode. Blocks briefly.
   std::function<wire::Response(const Caller&, wire::Request)> call_node;
   const Authenticator& authenticator;
   const Latencies& latencies;
-  // Logs what HTTP clients change: the services only see the client above.
+  // Logs changes made by HTTP clients, because the services see only the internal client.
   AccessLog& log;
-  // HTTP connections.
+  // Returns the number of open HTTP connections.
   std::function<std::size_t()> connections;
-  // Is charged for all that the request unpacks and collects.
+  // Charged for everything that the request decodes and collects.
   net::MemoryMeter& memory;
-  // Called after `memory` has refused with kOverloaded, when all that can be freed is freed. Blocks
-  // until the grant has room for another attempt; kOverloaded if that takes too long.
+  // Call this after `memory` has failed with kOverloaded and the handler has freed what it can.
+  // Blocks until the grant is large enough for another attempt; fails with kOverloaded on timeout.
   std::function<Result<void>()> wait_for_memory;
-  // Counts the decoded records of this request against the user's write rate, and blocks until the
-  // rate allows them. Call it once, before the first append. Returns a reply if the request is
+  // Counts the decoded records of this request against the user's write quota, and blocks until the
+  // quota allows them. Call it once, before the first append. Returns a reply if the request is
   // refused instead.
   std::function<std::optional<Reply>(std::uint64_t bytes)> admit_write;
   Rejections& rejections;
 
-  // Returns what `parse` returns: the records of the body. If their memory is not available now,
-  // it waits and parses again, so that a burst of writes is delayed and not refused.
+  // Returns the result of `parse`, which decodes the records of the body. If memory is short, waits
+  // and parses again, so that a burst of writes is delayed rather than refused.
   template <class Parse>
   [[nodiscard]] auto parse_body(const Parse& parse) const -> decltype(parse()) {
     const std::size_t before = memory.used();

@@ -134,7 +134,7 @@ asio::awaitable<std::optional<char>> Connection::peek(Clock::time_point deadline
     char first = 0;
     const auto received = ::recv(socket(), &first, 1, MSG_PEEK | MSG_DONTWAIT);
     if (received == 1) co_return first;
-    // A wait may end although nothing has arrived.
+    // Wakeups may be spurious.
     if (received == 0 || (errno != EAGAIN && errno != EINTR)) co_return std::nullopt;
     const bool open = co_await resume_after(Status::kWantRead, deadline);
     if (!open) co_return std::nullopt;

@@ -29,7 +29,7 @@
 namespace lignum::server::http {
 
 // Posts tasks to the I/O thread. The pools outlive the server, and may call back after it has
-// stopped; such tasks are dropped. Safe from any thread.
+// stopped; such tasks are dropped. Thread-safe.
 class TaskQueue {
  public:
   explicit TaskQueue(boost::asio::io_context& io) : io_(&io) {}

@@ -165,7 +165,7 @@ void Exchange::reply(const Reply& reply) {
 
 void Exchange::begin(std::string_view type) {
   started_ = true;
-  // A client that knows no chunks reads until the connection ends.
+  // Without chunked encoding, the end of the connection delimits the reply.
   if (!options_.chunks) options_.keep_alive = false;
   // Without X-Accel-Buffering, nginx holds followed records back until its buffer is full.
   send(fmt::format("HTTP/1.1 200 OK\r\n{}Content-Type: {}\r\nCache-Control: no-store\r\n"

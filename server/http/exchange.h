@@ -1,5 +1,7 @@
 #pragma once
 
+// The handler's view of one HTTP request and its reply, independent of the server's event loop.
+
 #include <atomic>
 #include <cstddef>
 #include <memory>
@@ -23,18 +25,19 @@ struct Reply {
   std::string type = "application/json";
   std::string body;
   std::vector<std::pair<std::string, std::string>> headers = {};
-  // In place of `body`, for text that lives as long as the program. It is never copied.
+  // Replaces `body` for text with static storage duration. It is never copied.
   std::string_view static_body{};
 };
 
-// The reply for an error: a JSON object with its message, and the status that docs/http.md names.
+// Returns the reply for an error: a JSON object with the message, and the status listed in
+// docs/http.md.
 [[nodiscard]] Reply reply_to(const Error& error);
 [[nodiscard]] unsigned status_of(const Error& error);
 
-// One request, and the way back to its client.
+// One request, and the connection on which to reply.
 //
-// Used by one thread, which may block. Nobody else uses the socket meanwhile. A client that does
-// not read for kSilenceMax, or a server that stops, ends every wait.
+// Used by one thread, which may block and has exclusive use of the socket. Every wait ends when the
+// client has not read for kIdleTimeoutMs or the server stops.
 class Exchange {
  public:
   // Bounds one wait for the socket; a stopping server is noticed after this.
@@ -42,16 +45,16 @@ class Exchange {
   static constexpr int kIdleTimeoutMs = 60'000;
 
   struct Options {
-    // HTTP/1.1: a reply may come in chunks.
+    // True for HTTP/1.1, which allows chunked replies.
     bool chunks = true;
     bool keep_alive = true;
-    // True if the server listens on this machine only.
+    // True if the server listens on a loopback address only.
     bool loopback = true;
     // Null for plaintext. Outlives the exchange.
     net::TlsEngine* tls = nullptr;
     Caller caller = {};
   };
-  // `socket` is connected and does not block. `stopping` outlives the exchange.
+  // `socket` must be connected and non-blocking. `stopping` must outlive the exchange.
   Exchange(int socket, Request request, const Options& options, const std::atomic<bool>& stopping)
       : transport_(socket, options.tls),
         request_(std::move(request)),
@@ -61,40 +64,41 @@ class Exchange {
   [[nodiscard]] Request& request() { return request_; }
   [[nodiscard]] const Options& options() const { return options_; }
   [[nodiscard]] const Caller& caller() const { return options_.caller; }
-  // Whoever has sent the request has shown this login.
+  // Records the credentials that the client has presented.
   void set_login(std::shared_ptr<const net::Login> login) {
     options_.caller.login = std::move(login);
   }
 
-  // The account that pays for this request. Set by Gate::admit(); its name is empty if the caller
-  // has to log in and has not.
+  // The account that pays for this request. Set by Authenticator::admit(); its name is empty if a
+  // required login is missing.
   [[nodiscard]] const net::Account& account() const { return account_; }
   void set_account(net::Account account) { account_ = std::move(account); }
-  // The request's grant of the memory pool. When a handler runs, it is ready and covers the body
-  // as received. Handlers grow it for what they unpack and collect. It is released
-  // after the reply was sent.
+  // The request's grant from the memory pool. When a handler runs, it is ready and covers the body
+  // as received. Handlers grow it for what they decode and collect. It is released after the reply
+  // is sent.
   [[nodiscard]] net::Grant& memory() { return memory_; }
 
   // Returns the status line and the headers.
   [[nodiscard]] std::string head_of(const Reply& reply) const;
   void reply(const Reply& reply);
-  // Begins a reply whose length is not known. It ends with end().
+  // Begins a reply of unknown length. Finish it with end().
   void begin(std::string_view type);
-  // Sends a part of it. False if the client is gone.
+  // Sends a chunk of the reply. Returns false if the client has disconnected.
   bool write(std::string_view data);
   void end();
-  // Ends the connection instead, so that the client sees that the reply is not complete.
+  // Closes the connection instead of finishing the reply, so that the client can detect the
+  // truncation.
   void abort() { broken_ = true; }
 
-  // The connection is used for another protocol from now on, and serves no further request. Returns
-  // its transport, which stays valid as long as the exchange.
+  // Switches the connection to another protocol; it serves no further HTTP requests. Returns its
+  // transport, which stays valid as long as the exchange.
   [[nodiscard]] Transport& hand_over();
 
   [[nodiscard]] bool is_stopping() const { return stopping_.load(); }
-  // False if nobody waits for the reply any more.
+  // False once the reply is no longer awaited.
   [[nodiscard]] bool is_open();
   [[nodiscard]] bool has_started() const { return started_; }
-  // The connection can serve another request.
+  // True if the connection can serve another request.
   [[nodiscard]] bool is_reusable() const { return !broken_ && ended_ && options_.keep_alive; }
 
  private:

@@ -62,19 +62,20 @@ constexpr std::chrono::seconds kSilenceMax{30};
 constexpr std::chrono::seconds kFollowWaitMax{1};
 // How often a waiting request checks that its client is still there.
 constexpr std::chrono::seconds kCheckClientEvery{1};
-// Longer than Application::confirm() takes, unless a lane hangs.
+// Longer than Application::confirm() takes, unless a reactor hangs.
 constexpr std::chrono::seconds kConfirmMax{10};
 constexpr std::size_t kCallerNameMax = 100;
-// A head is read in small pieces, so that little of the body arrives before it has memory.
+// The head is read in small chunks, so that little of the body is buffered before its memory is
+// granted.
 constexpr std::size_t kHeadChunkBytes = 2048;
 // Thousands of tiny headers would take milliseconds of the I/O thread for each request.
 constexpr std::ptrdiff_t kHeadLinesMax = 256;
 // The memory of a parsed header, parameter or path segment, besides its text.
 constexpr std::size_t kFieldBytes = 128;
-// A chunked body has no announced size. It waits for this part of the memory pool (2 MiB by
+// A chunked body has no declared size. It waits for this fraction of the memory pool (2 MiB by
 // default), returns what it does not need, and takes more without waiting.
 constexpr std::size_t kChunkedBodiesPerPool = 128;
-// A refused client has so long to read why.
+// How long a refused client has to read the error reply.
 constexpr std::chrono::seconds kLinger{1};
 
 constexpr auto kAwait = asio::as_tuple(asio::use_awaitable);
@@ -96,14 +97,15 @@ std::string authority_of(std::string_view text) {
   return lower(text);
 }
 
-// Any web page can have a browser send requests to this machine, with the login that the browser
-// keeps. Only pages of this door may; others may link to the page, which needs no login. Requests
-// without these headers, such as those for images of older browsers, are GET and change nothing.
+// Prevents cross-site request forgery: any web page can make a browser send requests to this
+// machine with its stored credentials. Only pages from this server may do so; others may link to
+// the web UI, which needs no login. Requests without these headers, such as image loads in older
+// browsers, are GET and change nothing.
 Result<void> check_origin(const Request& request) {
   const bool is_page = request.path.size() == 1 && request.path.front().empty();
   const std::string_view site = request.header("sec-fetch-site");
   if (site == "cross-site" && !is_page) {
-    return fail(Errc::kPermissionDenied, "pages of other sites may not use this server");
+    return fail(Errc::kPermissionDenied, "cross-site requests are not allowed");
   }
   const std::string_view origin = request.header("origin");
   // A proxy may have replaced Host. Pages cannot set Sec-Fetch-Site, and those of other origins
@@ -115,8 +117,7 @@ Result<void> check_origin(const Request& request) {
     }
   }
   return fail(Errc::kPermissionDenied,
-              fmt::format("pages of {} may not use this server; if that is the address of a proxy, "
-                          "it must pass on the header Host, with the port",
+              fmt::format("cross-origin requests from {} are not allowed; if that is the address of a proxy, it must forward the Host header, including the port",
                           origin));
 }
 
@@ -136,10 +137,10 @@ Result<void> parse(Parser& parser, std::string& input) {
   input.erase(0, parser.put(asio::buffer(input), error));
   if (!error || error == beast::http::error::need_more) return {};
   if (error == beast::http::error::body_limit) {
-    return fail(Errc::kTooLarge, fmt::format("the body is larger than {} bytes; send it in parts",
+    return fail(Errc::kTooLarge, fmt::format("the body is larger than {} bytes; split it into several requests",
                                              HttpServer::kBodyBytesMax));
   }
-  return fail(Errc::kInvalidArgument, fmt::format("this is no valid HTTP: {}", error.message()));
+  return fail(Errc::kInvalidArgument, fmt::format("malformed HTTP request: {}", error.message()));
 }
 
 // Moves the head from the parser to the request.
@@ -153,7 +154,7 @@ Result<void> take_head(Parser& parser, Request& request) {
   return check_origin(request);
 }
 
-// Makes room for `more` bytes of a chunked body, whose capacity `memory` covers.
+// Reserves space for `more` bytes of a chunked body, and grows `memory` to cover its capacity.
 Result<void> extend_body(std::string& body, std::size_t more, net::Grant& memory) {
   const std::size_t needed = std::min(body.size() + more, HttpServer::kBodyBytesMax);
   if (needed <= body.capacity()) return {};
@@ -216,7 +217,7 @@ class HttpSession {
   }
 
  private:
-  // The first byte tells whether the client encrypts.
+  // Detects TLS from the first byte.
   asio::awaitable<Result<bool>> choose_protocol() {
     constexpr char kTlsHandshake = 0x16;
     const HttpServerOptions& options = server_.options;
@@ -227,7 +228,7 @@ class HttpSession {
     if (caller_.encrypted) connection_->start_tls(options.tls->accept());
     if (caller_.encrypted || options.plain_text) co_return true;
     co_return fail(Errc::kInvalidArgument,
-                   "this node takes only encrypted requests: write https://");
+                   "this node accepts only encrypted requests; use https://");
   }
 
   // Returns true if the connection can serve another request. The caller replies to an error.
@@ -244,7 +245,7 @@ class HttpSession {
     std::optional<Reply> reply;
     if (step) reply = server_.application.serve_inline(*exchange_);
     if (reply && !parser_->is_done()) {
-      co_return fail(Errc::kInvalidArgument, "a request for this address must not have a body");
+      co_return fail(Errc::kInvalidArgument, "a request for this URL must not have a body");
     }
     if (reply) co_return co_await send_reply(*std::move(reply));
     if (!assigned) co_return std::unexpected(assigned.error());
@@ -276,12 +277,12 @@ class HttpSession {
       }
       // Older versions of Beast apply their limit to each call.
       if (step && head_bytes_ > HttpServer::kHeaderBytesMax) {
-        step = fail(Errc::kInvalidArgument, "this is no valid HTTP: header limit exceeded");
+        step = fail(Errc::kInvalidArgument, "malformed HTTP request: header limit exceeded");
       }
       if (!step || parser_->is_header_done()) co_return step;
       step = charge_head();
       if (!step) co_return step;
-      // The parser scans an incomplete head again for each piece.
+      // The parser rescans an incomplete head for each chunk.
       const std::size_t chunk = std::max(kHeadChunkBytes, input.size());
       const bool received = co_await connection_->receive(chunk, deadline);
       if (!received) co_return connection_lost();
@@ -323,7 +324,7 @@ class HttpSession {
     if (admitted) co_return admitted;
     const Result<void> charged = charge_head();
     if (!charged) co_return charged;
-    // The users that this node knows may be out of date, so the request gets a second chance.
+    // The cached users may be stale, so refresh them and check again.
     const auto result = std::make_shared<std::optional<Result<void>>>();
     application.confirm(
         *exchange_, admitted.error(),
@@ -334,7 +335,7 @@ class HttpSession {
     co_await connection_->wait_until([&result] { return result->has_value(); },
                                      Clock::now() + kConfirmMax);
     admitted =
-        result->value_or(fail(Errc::kUnavailable, "the rules of access cannot be looked up now"));
+        result->value_or(fail(Errc::kUnavailable, "cannot look up permissions now; retry later"));
     if (admitted) admitted = application.admit(*exchange_);
     if (!admitted) application.on_refusal(*exchange_, admitted.error());
     co_return admitted;
@@ -429,7 +430,7 @@ class HttpSession {
     TRY(parse(*parser_, input));
     // The parser consumes a chunk header or the trailer only when it is complete.
     if (input.size() > HttpServer::kHeaderBytesMax) {
-      return fail(Errc::kInvalidArgument, "this is no valid HTTP: a chunk header is too long");
+      return fail(Errc::kInvalidArgument, "malformed HTTP request: a chunk header is too long");
     }
     return charge_head();
   }
@@ -471,7 +472,8 @@ class HttpSession {
   ServerState& server_;
   const std::shared_ptr<Connection> connection_;
   Caller caller_;
-  // Of the current request. The exchange has the grant for the body, so it is destroyed last.
+  // State of the current request. The exchange holds the grant for the body, so it is destroyed
+  // last.
   std::unique_ptr<Exchange> exchange_;
   std::unique_ptr<Parser> parser_;
   std::size_t head_bytes_ = 0;

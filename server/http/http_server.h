@@ -21,32 +21,32 @@ namespace lignum::server::http {
 
 struct HttpServerOptions {
   std::string host = "127.0.0.1";
-  std::uint16_t port = 7402;  // 0: any free one
-  // For HTTPS on the same port; outlives the door. Null: none.
+  std::uint16_t port = 7402;  // 0 picks a free port
+  // Enables HTTPS on the same port, unless null. Must outlive the server.
   const net::TlsServer* tls = nullptr;
-  // Clients may also come without encryption.
+  // Whether plaintext connections are accepted too.
   bool plain_text = true;
 };
 
-// What the server asks of the application. All functions but serve() run on the I/O thread and must
-// not block.
+// The server's interface to the application. All functions except serve() run on the I/O thread and
+// must not block.
 class Application {
  public:
   using Confirmed = std::move_only_function<void(Result<void>)>;
 
   virtual ~Application() = default;
 
-  // False if clients without a login are served.
+  // False if unauthenticated clients are served.
   [[nodiscard]] virtual bool requires_login() const = 0;
-  // Decides from its head whether a request is served; see Gate::admit().
+  // Decides from the head whether a request is served; see Authenticator::admit().
   [[nodiscard]] virtual Result<void> admit(Exchange& exchange) = 0;
-  // Called after admit() has refused a request; see Gate::confirm().
+  // Called after admit() has refused a request; see Authenticator::confirm().
   virtual void confirm(const Exchange& exchange, Error refusal, Confirmed confirmed) = 0;
   // Called when the refusal is final.
   virtual void on_refusal(Exchange& exchange, const Error& refusal) = 0;
   // Returns the reply if the request needs no worker, such as a probe.
   [[nodiscard]] virtual std::optional<Reply> serve_inline(Exchange& exchange) = 0;
-  // True for a live tail, which runs until its client leaves.
+  // True for a live tail, which runs until its client disconnects.
   [[nodiscard]] virtual bool follows(const Request& request) const = 0;
   // Runs on a worker thread and may block. It must reply.
   virtual void serve(Exchange& exchange) = 0;
@@ -68,20 +68,20 @@ class HttpServer {
   // How long a request may wait for memory and a worker together, before it gets status 429.
   static constexpr std::chrono::seconds kWaitMax{30};
 
-  // `application` outlives the door.
+  // `application` must outlive the server.
   HttpServer(HttpServerOptions options, net::Budgets budgets, Application& application);
   // Calls stop().
   ~HttpServer();
   HttpServer(const HttpServer&) = delete;
   HttpServer& operator=(const HttpServer&) = delete;
 
-  // kUnavailable names the address and the problem.
+  // Starts listening. Fails with kUnavailable, naming the address and the cause.
   [[nodiscard]] Result<void> start();
   // The port; valid after start().
   [[nodiscard]] std::uint16_t port() const;
-  // Lets requests end soon.
+  // Signals requests in progress to end, without waiting.
   void begin_stop();
-  // The same, and waits for that.
+  // Like begin_stop(), but waits until they have ended.
   void stop();
   [[nodiscard]] std::size_t connections() const;
 

@@ -40,7 +40,7 @@ namespace lignum::server::http {
 
 namespace {
 
-// A group that hangs is not waited for: the reply lacks what it would say.
+// Bounds the wait for a hung group, whose state is then missing from the reply.
 constexpr std::chrono::seconds kNodeTimeout{5};
 // How often a waiting request checks whether the node stops.
 constexpr std::chrono::milliseconds kPollInterval{100};
@@ -69,7 +69,7 @@ std::size_t received_bytes(const Request& request) {
   return bytes;
 }
 
-// Waits until a write that was refused memory can have twice as much as it needed then.
+// After a write was refused memory, waits until twice the amount that it needed is granted.
 Result<void> wait_for_memory(const net::Budget& pool, Exchange& exchange, net::MemoryMeter& memory,
                              std::chrono::steady_clock::time_point deadline) {
   struct Signal {
@@ -116,7 +116,7 @@ class HttpService::Impl final : public Application {
     return {};
   }
   void stop() {
-    // Requests that wait for other nodes end, too.
+    // Also cancel the requests that are waiting for other nodes.
     server_.begin_stop();
     if (started_) clients_.cancel();
     server_.stop();
@@ -144,7 +144,7 @@ class HttpService::Impl final : public Application {
   void serve(Exchange& exchange) override { serve_caller(exchange); }
 
  private:
-  // Does not wait for the groups. While one of them hangs, no further request piles up.
+  // Does not wait for the groups. At most one refresh is in flight, even if a group hangs.
   void refresh_readiness() {
     if (refreshed_.valid() &&
         refreshed_.wait_for(std::chrono::seconds(0)) != std::future_status::ready) {
@@ -171,13 +171,13 @@ class HttpService::Impl final : public Application {
     if (flow == RateLimits::Flow::kWrite) ++rejections_.rate_limited_requests;
     const std::int64_t seconds = (wait_us + 999'999) / 1'000'000;
     Reply reply =
-        reply_to(Error(Errc::kOverloaded, "this user is above its rate on this node; retry later"));
+        reply_to(Error(Errc::kOverloaded, "the user has exceeded its quota on this node; retry later"));
     reply.headers = {{"Retry-After", std::to_string(seconds)}};
     return reply;
   }
 
-  // False, and a reply, if the user is so far above the rate that the request need not be parsed.
-  // Counts nothing: admit_write() counts writes, and reads are counted where they are read.
+  // Replies and returns false if the user is so far above the quota that the request need not be
+  // parsed. Charges nothing: admit_write() charges writes, and the serving node charges reads.
   [[nodiscard]] bool is_within_rate(Exchange& exchange) {
     using Flow = RateLimits::Flow;
     const bool writes = required_permission(exchange.request()) == Permission::kWrite;
@@ -188,7 +188,7 @@ class HttpService::Impl final : public Application {
     return false;
   }
 
-  // See Backend::admit_write. A write is admitted as a whole, so the rate never splits it.
+  // See Backend::admit_write. A write is admitted as a whole, so the quota never splits it.
   [[nodiscard]] std::optional<Reply> admit_write(Exchange& exchange, std::uint64_t bytes) {
     const std::int64_t wait_us = admit_bytes(deps_.node, exchange.caller(),
                                              RateLimits::Flow::kWrite, bytes, kWriteDelayMaxUs);

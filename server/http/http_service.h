@@ -1,5 +1,7 @@
 #pragma once
 
+// The HTTP front end of a node: connects the HTTP server to the handlers and the cluster.
+
 #include <chrono>
 #include <cstdint>
 #include <memory>
@@ -18,19 +20,19 @@ namespace lignum::server::http {
 
 // Serves streams over HTTP (docs/http.md).
 //
-// Owned by App. It is a client of the cluster that runs inside the node: the native protocol stays
-// the one way to the records (docs/design/0014-http.md).
+// Owned by App. The service is a cluster client embedded in the node, so the native protocol
+// remains the only path to the records (docs/design/0014-http.md).
 class HttpService {
  public:
   struct Deps {
     HttpServerOptions server;
-    // These outlive the service. After a start, stop() cancels the clients.
+    // These must outlive the service. Once it has started, stop() cancels the clients.
     InternalClients& clients;
     const ServiceContext& node;
     const Latencies& latencies;
     UnauthenticatedClients& unauthenticated;
     AccessLog& log;
-    // The names of this node; see Gate.
+    // The host names of this node; see Authenticator.
     std::vector<std::string> host_names;
     // The setting limits.query_time; see QueryWatchdog.
     std::chrono::milliseconds query_time;
@@ -45,10 +47,10 @@ class HttpService {
   // kUnavailable if the address cannot be listened on.
   [[nodiscard]] Result<void> start();
   [[nodiscard]] std::uint16_t port() const;
-  // Called every second. Refreshes what /readyz reports; and the first user changes how the node
-  // asks itself.
+  // Called every second. Refreshes the state that /readyz reports, and updates how the internal
+  // clients log in once the first user exists.
   void on_tick();
-  // Ends all requests, and waits for that. The node must still serve.
+  // Cancels all requests and waits for them. The node must still be serving.
   void stop();
 
  private:

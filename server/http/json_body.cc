@@ -127,7 +127,7 @@ PartList part_list(const json::value& object, std::string_view where,
   constexpr std::size_t kShownBytesMax = 256;
   const json::object* const members = object.if_object();
   if (members == nullptr) {
-    return {.error_message = fmt::format("a part of '{}' is not an object", where), .lost = 1};
+    return {.error_message = fmt::format("an element of '{}' is not an object", where), .lost = 1};
   }
   const json::value* const list = find_member(object, names);
   const bool has_list = list != nullptr && list->is_array();
@@ -190,7 +190,7 @@ PushTime time_of(const json::value* value) {
   if (value == nullptr || value->is_null()) return {};
   const auto number = integer_of(value);
   if (number == 0) return {};
-  // A double, which numbers of any unit are read as, has not enough digits.
+  // Other units are parsed as a double, which lacks the precision for nanoseconds.
   constexpr std::int64_t kMinNs = 100'000'000'000'000'000;
   if (number >= kMinNs) return {.ns = number};
   std::string text = number ? std::to_string(*number) : text_of(*value);

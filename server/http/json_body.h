@@ -1,6 +1,8 @@
 #pragma once
 
-// The JSON in the body of a request, and functions to read it.
+// Parses JSON request bodies under a memory budget, with accessors for the Loki and OTLP decoders.
+
+// A parsed JSON request body.
 
 #include <boost/json/memory_resource.hpp>
 #include <boost/json/value.hpp>
@@ -26,7 +28,7 @@ class JsonBody {
   // `meter` is charged while the result lives; fails as MemoryMeter::add().
   [[nodiscard]] static Result<JsonBody> parse(std::string_view text, net::MemoryMeter& meter);
 
-  // An object.
+  // Always an object.
   [[nodiscard]] const boost::json::value& root() const { return *root_; }
 
  private:
@@ -38,7 +40,7 @@ class JsonBody {
   std::shared_ptr<const boost::json::value> root_;
 };
 
-// The member with the first of these names that the object has; null if it has none.
+// Returns the first of the named members that the object has, or null.
 [[nodiscard]] const boost::json::value* find_member(const boost::json::value& object,
                                                     std::initializer_list<std::string_view> names);
 
@@ -46,33 +48,34 @@ class JsonBody {
 struct PartList {
   // Empty if the object does not have it.
   std::span<const boost::json::value> parts = {};
-  // Describes members of the object that are not understood and may hold records. Empty if none.
+  // Describes unrecognized members of the object that may hold records. Empty if there are none.
   std::string error_message = {};
-  // How many records they may hold.
+  // The number of records that those members may hold.
   std::uint64_t lost = 0;
 };
-// `names` are those of the list; members named `others` may stand beside it. `where` names the list
-// that has the object, and is empty for the request itself.
+// Finds the array in `object`. `names` are its accepted names, and `others` the known sibling
+// members. `where` names the array that contains the object, and is empty for the root.
 //
-// Another member is ignored if it stands beside the list and is no list itself: new versions of a
-// format add members.
+// If the array is present, unknown siblings that are not arrays are ignored, because newer versions
+// of a format add members.
 [[nodiscard]] PartList part_list(const boost::json::value& object, std::string_view where,
                                  std::initializer_list<std::string_view> names,
                                  std::initializer_list<std::string_view> others);
 
-// True for an object without other members than these.
+// True for an object whose members are all among `names`.
 [[nodiscard]] bool has_only(const boost::json::value& object,
                             std::initializer_list<std::string_view> names);
-// A string as it is, other values as compact JSON.
+// Returns a string verbatim, and any other value as compact JSON.
 [[nodiscard]] std::string text_of(const boost::json::value& value);
-// A whole number, or a string with one. Nothing for other values, also for null pointers.
+// Reads an integer, or a string that contains one. Returns nothing for other values and for a null
+// pointer.
 [[nodiscard]] std::optional<std::int64_t> integer_of(const boost::json::value* value);
 
-// A time that should be nanoseconds since 1970. Other units and dates are understood, too, because
-// people write them. 0 and null are no time.
+// A timestamp, nominally in nanoseconds since the epoch. Other units and dates are accepted too,
+// because hand-written requests use them. 0 and null mean no timestamp.
 struct PushTime {
   std::optional<std::int64_t> ns = std::nullopt;
-  // What was sent, if it is not understood.
+  // The original text, if it could not be parsed.
   std::string unknown = {};
 };
 [[nodiscard]] PushTime time_of(const boost::json::value* value);

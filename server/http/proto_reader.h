@@ -1,6 +1,6 @@
 #pragma once
 
-// Encodings in the requests of other log systems: text for bytes, and the wire format of protobuf.
+// Helpers for the Loki and OTLP formats: text encodings and a reader for the protobuf wire format.
 
 #include <google/protobuf/io/coded_stream.h>
 
@@ -15,13 +15,13 @@ namespace lignum::server::http {
 void append_json(std::string_view text, std::string& out);
 // With padding (RFC 4648, section 4).
 [[nodiscard]] std::string base64(std::string_view bytes);
-// In small letters.
+// Uses lowercase digits.
 [[nodiscard]] std::string hexadecimal(std::string_view bytes);
 
 // Reads a protobuf message field by field, without copying it.
 //
-// Generated classes would need a hundred times the memory of a body that consists of empty
-// messages, and refuse a whole request because one attribute is damaged.
+// For a body that consists of empty messages, generated classes would need a hundred times its size
+// in memory. They also reject a whole request for one malformed attribute.
 
 //     ProtoReader in(message);
 //     while (in.next()) {
@@ -32,7 +32,7 @@ class ProtoReader {
   // `message` must outlive the reader.
   explicit ProtoReader(std::string_view message);
 
-  // Moves to the next field. False at the end, and at the first byte that is not protobuf.
+  // Advances to the next field. Returns false at the end of the message or on malformed input.
   [[nodiscard]] bool next();
   // True if next() stopped before the end.
   [[nodiscard]] bool corrupt() const { return corrupt_; }

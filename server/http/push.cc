@@ -1,4 +1,4 @@
-// Appends what clients of Loki and OpenTelemetry push.
+// Appends the records that Loki and OpenTelemetry clients push.
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -48,16 +48,16 @@ namespace lignum::server::http {
 
 namespace {
 
-// The records of one request for one stream, appended so that the request can be repeated.
+// Appends the records of one request to one stream, idempotently.
 //
-// The batches, their ids and their shard depend only on the records, and a shard does not take such
-// a batch twice (docs/design/0015-content-ids.md). So the same request may be sent again, to any
-// node, also while the first attempt is still in progress.
+// The batches, their IDs and their shard depend only on the records, and a shard deduplicates such
+// batches (docs/design/0015-content-ids.md). So the request may be retried on any node, even while
+// the first attempt is still in progress.
 //
 // Used by one thread.
 class ContentAppend {
  public:
-  // With `recent`, which outlives it, single lines are recognised, too.
+  // With `recent`, which must outlive this object, individual lines are deduplicated too.
   ContentAppend(const KnownStream& stream, RecentLines* recent)
       : stream_(stream), recent_(recent) {}
 
@@ -67,8 +67,8 @@ class ContentAppend {
   // Leaves out the lines that were appended before and still exist. `name` is that of the stream.
   [[nodiscard]] Result<void> skip_known(Client& client, const std::string& name);
 
-  // Sends the next batch; returns false if there is none. The one before it has its outcome.
-  // Batches that only have skipped lines are not sent.
+  // Sends the next batch; returns false if there is none. The previous batch must have completed.
+  // Batches that consist only of skipped lines are not sent.
   [[nodiscard]] Result<bool> send(net::AdminClient& client);
   // Blocks until the batch has its outcome.
   [[nodiscard]] Result<void> wait();
@@ -76,7 +76,7 @@ class ContentAppend {
   [[nodiscard]] std::uint64_t appended() const { return appended_; }
 
  private:
-  // Closes a batch. Its last record may make it twice as large.
+  // The size at which a batch is closed. Its last record may make it twice as large.
   static constexpr std::size_t kBatchBytes = std::size_t{1} << 20;
 
   struct Line {
@@ -199,8 +199,8 @@ void tag_tenant(const std::optional<std::string>& tenant, PushRecord& sent) {
                                  .value = std::to_string(*sent.time_ns % kPerMs)});
 }
 
-// Fields that leave no room for the message become a part of it, which may be stored in parts.
-// Those of stamp() stay.
+// If the fields leave no space for the message, moves them into the message, which can be stored in
+// parts. The fields added by tag_tenant() stay.
 void reserve_capacity(Record& record) {
   if (ingest::RecordSplitter::check(record)) return;
   std::size_t retained = 0;
@@ -340,7 +340,7 @@ Result<Streams> resolve_streams(const Backend& backend, Exchange& exchange, Push
   return streams;
 }
 
-// What OpenTelemetry and the clients of Loki send.
+// The encoding that the Content-Type of an OTLP request declares.
 
 Result<Encoding> otlp_encoding(const Request& request) {
   const std::string media = request.media_type();
@@ -349,8 +349,7 @@ Result<Encoding> otlp_encoding(const Request& request) {
     return Encoding::kProtobuf;
   }
   return fail(Errc::kUnsupported,
-              fmt::format("Content-Type '{}' is unknown here; use application/x-protobuf or "
-                          "application/json",
+              fmt::format("Content-Type '{}' is not supported; use application/x-protobuf or application/json",
                           media));
 }
 
@@ -375,7 +374,7 @@ Result<PushBatch> read_request(const Request& request, Encoding encoding, ReadBo
   TRY_ASSIGN(body, content.decode(request, HttpServer::kBodyBytesMax));
   auto batch = read(body, encoding, stream, memory);
   if (batch) {
-    // For the two fields of stamp().
+    // For the two fields that tag_tenant() adds.
     const std::size_t tenant_tag_bytes = 2 * (sizeof(Field) + tenant.value_or("").size());
     TRY(memory.add(batch->records.size() * tenant_tag_bytes));
     for (PushRecord& sent : batch->records) tag_tenant(tenant, sent);
@@ -389,10 +388,10 @@ struct PushOutcome {
   // Set if the request failed; `appended` records are in the log nevertheless.
   std::optional<Error> error{};
   std::uint64_t appended = 0;
-  // Otherwise all records are appended, except for these. `trouble` says why.
+  // Otherwise all records were appended except this many. `error_message` gives the reason.
   std::uint64_t rejected = 0;
   std::string error_message{};
-  // Set if the user is above its write rate. Nothing was appended.
+  // Set if the user is above its write quota. Nothing was appended.
   std::optional<Reply> refusal{};
 };
 
@@ -437,7 +436,7 @@ HandlerResult ingest_otlp_logs(const Backend& backend, Exchange& exchange) {
 
 HandlerResult ingest_loki_push(const Backend& backend, Exchange& exchange) {
   Request& request = exchange.request();
-  // Loki takes every other type for protobuf.
+  // Loki treats every other type as protobuf.
   const Encoding encoding =
       request.media_type() == "application/json" ? Encoding::kJson : Encoding::kProtobuf;
   // Snappy is part of that format, but some clients also declare it.

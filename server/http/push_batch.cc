@@ -25,7 +25,7 @@ std::size_t memory_of(const Record& record) {
   // Every part repeats the fields, which may be three quarters of it.
   const bool has_large_fields = bytes - record.value.size() > kRecordBytesMax / 8;
   const std::size_t copies = bytes < kRecordBytesMax / 2 ? 2 : has_large_fields ? 9 : 3;
-  // A vector that grows has room for twice as many elements.
+  // A growing vector has capacity for up to twice its elements.
   return 2 * sizeof(PushRecord) + record.fields.capacity() * sizeof(Field) + copies * bytes;
 }
 

@@ -1,6 +1,6 @@
 #pragma once
 
-// What the decoders of other log systems' formats return: records, and the streams they are for.
+// The output of the Loki and OTLP decoders: records and their target streams.
 
 #include <cstddef>
 #include <cstdint>
@@ -17,24 +17,24 @@
 
 namespace lignum::server::http {
 
-// How the body of a request is written. The reply uses the same encoding.
+// The encoding of a request body. The reply uses the same one.
 enum class Encoding : std::uint8_t { kProtobuf, kJson };
 
 struct PushRecord {
   std::string stream;
   Record record;
-  // The time as exactly as the sender wrote it, in nanoseconds since 1970.
+  // The timestamp at the sender's full precision, in nanoseconds since the epoch.
   std::optional<std::int64_t> time_ns = std::nullopt;
 };
 
-// What a request had.
+// The decoded contents of one request.
 struct PushBatch {
   std::vector<PushRecord> records;
-  // An equal request is this one, sent again: every record says when it happened.
+  // True if every record has a timestamp, so that an identical request must be a retry.
   bool repeatable = true;
-  // Number of things that may have been records, but were not understood.
+  // The number of possible records that could not be decoded.
   std::uint64_t refused = 0;
-  // Names the first part of the request that was not understood. Empty if all of it was.
+  // Describes the first part of the request that could not be decoded. Empty if there is none.
   std::string error_message;
 };
 
@@ -42,8 +42,8 @@ struct PushBatch {
 // and its bytes in a batch.
 [[nodiscard]] std::size_t memory_of(const Record& record);
 
-// Collects the records of one request, and charges the memory that they take. A small body can
-// stand for many records: each of them has the attributes that the body has once.
+// Collects the records of one request, and charges their memory. A small body can expand greatly,
+// because shared attributes are copied into every record.
 class PushBatchBuilder {
  public:
   // `memory` outlives this object.
@@ -54,10 +54,10 @@ class PushBatchBuilder {
   void add_fields(std::span<const Field> more, std::vector<Field>& fields);
   // A field named "level" becomes "level_", because records have no such field.
   void add(PushRecord record);
-  // A part of the request was not understood. `records`: how many records it may have had.
+  // Reports a part of the request that could not be decoded, and how many records it may have held.
   void refuse(std::string why, std::uint64_t records);
 
-  // The level that a line shows, if it shows one.
+  // Detects the level in a line, if it has one.
   [[nodiscard]] std::optional<Level> level_in(std::string_view line);
 
   // True if memory was refused. From then on nothing is added, and take() fails.
@@ -70,12 +70,12 @@ class PushBatchBuilder {
  private:
   PushBatch batch_;
   net::MemoryCharge charge_;
-  // Of the fields that were added since the last record.
+  // The size of the fields added since the last record.
   std::size_t field_bytes_ = 0;
 };
 
-// Makes the name of a stream from any text: characters that a name cannot have become '-', and what
-// it must not begin with is left out. Nothing if no character is left.
+// Derives a stream name from arbitrary text: invalid characters become '-', and invalid leading
+// characters are dropped. Returns nothing if no character remains.
 [[nodiscard]] std::optional<std::string> stream_name_from(std::string_view text);
 
 }  // namespace lignum::server::http

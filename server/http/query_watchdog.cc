@@ -60,7 +60,7 @@ void QueryWatchdog::release_slot_if_sending() {
 Result<void> QueryWatchdog::check_wanted() const {
   if (!exchange_.is_open()) {
     return fail(Errc::kShuttingDown,
-                "the node stopped before the answer was complete; ask another node");
+                "the node stopped before the query completed; retry on another node");
   }
   const auto taken = std::chrono::floor<std::chrono::milliseconds>(Clock::now() - started_);
   if (exchange_.has_started() || taken < time_limit_) return {};

@@ -27,7 +27,7 @@ void Readiness::update(const wire::RoutingReply& routing, const wire::StatReply&
   for (const wire::GroupStatus& group : stat.groups()) {
     std::string state = "ok";
     if (!group.corruption().empty()) {
-      state = "damaged: " + group.corruption();
+      state = "corrupt: " + group.corruption();
     } else if (!led.contains(group.group())) {
       state = "has no leader";
     } else if (!group.error().empty()) {

@@ -2,8 +2,8 @@
 
 // The state that /readyz reports.
 //
-// The node's tick refreshes it, so a probe costs no worker and never waits for a group. If a lane
-// or the main thread hangs, the state ages, and the probe fails.
+// The node's tick refreshes it, so a probe needs no worker and never waits for a group. If a
+// reactor or the main thread hangs, the state goes stale and the probe fails.
 
 #include <chrono>
 #include <cstdint>
@@ -16,7 +16,7 @@
 
 namespace lignum::server::http {
 
-// Safe from any thread.
+// Thread-safe.
 class Readiness {
  public:
   using Clock = std::chrono::steady_clock;
@@ -25,15 +25,15 @@ class Readiness {
   // Which groups a reply names.
   enum class Detail : std::uint8_t { kNone, kFailures, kAll };
 
-  // Stores the state of the groups. `asked` is the time at which both replies were requested.
+  // Stores the state of the groups. `requested` is the time at which both replies were requested.
   void update(const wire::RoutingReply& routing, const wire::StatReply& stat,
               Clock::time_point requested) EXCLUDES(mutex_);
-  // 200 if every group is in order and the state is younger than kAgeMax; otherwise 503.
+  // Returns 200 if every group is healthy and the state is younger than kAgeMax; otherwise 503.
   [[nodiscard]] Reply report(Detail detail, Clock::time_point now) const EXCLUDES(mutex_);
 
  private:
   mutable Mutex mutex_;
-  // One line for each group, and for each group that is not in order.
+  // One line for each group, and one for each unhealthy group.
   std::string all_ GUARDED_BY(mutex_);
   std::string failures_ GUARDED_BY(mutex_);
   Clock::time_point expires_ GUARDED_BY(mutex_) = Clock::time_point::min();

@@ -43,7 +43,7 @@ Result<std::string> unescape(std::string_view text, bool plus_is_space) {
       if (digits.size() < 2 || error != std::errc{} || end != last) {
         return fail(
             Errc::kInvalidArgument,
-            fmt::format("'%{}' in the address is no escape; write %25 for a percent sign", digits));
+            fmt::format("invalid escape '%{}' in the URL; write %25 for a percent sign", digits));
       }
       out += static_cast<char>(value);
       i += 2;
@@ -122,7 +122,7 @@ Result<std::optional<std::uint64_t>> Request::number(std::string_view name) cons
   const char* const last = text->data() + text->size();
   const auto [end, error] = std::from_chars(text->data(), last, value);
   if (error != std::errc{} || end != last) {
-    return fail(Errc::kInvalidArgument, fmt::format("{}: '{}' is no whole number", name, *text));
+    return fail(Errc::kInvalidArgument, fmt::format("{}: '{}' is not a non-negative integer", name, *text));
   }
   return value;
 }
@@ -131,7 +131,7 @@ Result<void> Request::check_parameters(std::initializer_list<std::string_view> k
   for (const auto& [name, value] : parameters) {
     if (std::ranges::find(known, name) != known.end()) continue;
     return fail(Errc::kInvalidArgument,
-                fmt::format("there is no parameter '{}' here; {}{}", name,
+                fmt::format("unknown parameter '{}'; {}{}", name,
                             known.size() == 0 ? "remove it" : "use ", fmt::join(known, ", ")));
   }
   return {};

@@ -1,5 +1,7 @@
 #pragma once
 
+// A parsed HTTP request, with parameter access and body decompression.
+
 // An HTTP request without its connection.
 
 #include <cstddef>
@@ -21,29 +23,30 @@ struct Request {
   // "/v1/streams/a%20b" has the segments v1, streams and "a b".
   std::vector<std::string> path;
   std::vector<std::pair<std::string, std::string>> parameters;
-  // Names in lower case.
+  // Names are lowercase.
   std::vector<std::pair<std::string, std::string>> headers;
   std::string body;
 
-  // Empty if the request has no such header. `name` is in lower case.
+  // Empty if the request has no such header. `name` must be lowercase.
   [[nodiscard]] std::string_view header(std::string_view name) const;
-  // The Content-Type in lower case, without parameters such as charset. Empty if there is none.
+  // The Content-Type in lowercase, without parameters such as charset. Empty if there is none.
   [[nodiscard]] std::string media_type() const;
-  // The codings in all headers named `name`, in lower case and in the order in which the client
-  // applied them. "identity" and "chunked" are left out.
+  // The codings in all headers named `name`, in lowercase and in the order in which the client
+  // applied them. "identity" and "chunked" are omitted.
   [[nodiscard]] std::vector<std::string> codings(std::string_view name) const;
   // The last value of a parameter.
   [[nodiscard]] std::optional<std::string> parameter(std::string_view name) const;
-  // A parameter that is true or false; without a value it is true. kInvalidArgument for others.
+  // Reads a boolean parameter; one without a value is true. kInvalidArgument for other values.
   [[nodiscard]] Result<bool> flag(std::string_view name, bool otherwise = false) const;
-  // A whole number. kInvalidArgument for other texts.
+  // Reads an unsigned integer parameter. kInvalidArgument for other values.
   [[nodiscard]] Result<std::optional<std::uint64_t>> number(std::string_view name) const;
-  // kInvalidArgument if there is another parameter: it would have no effect.
+  // Fails with kInvalidArgument for an unknown parameter, which would otherwise be silently
+  // ignored.
   [[nodiscard]] Result<void> check_parameters(std::initializer_list<std::string_view> known) const;
 };
 
-// Sets path and parameters. Characters that should be escaped are taken as they are, because people
-// type them. kInvalidArgument for a broken escape.
+// Sets the path and parameters. Characters that should be escaped are accepted unescaped, because
+// users type them. kInvalidArgument for an invalid escape.
 [[nodiscard]] Result<void> set_target(Request& request, std::string_view target);
 
 // The body of a request without its Content-Encoding.
@@ -52,9 +55,9 @@ class Content {
   // `memory` outlives this object, and is charged for the decompressed body.
   explicit Content(net::MemoryMeter& memory) : charge_(memory) {}
 
-  // Returns the body, decompressed. It is valid as long as both this object and the request.
+  // Returns the decompressed body, which is valid while both this object and the request exist.
   // kUnsupported for an unknown Content-Encoding or Transfer-Encoding, kTooLarge above `bytes_max`,
-  // kInvalidArgument for damaged data. Also fails as MemoryMeter::add().
+  // kInvalidArgument for corrupt data. Also fails like MemoryMeter::add().
   [[nodiscard]] Result<std::string_view> decode(const Request& request, std::size_t bytes_max);
 
  private:
@@ -62,9 +65,9 @@ class Content {
   std::vector<std::byte> bytes_;
 };
 
-// The memory to acquire for a write before its body of `body_bytes` is read. It includes what
-// ordinary records need when they are unpacked. Otherwise bodies could fill a user's share of the
-// pool, and none of them could be unpacked. `limit` is the largest grant of the pool.
+// Returns the memory to acquire for a write before reading its body of `body_bytes`. It includes
+// the decoded size of typical records; otherwise bodies could fill a user's share of the pool, and
+// none of them could be decoded. `limit` is the largest grant of the pool.
 [[nodiscard]] std::size_t memory_estimate(const Request& request, std::size_t body_bytes,
                                           std::size_t limit);
 

@@ -88,7 +88,7 @@ bool matches(std::string_view pattern, const std::vector<std::string>& path) {
   return depth == path.size() || (depth == 0 && path.size() == 1 && path.front().empty());
 }
 
-// Whoever may GET may ask for the head alone.
+// HEAD is allowed wherever GET is.
 std::string_view method_of(const Request& request) {
   return request.method == "HEAD" ? "GET" : std::string_view(request.method);
 }
@@ -129,10 +129,10 @@ HandlerResult handle(const Backend& backend, Exchange& exchange) {
   }
   if (allowed.empty()) {
     return fail(Errc::kNotFound,
-                "there is nothing at this address; streams are at /v1/streams, the page at /");
+                "no such endpoint; streams are at /v1/streams, the web UI at /");
   }
   Reply reply = reply_to(Error(Errc::kInvalidArgument,
-                               fmt::format("{} is not possible here; use {}", method, allowed)));
+                               fmt::format("method {} is not allowed; use {}", method, allowed)));
   reply.status = 405;
   reply.headers.emplace_back("Allow", allowed);
   return reply;
@@ -160,7 +160,7 @@ std::string action_of(const Request& request) {
 
 Permission required_permission(const Request& request) {
   const Route* const found = route_of(request);
-  // Strangers do not learn what there is.
+  // Unauthenticated clients must not learn which routes exist.
   if (found == nullptr) return Permission::kLogin;
   if (found->path == "/readyz" && request.flag("verbose").value_or(false))
     return Permission::kLogin;

@@ -1,6 +1,6 @@
 #pragma once
 
-// Which handler answers which HTTP request.
+// The HTTP routing table and the declarations of all handlers.
 
 #include <optional>
 #include <span>
@@ -18,8 +18,8 @@ namespace lignum::server::http {
 
 // The handlers of the requests in docs/http.md. Each is called on a worker thread and may block.
 //
-// A handler returns the reply; or nothing if it has replied in parts (Exchange::begin). Errors
-// become JSON (reply_to).
+// A handler returns the reply, or nothing if it has streamed one (Exchange::begin). Errors are
+// converted to JSON (reply_to).
 
 using HandlerResult = Result<std::optional<Reply>>;
 
@@ -59,30 +59,30 @@ using HandlerResult = Result<std::optional<Reply>>;
 
 struct Route {
   std::string_view method;
-  // "*" stands for any segment.
+  // "*" matches any path segment.
   std::string_view path;
-  // What its callers need before anything else. What the handler does for them may need rights on
-  // streams, which are checked where it is done (UserClient).
+  // The permission required for admission. Permissions on individual streams are checked when the
+  // handler accesses them (UserClient).
   Permission permission;
-  // Null if the I/O thread answers: see serve_public().
+  // Null if the I/O thread replies; see serve_public().
   HandlerResult (*handler)(const Backend&, Exchange&);
 };
 
-// What a request asks for, without anything that the client has written: "GET
-// /v1/streams/*/records".
+// Returns the route of a request, free of client-supplied text: "GET /v1/streams/*/records".
 [[nodiscard]] std::string action_of(const Request& request);
 
-// All addresses that there are.
+// Returns all routes.
 [[nodiscard]] std::span<const Route> routes();
 
-// What a request needs, whoever sends it. A live tail needs kRead, for any stream.
+// Returns the permission that a request requires. A live tail requires kRead on at least one
+// stream.
 [[nodiscard]] Permission required_permission(const Request& request);
 
 // True if the request is a live tail.
 [[nodiscard]] bool is_follow(const Request& request);
 
-// Answers the requests for the page and the probes, and returns nothing for others. `logged_in`:
-// the caller may see why the node is not ready. Never blocks.
+// Serves the web UI and the probes, and returns nothing for other requests. If `logged_in`, the
+// caller may see why the node is not ready. Never blocks.
 [[nodiscard]] std::optional<Reply> serve_public(const Request& request, const Readiness& readiness,
                                                 bool logged_in);
 

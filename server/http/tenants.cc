@@ -81,7 +81,7 @@ Result<std::string> tenant_condition(const Request& request) {
     patterns.push_back(tenant_pattern(tenant));
     if (tenant == kNoTenant) untenanted = fmt::format(" OR NOT {}:*", field);
   }
-  // Unlike '=', a pattern has no wildcard and does not take 01 for 1.
+  // Unlike '=', a pattern has no wildcard and does not treat 01 as equal to 1.
   const std::string pattern = fmt::format("(?-i:^(?:{})$)", fmt::join(patterns, "|"));
   return fmt::format("{}=~{}{}", field, query::quoted(pattern), untenanted);
 }

@@ -1,7 +1,6 @@
 #pragma once
 
-// What the header X-Scope-OrgID, with which clients of Loki name their tenant, does to writes and
-// reads (docs/loki.md#tenants).
+// Applies Loki's tenant header, X-Scope-OrgID, to writes and reads (docs/loki.md#tenants).
 
 #include <cstddef>
 #include <optional>

@@ -38,7 +38,7 @@ class Transport {
   // Sends a prefix of `bytes`, which must not be empty. After kWantWrite the next call must pass
   // the same bytes, as for SSL_write(). `more`: another write follows at once (MSG_MORE).
   [[nodiscard]] Transfer write(std::string_view bytes, bool more);
-  // Tells the client that nothing more follows. Later reads return undecrypted bytes.
+  // Signals the end of the output to the client. Later reads return undecrypted bytes.
   void shutdown();
 
  private:

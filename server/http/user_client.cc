@@ -57,9 +57,10 @@ class TailCharge {
   std::optional<net::MemoryCharge> charge_ GUARDED_BY(mutex_);
 };
 
-// The nodes check the rights of the user for each read, but do not see with which key it came.
+// A tail that ends when the caller's key is revoked. The nodes check the user's permissions on each
+// read, but do not see which key was used.
 //
-// It also applies the filter, under the request's limits on time and memory.
+// It also applies the filter, under the request's time and memory limits.
 class UserTail final : public Tail {
  public:
   using Filter = std::function<bool(const ReadRecord&)>;
@@ -131,7 +132,7 @@ class UserTail final : public Tail {
   void stop() override { tail_->stop(); }
 
  private:
-  // The result is arbitrary if memory_status_ or the watch has an error afterwards.
+  // The result is undefined if memory_status_ or the watchdog has an error afterwards.
   bool passes(const ReadRecord& record) {
     if (!matches_records_) return true;
     // Small amounts are not worth the meter's lock.
@@ -207,7 +208,8 @@ Result<std::vector<StreamDescription>> UserClient::list_streams() {
   for (StreamDescription& stream : streams) {
     const Requirement requirement{.permission = Permission::kRead, .name = stream.name};
     auto allowed = authenticator_.check(caller_, requirement, Freshness::kCached);
-    // A node that has just started does not know whether there are users, and has to ask once.
+    // A node that has just started does not know whether users exist, and must query the metadata
+    // group once.
     if (!allowed && allowed.error().code() != Errc::kPermissionDenied) {
       allowed = authenticator_.check(caller_, requirement, Freshness::kNewest);
     }

@@ -1,5 +1,7 @@
 #pragma once
 
+// Restricts the node's internal cluster client to the permissions of one HTTP caller.
+
 #include <chrono>
 #include <cstdint>
 #include <future>
@@ -25,16 +27,16 @@
 
 namespace lignum::server::http {
 
-// The node's client of the cluster, as the caller of one request may use it.
+// A cluster client that acts for the caller of one request.
 //
-// Its requests and tails name the user, and the nodes that serve them check the rights. Appended
-// records travel together with those of other callers, so the right to append is checked here.
+// Its requests and tails name the user, and the nodes that serve them check permissions. Appended
+// records are batched with those of other callers, so the write permission is checked here.
 //
 // Used by one thread.
 class UserClient final : public net::AdminClient {
  public:
-  // `memory` is charged for tails and lists of streams. Gate, caller, meter and watch outlive the
-  // client, and the client outlives its tails.
+  // `memory` is charged for tails and stream lists. `authenticator`, `caller`, `memory` and
+  // `watchdog` must outlive the client, and the client must outlive its tails.
   UserClient(std::shared_ptr<net::AsioClient> client, const Authenticator& authenticator,
              const Caller& caller, net::MemoryMeter& memory, QueryWatchdog& watchdog)
       : client_(std::move(client)),
@@ -52,11 +54,11 @@ class UserClient final : public net::AdminClient {
   // Tails return and count only the records that match this query from now on. Empty: all records.
   void restrict_tails(std::string condition) { tail_condition_ = std::move(condition); }
 
-  // The streams that the caller may read: patterns choose among them.
+  // Returns the streams that the caller may read. Patterns are matched against this list.
   Result<std::vector<StreamDescription>> list_streams() override;
-  // Those on which it has any right.
+  // Returns the streams on which the caller has any permission.
   [[nodiscard]] Result<std::vector<StreamDescription>> visible_streams();
-  // Ends the charge for the newest list, which the caller has freed.
+  // Releases the charge for the latest list, after the caller has freed it.
   void forget_streams() { listing_.clear(); }
 
   Result<void> append(std::string_view stream, Record record, AppendCallback done) override;
@@ -68,10 +70,10 @@ class UserClient final : public net::AdminClient {
   void flush() override { client_->flush(); }
   bool flush_for(std::chrono::milliseconds timeout) override { return client_->flush_for(timeout); }
   std::optional<Error> append_error() override { return client_->append_error(); }
-  // The node still needs the client.
+  // Does nothing: the underlying client is shared.
   void close() override {}
   // kPermissionDenied if the caller may not read one of the streams. The tail ends when the login
-  // becomes invalid, or with the error of the watch.
+  // becomes invalid, or with the watchdog's error.
   Result<std::unique_ptr<Tail>> tail(TailOptions options) override;
   [[nodiscard]] std::future<net::CallResult> send_request_async(wire::Request request,
                                                                 std::optional<ShardKey> shard,
@@ -89,7 +91,8 @@ class UserClient final : public net::AdminClient {
   net::MemoryCharge listing_;
   QueryWatchdog& watchdog_;
   std::string tail_condition_;
-  // The stream that was checked last. The rules may change during a request, which is short.
+  // The last stream that passed the check. Requests are short, so a permission change during one is
+  // tolerated.
   std::string writable_;
 };
 

@@ -43,7 +43,7 @@ using Upgrade = beast::http::request<beast::http::empty_body>;
 constexpr std::chrono::seconds kSilenceMax{60};
 // A stopping server is noticed after this.
 constexpr std::chrono::milliseconds kPollInterval{100};
-// Texts of clients are dropped, and none that is larger is awaited.
+// The maximum size of an incoming message. All incoming messages are discarded.
 constexpr std::size_t kReceivedBytesMax = std::size_t{64} << 10;
 constexpr std::size_t kReasonBytesMax = 100;
 
@@ -204,7 +204,7 @@ class WebSocket::Impl {
     }
   }
 
-  // Pings and the end of the connection are noticed by a read only.
+  // Pings and a closed connection are detected only by a pending read.
   void listen() {
     stream_.async_read(received_, [this](error_code error, std::size_t) {
       open_ = open_ && !error;
@@ -226,7 +226,7 @@ WebSocket::~WebSocket() = default;
 Result<std::unique_ptr<WebSocket>> WebSocket::accept(Exchange& exchange) {
   const Upgrade upgrade = upgrade_of(exchange.request());
   if (!beast::websocket::is_upgrade(upgrade)) {
-    return fail(Errc::kInvalidArgument, "this address is for a WebSocket only");
+    return fail(Errc::kInvalidArgument, "this endpoint requires a WebSocket upgrade");
   }
   auto impl = std::make_unique<Impl>(exchange);
   impl->accept(upgrade);

@@ -1,5 +1,7 @@
 #pragma once
 
+// WebSocket support (RFC 6455) for Loki's live tail.
+
 #include <memory>
 #include <string_view>
 
@@ -8,24 +10,24 @@
 
 namespace lignum::server::http {
 
-// The server's end of a WebSocket (RFC 6455) that sends texts.
+// The server side of a WebSocket that sends text messages.
 //
-// Used by one thread, which may block. A client that does not read or answer for a minute, or a
-// server that stops, ends it. What the client sends is dropped.
+// Used by one thread, which may block. The connection ends if the client does not read or respond
+// for a minute, or if the server stops. Incoming messages are discarded.
 class WebSocket {
  public:
-  // Makes the connection of `exchange`, which outlives the socket, a WebSocket. It serves no other
-  // request afterwards. kInvalidArgument if the request asks for none.
+  // Upgrades the connection of `exchange`, which must outlive the socket. The connection serves no
+  // further HTTP requests. kInvalidArgument if the request is not a WebSocket upgrade.
   [[nodiscard]] static Result<std::unique_ptr<WebSocket>> accept(Exchange& exchange);
   ~WebSocket();
   WebSocket(const WebSocket&) = delete;
   WebSocket& operator=(const WebSocket&) = delete;
 
-  // Returns when the text has left. False if the client is gone.
+  // Blocks until the message is sent. Returns false if the client has disconnected.
   bool send(std::string_view text);
-  // Also answers the client's pings, so call it a few times a second.
+  // Also replies to the client's pings, so call it several times per second.
   [[nodiscard]] bool is_open();
-  // Tells the client why the connection ends; at most about 100 bytes of it.
+  // Closes the connection with a reason, truncated to about 100 bytes.
   void close(std::string_view why);
 
  private:

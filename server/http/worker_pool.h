@@ -1,5 +1,7 @@
 #pragma once
 
+// The thread pool that runs HTTP handlers.
+
 #include <cstddef>
 #include <deque>
 #include <functional>
@@ -10,10 +12,10 @@
 
 namespace lignum::server::http {
 
-// Threads that serve one request each, and may block while they do. They are started when they are
-// needed and then wait for more.
+// Each thread serves one request at a time and may block. Threads are started on demand and then
+// reused.
 //
-// Owned by HttpServer. Any thread may submit.
+// Owned by HttpServer. Any thread may submit tasks.
 class WorkerPool {
  public:
   using Task = std::move_only_function<void()>;

@@ -1,6 +1,6 @@
 #pragma once
 
-// The kinds of Kafka requests that Lignum serves.
+// The table of Kafka APIs and versions that Lignum supports.
 
 #include <cstdint>
 #include <memory>
@@ -24,15 +24,15 @@ struct Api {
   std::string_view name;
   std::int16_t lowest = 0;
   std::int16_t highest = 0;
-  // Needed on the topics that a request names. A consumer group always needs Right::kGroup.
-  // kNothing: the request is served before the login.
+  // Required on the topics that a request names. A consumer group always requires
+  // Permission::kGroup. With kNothing, the request is served before authentication.
   Permission permission = Permission::kNothing;
   // Returns the exchange for a request, not started yet. Null if `body` is malformed.
   std::shared_ptr<Exchange> (*decode)(std::shared_ptr<ConnectionState> link, RequestHeader header,
                                       Permission permission, Payload body) = nullptr;
 };
 
-// Exactly these are advertised, by ascending keys.
+// Returns exactly the advertised APIs, sorted by key.
 [[nodiscard]] std::span<const Api> apis();
 // Null for an unknown key.
 [[nodiscard]] const Api* find_api(std::int16_t key);

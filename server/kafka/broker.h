@@ -1,6 +1,6 @@
 #pragma once
 
-// What the Kafka front end needs of its node, and what it remembers across connections.
+// The Kafka front end's interface to its node, and the state shared by all connections.
 
 #include <cstddef>
 #include <cstdint>
@@ -22,12 +22,13 @@
 
 namespace lignum::server::kafka {
 
-// The leaders of the groups that have no replica on this node. Thread-safe.
+// Caches the leaders of the groups that have no replica on this node. Thread-safe.
 class RemoteLeaders {
  public:
   static constexpr std::int64_t kFreshUs = 1'000'000;
 
-  // True at most once in kFreshUs for each group: then the caller asks, and calls set().
+  // Returns true at most once per kFreshUs for each group. The caller then looks up the leader and
+  // calls set().
   [[nodiscard]] bool is_due(GroupId group, std::int64_t monotonic_us) EXCLUDES(mutex_);
   void set(GroupId group, std::optional<NodeId> leader) EXCLUDES(mutex_);
   [[nodiscard]] std::optional<NodeId> get(GroupId group) EXCLUDES(mutex_);
@@ -41,8 +42,8 @@ class RemoteLeaders {
   std::map<GroupId, Known> known_ GUARDED_BY(mutex_);
 };
 
-// Keeps clients from filling the node's log: each warning once a minute, and only so many different
-// ones. Thread-safe.
+// Keeps clients from flooding the node's log: allows each warning once per minute, and at most
+// kPerMinuteMax distinct ones. Thread-safe.
 class Warnings {
  public:
   static constexpr std::size_t kPerMinuteMax = 30;
@@ -56,21 +57,21 @@ class Warnings {
 };
 
 // The node as a Kafka broker. Owned by App, and shared by all Kafka sessions. The functions are
-// called on any lane and never block.
+// called on any reactor and never block.
 struct Broker {
   const ServiceContext& node;
   // False while the node starts.
   std::function<bool()> is_open;
-  // Serves a request of Lignum's own protocol on this node, and logs it as usual.
+  // Serves a native protocol request on this node, and logs it as usual.
   std::function<void(Call, Respond)> serve;
-  // Sends one to the node that can serve it, through the node's own client.
+  // Sends a native request to the node that can serve it, through the internal client.
   std::function<void(net::Call, net::Moment time_limit)> call_cluster;
   // False for a node that has been silent for some seconds.
   std::function<bool(NodeId)> is_alive;
   // Write to the node's log.
   std::function<void(const Caller&, const AccessLog::Event&)> note;
   std::function<void(const std::string&)> warn;
-  // The settings of a stream that a client does not choose.
+  // The stream settings used where a client specifies none.
   MetaDefaults defaults;
   // As `logctl stat` shows it.
   std::string cluster_id;

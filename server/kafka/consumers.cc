@@ -1,4 +1,4 @@
-// The requests of Kafka's consumer groups. The leader of the shard that keeps a consumer group is
+// Handlers for Kafka's consumer group APIs. The leader of the shard that stores a consumer group is
 // its coordinator (server/consumers/coordinator.h).
 
 #include <fmt/format.h>
@@ -81,7 +81,7 @@ Code code_in(const CodeResult<T>& outcome) {
   return outcome ? Code::kNone : outcome.error();
 }
 
-// Runs `use` on the lane of the consumer group's coordinator, and `then` on the connection's.
+// Runs `use` on the reactor of the consumer group's coordinator, and `then` on the connection's.
 template <class T>
 void with_coordinator(
     Exchange& exchange, const std::string& name,
@@ -110,7 +110,7 @@ void with_coordinator(
       });
 }
 
-// A rebalance may take minutes, in which the caller can lose its right.
+// A rebalance may take minutes, during which the caller can lose its permission.
 template <class T>
 void check_again(const Exchange& exchange, const std::string& name, CodeResult<T>& outcome) {
   if (!outcome) return;
@@ -119,7 +119,7 @@ void check_again(const Exchange& exchange, const std::string& name, CodeResult<T
   }
 }
 
-// `then` gets what is known of the consumer group at this moment; nothing if it does not exist.
+// `then` receives the current state of the consumer group, or nothing if it does not exist.
 void with_view(Exchange& exchange, const std::string& name,
                std::move_only_function<void(CodeResult<std::optional<ConsumerGroupView>>)> then) {
   using View = std::optional<ConsumerGroupView>;
@@ -135,7 +135,7 @@ void with_view(Exchange& exchange, const std::string& name,
       std::move(then));
 }
 
-// Some clients send an empty text in place of null.
+// Some clients send an empty string instead of null.
 std::optional<std::string> instance_in(const auto& request) {
   return request.instance == "" ? std::nullopt : request.instance;
 }
@@ -146,8 +146,9 @@ MemberIdentity claim_in(const Request& request) {
       .member = request.member, .instance = instance_in(request), .generation = request.generation};
 }
 
-// The shards in an assignment of the type "consumer", for `logctl consumers describe`. Adds at most
-// `room` of them, and none of a stream that is not `visible`: that would reveal that it exists.
+// Returns the shards in an assignment of the type "consumer", for `logctl consumers describe`.
+// Returns at most `buffer` of them, and none of a stream that is not `visible`, which would reveal
+// its existence.
 std::vector<ShardKey> shards_in(const std::string& assignment, const net::RoutingTable& table,
                                 const StreamFilter& visible, std::size_t& buffer) {
   ConsumerAssignment decoded;
@@ -283,7 +284,8 @@ void add_groups(Job<ListGroups>& job, const StreamFilter& visible,
 
 using ShardsByTopic = std::map<std::string, std::set<ShardKey>>;
 
-// The topics of `asked` that a member subscribes to. All of them if a subscription is malformed.
+// The topics in `requested` that a member subscribes to. All of them if a subscription is
+// malformed.
 std::set<std::string> subscribed_topics(const schema::ConsumerMembers& group,
                                         const ShardsByTopic& requested) {
   std::set<std::string> topics;
@@ -304,8 +306,8 @@ std::set<std::string> subscribed_topics(const schema::ConsumerMembers& group,
   return topics;
 }
 
-// Deletes the offsets of `asked`, except in the topics that the group subscribes to (KIP-496), and
-// replies with those topics. Runs on the coordinator's lane, after a confirmation.
+// Deletes the offsets in `requested`, except in the topics that the group subscribes to (KIP-496),
+// and replies with those topics. Runs on the coordinator's reactor, after a confirmation.
 void delete_offsets(Coordinator& coordinator, const ConsumerKey& key,
                     const ShardsByTopic& requested,
                     CoordinatorCallback<std::set<std::string>> callback) {
@@ -488,7 +490,7 @@ void serve(Job<OffsetCommit>& job) {
         }
         if (outcome) return;
         const bool full = outcome.error() == Code::kGroupMaxSizeReached;
-        if (full) job.link().warn("there is no room for its offsets; see 'logctl consumers ls'");
+        if (full) job.link().warn("cannot commit offsets: the consumer group storage limit is reached; see 'logctl consumers ls'");
         for (auto& topic : job.response.topics) {
           for (PartitionResponse& response : topic.partitions) {
             response.error = full ? Code::kInvalidCommitOffsetSize : outcome.error();
@@ -500,7 +502,7 @@ void serve(Job<OffsetCommit>& job) {
 void serve(Job<OffsetFetch>& job) {
   with_view(job, job.request.group, [&job](CodeResult<std::optional<ConsumerGroupView>> outcome) {
     if (outcome) {
-      // The list of all topics must not lack one that is newer than this node's catalogue.
+      // The list of all topics must include those that are newer than this node's metadata.
       if (!job.request.topics) job.confirm();
       return job.then([&job, offsets = *outcome ? std::move((*outcome)->offsets)
                                                 : CommittedOffsets()]() mutable {

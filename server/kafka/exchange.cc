@@ -39,10 +39,9 @@ namespace lignum::server::kafka {
 
 namespace {
 
-// The words of access_table.cc are for `logctl`.
+// The messages in access_table.cc are written for `logctl`.
 constexpr const char* kLogInFirst =
-    "log in first: set security.protocol=SASL_SSL and sasl.mechanism=PLAIN, with the name and the "
-    "key of a user";
+    "authentication required: set security.protocol=SASL_SSL and sasl.mechanism=PLAIN, with a user name and key";
 
 Code refusal_code(Permission permission) {
   if (permission == Permission::kGroup) return Code::kGroupAuthorizationFailed;
@@ -141,7 +140,7 @@ void Exchange::one_done() {
 
 void Exchange::yield(Task rest) {
   yielded_ = true;
-  // It is delivered as soon as it is destroyed.
+  // The completion is delivered as soon as it is destroyed.
   static_cast<void>(back<bool>([this, rest = std::move(rest)](std::optional<bool>) mutable {
     yielded_ = false;
     rest();
@@ -162,7 +161,7 @@ Checked<void> Exchange::check(const Requirement& requirement) const {
   const Error& error = checked.error();
   if (!current_ || error.code() == Errc::kUnavailable) {
     return kafka_error(retry_code(requirement.permission),
-                       "this node cannot say now who may use it; retry");
+                       "cannot look up permissions now; retry later");
   }
   if (error.code() == Errc::kInvalidArgument)
     return kafka_error(Code::kInvalidTopic, error.message());
@@ -182,7 +181,7 @@ Checked<const net::StreamRoute*> Exchange::find_stream(const std::string& name) 
   if (const auto valid = check_stream_name(name); !valid) {
     return kafka_error(Code::kInvalidTopic, valid.error().message());
   }
-  // It is listed, so tools ask for its offsets and patterns subscribe to it.
+  // The topic is listed, so tools request its offsets and patterns subscribe to it.
   if (name == kConsumersStream && permission_ != Permission::kAnyPermission &&
       permission_ != Permission::kRead) {
     return kafka_error(Code::kInvalidTopic,
@@ -191,13 +190,14 @@ Checked<const net::StreamRoute*> Exchange::find_stream(const std::string& name) 
   if (const net::StreamRoute* const stream = table_->find(name)) return stream;
   if (!current_)
     return kafka_error(Code::kLeaderNotAvailable,
-                       "this node cannot say now which topics exist; retry");
+                       "cannot look up topics now; retry later");
   return kafka_error(Code::kUnknownTopicOrPartition,
                      fmt::format("topic '{}' does not exist", name));
 }
 
 std::int32_t Exchange::throttle_ms(RateLimits::Flow flow) const {
-  // Longer than this, clients would take it for a failure. The node holds them back by itself.
+  // Clients would treat a longer pause as a failure. The node enforces the rest of the delay
+  // itself.
   constexpr std::int64_t kThrottleMaxMs = 10'000;
   const std::int64_t wait_us = admit_bytes(broker().node, link_->caller, flow, 0);
   return static_cast<std::int32_t>(
@@ -208,7 +208,7 @@ void Exchange::call_node(wire::Request request, Payload payload,
                          std::move_only_function<void(const wire::Response&)> then,
                          std::optional<net::Section> section) {
   if (request.deadline_ms() == 0) request.set_deadline_ms(kCallTimeout / net::kMillisecond);
-  // A compressed batch may become larger when it gets its timestamps, possibly on another lane.
+  // A compressed batch may grow when its timestamps are set, possibly on another reactor.
   std::shared_ptr<net::Grant> growth;
   if (link_->has_decompressed) {
     auto opened = link_->shared->options.budgets.memory.try_acquire(

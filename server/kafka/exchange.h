@@ -1,9 +1,9 @@
 #pragma once
 
-// One request of a Kafka client, from its decoding to its reply, and the means to serve it.
+// One Kafka request from decoding to reply, and the facilities that its handler uses.
 //
-// Everything here is used on the connection's lane only. Work that runs elsewhere returns its
-// result there, so a handler needs no lock. It never touches a socket or a clock of its own.
+// Everything here runs on the connection's reactor. Work that runs elsewhere posts its result back
+// to it, so a handler needs no lock. A handler never accesses a socket or a clock directly.
 
 #include <atomic>
 #include <cstddef>
@@ -40,7 +40,7 @@
 
 namespace lignum::server::kafka {
 
-// An error for the client. Not every reply has room for the message.
+// An error for the client. Not every response type has a field for the message.
 struct KafkaError {
   Code code = Code::kNone;
   std::string message{};
@@ -52,7 +52,7 @@ using Checked = std::expected<T, KafkaError>;
   return std::unexpected(KafkaError{.code = code, .message = std::move(message)});
 }
 
-// What the requests of one connection share. It may outlive the session.
+// State shared by the requests of one connection. It may outlive the session.
 struct ConnectionState {
   enum class Login : std::uint8_t {
     kNone,
@@ -64,11 +64,11 @@ struct ConnectionState {
   struct SequenceGap {
     std::int32_t sequence = 0;
     Code error = Code::kNone;
-    // Later batches that may still be on their way.
+    // The number of later batches that may still be in flight.
     std::size_t followers = 0;
   };
-  // The section to which the unanswered batches of a shard were sent. Later batches take the same
-  // way, or they could overtake those that a move of the shard delays.
+  // The section to which a shard's in-flight batches were sent. Later batches take the same route,
+  // so that they cannot overtake batches delayed by a shard move.
   struct Route {
     net::Section section;
     std::size_t batches = 0;
@@ -90,30 +90,30 @@ struct ConnectionState {
   bool rerouting = false;
   // The name of the client's accounts.
   std::string account{};
-  // A compressed batch was checked since the lane last served others.
+  // True if a compressed batch was validated since the last yield to the reactor.
   bool has_decompressed = false;
   // After a reply that was empty for lack of memory: no fetch begins before this monotonic time.
   std::int64_t fetch_from_us = 0;
-  // Nothing waits any more: the node stops, or the client has said goodbye.
+  // Requests no longer wait: the node is stopping, or the client has closed its side.
   bool draining = false;
   // No further request is served. The connection is closed after the replies so far.
   bool closing = false;
 
-  // Tells the operator what is wrong with this client.
+  // Logs a warning about this client.
   void warn(std::string_view what);
 };
 
-// A request that is being served. It is answered when its handler, and everything that the handler
-// has begun through this class, has ended. So no path can forget the reply.
+// A request in progress. The reply is sent when the handler, and every operation that it started
+// through this class, has completed, so no code path can omit the reply.
 //
-// Owned by the session, and by what it waits for. Callbacks may refer to it by reference.
+// Owned jointly by the session and the pending operations. Callbacks may capture it by reference.
 class Exchange : public std::enable_shared_from_this<Exchange> {
  public:
   // Time limit of a request to another node, and of a confirmation.
   static constexpr net::Moment kCallTimeout = 5 * net::kSecond;
 
-  // Hands one result from any thread to the connection's lane. If it is destroyed without a call,
-  // the result is empty: the group is not on this node, or has just left.
+  // Delivers one result from any thread to the connection's reactor. If it is destroyed without
+  // being called, the result is empty: the group is not on this node, or has just been removed.
   template <class T>
   class Completion {
    public:
@@ -142,7 +142,7 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
     Then then_;
   };
 
-  // `right` is needed on the streams that the request names.
+  // `permission` is required on the streams that the request names.
   Exchange(std::shared_ptr<ConnectionState> link, RequestHeader header, Permission permission)
       : link_(std::move(link)), header_(std::move(header)), permission_(permission) {}
   virtual ~Exchange() = default;
@@ -151,12 +151,13 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
 
   // ---- For the session.
 
-  // Runs the handler. If this node's catalogue would refuse something, or lacks a stream, group 0
-  // is asked first: the user or the stream may be new.
+  // Runs the handler. If the local cluster metadata would deny access or lacks a stream, it is
+  // first confirmed with the metadata group, because the user or the stream may be new.
   void start();
-  // True once the handler has passed on all that it was sent; a later request cannot overtake it.
+  // True once the handler has dispatched the entire request, so that a later request cannot
+  // overtake it.
   [[nodiscard]] bool is_dispatched() const { return started_ && !yielded_; }
-  // Null until the request is answered. Empty if the client expects no reply.
+  // Null until the reply is ready. Empty if the client expects no reply.
   [[nodiscard]] std::vector<Payload>* reply() { return reply_ ? &*reply_ : nullptr; }
   // Ends a wait for records.
   void stop_waiting_now();
@@ -174,48 +175,48 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
   [[nodiscard]] const Router& router() const { return link_->broker.node.router; }
   [[nodiscard]] const RequestHeader& header() const { return header_; }
   [[nodiscard]] std::int64_t now_us() const { return router().now().monotonic_us; }
-  // The same until confirm() is done.
+  // The routing table. It changes only when confirm() completes.
   [[nodiscard]] const net::RoutingTable& table() const { return *table_; }
 
-  // False if table() or the users may be out of date, because group 0 has not answered.
+  // False if table() or the users may be stale, because the metadata group has not responded.
   [[nodiscard]] bool is_current() const { return current_; }
-  // Whether the client has what it needs. A refusal is logged. If it may be out of date, the code
-  // is one that clients retry.
+  // Checks that the client satisfies `requirement`, and logs a refusal. If the metadata may be
+  // stale, the error code is retriable.
   [[nodiscard]] Checked<void> check(const Requirement& requirement) const;
-  // Returns the stream if the client has the right of this request on it.
+  // Returns the stream if the client has this request's permission on it.
   [[nodiscard]] Checked<const net::StreamRoute*> find_stream(const std::string& name) const;
-  // The milliseconds for which the client should pause, because its user is above the rate.
+  // The milliseconds for which the client should pause, because its user is above its quota.
   [[nodiscard]] std::int32_t throttle_ms(RateLimits::Flow flow) const;
 
-  // Returns where to send a result. `then` gets it on the lane.
+  // Returns a callback that delivers its result to `then` on the reactor.
   template <class T>
   [[nodiscard]] Completion<T> back(Completion<T>::Then then) {
     ++open_;
     return Completion<T>(shared_from_this(), std::move(then));
   }
-  // Calls `next` when everything that was begun so far has ended, in place of the reply.
+  // Calls `next`, instead of replying, once all operations started so far have completed.
   void then(Task next) { next_ = std::move(next); }
-  // Lets the lane serve others, and then calls `rest`. Later requests wait for it.
+  // Yields to the reactor, and then calls `rest`. Later requests wait for it.
   void yield(Task rest);
-  // hurry() calls this, at most once.
+  // Sets the callback that stop_waiting_now() calls, at most once.
   void on_stop_waiting(Task end_wait) { end_wait_ = std::move(end_wait); }
   // Sets the reply, which is otherwise the handler's response.
   void reply_with(std::vector<Payload> buffers) { own_reply_ = std::move(buffers); }
 
-  // Serves a request of Lignum's own protocol on this node, with the rights of the client.
-  // `section` is that of Call.
+  // Serves a native protocol request on this node, with the client's permissions. See Call for
+  // `section`.
   void call_node(wire::Request request, Payload payload,
                  std::move_only_function<void(const wire::Response&)> then,
                  std::optional<net::Section> section = std::nullopt);
-  // Sends one to the node that can serve it, and retries as `call` says. It is for the client's
-  // user, unless it names Caller::kNode.
+  // Sends a native request to the node that can serve it, and retries as `call` specifies. It acts
+  // for the client's user, unless it names Caller::kNode.
   void call_cluster(net::Call call, net::Moment time_limit,
                     std::move_only_function<void(Result<wire::Response>)> then);
-  // Makes table() and the users current.
+  // Refreshes table() and the users.
   void confirm();
 
  private:
-  // The rights that the request needs.
+  // Returns the permissions that the request requires.
   [[nodiscard]] virtual std::vector<Requirement> needs(Permission on_streams) const = 0;
   virtual void handle() = 0;
   virtual void write_response(Writer& writer) = 0;
@@ -228,7 +229,7 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
   bool current_ = true;
   bool started_ = false;
   bool yielded_ = false;
-  // What was begun and has not ended.
+  // The number of pending operations.
   std::size_t open_ = 0;
   Task next_;
   Task end_wait_;
@@ -278,13 +279,13 @@ class Job final : public Exchange {
 [[nodiscard]] std::expected<ShardKey, Code> shard_of(const Checked<const net::StreamRoute*>& stream,
                                                      std::int32_t partition);
 
-// The code for a failure of Lignum's own protocol, where the client should find the shard's leader
-// again and retry unless the failure is final.
+// Maps a native protocol error to a Kafka code. Unless the failure is permanent, the code makes the
+// client refresh the shard's leader and retry.
 [[nodiscard]] Code code_of(Errc failure);
 
-// Gives `response` the topics and partitions of `request`, in the same order, and calls
-// `visit(asked, answer, shard)` for each partition that exists and is allowed. The others get their
-// errors. The answers stay where they are.
+// Fills `response` with the topics and partitions of `request`, in the same order, and calls
+// `visit(requested, result, shard)` for each partition that exists and is authorized. The others
+// get error codes. References to the results remain valid.
 template <class Topics, class Responses, class Visit>
 void each_partition(Exchange& exchange, Topics& request, Responses& response, Visit visit) {
   response.resize(request.size());

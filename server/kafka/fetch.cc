@@ -1,4 +1,4 @@
-// Kafka clients read. Batches are sent as they are stored.
+// The Fetch API. Batches are sent exactly as they are stored.
 
 #include <algorithm>
 #include <atomic>
@@ -43,19 +43,19 @@ using Fetched = Fetch::Response::Partition;
 using Read = std::expected<ReadOutcome, Refusal>;
 
 constexpr std::size_t kFetchBytesMax = std::size_t{8} << 20;
-// The pause of a client that gets nothing for lack of memory.
+// The throttle time for a client whose reply is empty for lack of memory.
 constexpr std::int32_t kNoMemoryMs = 200;
 // Shards that are read together.
 constexpr std::size_t kReadsAtOnceMax = 8;
 constexpr std::int32_t kWaitMaxMs = 60'000;
-// A group looks at all its waiting reads at each of their deadlines, so these fall on a grid.
+// A group scans all its waiting reads at each deadline, so deadlines are rounded to this grid.
 constexpr net::Moment kDeadlineGrid = 50 * net::kMillisecond;
 
 std::size_t size_from(std::int32_t bytes) { return static_cast<std::size_t>(std::max(bytes, 0)); }
 
-// Serves one Fetch request. It looks at the ends of all its shards, and waits there if none has
-// news. Then it reads those with news, in the order of the request, until the reply is full. It
-// repeats both while it has fewer bytes than the client wants.
+// Serves one Fetch request. It polls the watermarks of all its shards, and waits if none has new
+// records. Then it reads those that do, in request order, until the reply is full. It repeats both
+// steps while it has fewer bytes than the client's minimum.
 class Fetching : public std::enable_shared_from_this<Fetching> {
  public:
   explicit Fetching(Job<Fetch>& job) : job_(job) {}
@@ -95,7 +95,7 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
     Offset oldest;
     // The first offset that the reply does not have.
     Offset next;
-    // What the client takes of it, less what the reply has.
+    // The client's byte limit for this partition, minus the bytes already in the reply.
     std::size_t capacity = 0;
     Fetched* response = nullptr;
     [[nodiscard]] bool has_new_records() const {
@@ -136,8 +136,8 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
     const auto bounds = !read ? std::nullopt : *read ? (*read)->bounds : read->error().bounds;
     if (bounds) {
       response.watermark = response.stable_offset = static_cast<std::int64_t>(bounds->next.value());
-      // An older section may know the start. A guess would do harm: after an error librdkafka
-      // continues at this offset without asking, and would meet the same error for ever.
+      // Only an older section may know the start. A guess would be harmful: after an error
+      // librdkafka resumes at this offset without a lookup, and would hit the same error forever.
       const bool known = bounds->start > part.first || part.oldest >= part.first;
       response.start_offset = known ? static_cast<std::int64_t>(bounds->start.value()) : -1;
     }
@@ -185,7 +185,7 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
     });
   }
 
-  // Frees the places of the reads that still wait: a group has only so many.
+  // Cancels the reads that are still waiting, because a group limits their number.
   void cancel_wait() {
     if (polling_ == 0 || wait_cancelled_->exchange(true) || deadline_ == 0) return;
     for (const auto& [group, indexes] : by_group_) {
@@ -204,7 +204,7 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
     deadline_ = 0;
   }
 
-  // Reads the next few parts with news.
+  // Reads the next few parts that have new records.
   void read_from(std::size_t index) {
     std::size_t planned = bytes_;
     wave_.clear();
@@ -215,7 +215,7 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
       ReadRequest request = request_for(part);
       request.bytes_max = std::max<std::size_t>(1, std::min(part.capacity, limit_ - planned));
       planned += request.bytes_max;
-      // A grant for each read, because the groups run on different lanes.
+      // Each read has its own grant, because the groups run on different reactors.
       auto memory =
           job_.link().shared->options.budgets.memory.try_acquire({.name = job_.link().account}, 0);
       if (!memory) break;
@@ -325,7 +325,7 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
         return !response.records.buffers.empty();
       });
       if (!has_records) continue;
-      // The right may have been taken away meanwhile.
+      // The permission may have been revoked in the meantime.
       const auto allowed = job_.check({.permission = Permission::kRead, .name = topic.name});
       for (Fetched& response : topic.partitions) {
         if (!allowed) response = {.partition = response.partition, .error = allowed.error().code};
@@ -345,7 +345,8 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
   std::size_t limit_ = 0;
   // 0: it does not wait.
   std::int64_t deadline_ = 0;
-  // Of the present look(): the shards that have not replied, and what ends their wait.
+  // For the current poll(): the number of shards that have not replied, and the flag that cancels
+  // their wait.
   std::size_t polling_ = 0;
   std::shared_ptr<std::atomic<bool>> wait_cancelled_;
   // The parts that are being read, and the results.

@@ -1,8 +1,8 @@
 #pragma once
 
-// The handlers: one function for each kind of Kafka request. Each fills in `job.response`, at once
-// or through what it begins on the job (exchange.h). docs/design/0021-kafka.md says why they reply
-// as they do.
+// One handler for each Kafka API. Each fills in `job.response`, either immediately or through
+// operations that it starts on the job (exchange.h). docs/design/0021-kafka.md explains the
+// replies.
 
 #include <functional>
 #include <string>
@@ -26,8 +26,8 @@ void serve(Job<SaslAuthenticate>& job);
 // metadata.cc
 void serve(Job<Metadata>& job);
 void serve(Job<FindCoordinator>& job);
-// Creates a stream, and logs that. Calls `then` when its shards take records: a client that expects
-// no replies would lose its first ones otherwise.
+// Creates a stream and logs the change. Calls `then` once its shards accept records; otherwise a
+// producer with acks=0 would lose its first records.
 void create_stream(Exchange& exchange, wire::CreateStreamRequest params,
                    std::move_only_function<void(Result<wire::CreateStreamReply>)> then);
 
@@ -64,7 +64,7 @@ void serve(Job<OffsetDelete>& job);
 void serve(Job<ListGroups>& job);
 void serve(Job<DescribeGroups>& job);
 void serve(Job<DeleteGroups>& job);
-// Whether the name is valid, and the client may use this consumer group.
+// Checks that the name is valid and that the client may use this consumer group.
 [[nodiscard]] Checked<void> check_consumer_group(const Exchange& exchange, const std::string& name);
 
 }  // namespace lignum::server::kafka

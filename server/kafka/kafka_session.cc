@@ -40,14 +40,14 @@ namespace lignum::server::kafka {
 namespace {
 
 constexpr std::size_t kLengthBytes = sizeof(std::int32_t);
-// Kept for logs and consumer groups: never more than this of what a client calls itself.
+// The client ID is truncated to this length for logs and consumer groups.
 constexpr std::size_t kClientBytesMax = 128;
 
 // What an array element of a request takes in memory, with its part of the work and of the reply.
 constexpr std::size_t kElementBytes = 512;
-// So many elements are part of every request's grant.
+// This many elements are included in every request's grant.
 constexpr std::size_t kPrepaidElements = 4;
-// So many are charged even above the account's share, where a busy producer always is.
+// Up to this many are charged even above the account's share, which a busy producer always exceeds.
 constexpr std::size_t kOverdrawnElementsMax = 2048;
 // A reply above this size keeps its request's grant until it is sent.
 constexpr std::size_t kSmallReplyBytes = std::size_t{16} << 10;
@@ -126,7 +126,8 @@ bool KafkaSession::advance() {
   if (link_->login == ConnectionState::Login::kDone && !is_trusted()) update_identity();
   if (link_->login == ConnectionState::Login::kDone && std::exchange(unauthenticated_, false))
     --*link_->shared->without_login;
-  // Each request is started or stops the reading, so the others of the lane get their turn.
+  // Each request either starts or stops the reading, so other connections on the reactor get their
+  // turn.
   send_replies();
   for (std::size_t steps = 1; start_next() || receive(); ++steps) {
     send_replies();
@@ -175,7 +176,7 @@ bool KafkaSession::receive() {
     Reader reader(frame, 0);
     reader(request.header);
     if (!reader.ok()) {
-      abort_session("it has sent something that is not a request");
+      abort_session("malformed request header");
       return false;
     }
     request.body = reader.rest();
@@ -199,10 +200,10 @@ bool KafkaSession::admit_size(Bytes start, std::int32_t size) {
       start.size() < sizeof(kProduceKey) || load_be<std::int16_t>(start) == kProduceKey;
   const std::size_t limit = produces ? kProduceBytesMax : kRequestBytesMax;
   if (size < 0 || static_cast<std::size_t>(size) > limit) {
-    abort_session(fmt::format("it announces a request of {} bytes; the limit is {}", size, limit));
+    abort_session(fmt::format("request of {} bytes exceeds the limit of {}", size, limit));
   } else if (account_.is(net::Identity::Kind::kUnauthenticated)) {
     abort_session(
-        fmt::format("it sends more than {} bytes without a login", net::kUnauthenticatedBytesMax));
+        fmt::format("request exceeds the limit of {} bytes for unauthenticated clients", net::kUnauthenticatedBytesMax));
   }
   return !broken_;
 }
@@ -222,7 +223,7 @@ bool KafkaSession::start_next() {
   return true;
 }
 
-// As in Kafka, a user above its rate is delayed and never refused (KIP-219).
+// As in Kafka, a user above its quota is delayed and never refused (KIP-219).
 bool KafkaSession::is_within_rate(const Waiting& next) {
   const bool writes = next.header.key == kProduceKey;
   if (!writes && next.header.key != kFetchKey) return true;
@@ -247,7 +248,7 @@ void KafkaSession::start(Waiting request) {
   auto exchange = api->decode(link_, header, api->permission, std::move(request.body));
   if (exchange == nullptr) {
     return abort_session(
-        fmt::format("its request {} in version {} is malformed, or has more than {} parts",
+        fmt::format("{} request (version {}) is malformed or has more than {} array elements",
                     api->name, header.version, Reader::kElementsMax));
   }
   exchange->memory = std::move(request.memory);
@@ -261,14 +262,13 @@ void KafkaSession::start(Waiting request) {
   exchange->start();
 }
 
-// Clients that ask for the versions first never get here. There is no reply that all requests
-// understand, so this is the shortest one: no client can take it for a success.
+// Clients that send ApiVersions first never get here. No response format is valid for all requests,
+// so this sends the shortest one, which no client can mistake for a success.
 void KafkaSession::refuse_unknown(const RequestHeader& header) {
   const Api* const api = find_api(header.key);
   link_->warn(api == nullptr
-                  ? fmt::format("Lignum does not serve requests with key {}", header.key)
-                  : fmt::format("it sends {} in version {}, and Lignum serves {} to {}; let it ask "
-                                "for the versions, or set it to Kafka 2.3",
+                  ? fmt::format("unsupported API key {}", header.key)
+                  : fmt::format("unsupported {} version {} (supported: {} to {}); enable API version negotiation, or configure the client for Kafka 2.3",
                                 api->name, header.version, api->lowest, api->highest));
   Writer writer(0);
   writer(header.correlation);
@@ -281,7 +281,7 @@ void KafkaSession::send_replies() {
     std::vector<Payload>* const reply = running_.front().exchange->reply();
     if (reply == nullptr) return;
     const std::size_t before = output_.bytes();
-    // The client must not take its login for a success if its user has too many connections.
+    // The login must not appear to succeed if the user has too many connections.
     const bool refused = broken_ && link_->login == ConnectionState::Login::kDone && !is_trusted();
     if (refused) reply->clear();
     for (Payload& buffer : *reply) output_.add(std::move(buffer));
@@ -296,7 +296,7 @@ void KafkaSession::send_replies() {
 }
 
 void KafkaSession::abort_session(std::string_view why) {
-  link_->warn(fmt::format("the connection is closed: {}", why));
+  link_->warn(fmt::format("closing the connection: {}", why));
   link_->closing = broken_ = true;
 }
 
@@ -318,7 +318,7 @@ bool KafkaSession::on_tick(net::Moment now) {
   const auto& login = link_->caller.login;
   if (revocation_.expired(now,
                           [&] { return login && is_revoked(link_->broker.node.router, *login); })) {
-    abort_session("its key was revoked");
+    abort_session("the key was revoked");
     return true;
   }
   update_identity();
@@ -341,7 +341,7 @@ bool KafkaSession::on_tick(net::Moment now) {
   if (output_.bytes() == 0) {
     writing_.since.reset();
   } else if (writing_.stalled(output_.bytes_sent(), now, timeout)) {
-    abort_session("it does not take its replies");
+    abort_session("the client is not reading its responses");
     return true;
   }
   return false;

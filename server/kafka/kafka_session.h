@@ -1,5 +1,7 @@
 #pragma once
 
+// Framing, ordering and flow control for the requests of one Kafka connection.
+
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
@@ -24,22 +26,22 @@
 
 namespace lignum::server::kafka {
 
-// The server's end of a Kafka client's connection (docs/kafka.md). See net::Session.
+// The server side of a Kafka connection (docs/kafka.md). See net::Session.
 //
-// Replies leave in the order of the requests. As in Kafka, a request begins when those before it
-// are answered. Only Produce requests overlap, so that their batches share flushes.
+// Replies are sent in request order. As in Kafka, a request starts once all earlier ones have been
+// answered. Only Produce requests overlap, so that their batches share flushes.
 //
-//     bytes ─► ReadBuffer ─► waiting ─ rates ─► running (exchange.h) ─► SendQueue ─► bytes
+//     bytes ─► ReadBuffer ─► waiting ─ quotas ─► running (exchange.h) ─► SendQueue ─► bytes
 //
-// Each request holds a grant of the client's account. The session stops reading while it waits for
-// one, or at a limit. It hangs up only if it cannot reply: the bytes are no request, or too many;
-// the node's log then says why.
+// Each request holds a memory grant of the client's account. The session stops reading while it
+// waits for a grant or is at a limit. It closes the connection only if it cannot reply, because a
+// request is malformed or too large, and then logs the reason.
 class KafkaSession final : public net::Session {
  public:
-  // As in Kafka. franz-go fills it.
+  // As in Kafka. franz-go sends requests up to this size.
   static constexpr std::size_t kProduceBytesMax = std::size_t{100} << 20;
   static constexpr std::size_t kRequestBytesMax = std::size_t{8} << 20;
-  // Limits for the requests without a reply, and for the replies that the client has not taken.
+  // Limits for requests in progress, and for replies that the client has not read yet.
   static constexpr std::size_t kOpenMax = 64;
   static constexpr std::size_t kOpenBytesMax = std::size_t{32} << 20;
   static constexpr std::size_t kOutputBytesMax = std::size_t{64} << 10;
@@ -85,15 +87,15 @@ class KafkaSession final : public net::Session {
     bool produces = false;
   };
 
-  // Moves the next request from the input to those that wait. False if there is none.
+  // Moves the next request from the input to the waiting queue. Returns false if there is none.
   [[nodiscard]] bool receive();
-  // False, and hangs up, if the request that begins with `start` is too large.
+  // Closes the connection and returns false if the request that begins with `start` is too large.
   [[nodiscard]] bool admit_size(Bytes start, std::int32_t size);
-  // Gets the memory for the request of `bytes` that begins with `start`. False while it waits, or
-  // after a hang-up.
+  // Acquires memory for the request of `bytes` that begins with `start`. Returns false while
+  // waiting, or after closing the connection.
   [[nodiscard]] bool reserve(Bytes start, std::size_t bytes);
   [[nodiscard]] bool is_below_limits() const;
-  // Notes who the client is now. Hangs up if its user has too many connections.
+  // Updates the client's identity. Closes the connection if its user has too many.
   void update_identity();
   // Starts the first request that waits. False if it has to wait longer.
   [[nodiscard]] bool start_next();
@@ -110,13 +112,13 @@ class KafkaSession final : public net::Session {
   std::deque<Waiting> waiting_;
   // Oldest first.
   std::deque<Running> running_;
-  // Of both.
+  // The total size of the waiting and running requests.
   std::size_t open_bytes_ = 0;
   net::SendQueue output_;
-  // The user is above its rate. The next tick looks again.
+  // True while the user is above its quota. Rechecked on the next tick.
   bool throttled_ = false;
   bool broken_ = false;
-  // Counted among the connections without a login.
+  // True while the connection is counted as unauthenticated.
   bool unauthenticated_ = true;
   std::uint64_t received_ = 0;
   net::RevocationTimer revocation_;

@@ -102,7 +102,7 @@ class TimeSearch : public std::enable_shared_from_this<TimeSearch> {
     read.set_bytes_max(kStepBytes);
     read.set_query(query_from(part.time_ms));
     call.search = Search::of(exchange_.broker().node, call);
-    // Not through call_node(): the client gets no records, so its read rate is not charged.
+    // Not through call_node(): the client gets no records, so its read quota is not charged.
     serve_in_sections(exchange_.router(), std::move(call),
                       exchange_.back<ServiceReply>(
                           [self = shared_from_this(), &part](std::optional<ServiceReply> response) {
@@ -132,7 +132,7 @@ class TimeSearch : public std::enable_shared_from_this<TimeSearch> {
     if (part.from <= from) part.response->error = Code::kNotLeaderOrFollower;
   }
 
-  // Fills in the answer if the batch has a matching record. Fails if it cannot be decoded.
+  // Fills in the response if the batch has a matching record. Fails if it cannot be decoded.
   static Result<void> find_record(const Part& part, Bytes batch) {
     TRY_ASSIGN(reader, BatchReader::open(batch));
     for (std::int64_t offset = reader.header().base_offset;; ++offset) {

@@ -35,7 +35,7 @@ struct LocalShard {
   // Points into the job's routing table.
   const net::StreamRoute* stream = nullptr;
   std::uint32_t number = 0;
-  // Empty until the replica has answered.
+  // Empty until the replica has replied.
   std::optional<std::uint64_t> bytes{};
 };
 using LocalShards = std::vector<LocalShard>;

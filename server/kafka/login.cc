@@ -23,7 +23,7 @@ namespace {
 
 constexpr const char* kPlain = "PLAIN";
 
-// The token is: whom to act for, NUL, user, NUL, key. Null if it is something else.
+// Parses the token: authorization identity, NUL, user, NUL, key. Returns null if it is malformed.
 std::shared_ptr<const net::Login> login_in(std::string_view token) {
   const std::size_t first = token.find('\0');
   const std::size_t second = first == std::string_view::npos ? first : token.find('\0', first + 1);
@@ -38,7 +38,7 @@ std::shared_ptr<const net::Login> login_in(std::string_view token) {
 void end_login(Job<SaslAuthenticate>& job, const Caller& caller, const Result<void>& checked) {
   ConnectionState& link = job.link();
   const bool without_header = link.login == ConnectionState::Login::kAwaitsToken;
-  // Each request is checked, too. Until then group 0 may have a leader.
+  // Every request is checked again, and by then the metadata group may have a leader.
   if (checked || checked.error().code() == Errc::kUnavailable) {
     link.caller = caller;
     link.login = ConnectionState::Login::kDone;
@@ -52,7 +52,7 @@ void end_login(Job<SaslAuthenticate>& job, const Caller& caller, const Result<vo
   job.response.error = Code::kSaslAuthenticationFailed;
   job.response.message = message;
   link.closing = true;
-  // That version has no way to say why.
+  // That version cannot report a reason.
   if (without_header) job.reply_with({});
 }
 
@@ -65,7 +65,7 @@ void serve(Job<SaslHandshake>& job) {
     // So the client stops before it sends its key. It shows the list to its user.
     job.response.error = Code::kUnsupportedSaslMechanism;
     job.response.mechanisms = {"PLAIN_ONLY_WITH_SASL_SSL"};
-    link.warn("it wants to log in without encryption; set security.protocol=SASL_SSL");
+    link.warn("login without encryption is not allowed; set security.protocol=SASL_SSL");
   } else if (link.login != ConnectionState::Login::kNone) {
     job.response.error = Code::kIllegalSaslState;
   } else if (job.request.mechanism != kPlain) {
@@ -81,7 +81,7 @@ void serve(Job<SaslAuthenticate>& job) {
   if (link.login != ConnectionState::Login::kAwaitsRequest &&
       link.login != ConnectionState::Login::kAwaitsToken) {
     job.response.error = Code::kIllegalSaslState;
-    job.response.message = "a login begins with SaslHandshake, within TLS, and happens once";
+    job.response.message = "SaslAuthenticate must follow SaslHandshake over TLS, and is allowed only once";
     return;
   }
   Caller caller = link.caller;
@@ -89,7 +89,7 @@ void serve(Job<SaslAuthenticate>& job) {
   if (caller.login == nullptr) {
     return end_login(
         job, caller,
-        fail(Errc::kUnauthenticated, "the login needs the name of a user and its key"));
+        fail(Errc::kUnauthenticated, "the login requires a user name and key"));
   }
   authorize(job.router(), job.broker().node.access, caller, {.permission = Permission::kLogin}, 0,
             job.back<Result<void>>([&job, caller](const std::optional<Result<void>>& checked) {

@@ -1,4 +1,4 @@
-// Tells Kafka clients where things are: nodes, topics, their leaders, and coordinators.
+// The Metadata and FindCoordinator APIs: brokers, topics, partition leaders and coordinators.
 
 #include <algorithm>
 #include <cstddef>
@@ -43,10 +43,10 @@ namespace {
 using BrokerInfo = Metadata::Response::Broker;
 using TopicInfo = Metadata::Response::Topic;
 
-// Topics that one Metadata request creates. The client asks again for the others.
+// The maximum number of topics that one Metadata request creates. The client retries for the rest.
 constexpr std::size_t kCreatedAtOnceMax = 32;
-// Stands in the list of all topics for a client without a login, because that reply has no other
-// place for an error. An empty list would say that there is nothing.
+// A placeholder in the list of all topics for an unauthenticated client, because that response has
+// no other field for an error. An empty list would suggest that there are no topics.
 constexpr const char* kLoginWantedTopic = "log-in-with-SASL_SSL";
 
 std::int32_t broker_id(NodeId node) { return static_cast<std::int32_t>(node.value()); }
@@ -61,7 +61,7 @@ std::optional<BrokerInfo> broker_info(const Exchange& exchange, NodeId node) {
                     .port = address->port};
 }
 
-// Asks for the leader of a group that has no replica here, unless that was done a moment ago.
+// Looks up the leader of a group that has no replica here, unless that was done recently.
 void discover_leader(Exchange& exchange, GroupId group) {
   RemoteLeaders& leaders = exchange.broker().leaders;
   if (exchange.router().hosted_group(group) != nullptr || !leaders.is_due(group, exchange.now_us()))
@@ -90,7 +90,8 @@ std::optional<BrokerInfo> leader_info(const Exchange& exchange, GroupId group) {
   return leader ? broker_info(exchange, *leader) : std::nullopt;
 }
 
-// The leaders open the shards of a new stream a moment after it was created.
+// Waits for the leaders to open the shards of a new stream, which happens shortly after its
+// creation.
 void await_shards(Exchange& exchange, const wire::StreamInfo& stream,
                   std::move_only_function<void()> then) {
   // The last shard of each group: a group opens them in order.
@@ -106,7 +107,7 @@ void await_shards(Exchange& exchange, const wire::StreamInfo& stream,
     offsets.set_stream(stream.id());
     offsets.set_shard(shard);
     offsets.set_linearizable(true);
-    // If it fails, the group is in trouble that the client will meet anyway.
+    // A failure is ignored: the client will run into the same error anyway.
     exchange.call_cluster(std::move(call), 2 * net::kSecond, [left](const Result<wire::Response>&) {
       if (--left->first == 0) left->second();
     });
@@ -144,7 +145,7 @@ class Description {
   void describe() {
     const NodeId self(job_.broker().node.info.node_id);
     for (const net::NodeRoute& node : job_.table().nodes()) {
-      // Clients that ask every broker would wait for a dead one.
+      // Clients that query every broker would wait for a dead one.
       if (logged_in_ && job_.broker().is_alive(node.replica.node)) add_broker(node.replica.node);
     }
     add_broker(self);
@@ -158,7 +159,7 @@ class Description {
     }
     for (auto& [id, info] : brokers_) job_.response.brokers.push_back(std::move(info));
     job_.response.cluster = job_.broker().cluster_id;
-    // Every node passes on what only the leader of group 0 can do.
+    // Any node can act as the controller, because it forwards changes to the metadata leader.
     job_.response.controller = broker_id(self);
   }
 
@@ -276,7 +277,7 @@ void name_coordinator(Job<FindCoordinator>& job) {
     const auto leader = home ? leader_info(job, home->group) : std::nullopt;
     if (!leader) {
       return refuse_coordinator(job, {.code = Code::kCoordinatorNotAvailable,
-                                      .message = "no node serves this consumer group now; retry"});
+                                      .message = "no coordinator is available for this consumer group; retry"});
     }
     job.response.node = leader->node;
     job.response.host = leader->host;

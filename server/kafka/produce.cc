@@ -1,4 +1,4 @@
-// Kafka clients write: each batch becomes an append of Lignum's own protocol.
+// The Produce and InitProducerId APIs. Each batch becomes a native append.
 
 #include <fmt/format.h>
 
@@ -37,9 +37,9 @@ using Produced = Produce::Response::Partition;
 
 // Limit for the refused batches that a connection remembers.
 constexpr std::size_t kSequenceGapsMax = 4096;
-// Where all formats of Kafka have their version.
+// The position of the magic byte in all Kafka record formats.
 constexpr std::size_t kMagicAt = 16;
-// A client with a shorter time limit would hear "unknown" for most batches.
+// With a shorter timeout, most batches would have an unknown outcome.
 constexpr std::int32_t kTimeLimitMinMs = 1000;
 
 struct Batch {
@@ -77,8 +77,8 @@ bool is_retried(Code code) {
          code == Code::kCorruptMessage || code == Code::kKafkaStorageError;
 }
 
-// After a refused batch, the next ones of its producer are out of sequence through no fault of
-// theirs. librdkafka would take that for lost records and give up. So they get the same error.
+// After a refused batch, the following batches of its producer are out of sequence. librdkafka
+// would treat that as data loss and fail, so they get the error of the refused batch instead.
 Code track_sequence_gaps(ConnectionState& link, ShardKey shard, const ProducerInfo& producer,
                          Code code) {
   const std::pair key(shard, producer.id);
@@ -118,17 +118,18 @@ void note_outcome(Job<Produce>& job, const Batch& batch, const wire::Response& r
     return;
   }
   response.error = produce_code(error->code());
-  // Without it, Java repeats the batch for ever after error 59.
+  // Without this, the Java client retries the batch forever after error 59.
   response.start_offset = static_cast<std::int64_t>(reply.failure().start_offset());
   if (response.error == Code::kInvalidRecord || response.error == Code::kMessageTooLarge ||
       response.error == Code::kCorruptMessage || error->code() == Errc::kNoSpace) {
-    // These versions of the reply have no room for the reason.
+    // These versions of the response have no field for the reason.
     job.link().warn(fmt::format("a batch for '{}' was refused: {}",
                                 job.table().find(batch.shard.stream)->name, error->message()));
   }
 }
 
-// Returns the section for the next batch of a shard, and counts the batch in Link::routes.
+// Returns the section for the next batch of a shard, and counts the batch in
+// ConnectionState::routes.
 net::Section enter_route(Job<Produce>& job, ShardKey shard) {
   // The table of the request may be older than a move.
   const auto table = job.router().table();
@@ -151,7 +152,7 @@ void append(Job<Produce>& job, Batch batch) {
   const Bytes bytes = batch.bytes.bytes();
   if (job.header().version < 3 || (bytes.size() > kMagicAt && bytes[kMagicAt] != std::byte{2})) {
     batch.response->error = Code::kUnsupportedForMessageFormat;
-    return job.link().warn("it writes a format from before Kafka 0.11; set it to a newer version");
+    return job.link().warn("message formats older than Kafka 0.11 are not supported; configure the client for a newer version");
   }
   const auto header = parse_batch_header(bytes);
   if (header) {
@@ -185,7 +186,7 @@ void append(Job<Produce>& job, Batch batch) {
 
 void append_from(Job<Produce>& job, std::vector<Batch> batches, std::size_t first) {
   for (std::size_t next = first; next < batches.size(); ++next) {
-    // A few kilobytes may unpack to megabytes, so others get their turn after each such batch.
+    // A few kilobytes may decompress to megabytes, so yield after each compressed batch.
     if (job.link().has_decompressed) {
       return job.yield([&job, rest = std::move(batches), next]() mutable {
         append_from(job, std::move(rest), next);
@@ -195,8 +196,8 @@ void append_from(Job<Produce>& job, std::vector<Batch> batches, std::size_t firs
   }
 }
 
-// A client that expects no replies notices nothing but the end of the connection. It then asks
-// again who leads the shard.
+// With acks=0, closing the connection is the only way to signal an error. The client then refreshes
+// its metadata.
 void end_without_reply(Job<Produce>& job) {
   job.reply_with({});
   for (const auto& topic : job.response.topics) {
@@ -204,8 +205,7 @@ void end_without_reply(Job<Produce>& job) {
       if (response.error == Code::kNone) continue;
       job.link().closing = true;
       return job.link().warn(
-          fmt::format("records were not stored (Kafka error {}), and with acks=0 it cannot be "
-                      "told; set acks=all",
+          fmt::format("records were not stored (Kafka error {}), which cannot be reported with acks=0; set acks=all",
                       std::to_underlying(response.error)));
     }
   }

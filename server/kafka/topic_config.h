@@ -24,8 +24,8 @@ namespace lignum::server::kafka {
 [[nodiscard]] Checked<ConfigChanges> changes_in(const IncrementalAlterConfigs::Resource& resource,
                                                 const net::StreamRoute& stream);
 
-// The update that makes `changes` to `stream`. A retention that is reset gets the node's default.
-// kInvalidConfig if group 0 would reject it.
+// Returns the update that applies `changes` to `stream`. A retention that is reset gets the node's
+// default. kInvalidConfig if the metadata group would reject it.
 [[nodiscard]] Checked<StreamUpdate> checked_update(const net::StreamRoute& stream,
                                                    ConfigChanges changes,
                                                    const MetaDefaults& defaults);

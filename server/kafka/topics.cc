@@ -1,4 +1,4 @@
-// Kafka clients create, change and delete topics, which are streams.
+// Kafka's admin APIs for creating, changing and deleting topics, which map to streams.
 
 #include <fmt/format.h>
 
@@ -57,7 +57,7 @@ void set_error(TopicResponse& response, const KafkaError& why) {
 
 std::unexpected<KafkaError> too_many() {
   return kafka_error(Code::kPolicyViolation,
-                     fmt::format("one request may change {} topics; send several", kChangesMax));
+                     fmt::format("one request may change at most {} topics; split the request", kChangesMax));
 }
 
 Checked<wire::CreateStreamRequest> create_request_for(const Exchange& exchange,
@@ -72,7 +72,7 @@ Checked<wire::CreateStreamRequest> create_request_for(const Exchange& exchange,
   }
   if (!topic.placements.empty()) {
     return kafka_error(Code::kInvalidReplicaAssignment,
-                       "Lignum places the replicas itself; give only the number of partitions");
+                       "replica assignments are not supported; specify only the number of partitions");
   }
   const MetaDefaults& defaults = exchange.broker().defaults;
   const auto shards =
@@ -91,7 +91,7 @@ Checked<wire::CreateStreamRequest> create_request_for(const Exchange& exchange,
   return params;
 }
 
-// Sends a change to the leader of group 0, and logs it.
+// Sends a change to the metadata leader, and logs it.
 template <class TopicResponse>
 void change_metadata(Exchange& exchange, net::Call call, std::string_view action,
                      TopicResponse& response) {
@@ -115,7 +115,7 @@ Checked<void> alter(Exchange& exchange, const Resource& resource, bool validate_
                     Altered::Resource& response) {
   if (response.type != kTopicResource) {
     return kafka_error(Code::kInvalidRequest,
-                       "only topics can be changed here; the settings of a node are those of logd");
+                       "only topic settings can be altered; broker settings are configured in logd");
   }
   TRY_ASSIGN(stream, exchange.find_stream(response.name));
   TRY_ASSIGN(changes, changes_in(resource, *stream));
@@ -240,7 +240,7 @@ void serve(Job<DeleteTopics>& job) {
     }
     net::Call call;
     call.request.mutable_delete_stream()->set_name(response.name);
-    // A repetition could delete a new stream with the same name.
+    // A retry could delete a new stream with the same name.
     call.retry = net::Retry::kUnlessStarted;
     change_metadata(job, std::move(call), "delete stream", response);
   }

@@ -67,7 +67,7 @@ bool AddressTable::learn(const net::KnownAddress& reported) {
 bool AddressTable::observe(const net::KnownAddress& reported) {
   const MutexLock lock(mutex_);
   const bool moved = take(reported);
-  // An older hello, delivered late, proves nothing.
+  // A delayed older hello does not override the guess.
   const auto newest = reported_.find(reported.node);
   if (newest != reported_.end() && newest->second == reported) guesses_.erase(reported.node);
   return moved;
@@ -78,7 +78,7 @@ bool AddressTable::take(const net::KnownAddress& reported) {
   const auto known = reported_.find(reported.node);
   const bool first = known == reported_.end();
   if (!first && reported.start <= known->second.start) return false;
-  // The first one may be from the catalogue, which can be older than what the operator wrote.
+  // The first report may come from the metadata, which can be older than the operator's edit.
   if (!first) guesses_.erase(reported.node);
   const bool moved = first || known->second.address != reported.address;
   reported_.insert_or_assign(reported.node, reported);

@@ -43,7 +43,7 @@ void ClockOffsetMonitor::observe(NodeId from, const net::ClockReading& reading, 
   peer.received_us = now.monotonic_us;
   if (!reading.echo_us) return;
   const std::int64_t round_trip = now.monotonic_us - *reading.echo_us - reading.held_us;
-  // The other node was started again, or is not honest.
+  // The other node has restarted or sent an invalid reading.
   if (round_trip < 0) return;
   // The reading was sent between `round_trip` ago and now.
   const std::int64_t least = reading.wall_us - now.wall_us;
@@ -102,8 +102,7 @@ std::vector<std::string> ClockOffsetMonitor::changes(const Now& now) {
     if (!was_wrong && std::abs(ahead_us) >= kWrongUs) {
       wrong_.insert(node);
       lines.push_back(
-          fmt::format("the clock of {} is {} those of the other nodes: check the time service "
-                      "there (timedatectl)",
+          fmt::format("the clock of {} is {} those of the other nodes; check its time synchronization (timedatectl)",
                       name, clock_distance(std::chrono::microseconds(ahead_us))));
     } else if (was_wrong && std::abs(ahead_us) < kWrongUs / 2) {
       wrong_.erase(node);
@@ -119,8 +118,7 @@ std::vector<std::string> ClockOffsetMonitor::differences(const Comparison& clock
   for (const auto& [node, ahead_us] : clocks.to_self) {
     if (std::abs(ahead_us) < kWrongUs || !different_.insert(node).second) continue;
     lines.push_back(
-        fmt::format("the clock of node {} is {} that of this node, and no majority of the nodes "
-                    "agrees on the time: check the time service of both (timedatectl)",
+        fmt::format("the clock of node {} is {} that of this node, and no majority of the nodes agrees on the time; check time synchronization on both (timedatectl)",
                     node.value(), clock_distance(std::chrono::microseconds(ahead_us))));
   }
   return lines;

@@ -1,5 +1,7 @@
 #pragma once
 
+// Detects wall clock offsets between the nodes of a cluster.
+
 #include <cstdint>
 #include <map>
 #include <optional>
@@ -14,25 +16,25 @@
 
 namespace lignum::server {
 
-// How far the clock of a node is ahead of those of the others; negative: behind.
+// How far a node's clock is ahead of the others. Negative if it is behind.
 struct ClockOffset {
   NodeId node;
   std::int64_t ahead_us = 0;
   friend bool operator==(const ClockOffset&, const ClockOffset&) = default;
 };
 
-// Compares the wall clocks of the nodes, to find those that are wrong.
+// Compares the wall clocks of the nodes to find those that are wrong.
 //
-// Nodes send each other readings of their clocks (net/peer/peer_message.h). A reading may have been
-// on its way for up to the whole round trip, so the clocks are taken to be as close as that allows:
-// a slow network never looks like a wrong clock. The right time is the median of all clocks, this
-// node's included. Without a majority near it nobody knows which clocks are wrong, and all that
-// differ count. May be used from any thread.
+// Nodes exchange clock readings (net/peer/peer_message.h). A reading may have been in transit for
+// up to the whole round trip, so the monitor assumes the smallest offset that is consistent with
+// that; a slow network never looks like a wrong clock. The reference time is the median of all
+// clocks, including this node's. Unless a majority is close to it, the wrong clocks cannot be
+// identified, and all differences are reported. Thread-safe.
 class ClockOffsetMonitor {
  public:
-  // A clock counts as wrong from here on, until it is off by less than half of it.
+  // A clock counts as wrong from this offset until the offset drops below half of it.
   static constexpr std::int64_t kWrongUs = 1'000'000;
-  // Older readings say nothing any more.
+  // Older readings are ignored.
   static constexpr std::int64_t kFreshUs = 30'000'000;
 
   explicit ClockOffsetMonitor(NodeId self) : self_(self) {}
@@ -44,13 +46,13 @@ class ClockOffsetMonitor {
   // When the last reading of the node arrived, in monotonic microseconds; empty if none has.
   [[nodiscard]] std::optional<std::int64_t> last_reading_at(NodeId node) const EXCLUDES(mutex_);
 
-  // Returns this node's own offset; empty if no other node was heard of lately.
+  // Returns this node's offset. Empty if there is no recent reading from another node.
   [[nodiscard]] std::optional<std::int64_t> own(const Now& now) const EXCLUDES(mutex_);
   // Returns a line for the operator for each clock that has become wrong or right since the last
   // call.
   [[nodiscard]] std::vector<std::string> changes(const Now& now) EXCLUDES(mutex_);
-  // Returns how far this node's clock is ahead of the right time. Empty if it counted as right at
-  // the last call of changes(), or if no majority agrees on the time.
+  // Returns how far this node's clock is ahead of the reference time. Empty if it counted as
+  // correct at the last call of changes(), or if no majority agrees on the time.
   [[nodiscard]] std::optional<std::int64_t> own_error(const Now& now) const EXCLUDES(mutex_);
 
  private:
@@ -62,13 +64,13 @@ class ClockOffsetMonitor {
     std::optional<std::int64_t> ahead_us;
   };
 
-  // This node first, then those that were heard of lately.
+  // This node first, then those with a recent reading.
   struct Comparison {
     // Ahead of this node.
     std::vector<ClockOffset> to_self;
-    // Ahead of the right time, in the same order.
+    // Ahead of the reference time, in the same order.
     std::vector<ClockOffset> to_consensus;
-    // A majority agrees on the right time.
+    // A majority agrees on the reference time.
     bool certain = false;
   };
   [[nodiscard]] Comparison compare(const Now& now) const REQUIRES(mutex_);
@@ -77,9 +79,9 @@ class ClockOffsetMonitor {
   const NodeId self_;
   mutable Mutex mutex_;
   std::map<NodeId, Peer> peers_ GUARDED_BY(mutex_);
-  // Those that were called wrong.
+  // The nodes whose clocks were reported as wrong.
   std::set<NodeId> wrong_ GUARDED_BY(mutex_);
-  // Those that were said to differ from this node's clock, while no majority agreed.
+  // The nodes whose clocks were reported to differ from this node's while no majority agreed.
   std::set<NodeId> different_ GUARDED_BY(mutex_);
 };
 

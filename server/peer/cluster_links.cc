@@ -31,7 +31,7 @@ namespace lignum::server {
 
 namespace {
 
-// Empty while the catalogue is damaged.
+// Empty while the local metadata replica is corrupt.
 std::vector<net::NodeRoute> members_of(GroupHost& host) {
   const auto table = host.router().table();
   if (table == nullptr) return {};
@@ -74,7 +74,7 @@ ClusterLinks::ClusterLinks(const Deps& deps)
   address_table_.learn(address_of_route(self_));
   address_table_.set_seed_address(deps.seed_address);
   const auto stored = address_file_.load();
-  if (!stored) report_("the addresses of the other nodes: " + stored.error().describe());
+  if (!stored) report_("cannot load the addresses of the other nodes: " + stored.error().describe());
   // One of the two is empty: a node joins once.
   for (const auto& [node, address] : stored && !stored->empty() ? *stored : deps.addresses) {
     address_table_.guess(node, address);
@@ -92,13 +92,13 @@ ClusterLinks::ClusterLinks(const Deps& deps)
   };
   inbound_->gossip = [this](const net::NodeGossip& gossip) { observe(gossip); };
   inbound_->misdirected = [this](NodeId node) {
-    // This node itself, if it has the old address of another one.
+    // The sender may be this node itself, if it has another node's old address.
     if (node != self_.replica.node) peers_.greet(node);
   };
   inbound_->greeted = [this](const net::NodeRoute& node) {
     if (node.replica.node == self_.replica.node) return;
     {
-      // It may have been started again, and lack what it knew.
+      // The node may have restarted and lost its address table.
       const MutexLock lock(mutex_);
       address_hashes_.erase(node.replica.node);
     }
@@ -111,9 +111,7 @@ ClusterLinks::ClusterLinks(const Deps& deps)
     if (!empty) return;
     end(Error(
         Errc::kCorrupt,
-        fmt::format("another cluster expects its node {} at this address, and this node has just "
-                    "begun a cluster of its own. If it has lost its data, empty the data "
-                    "directory and start it with --join HOST:PORT. Otherwise use another port",
+        fmt::format("another cluster expects its node {} at this address, but this node has just created a new cluster. If it has lost its data, empty the data directory and start it with --join HOST:PORT; otherwise use another port",
                     expected.value())));
   };
   inbound_->report = [this](const std::string& refusal) {
@@ -131,7 +129,7 @@ wire::Request ClusterLinks::hello(NodeId to) const {
 }
 
 void ClusterLinks::review_token() {
-  // Leaves the last nodes of a rolling restart alone.
+  // The grace period protects the last nodes of a rolling restart.
   constexpr std::int64_t kGraceUs = 30'000'000;
   Router& router = host_.router();
   const std::vector<net::NodeRoute> members = members_of(host_);
@@ -147,9 +145,7 @@ void ClusterLinks::review_token() {
     if (router.set_missed_rotation(missed) || !missed) return;
   }
   report_(
-      "most nodes of the cluster have another token, so this node no longer accepts its own. If "
-      "the token was rotated, copy the file 'token' from one of them to this data directory, and "
-      "restart this node");
+      "most nodes of the cluster have a different token, so this node no longer accepts its own. If the token was rotated, copy the file 'token' from one of them to this data directory, and restart this node");
 }
 
 Result<std::shared_ptr<const net::TlsClient>> ClusterLinks::protection(const DialedNode& to) {
@@ -160,11 +156,11 @@ Result<std::shared_ptr<const net::TlsClient>> ClusterLinks::protection(const Dia
     }
     review_token();
   }
-  // In a cluster on one machine encryption would only cost time, until there are users. A node that
-  // knows of them already asks for proof.
+  // A single-machine cluster without users skips encryption, which would only cost time. A peer
+  // that already knows of users demands proof of the token.
   const bool open_machine = to.loopback && !access_.reachable && host_.router().users()->empty();
   if (open_machine && !to.wants_proof) return nullptr;
-  // A member that lost its data has begun another cluster there. It ends when it learns of this
+  // A member that lost its data has created a new cluster there. It exits when it learns of this
   // one.
   if (open_machine && to.had_other_key) return nullptr;
   return tls_();
@@ -172,9 +168,9 @@ Result<std::shared_ptr<const net::TlsClient>> ClusterLinks::protection(const Dia
 
 Result<void> ClusterLinks::admit(const net::ConnectionInfo& info) const {
   if (info.has_token && !host_.router().rejects_token()) return {};
-  // A cluster on one machine, to try things out.
+  // Allow a single-machine trial cluster without users.
   if (info.local && !access_.reachable && host_.router().users()->empty()) return {};
-  return fail(Errc::kUnauthenticated, "it does not prove that it has the cluster's current token");
+  return fail(Errc::kUnauthenticated, "the node did not authenticate with the cluster's current token");
 }
 
 net::SessionFactory ClusterLinks::sessions() const {
@@ -184,8 +180,8 @@ net::SessionFactory ClusterLinks::sessions() const {
   };
 }
 
-// A node that has moved is greeted at its new address and told about the others. So all nodes that
-// any chain of known addresses connects find each other.
+// A node that has moved is greeted at its new address and sent the other addresses. All nodes that
+// are connected by any chain of known addresses therefore find each other.
 void ClusterLinks::learn(const net::KnownAddress& reported) {
   if (address_table_.learn(reported)) peers_.greet(reported.node);
 }
@@ -196,7 +192,7 @@ net::PeerMessage ClusterLinks::gossip(NodeId to) {
                          .clock = clocks_.reading_for(to, clock_()),
                          .addresses_hash = address_table_.hash()};
   const MutexLock lock(mutex_);
-  // News is sent only to a node that has accepted the hello.
+  // Gossip is sent only to a node that has accepted the hello.
   other_keys_.erase(to);
   const auto theirs = address_hashes_.find(to);
   if (theirs == address_hashes_.end() || theirs->second != gossip.addresses_hash)
@@ -224,8 +220,8 @@ std::vector<NodeId> ClusterLinks::others() const {
   for (const net::NodeRoute& node : members_of(host_)) {
     if (node.replica.node != self_.replica.node) others.push_back(node.replica.node);
   }
-  // The catalogue of a node that has just joined is empty. That of a leader is current: the nodes
-  // that it has met were removed.
+  // A node that has just joined has empty metadata, so it uses the initial peers. A leader's
+  // metadata is current, so for it an empty list means that those peers were removed.
   const bool leads = host_.router().meta_leader() == self_.replica.node;
   return others.empty() && !leads ? initial_peers_ : others;
 }
@@ -255,8 +251,7 @@ void ClusterLinks::report_silence() {
                               address_table_.find(node).value_or("an unknown address"));
   }
   report_(
-      fmt::format("no other node of the cluster can be heard ({}). Start them; if they have new "
-                  "addresses, start this node with --join and one of these",
+      fmt::format("no other node of the cluster is reachable ({}). Start them; if their addresses have changed, restart this node with --join and one of the new addresses",
                   candidates));
 }
 
@@ -268,7 +263,7 @@ void ClusterLinks::store_addresses() {
   const auto kept = address_file_.store(std::move(addresses));
   const std::string problem = kept ? std::string() : kept.error().message();
   if (std::exchange(address_error_, problem) != problem && !problem.empty()) {
-    report_("the addresses of the other nodes are not stored yet: " + problem);
+    report_("cannot store the addresses of the other nodes: " + problem);
   }
 }
 

@@ -1,5 +1,7 @@
 #pragma once
 
+// The peer transport of a node.
+
 #include <atomic>
 #include <boost/asio/io_context.hpp>
 #include <cstddef>
@@ -53,7 +55,7 @@ class ClusterLinks {
     std::vector<std::pair<NodeId, std::string>> addresses;
     // host:port where a member may be found if the addresses are out of date; may be empty.
     std::string seed_address;
-    // How far this node trusts those that do not encrypt.
+    // Determines when unencrypted peers are trusted.
     AccessPolicy access;
     // Protects connections to other nodes. Never returns null.
     std::function<std::shared_ptr<const net::TlsClient>()> tls;
@@ -62,30 +64,32 @@ class ClusterLinks {
     std::function<void(std::string)> report;
     // The clocks of the machine.
     std::function<Now()> clock;
-    // The wall clock is so far ahead of the right time; empty: it is right, or nobody knows.
+    // Receives how far the wall clock is ahead of the cluster's time. Empty if it is correct or the
+    // offset is unknown.
     std::function<void(std::optional<std::int64_t>)> correct_clock;
-    // This node runs on an old copy of its data directory and must end.
+    // Called if this node runs on a stale copy of its data directory and must exit.
     std::function<void(const Error&)> outdated;
   };
 
   explicit ClusterLinks(const Deps& deps);
 
-  // Called on `lane`. See Ports::send.
+  // Called on the reactor with the index `reactor`. See Env::send.
   void send(std::size_t reactor, const net::PeerMessage& message) { peers_.send(reactor, message); }
   // Returns the factory of sessions for nodes that connect to this one. This object must outlive
   // the sessions.
   [[nodiscard]] net::SessionFactory sessions() const;
-  // Tells the other nodes the address of this one. Called when the groups have started and
+  // Announces this node's address to the others. Called once the groups have started and
   // connections are accepted.
   void announce();
   // Returns host:port, if it is known. May be called from any thread.
   [[nodiscard]] std::optional<std::string> address_of(NodeId node) const;
-  // False if the node has sent no news for more than two of their periods. From any thread.
+  // False if the node has sent no gossip for more than two gossip periods. May be called from any
+  // thread.
   [[nodiscard]] bool is_alive(NodeId node) const;
   // How far this node's clock is ahead of those of the others, in µs; empty if there are none.
   [[nodiscard]] std::optional<std::int64_t> clock_ahead_us() const { return clocks_.own(clock_()); }
-  // Exchanges news with the other nodes, and stores their addresses if they have changed. Called by
-  // the main thread about once a second.
+  // Gossips with the other nodes, and stores their addresses if they have changed. Called by the
+  // main thread about once a second.
   void on_tick();
   // The groups have stopped: no more messages are sent or received.
   void stop();
@@ -93,7 +97,7 @@ class ClusterLinks {
  private:
   GroupHost& host_;
   const net::NodeRoute self_;
-  // After the first ones, in which each node learns which clocks are wrong.
+  // The gossip period after the first ticks, in which each node learns which clocks are wrong.
   static constexpr int kTicksPerGossip = 5;
   static constexpr int kTicksToSilence = 10;
   static constexpr int kTicksPerSilence = 60;
@@ -106,7 +110,7 @@ class ClusterLinks {
   // The members except this one, as far as they are known.
   [[nodiscard]] std::vector<NodeId> others() const;
   void store_addresses();
-  // Tells the operator that this node is alone, after ten seconds and then every minute.
+  // Logs that no other node is reachable, after ten seconds and then every minute.
   void report_silence();
   [[nodiscard]] bool is_new(const std::string& refusal) EXCLUDES(mutex_);
   // See InboundSession::Shared.
@@ -114,16 +118,16 @@ class ClusterLinks {
   // See Peers::Options.
   [[nodiscard]] Result<std::shared_ptr<const net::TlsClient>> protection(const DialedNode& to)
       EXCLUDES(mutex_);
-  // Detects that this node has missed a rotation of the token: most members show another key, and
-  // group 0 is out of reach. Nothing proves those keys, so the node only stops accepting its token,
-  // until the members show its key again. May be called from any thread.
+  // Detects that this node has missed a token rotation: most members present another key, and the
+  // metadata group is unreachable. Those keys are unauthenticated, so the node only stops accepting
+  // its own token until the members present its key again. May be called from any thread.
   void review_token() EXCLUDES(mutex_);
 
   const AccessPolicy access_;
   const std::function<std::shared_ptr<const net::TlsClient>()> tls_;
   const std::function<void(std::string)> report_;
   AddressFile address_file_;
-  // What was reported last.
+  // The last error that was reported.
   std::string address_error_;
   // The other members, as far as they were known at the start.
   std::vector<NodeId> initial_peers_;
@@ -133,16 +137,16 @@ class ClusterLinks {
   ClockOffsetMonitor clocks_;
   const std::int64_t created_at_us_ = clock_().monotonic_us;
   int ticks_ = 0;
-  // Since the last tick.
+  // True if anything was received since the last tick.
   std::atomic<bool> received_any_{false};
   int silent_ticks_ = 0;
   mutable Mutex mutex_;
   // The nodes that have shown the key of another token, and have not accepted this node since.
   std::set<NodeId> other_keys_ GUARDED_BY(mutex_);
-  // What the other nodes have in their address books, by its hash.
+  // The hash of each other node's address table.
   std::map<NodeId, std::uint64_t> address_hashes_ GUARDED_BY(mutex_);
-  // A refused node tries again several times a second. Each reason is reported once,
-  // and at most kRefusalsMax of them in kTicksPerSilence.
+  // A refused node retries several times a second. Each reason is reported once, and at most
+  // kRefusalsMax of them in kTicksPerSilence.
   std::set<std::string> refusals_ GUARDED_BY(mutex_);
   const std::shared_ptr<InboundSession::Shared> inbound_;
   Peers peers_;

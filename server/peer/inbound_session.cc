@@ -53,7 +53,7 @@ Result<net::NodeRoute> check_peer_hello(const wire::Request& request,
                                         std::span<const net::NodeRoute> members) {
   const wire::HelloRequest& hello = request.hello();
   if (hello.protocol_version() != net::kProtocolVersion) {
-    return fail(Errc::kUnsupported, fmt::format("protocol version {}; this node speaks {}",
+    return fail(Errc::kUnsupported, fmt::format("unsupported protocol version {}; this node supports {}",
                                                 hello.protocol_version(), net::kProtocolVersion));
   }
   const wire::NodeHello& node = hello.node();
@@ -62,8 +62,7 @@ Result<net::NodeRoute> check_peer_hello(const wire::Request& request,
   if (net::replaces(cluster, node.cluster_id())) {
     return fail(
         Errc::kCorrupt,
-        fmt::format("node {} belongs to a cluster that a restored one has replaced. Move its "
-                    "data directory away, and start it with an empty one and --join",
+        fmt::format("node {} belongs to a cluster that was replaced by a restore. Move its data directory away, and start it with an empty one and --join",
                     node.node()));
   }
   if (node.cluster_id() != cluster) {
@@ -85,8 +84,7 @@ Result<net::NodeRoute> check_peer_hello(const wire::Request& request,
       return fail(
           Errc::kCorrupt,
           fmt::format(
-              "the data directory of node {} is an old copy without its newest votes and records. "
-              "Move it away, and start the node with an empty directory and --join",
+              "the data directory of node {} is an old copy that lacks its latest votes and records. Move it away, and start the node with an empty directory and --join",
               node.node()));
     }
     if (known->address.empty()) TRY(check_joining_node(members, greeted.command_version));
@@ -120,7 +118,7 @@ Result<void> InboundSession::take(const net::ReceivedMessage& message) {
   if (!from_) return handshake(message.header);
   TRY_ASSIGN(decoded, net::decode_peer_message(message.header, message.payload));
   if (decoded.from().node != from_->node) {
-    return fail(Errc::kProtocol, "a message in the name of another node");
+    return fail(Errc::kProtocol, "the message's sender does not match the connection");
   }
   if (const auto* const gossip = std::get_if<net::NodeGossip>(&decoded.body)) {
     shared_.gossip(*gossip);
@@ -137,7 +135,7 @@ Result<void> InboundSession::handshake(Bytes header) {
     return fail(Errc::kProtocol, "the first message is not a node's hello");
   }
   hello_ = request.hello().node();
-  // Before anything else is done for a stranger.
+  // Authenticate the peer before doing anything else.
   TRY(shared_.admit(info_, hello_));
   const NodeId meant(hello_.to());
   const std::string own(reinterpret_cast<const char*>(shared_.identity.cluster.bytes.data()),
@@ -166,14 +164,14 @@ Result<void> InboundSession::handshake(Bytes header) {
 
 void InboundSession::abort_session(const Error& why) {
   broken_ = true;
-  // The port is another one for each connection.
+  // Omit the port, which differs for each connection.
   const std::string host = info_.peer.substr(0, info_.peer.rfind(':'));
   const std::string who = from_ ? fmt::format("node {}", from_->node.value()) : "a node";
-  // A node that lost its way is told where the others are.
+  // A misdirected node is not logged; it is sent the correct addresses instead.
   if (why.code() != Errc::kNotFound) {
     shared_.report(fmt::format("{} at {} was refused: {}", who, host, why.message()));
   }
-  // Only a hello is waited for.
+  // The peer expects a reply only to its hello.
   if (from_) return;
   wire::Response response;
   response.mutable_failure()->set_code(static_cast<std::uint32_t>(why.code()));
@@ -189,8 +187,9 @@ std::size_t InboundSession::output(std::span<Bytes> buffers) const {
 
 void InboundSession::sent(std::size_t bytes) { sent_ += bytes; }
 
-// The door has seen the hello, and a silent node is found by its groups. But a node that was let in
-// without proof has to come back with one when the cluster gets users.
+// No timeout is needed: the protocol detector has seen the hello, and the groups detect a silent
+// node. But a node that was admitted without proof of the token must reconnect with it once the
+// cluster has users.
 bool InboundSession::on_tick(net::Moment /*now*/) {
   return from_ && !shared_.admit(info_, hello_).has_value();
 }

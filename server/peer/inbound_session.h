@@ -1,5 +1,11 @@
 #pragma once
 
+// The handshake between nodes, and the receiving end of a peer connection.
+//
+// A connection carries peer messages in one direction, from the node that dialed. It begins with
+// the same kind of hello as a client connection, so that both can use one address; the field `node`
+// distinguishes them. The accepting node replies as it would to a client, or refuses.
+
 #include <atomic>
 #include <cstddef>
 #include <functional>
@@ -21,20 +27,15 @@
 
 namespace lignum::server {
 
-// The hello between nodes, and its check. Pure functions.
-//
-// A connection carries peer messages in one direction: from the node that dialled. It begins with
-// the same kind of hello as a client's, so that both can use one address; the field `node`
-// distinguishes them. The called node replies as to a client, or refuses.
 
 // Returns the hello that `self` sends to the node `to`.
 [[nodiscard]] wire::Request peer_hello(const storage::ClusterId& cluster,
                                        const net::NodeRoute& self, NodeId to);
 
-// Returns the node that sent the hello; it may be meant for another node. Refuses another protocol
-// version, another cluster, an old copy of a node (kCorrupt), which `members` shows by the number
-// of its last start, a node of a cluster that this one has replaced (kCorrupt, too: the node must
-// stop), and the first hello of a node that is too old for the cluster (kUnsupported).
+// Validates a hello and returns its sender. The hello may be addressed to another node. Refuses
+// another protocol version, another cluster, a stale copy of a node (kCorrupt; detected from the
+// start number in `members`), a node of a cluster that this one has replaced (also kCorrupt: the
+// node must stop), and the first hello of a node that is too old for the cluster (kUnsupported).
 [[nodiscard]] Result<net::NodeRoute> check_peer_hello(const wire::Request& request,
                                                       const storage::NodeIdentity& self,
                                                       std::span<const net::NodeRoute> members);
@@ -44,8 +45,8 @@ namespace lignum::server {
 // Created for a connection whose first message is a node's hello (protocol_detector.h).
 class InboundSession final : public net::Session {
  public:
-  // Shared by all inlets of a node. Must outlive them. The functions are called on the lanes of
-  // connections.
+  // Shared by all inbound sessions of a node, and must outlive them. The functions are called on
+  // the reactors of the connections.
   struct Shared {
     storage::NodeIdentity identity;
     // The reply to a hello, the same as for clients.
@@ -53,16 +54,18 @@ class InboundSession final : public net::Session {
     std::function<void(net::PeerMessage)> receive;
     // Returns the members of the cluster that this node knows.
     std::function<std::vector<net::NodeRoute>()> members;
-    // Decides from its connection and its hello whether the sender may play a node of the cluster.
+    // Decides from the connection and the hello whether the sender may act as a node of the
+    // cluster.
     std::function<Result<void>(const net::ConnectionInfo&, const wire::NodeHello&)> admit;
     // A node has sent its hello.
     std::function<void(const net::NodeRoute&)> greeted;
-    // This node said hello to another one that had this address before.
+    // Called with a node whose hello was addressed to a previous owner of this address.
     std::function<void(NodeId)> misdirected;
     std::function<void(const net::NodeGossip&)> gossip;
-    // A node that is let in belongs to another cluster, and expects a member of it at this address.
+    // Called with an admitted node that belongs to another cluster and expects one of its members
+    // at this address.
     std::function<void(NodeId)> wrong_cluster;
-    // Tells the operator why a node was refused or its connection ended early.
+    // Logs why a node was refused or its connection ended early.
     std::function<void(std::string)> report;
     // The groups have stopped, so drain() ends the connection.
     std::atomic<bool> groups_stopped{false};
@@ -79,8 +82,7 @@ class InboundSession final : public net::Session {
   [[nodiscard]] std::size_t output(std::span<Bytes> buffers) const override;
   void sent(std::size_t bytes) override;
   [[nodiscard]] bool on_tick(net::Moment now) override;
-  // Messages are still received until the groups have stopped, because leadership is handed over
-  // before.
+  // Messages are received until the groups have stopped, because they transfer leadership first.
   void drain() override { finished_ = shared_.groups_stopped.load(); }
   [[nodiscard]] bool finished() const override {
     return finished_ || (broken_ && sent_ == reply_.size());

@@ -37,12 +37,12 @@ using Clock = std::chrono::steady_clock;
 constexpr std::chrono::seconds kPatience{60};
 constexpr std::chrono::seconds kReportEvery{10};
 constexpr std::chrono::milliseconds kPause{500};
-// Of one attempt.
+// Timeouts for one attempt.
 constexpr std::chrono::seconds kConnectWithin{5};
 constexpr std::chrono::seconds kReplyTimeout{10};
 constexpr const char* kJoiningTemporaryName = "joining.tmp";
 
-// The incarnation this node asks with: the one of an earlier attempt, if there was one.
+// Returns the incarnation to join with. Reuses that of an earlier attempt, if there was one.
 Result<NodeIncarnation> keep_incarnation(storage::Directory& root, NodeIncarnation fresh) {
   std::array<std::byte, sizeof(std::uint64_t)> bytes{};
   TRY_ASSIGN(asked, root.exists(storage::kJoiningFileName));
@@ -90,18 +90,17 @@ Result<wire::Response> request_with_retries(const JoinOptions& how, const wire::
   }
 }
 
-// What to do if the cluster does not accept this node.
+// Adds advice to an error if the cluster rejected this node's credentials.
 Error explain(const Error& why, const JoinOptions& how) {
   if (why.code() != Errc::kPermissionDenied && why.code() != Errc::kUnauthenticated) return why;
   constexpr const char* kNext =
-      "copy the file 'token' from the data directory of a node there, and name it with "
-      "--token-file";
+      "copy the file 'token' from the data directory of a member, and pass it with --token-file";
   if (how.token.empty()) {
-    return {why.code(), fmt::format("to join the cluster of {} this node needs its token: {}",
+    return {why.code(), fmt::format("joining the cluster at {} requires its token: {}",
                                     how.endpoint, kNext)};
   }
   return {why.code(),
-          fmt::format("the cluster of {} does not accept the token of this node: {} ({})",
+          fmt::format("the cluster at {} rejected this node's token: {} ({})",
                       how.endpoint, kNext, why.message())};
 }
 
@@ -126,7 +125,7 @@ Result<Joined> join_cluster(storage::Directory& root, const JoinOptions& how) {
   std::memcpy(cluster.bytes.data(), reply.cluster_id().data(), cluster.bytes.size());
   joined.token_file = reply.token_file();
   joined.cluster_key = reply.cluster_key();
-  // The catalogue says which other groups it gets.
+  // Only the metadata group is created now. The metadata assigns the others.
   joined.bootstrap.groups = 0;
   joined.bootstrap.incarnation = incarnation;
   joined.bootstrap.node = NodeId(reply.node());
@@ -152,8 +151,8 @@ namespace {
 constexpr std::size_t kCrcAt = sizeof(std::uint64_t);
 using Bytes12 = std::array<std::byte, kCrcAt + sizeof(std::uint32_t)>;
 
-// 0 if there is none. A damaged one counts as none, too: the others then refuse this node, which is
-// right, for nobody knows how old it is.
+// Returns 0 if the file is missing or corrupt. The other nodes then refuse this node, which is
+// correct because the age of its data is unknown.
 Result<std::uint64_t> read_number(storage::Directory& root, const char* name) {
   TRY_ASSIGN(there, root.exists(name));
   if (!there) return 0;

@@ -2,9 +2,9 @@
 
 // Joins a node with an empty data directory to a cluster.
 //
-// The node draws its incarnation and stores it in a file before it asks. If it is stopped and asks
-// again, the cluster gives it the same node id. With the reply it creates its data directory. Its
-// groups then wait until their leaders add them. Called at a start from one thread.
+// The node generates its incarnation and stores it in a file before it sends the request. If it is
+// stopped and retries, the cluster assigns it the same node id. It creates its data directory from
+// the reply. Its groups then wait until their leaders add them. Called at startup from one thread.
 
 #include <cstdint>
 #include <functional>
@@ -31,33 +31,32 @@ struct Joined {
 struct JoinOptions {
   // host:port of any member.
   std::string endpoint;
-  // Where this node will be reached, if that is known: it then takes the place of a member that was
-  // reached there and is lost.
+  // This node's address, if known. The node then replaces a lost member that had the same address.
   std::string address;
   // The cluster's token. Not needed while the cluster has no users, if the member serves only this
   // machine: it names its token file then.
   std::string token;
-  // Allows plain text to another machine.
+  // Allows unencrypted connections to another machine.
   bool insecure = false;
-  // The incarnation of a node that never asked before.
+  // The incarnation to use if this is the node's first attempt.
   NodeIncarnation fresh;
-  // Tells the operator what this node waits for: at once, and then every ten seconds.
+  // Logs what this node is waiting for: immediately, and then every ten seconds.
   std::function<void(std::string)> report;
 };
 
-// Asks the cluster of the node at `how.endpoint`. That node may start at the same time, so this
-// waits for it up to a minute. Errors name the endpoint and say why it cannot be reached, or why
-// the cluster refuses.
+// Sends a join request to the cluster at `how.endpoint`. That node may be starting at the same
+// time, so this waits for it for up to a minute. Errors name the endpoint and say why it cannot be
+// reached or why the cluster refuses.
 [[nodiscard]] Result<Joined> join_cluster(storage::Directory& root, const JoinOptions& how);
 
 // Deletes the file with the incarnation. Called after the data directory is created.
 [[nodiscard]] Result<void> forget_joining(storage::Directory& root);
 
-// Counts the starts of a data directory, so that an old copy of it is recognised.
+// Counts the starts of a data directory, so that a stale copy of it can be detected.
 //
-// A node restored from a copy has lost votes and records that it acknowledged. If it took part
-// again, the cluster could lose records. So the number is durably increased at every start and sent
-// to the other nodes, which remember the highest one. Called at a start from one thread.
+// A node restored from a copy has lost votes and records that it acknowledged. If it rejoined, the
+// cluster could lose records. The number is therefore durably incremented at every start and sent
+// to the other nodes, which remember the highest one. Used at startup from one thread.
 
 struct StartNumber {
   std::uint64_t number = 0;
@@ -65,7 +64,7 @@ struct StartNumber {
   std::uint64_t boot_id = 0;
 };
 
-// Increases the stored number. `mark` is the random number of this start.
+// Increments the stored number. `boot_id` is the random id of this start.
 [[nodiscard]] Result<StartNumber> count_start(storage::Directory& root, std::uint64_t boot_id);
 
 }  // namespace lignum::server

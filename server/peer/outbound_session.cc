@@ -24,7 +24,7 @@ namespace lignum::server {
 
 namespace {
 
-// Messages that leave together: more would hold up a heartbeat that comes right after.
+// Limit for the bytes that are sent together. More would delay a heartbeat queued right after.
 constexpr std::size_t kLeavingBytes = std::size_t{64} << 10;
 
 bool is_bulk(const net::PeerMessage& message) {
@@ -109,7 +109,7 @@ bool OutboundSession::advance() {
     wire::Response response;
     const Bytes header = (*next)->header;
     if (!response.ParseFromArray(header.data(), static_cast<int>(header.size()))) {
-      refuse(Error(Errc::kProtocol, "the reply to the hello cannot be read"));
+      refuse(Error(Errc::kProtocol, "malformed reply to the hello"));
     } else if (response.has_failure()) {
       refuse(Error(static_cast<Errc>(response.failure().code()), response.failure().message()));
     } else {

@@ -1,6 +1,6 @@
 #pragma once
 
-// The sending end of a connection to another node, without the socket, and its queue.
+// The sending end of a peer connection, independent of the socket, and its message queue.
 
 #include <array>
 #include <cstddef>
@@ -23,13 +23,13 @@ namespace lignum::server {
 
 // The encoded messages that wait to be sent to one node.
 //
-// Votes, heartbeats and replies overtake entries and pieces of snapshots. Otherwise a follower that
+// Votes, heartbeats and replies overtake entries and chunks of snapshots. Otherwise a follower that
 // is catching up would miss heartbeats and start an election. Owned by a PeerLink; called on its
-// lane.
+// reactor.
 
 class PeerQueue {
  public:
-  // Limit for the bytes of waiting entries and snapshot pieces.
+  // Limit for the bytes of waiting entries and snapshot chunks.
   static constexpr std::size_t kBulkBytesMax = std::size_t{64} << 20;
   // Limit for the bytes of all other waiting messages.
   static constexpr std::size_t kUrgentBytesMax = std::size_t{16} << 20;
@@ -42,7 +42,7 @@ class PeerQueue {
   [[nodiscard]] std::size_t output(std::span<Bytes> buffers) const;
   void sent(std::size_t bytes);
 
-  // Nothing waits, and no message was sent partly.
+  // True if no message is queued or partially sent.
   [[nodiscard]] bool empty() const { return leaving_.empty(); }
 
  private:
@@ -50,15 +50,15 @@ class PeerQueue {
     std::deque<std::vector<Payload>> messages;
     std::size_t bytes = 0;
   };
-  // Moves the next messages to leaving_ if it has room.
+  // Moves the next messages to leaving_ if it has space.
   void refill();
 
   MessageQueue urgent_;
   MessageQueue bulk_;
-  // The rest of the messages that leave next; nothing overtakes them.
+  // The unsent buffers of the messages that go out next. Nothing overtakes them.
   std::deque<Payload> leaving_;
   std::size_t leaving_bytes_ = 0;
-  // Bytes of the first piece that were sent.
+  // Bytes of the first buffer that have been sent.
   std::size_t sent_ = 0;
 };
 

@@ -45,7 +45,7 @@ using boost::system::error_code;
 namespace {
 
 constexpr auto kAwait = asio::as_tuple(asio::use_awaitable);
-// Bytes that the kernel may hold unsent: a heartbeat waits behind them.
+// Limit for unsent bytes in the kernel, which delay a heartbeat queued after them.
 constexpr int kUnsentMax = 1 << 20;
 constexpr std::chrono::milliseconds kTick{1000};
 
@@ -106,7 +106,7 @@ void PeerLink::on_refusal(const std::string& address, const Error& why) {
   if (wants_proof && !std::exchange(wants_proof_, true)) return;
   const char* text = "node {} at {} refuses this node: {}";
   if (why.code() == Errc::kNotFound) {
-    // Another member, which now knows this node and tells it where the others are.
+    // A different member replied. It now knows this node and will send it the other addresses.
     deps_.answered(address);
     const std::vector<std::string> places = deps_.addresses_of(to_);
     if (places.empty() || places.front() != address) return;
@@ -132,8 +132,7 @@ Result<net::SessionFactory> PeerLink::protect(const tcp::socket& socket, const s
     self->on_unprotected(
         address,
         Error(why.code(),
-              "the node there has another token, or has begun a cluster of its own; compare "
-              "the files 'token' in both data directories"));
+              "the node has a different token or has created its own cluster; compare the 'token' files in both data directories"));
   });
 }
 
@@ -143,7 +142,7 @@ void PeerLink::on_unprotected(const std::string& address, const Error& why) {
       fmt::format("node {} cannot be reached at {}: {}", to_.value(), address, why.message()));
 }
 
-// Dials for as long as somebody wants to send, and once more after a connection has ended.
+// Keeps dialing while there is something to send, and once more after a connection has ended.
 asio::awaitable<void> PeerLink::run(std::shared_ptr<PeerLink> self) {
   std::chrono::milliseconds pause{0};
   while (!self->closed_ &&
@@ -153,8 +152,8 @@ asio::awaitable<void> PeerLink::run(std::shared_ptr<PeerLink> self) {
     const std::vector<std::string> places = self->deps_.addresses_of(self->to_);
     const std::string address = places.empty() ? "" : places[self->failures_ % places.size()];
     const End end = address.empty() ? End::kUnreachable : co_await run_connection(self, address);
-    // A process that is killed may accept connections for another moment. The groups need to know
-    // at once when it is gone.
+    // A killed process may briefly keep accepting connections. Redial quickly, so that the groups
+    // learn immediately when it is gone.
     const bool ending = end == End::kSilent && address == self->disconnected_address_;
     if (end == End::kEstablished) {
       pause = std::chrono::milliseconds(0);
@@ -167,7 +166,7 @@ asio::awaitable<void> PeerLink::run(std::shared_ptr<PeerLink> self) {
         self->disconnected_address_.clear();
       }
     }
-    // Consensus sends again what was lost.
+    // Raft retransmits the dropped messages.
     self->queue_ = PeerQueue();
     if (!self->closed_) self->deps_.lost(self->to_);
   }
@@ -184,7 +183,7 @@ asio::awaitable<std::optional<tcp::socket>> PeerLink::dial(std::shared_ptr<PeerL
       co_await resolver.async_resolve(host, address.substr(colon + 1), kAwait);
   tcp::socket socket(self->deps_.reactor);
   if (!error) {
-    // A machine that is gone answers nothing: the kernel would try for minutes.
+    // A dead machine does not respond at all, and the kernel would keep trying for minutes.
     const auto dialing = std::make_shared<bool>(true);
     self->timer_.expires_after(kSilenceMax);
     self->timer_.async_wait([&socket, dialing](const error_code& /*cancelled*/) {
@@ -246,7 +245,7 @@ asio::awaitable<PeerLink::End> PeerLink::run_connection(std::shared_ptr<PeerLink
                                           self->timer_.cancel();
                                         });
   self->connection_->start();
-  // An encrypted connection has no session yet, and begins by itself.
+  // An encrypted connection has no session yet, and starts its handshake on its own.
   if (self->wake_) self->wake_();
   // An outgoing connection never takes a slot.
   const net::LoginSlots unused;
@@ -263,7 +262,7 @@ asio::awaitable<PeerLink::End> PeerLink::run_connection(std::shared_ptr<PeerLink
   if (self->welcome_) co_return End::kEstablished;
   if (!self->closed_ && address != self->disconnected_address_) {
     self->report_once(
-        fmt::format("node {} cannot be reached at {}: no answer", self->to_.value(), address));
+        fmt::format("node {} cannot be reached at {}: no response", self->to_.value(), address));
   }
   co_return End::kSilent;
 }
@@ -283,7 +282,7 @@ Peers::Peers(const Options& options, const std::vector<boost::asio::io_context*>
                                                         .protection = options.protection,
                                                         .report = options.report,
                                                         .counters = counters_});
-    // One report is enough, and the first lane greets every node.
+    // One report is enough, and the first reactor greets every node.
     if (i != 0) reactors_[i].deps->report = [](const std::string&) {};
   }
 }

@@ -1,6 +1,6 @@
 #pragma once
 
-// The connections that this node dials: a PeerLink to each node, and all of them in Peers.
+// Outbound peer connections: PeerLink manages one, and Peers holds them all.
 
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/io_context.hpp>
@@ -33,28 +33,28 @@ struct DialedNode {
   NodeId node;
   // It is a loopback address.
   bool loopback = false;
-  // It has refused a connection in plain text because it wants proof of the token.
+  // It has refused a connection in plaintext because it wants proof of the token.
   bool wants_proof = false;
   // The last attempt found a node with the key of another cluster.
   bool had_other_key = false;
 };
 
-// The connection from one lane to one other node. Connects when there is something to send, and
-// again after a loss.
+// The connection from one reactor to one other node. Connects when there is something to send, and
+// reconnects after a failure.
 //
-// Made by Peers and used on its lane; its own pending operations also keep it alive. When a
-// connection is lost, the waiting messages are lost, too; Raft sends again. A node that
-// acknowledges no data for kSilenceMax counts as lost; the kernel checks that.
+// Created by Peers and used on its reactor; its own pending operations also keep it alive. When a
+// connection is lost, the queued messages are dropped, and Raft retransmits. A node that
+// acknowledges no data for kSilenceMax counts as lost; the kernel enforces that timeout.
 class PeerLink : public std::enable_shared_from_this<PeerLink> {
  public:
   static constexpr std::chrono::milliseconds kSilenceMax{3'000};
   static constexpr std::chrono::milliseconds kPauseEnding{1};
   static constexpr std::chrono::milliseconds kPauseMin{50};
   static constexpr std::chrono::milliseconds kPauseMax{1'000};
-  // How often a node is dialled only to greet it.
+  // Maximum number of connection attempts made only to greet a node.
   static constexpr int kGreetingsMax = 10;
 
-  // Must outlive the link. The functions are called on the lane.
+  // Must outlive the link. The functions are called on the reactor.
   struct Deps {
     boost::asio::io_context& reactor;
     // The hello to a node.
@@ -89,9 +89,9 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
     kUnreachable,
     kSilent,  // the connection was accepted or reset, and ended without a reply to the hello
     kRefused,
-    kEstablished,  // the other node was there, and the connection has ended since
+    kEstablished,  // the connection was established and has since ended
   };
-  // Runs one connection from dialling to its end.
+  // Runs one connection from dialing to its end.
   static boost::asio::awaitable<std::optional<boost::asio::ip::tcp::socket>> dial(
       std::shared_ptr<PeerLink> self, std::string address);
   static boost::asio::awaitable<End> run_connection(std::shared_ptr<PeerLink> self,
@@ -104,13 +104,13 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   void on_unprotected(const std::string& address, const Error& why);
   void on_refusal(const std::string& address, const Error& why);
   void report_once(const std::string& problem);
-  // Ends the trouble that was reported, if any.
+  // Logs that the node is reachable again, if a failure was reported.
   void report_contact(const std::string& address);
 
   const Deps& deps_;
   const NodeId to_;
   PeerQueue queue_;
-  // Of the current connection.
+  // State of the current connection.
   std::shared_ptr<net::Connection> connection_;
   std::move_only_function<void()> wake_;
   bool open_ = false;
@@ -129,54 +129,55 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   int greetings_ = 0;
   // The other node understands NodeGossip, over the current connection.
   bool supports_gossip_ = false;
-  // Chooses the place to dial next.
+  // Selects the address to dial next.
   std::size_t failures_ = 0;
   // A connection to this address has ended, and it is not known yet whether the other process has
   // ended, too. Otherwise empty.
   std::string disconnected_address_;
   bool running_ = false;
   bool closed_ = false;
-  // Trouble since the last connection that the other node accepted.
+  // Errors reported since the other node last accepted a connection.
   std::set<std::string> reported_;
 };
 
-// The connections from this node to the others: one for each lane and node, so that a group sends
-// from its own lane without a lock.
+// The connections from this node to the others: one for each reactor and node, so that a group
+// sends from its own reactor without a lock.
 //
-// Owned by App; must outlive the groups. The functions in Options are called on lanes.
+// Owned by App; must outlive the groups. The functions in Options are called on reactors.
 class Peers {
  public:
   struct Options {
     // The hello to a node (inbound_session.h).
     std::function<wire::Request(NodeId)> hello;
-    // Where a node may be, as host:port, the best place first (address_book.h).
+    // Returns the candidate addresses of a node as host:port, best first (address_book.h).
     std::function<std::vector<std::string>(NodeId)> addresses_of;
-    // A member of the cluster has answered at this host:port.
+    // A member of the cluster has replied at this host:port.
     std::function<void(const std::string&)> answered;
-    // What to tell a node when it is greeted.
+    // Returns the gossip message that greets a node.
     std::function<net::PeerMessage(NodeId)> gossip;
     // Messages to this node were lost.
     std::function<void(NodeId)> lost;
     // The process of this node has ended: its machine refuses connections.
     std::function<void(NodeId)> gone;
-    // Another node reports that this one is an old copy of itself.
+    // Another node reports that this node runs on a stale copy of its data directory.
     std::function<void(const Error&)> outdated;
-    // Decides how to protect a connection. Null: plain text. An error is reported, and the node
-    // counts as unreachable. Empty: always plain text.
+    // Decides how to protect a connection. Null: plaintext. An error is reported, and the node
+    // counts as unreachable. Empty: always plaintext.
     std::function<Result<std::shared_ptr<const net::TlsClient>>(const DialedNode&)> protection;
-    // Tells the operator, once for each new reason, why a node cannot be reached, and then that it
-    // can. Called on the first lane, which greets every node.
+    // Logs why a node cannot be reached, once per reason, and then that it is reachable again.
+    // Called on the first reactor, which greets every node.
     std::function<void(std::string)> report;
   };
 
   Peers(const Options& options, const std::vector<boost::asio::io_context*>& reactors);
 
-  // Called on `lane`. The message is sent at once or lost; see Ports::send.
+  // Called on the reactor with the index `reactor`. The message is sent immediately or lost; see
+  // Env::send.
   void send(std::size_t reactor, const net::PeerMessage& message);
-  // Connects to the node if need be, and sends it the news. Given up after some attempts. May be
-  // called from any thread.
+  // Connects to the node if necessary and sends it gossip. Gives up after PeerLink::kGreetingsMax
+  // attempts. May be called from any thread.
   void greet(NodeId node);
-  // Closes every link; returns at once. The lanes must still run for the sockets to close.
+  // Closes every link; returns immediately. The reactors must still run for the sockets to close.
   void stop();
 
  private:
@@ -185,7 +186,7 @@ class Peers {
     std::map<NodeId, std::shared_ptr<PeerLink>> links;
     bool stopped = false;
   };
-  // On the lane; null once stopped.
+  // On the reactor; null once stopped.
   [[nodiscard]] static PeerLink* link_to(ReactorLinks& reactor, NodeId node);
 
   net::ConnectionCounters counters_;

@@ -29,7 +29,7 @@ constexpr std::size_t kAccessUserBytesMax = 128;
 constexpr std::size_t kAccessNameBytesMax = 320;
 constexpr std::size_t kAccessReasonBytesMax = 512;
 
-// Truncated, and quoted where it could be taken for more than one word.
+// Truncates a value, and quotes it if it could be parsed as more than one word.
 std::string value_of(std::string_view whole, std::size_t bytes_max = kAccessUserBytesMax) {
   std::string text(whole.substr(0, utf8_boundary(whole, bytes_max)));
   if (text.size() < whole.size()) text += "...";
@@ -78,13 +78,13 @@ void AccessLog::note_refusal(const Caller& caller, std::string_view action, cons
 void AccessLog::note_at(std::int64_t now_us, const Caller& caller, const Event& event) {
   KeyOwner who{.user = "nobody"};
   if (caller.login) who = find_key_owner_(*caller.login);
-  // The token wins over a login, which nothing has checked then.
+  // The token takes precedence; a login is not verified in that case.
   if (caller.has_token) who = {.user = "token"};
   const bool identified = caller.has_token || who.key > 0;
   const bool audited = event.changes && !event.refused && (identified || event.failure.empty());
   const std::string_view address = caller.address;
   if (!audited || event.frequent) {
-    // Each connection has a port of its own.
+    // Strip the port, which differs for each connection.
     std::string key = access_line(who, caller, address.substr(0, address.rfind(':')), event);
     if (!admit(now_us, std::move(key), identified ? kUserLinesMax : kAnonymousLinesMax)) return;
   }
@@ -121,7 +121,7 @@ bool AccessLog::admit(std::int64_t now_us, std::string key, std::size_t limit) {
   }
   if (dropped > 0) {
     logging_.write(Severity::kWarn,
-                   fmt::format("access: {} other lines of the last minute were left out", dropped));
+                   fmt::format("access: {} other lines were suppressed in the last minute", dropped));
   }
   return is_new;
 }

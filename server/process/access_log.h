@@ -1,5 +1,7 @@
 #pragma once
 
+// The access (audit) log of a node.
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -16,16 +18,16 @@
 
 namespace lignum::server {
 
-// Logs logins, refusals and changes of streams, nodes and users in the node's own log:
+// Writes logins, refusals and changes to streams, nodes and users to the node's log:
 //
 //     access user=ada key=2 from=10.0.0.7:51234 client=logctl action="delete stream" name=app
 //            outcome=refused reason="..."
 //
-// (in one line). Values are escaped and truncated, and no line has any other part of a request.
-// Every change is logged, at every log level. Other lines that are equal for one machine appear
-// once a minute; a later line has their number as `count`. Beyond kAnonymousLinesMax such lines a
-// minute for callers without a valid key or token, or kUserLinesMax for the others, only their
-// number is logged, so they cannot fill the disk. Thread-safe.
+// (on one line). Values are escaped and truncated, and no other part of a request is logged. Every
+// change is logged, at every log level. Other lines that repeat for one host appear once a minute;
+// a later line reports the repetitions as `count`. Beyond kAnonymousLinesMax such lines per minute
+// for unauthenticated callers, or kUserLinesMax for the others, only their number is logged, so
+// they cannot fill the disk. Thread-safe.
 class AccessLog {
  public:
   static constexpr std::int64_t kMinuteUs = 60'000'000;
@@ -35,20 +37,20 @@ class AccessLog {
   struct Event {
     // "login", "create stream", "remove node".
     std::string_view action;
-    // Of what it is done to; may be empty.
+    // The object of the action; may be empty.
     std::string_view name{};
-    // What a change has set; may be empty. Logged only if it was done.
+    // The values that a change sets; may be empty. Logged only on success.
     std::string_view detail{};
-    // The reason of the refusal or failure; empty: it was done.
+    // The reason for the refusal or failure; empty on success.
     std::string_view failure{};
     bool refused = false;
     bool changes = true;
-    // A change that some clients make all the time, or that has certainly failed: equal lines
-    // appear once a minute.
+    // Marks a change that some clients make constantly, or that has definitely failed. Identical
+    // lines then appear once a minute.
     bool frequent = false;
   };
 
-  // Whose key a login has, and its number; 0 if nobody has such a key.
+  // The owner of a login's key, and the key's number; 0 if the key is unknown.
   struct KeyOwner {
     std::string user;
     std::uint32_t key = 0;
@@ -62,7 +64,7 @@ class AccessLog {
   // Logs that the caller was refused, if `error` says so; other errors are not logged.
   void note_refusal(const Caller& caller, std::string_view action, const Error& error)
       EXCLUDES(mutex_);
-  // The same at a given monotonic time.
+  // Like note(), at a given monotonic time.
   void note_at(std::int64_t now_us, const Caller& caller, const Event& event) EXCLUDES(mutex_);
 
  private:

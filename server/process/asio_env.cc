@@ -34,14 +34,14 @@ Now read_clocks() {
 
 namespace {
 
-// What cannot be done for want of memory is refused. A flush cannot be: half of it may be written,
-// so there the exception ends the process (server/main.cc), and the next start recovers.
+// Work that runs out of memory is refused. A flush cannot be, because it may be partially written;
+// there the exception terminates the process (server/main.cc), and the next start recovers.
 Result<void> run_work(Pool pool, Work& work) {
   if (pool == Pool::kFlush) return work();
   try {
     return work();
   } catch (const std::bad_alloc&) {
-    return fail(Errc::kOverloaded, "this node has no memory for it");
+    return fail(Errc::kOverloaded, "this node is out of memory");
   }
 }
 
@@ -95,7 +95,7 @@ bool AsioEnv::submit(Pool pool, WorkPool::Item& item) {
 }
 
 void AsioEnv::run(Pool pool, Work work, WorkDone done) {
-  // Shared between the two ways on: run by a thread, or refused here.
+  // Shared by the two paths: a pool thread runs the work, or it is refused here.
   auto completion = std::make_shared<WorkDone>(std::move(done));
   auto guard = boost::asio::make_work_guard(reactor_);
   WorkPool::Item item = [this, work = std::move(work), completion, guard = std::move(guard),
@@ -104,7 +104,7 @@ void AsioEnv::run(Pool pool, Work work, WorkDone done) {
     Result<void> outcome = run_work(pool, work);
     if (pool == Pool::kFlush) pools_.flush_times->add(read_clocks().monotonic_us - started);
     work = nullptr;
-    // On this thread already, so that nothing at all happens after a failed sync.
+    // Report on this thread, so that nothing else happens after a failed sync.
     if (!outcome && pool == Pool::kFlush) disk_failed(outcome.error().describe());
     boost::asio::post(reactor_,
                       [completion = std::move(completion), outcome = std::move(outcome)]() mutable {
@@ -114,7 +114,7 @@ void AsioEnv::run(Pool pool, Work work, WorkDone done) {
   if (submit(pool, item)) return;
   CHECK(pool != Pool::kFlush);
   boost::asio::post(reactor_, [completion] {
-    (*completion)(fail(Errc::kOverloaded, "too much work waits for the disk"));
+    (*completion)(fail(Errc::kOverloaded, "the disk work queue is full"));
   });
 }
 
@@ -125,7 +125,7 @@ void AsioEnv::wake_at(std::int64_t monotonic_us) {
   timer_.expires_at(std::chrono::steady_clock::time_point(std::chrono::microseconds(monotonic_us)));
   timer_.async_wait(
       [this, current = generation_, generation](const boost::system::error_code& error) {
-        // Set anew or destroyed since; the object is not touched then.
+        // The timer was reset or destroyed in the meantime, so `this` must not be accessed.
         if (error || *current != generation) return;
         on_wake_();
       });

@@ -1,5 +1,7 @@
 #pragma once
 
+// The production Env, with the thread pools and clocks that it uses.
+
 #include <atomic>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/steady_timer.hpp>
@@ -25,35 +27,35 @@ struct Pools {
   WorkPool* prepare = nullptr;
   WorkPool* idle = nullptr;
   WorkPool* search = nullptr;
-  // Gets the durations of all flushes.
+  // Records the duration of every flush.
   Histogram* flush_times = nullptr;
 };
 
-// Reads both clocks.
+// Reads the wall clock and the monotonic clock.
 [[nodiscard]] Now read_clocks();
 
-// The clocks of a node, for its groups. If the wall clock is wrong, it can be replaced by the time
-// of the other nodes, counted on by the monotonic clock. So setting it right is no second step.
+// The clocks that a node's groups use. A wrong wall clock can be replaced by the time of the other
+// nodes, advanced by the monotonic clock, so fixing the system clock later causes no second jump.
 //
-// Owned by App. May be used from any thread.
+// Owned by App. Thread-safe.
 class NodeClock {
  public:
   [[nodiscard]] Now now() const;
-  // The wall clock is so far ahead of the right time. Empty: it is right, or nobody knows.
+  // Sets how far the wall clock is ahead of the correct time. Empty: it is correct, or unknown.
   void correct(std::optional<std::int64_t> ahead_us);
 
  private:
-  // The right time minus the monotonic one; 0: the wall clock is used.
+  // The correct time minus the monotonic time; 0: use the wall clock.
   std::atomic<std::int64_t> corrected_us_{0};
 };
 
-// The ports of a group in production: an Asio lane, thread pools and the system's clocks.
+// Implements Env with an Asio reactor, thread pools and the system clocks.
 //
-// One per group; created by App, used on the group's lane. Running work keeps the lane's io_context
-// alive until the completion has run.
+// One per group; created by App and used on the group's reactor. Work in progress keeps the
+// reactor's io_context alive until its completion has run.
 class AsioEnv final : public Env {
  public:
-  // `clock` must outlive this object. `send` passes messages to other nodes; see Ports::send.
+  // `clock` must outlive this object. `send` passes messages to other nodes; see Env::send.
   AsioEnv(boost::asio::io_context& reactor, const Pools& pools, const NodeClock& clock,
           Logging& logging, std::function<void(const net::PeerMessage&)> send);
   ~AsioEnv() override;

@@ -40,7 +40,7 @@ namespace lignum::server {
 namespace {
 
 constexpr const char* kTokenTemporaryName = "token.tmp";
-// Older versions came with it in compose.yaml.
+// Older versions shipped this token in compose.yaml.
 constexpr std::string_view kExample =
     "7b1d1f0c5a0e4f0f9a3c2e6d8b4a1975c3e0f2d4b6a8978675645342312010ff";
 
@@ -51,15 +51,12 @@ Result<std::string> read_token(const std::string& file) {
   text.erase(text.find_last_not_of(" \t\r\n") + 1);
   if (text == kExample) {
     return fail(Errc::kInvalidArgument,
-                fmt::format("the token in '{}' is the example of an older compose.yaml, which "
-                            "everybody knows: write a new one to this file on every node, the "
-                            "output of 'openssl rand -hex 32'",
+                fmt::format("the token in '{}' is the publicly known example of an older compose.yaml: replace it on every node with one new token from 'openssl rand -hex 32'",
                             file));
   }
   if (is_cluster_token(text)) return text;
   return fail(Errc::kInvalidArgument,
-              fmt::format("the token file '{}' must contain 64 hexadecimal digits in lower case: "
-                          "copy the file 'token' from the data directory of another node",
+              fmt::format("the token file '{}' must contain 64 lowercase hexadecimal digits: copy the file 'token' from the data directory of another node",
                           file));
 }
 
@@ -69,14 +66,14 @@ Result<void> TokenFile::load(const std::string& given) {
   if (exists && (member || given.empty())) {
     auto token = read_token(path_ + "/" + storage::kTokenFileName);
     if (!token) {
-      // The operator may have put a new file there that belongs to somebody else.
+      // The operator may have installed a file that another user owns.
       const std::string& why = token.error().message();
       const bool foreign = why.contains("Permission denied");
       return fail(foreign ? Errc::kPermissionDenied : token.error().code(), why);
     }
     token_ = *std::move(token);
     stored_ = true;
-    // That file may be gone since the node has joined.
+    // That file may have been deleted after the node joined.
     const auto other = given.empty() ? Result<std::string>(token_) : read_token(given);
     given_differs_ = other && *other != token_;
     return {};
@@ -92,7 +89,7 @@ Result<void> TokenFile::store(const std::string& token) {
   TRY_ASSIGN(leftover, root_.exists(kTokenTemporaryName));
   if (leftover) TRY(root_.remove(kTokenTemporaryName));
   TRY_ASSIGN(file, root_.open(kTokenTemporaryName, storage::OpenMode::kCreate));
-  // Before there is anything to read.
+  // Restrict access before the token is written.
   using std::filesystem::perms;
   std::error_code error;
   std::filesystem::permissions(path_ + "/" + kTokenTemporaryName,
@@ -109,7 +106,7 @@ Result<void> TokenFile::store(const std::string& token) {
 
 void NodeKeys::learn(const std::string& token) {
   if (token.empty() || keys() != nullptr) return;
-  // It was checked when it was read or applied.
+  // The token was validated when it was read or applied.
   auto derived = net::ClusterKeys::derive(token);
   CHECK(derived.has_value());
   server_->set_keys(*derived);
@@ -136,14 +133,14 @@ std::string NodeKeys::public_key() const {
 std::vector<std::string> names_of_node(const Options& options) {
   std::vector<std::string> names = {"localhost", "127.0.0.1", "::1"};
   const auto add = [&names](std::string name) {
-    // These stand for all addresses.
+    // Skip wildcard addresses.
     if (name.empty() || name == "0.0.0.0" || name == "::") return;
     if (std::ranges::find(names, name) == names.end()) names.push_back(std::move(name));
   };
   std::array<char, HOST_NAME_MAX + 1> buffer{};
   const std::string machine =
       ::gethostname(buffer.data(), buffer.size() - 1) == 0 ? buffer.data() : "";
-  // The system accepts any text.
+  // The OS accepts any text as a host name.
   const bool usable = std::ranges::all_of(machine, [](unsigned char letter) {
     return std::isalnum(letter) != 0 || letter == '-' || letter == '.' || letter == '_';
   });
@@ -161,7 +158,7 @@ namespace {
 
 constexpr TimeMs kCertificateDayMs = TimeMs{24} * 3600 * 1000;
 
-// Says what is wrong with the dates of a chain. Empty if nothing is.
+// Returns a warning about the validity period of a chain, or an empty string.
 std::string validity_warning(const net::ChainValidity& validity, TimeMs now) {
   const auto date = [](TimeMs time) { return rfc3339(time * 1000, Zone::kUtc); };
   if (now > validity.not_after) {
@@ -205,7 +202,7 @@ void CertificateManager::on_tick(const net::ClusterKeys* keys, TimeMs now) {
   const Result<void> done = refresh(keys, now);
   const std::string error = done ? "" : done.error().message();
   if (error == error_ && error != reported_) {
-    if (!error.empty()) report_(error + "; the node keeps the certificate that it has");
+    if (!error.empty()) report_(error + "; keeping the current certificate");
     reported_ = error;
   }
   error_ = error;
@@ -253,7 +250,7 @@ Result<void> CertificateManager::read_files() {
 }
 
 Result<void> CertificateManager::sign(const net::ClusterKeys* keys, TimeMs now) {
-  // Also if the clock was set back: a certificate of the future is not valid yet.
+  // Also sign again if the clock was set back, because the certificate may not be valid yet.
   const bool fresh = signed_at_ != 0 && now >= signed_at_ && now - signed_at_ < kSignEvery;
   if (keys == nullptr || fresh) return {};
   TRY_ASSIGN(certificate, keys->sign_certificate(names_, now));

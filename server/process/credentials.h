@@ -1,7 +1,7 @@
 #pragma once
 
-// The secrets of a node: the cluster's token, the keys that follow from it, and the certificate for
-// other programs.
+// The secrets of a node: the cluster token, the keys derived from it, and the certificate for
+// third-party clients.
 
 #include <functional>
 #include <memory>
@@ -25,14 +25,13 @@ namespace lignum::server {
 // Reads the token from a file. kInvalidArgument if it has none that is safe to use.
 [[nodiscard]] Result<std::string> read_token(const std::string& file);
 
-// The token that this node has: the file `token` of its data directory, which only its owner may
-// read.
+// This node's token, stored in the file `token` of its data directory with owner-only access.
 //
-// Nodes with different tokens do not talk to each other. To renew the token, the operator replaces
-// the file on every machine, so a node never overwrites it with what it hears from others.
+// Nodes with different tokens do not communicate. To rotate the token, the operator replaces the
+// file on every machine, so a node never overwrites it with a token received from a peer.
 class TokenFile {
  public:
-  // `path` is that of `root`, which outlives this object.
+  // `path` is the path of `root`, which must outlive this object.
   TokenFile(storage::Directory& root, std::string path) : root_(root), path_(std::move(path)) {}
 
   // Reads the file. If there is none, and for a node that belongs to no cluster yet, reads `given`,
@@ -42,9 +41,9 @@ class TokenFile {
   // Writes the file, unless the data directory has one. An empty token is not written.
   [[nodiscard]] Result<void> store(const std::string& token);
 
-  // Of the data directory or --token-file; empty if there is neither.
+  // The token from the data directory or --token-file; empty if there is neither.
   [[nodiscard]] const std::string& token() const { return token_; }
-  // The file of --token-file has another token, which was not used.
+  // True if --token-file holds a different token, which was ignored.
   [[nodiscard]] bool given_differs() const { return given_differs_; }
 
  private:
@@ -55,14 +54,14 @@ class TokenFile {
   bool given_differs_ = false;
 };
 
-// The keys of this node for encrypted connections. They follow from the cluster's token.
+// This node's TLS keys, derived from the cluster token.
 //
-// App calls learn() before the node accepts connections. Owned by App; may be used from any thread.
+// App calls learn() before the node accepts connections. Owned by App; thread-safe.
 class NodeKeys {
  public:
   NodeKeys() : server_(std::make_shared<net::TlsServer>()) {}
 
-  // The first token counts. An empty one has no effect.
+  // Derives the keys from the first non-empty token; other calls have no effect.
   void learn(const std::string& token) EXCLUDES(mutex_);
 
   [[nodiscard]] const std::shared_ptr<net::TlsServer>& server() const { return server_; }
@@ -70,7 +69,7 @@ class NodeKeys {
   [[nodiscard]] std::shared_ptr<const net::TlsClient> client() const EXCLUDES(mutex_);
   // Null without a token.
   [[nodiscard]] std::shared_ptr<const net::ClusterKeys> keys() const EXCLUDES(mutex_);
-  // The public key of the cluster, for login lines. Empty without a token.
+  // The cluster's public key, for connection strings. Empty without a token.
   [[nodiscard]] std::string public_key() const EXCLUDES(mutex_);
 
  private:
@@ -84,31 +83,31 @@ class NodeKeys {
 // the hosts of `listen`, `advertise` and `http`, and tls.names.
 [[nodiscard]] std::vector<std::string> names_of_node(const Options& options);
 
-// Keeps the certificate that a node shows to foreign programs, such as browsers and curl: the one
-// of the operator, whose files are read again when they change, or one that the cluster signs.
+// Manages the certificate that a node presents to third-party clients such as browsers and curl:
+// either the operator's, which is reloaded when its files change, or one signed by the cluster.
 //
-// It reports a chain that has expired, is not valid yet or expires soon, and serves it all the
-// same.
+// A chain that has expired, is not yet valid or expires soon is reported, but still served.
 //
-// Owned by App; used by one thread at a time, except for status().
+// Owned by App. Not thread-safe, except for status().
 class CertificateManager {
  public:
-  // `server` outlives the keeper. `report` receives what the operator should know.
+  // `server` must outlive this object. `report` receives warnings for the operator.
   CertificateManager(const Options& options, net::TlsServer& server,
                      std::function<void(const std::string&)> report);
 
-  // Sets the first certificate. kInvalidArgument if the files cannot be used. `keys` may be null:
-  // the node then serves no foreign programs until it has them.
+  // Installs the first certificate. Fails with kInvalidArgument if the files cannot be used. `keys`
+  // may be null; the node then serves no third-party clients until it has keys.
   [[nodiscard]] Result<void> start(const net::ClusterKeys* keys, TimeMs now);
-  // Called every few seconds. What is wrong with new files is reported, and the old certificate
-  // stays.
+  // Called every few seconds. If changed files are invalid, reports that and keeps the old
+  // certificate.
   void on_tick(const net::ClusterKeys* keys, TimeMs now);
 
   // The state at the last tick. Empty while there is no certificate. Any thread may call it.
   [[nodiscard]] std::optional<wire::CertificateStatus> status() const EXCLUDES(mutex_);
 
  private:
-  // Signed certificates are replaced so early that clients never see one that ends soon.
+  // Cluster-signed certificates are renewed early, so clients never see one that is about to
+  // expire.
   static constexpr TimeMs kSignEvery = TimeMs{30} * 24 * 3600 * 1000;
 
   [[nodiscard]] Result<void> refresh(const net::ClusterKeys* keys, TimeMs now);
@@ -120,18 +119,18 @@ class CertificateManager {
   // PEM files: the certificate with its chain, and its key. Both empty: the cluster signs.
   const std::string certificate_file_;
   const std::string key_file_;
-  // By which clients reach this node, for a certificate of the cluster.
+  // The subject names of a cluster-signed certificate.
   const std::vector<std::string> names_;
   net::TlsServer& server_;
   const std::function<void(const std::string&)> report_;
-  // The files as they were used last.
+  // The file contents that were last installed.
   net::ClusterKeys::Certificate used_;
   TimeMs signed_at_ = 0;
-  // What was wrong at the last tick, and what was reported. Certificate and key are replaced one
-  // after the other, so a single failure means nothing.
+  // The error at the last tick, and the last one reported. The certificate and key are replaced one
+  // after the other, so a single failure is not reported.
   std::string error_;
   std::string reported_;
-  // Of the chain in use.
+  // The validity period of the chain in use.
   std::optional<net::ChainValidity> validity_;
   // The last warning about it, and when that was reported.
   std::string warning_;

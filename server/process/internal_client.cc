@@ -19,7 +19,7 @@ ClientOptions InternalClients::options() const {
   const std::string token = plain ? "" : node_.router.cluster_token();
   return {.endpoints = {endpoint_},
           .token = token,
-          // Nodes that are open to other machines refuse it, unless their operator allows it.
+          // Remotely reachable nodes refuse such a client unless they run with --insecure.
           .insecure = token.empty(),
           .name = "logd",
           .connect_later = true};
@@ -33,7 +33,7 @@ std::shared_ptr<net::AsioClient> InternalClients::now() {
     if (client_) former_.push_back(client_);
     client_ = std::make_shared<net::AsioClient>(std::move(wanted), acts ? Caller::kNode : "");
     acts_ = acts;
-    // It does not wait for a node, and the token has been checked.
+    // Cannot fail: start() does not wait for a node, and the token has been validated.
     CHECK(client_->start().has_value());
     if (cancelled_) client_->cancel();
   }

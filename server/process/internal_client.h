@@ -1,5 +1,7 @@
 #pragma once
 
+// The cluster client that runs inside a node.
+
 #include <memory>
 #include <string>
 #include <utility>
@@ -12,12 +14,11 @@
 
 namespace lignum::server {
 
-// The client of the whole cluster that runs inside the node. It begins with the node itself.
-// Owned by App; HTTP, the Kafka front end and the moves of shards ask through it.
+// Provides the client through which HTTP, the Kafka front end and shard moves reach the cluster. It
+// bootstraps from the node itself. Owned by App; thread-safe.
 //
-// While the cluster has no users and serves everybody, nobody logs in:
-// it is a plain client then. As soon as there are users, one
-// with the cluster's token takes its place, which acts for them. Any thread may use it.
+// While the cluster has no users and requires no login, the client is unauthenticated. Once users
+// exist, it is replaced by one that holds the cluster token and acts on their behalf.
 class InternalClients {
  public:
   // `endpoint`: host:port of this node. The node outlives this object.
@@ -26,11 +27,11 @@ class InternalClients {
 
   // The client for a request that arrives now.
   [[nodiscard]] std::shared_ptr<net::AsioClient> now() EXCLUDES(mutex_);
-  // How it gets to the nodes.
+  // Returns the options with which the client connects to the nodes.
   [[nodiscard]] ClientOptions options() const;
-  // Closes the former clients that no request uses any more. Not from the thread of a client.
+  // Closes replaced clients that are no longer in use. Must not be called on a client's thread.
   void on_tick() EXCLUDES(mutex_);
-  // Ends everything that clients do, also those of later requests.
+  // Cancels all current and future requests.
   void cancel() EXCLUDES(mutex_);
 
  private:
@@ -39,7 +40,7 @@ class InternalClients {
   Mutex mutex_;
   std::shared_ptr<net::AsioClient> client_ GUARDED_BY(mutex_);
   bool acts_ GUARDED_BY(mutex_) = false;
-  // Those before it. now() may be called on their own threads, which must not destroy them.
+  // Replaced clients. now() may run on their own threads, which must not destroy them.
   std::vector<std::shared_ptr<net::AsioClient>> former_ GUARDED_BY(mutex_);
   bool cancelled_ GUARDED_BY(mutex_) = false;
 };

@@ -1,5 +1,7 @@
 #pragma once
 
+// Latency histograms for the node's metrics.
+
 #include <array>
 #include <atomic>
 #include <cstddef>
@@ -31,7 +33,7 @@ class Histogram {
   std::atomic<std::int64_t> sum_us_ = 0;
 };
 
-// Owned by App; outlives everything that adds to it.
+// Owned by App; outlives all threads that record into it.
 struct Latencies {
   // From the arrival of an append to its reply.
   Histogram append;

@@ -82,7 +82,7 @@ void Logging::write(Severity severity, std::string_view text) {
   } else {
     if (repeats_ > kRepeatsMax && shows(Severity::kWarn)) {
       emit(Severity::kWarn,
-           fmt::format("the line before was repeated {} more times", repeats_ - kRepeatsMax));
+           fmt::format("last message repeated {} more times", repeats_ - kRepeatsMax));
     }
     repeated_ = text;
     repeats_ = 1;
@@ -102,7 +102,7 @@ void Logging::redact(std::string secret) {
 }
 
 std::string Logging::sanitize(std::string_view text) const {
-  // With room for a secret that the final cut would split.
+  // Keep extra bytes, so that a secret that spans the final cut is still redacted.
   const std::string_view head = text.substr(0, 2 * kTextBytesMax);
   std::string clean = visible(head);
   redact_user_keys(clean);
@@ -143,7 +143,7 @@ void Logging::emit(Severity severity, std::string_view text) {
     return left.empty();
   };
   if (lost_ > 0) {
-    const std::string notice = fmt::format("{} line{} of this log {} lost: nobody read stderr",
+    const std::string notice = fmt::format("{} line{} of this log {} lost: stderr was blocked",
                                            lost_, lost_ == 1 ? "" : "s", lost_ == 1 ? "is" : "are");
     if (put(line_of(Severity::kWarn, notice), milliseconds(0))) lost_ = 0;
   }

@@ -1,5 +1,7 @@
 #pragma once
 
+// The node's own diagnostic log.
+
 #include <unistd.h>
 
 #include <atomic>
@@ -21,13 +23,13 @@ struct LoggingOptions {
   std::string level = "info";
   bool journald = false;
   bool color = false;
-  // Another file in tests; borrowed.
+  // Not owned. Tests use another descriptor.
   int fd = STDERR_FILENO;
 };
 
-// Writes the node's own log: one line per event, to stderr, in one of three formats.
+// Writes one line per event to stderr, in one of three formats.
 //
-//   human    2026-11-23 11:48:19.123 info  group 3: recovered ...   (coloured on a terminal)
+//   human    2026-11-23 11:48:19.123 info  group 3: recovered ...   (colored on a terminal)
 //   json     {"time":"...","level":"info","message":"..."}
 //   logfmt   time=... level=info message="..."
 //
@@ -36,17 +38,16 @@ struct LoggingOptions {
 // most kRepeatsMax times per second; further repetitions are only counted, and their number is
 // logged at the end.
 //
-// Texts may quote what a client has sent. So every line is sanitized here: keys of users and the
-// token are redacted, control characters and invalid UTF-8 become \xNN, and the text is truncated
-// at kTextBytesMax.
+// Messages may quote client input, so every line is sanitized: user keys and the token are
+// redacted, control characters and invalid UTF-8 become \xNN, and the text is truncated at
+// kTextBytesMax.
 //
-// A line is written by the thread that logs it, so it is there when the process ends in the next
-// moment. That is why this is not a lignum::Logger, which queues its lines. But a reader of stderr
-// that stops (a log collector that hangs, a stopped terminal) must not block a lane with all its
-// groups. So the first line without room waits up to kWaitMax, and the next ones are only counted
-// until there is room again.
+// Lines are written synchronously, so they survive an immediate exit; lignum::Logger is not used
+// because it queues. However, a stalled reader of stderr (a hung log collector, a stopped terminal)
+// must not block a reactor and all its groups. The first line that would block therefore waits up
+// to kWaitMax, and later lines are dropped and counted until stderr is writable again.
 //
-// One per process, owned by App. May be used from any thread.
+// One per process, owned by App. Thread-safe.
 class Logging {
  public:
   explicit Logging(const LoggingOptions& options);
@@ -56,7 +57,7 @@ class Logging {
   void write(Severity severity, std::string_view text) EXCLUDES(mutex_);
   // Writes a line with severity info, whatever the level is, and however often it is repeated.
   void audit(std::string_view text) EXCLUDES(mutex_);
-  // From now on `secret` is replaced wherever it appears. It takes the place of an earlier one.
+  // Redacts `secret` in all later lines. Replaces the previous secret.
   void redact(std::string secret) EXCLUDES(mutex_);
 
   // `level` is trace, debug, info, warn or error; otherwise fails with kInvalidArgument. Returns
@@ -64,7 +65,7 @@ class Logging {
   Result<std::string> set_level(std::string_view level);
   [[nodiscard]] std::string level() const;
 
-  // How often the same text is written in one second.
+  // Maximum number of identical lines per second.
   static constexpr std::uint32_t kRepeatsMax = 10;
   static constexpr std::chrono::milliseconds kWaitMax{50};
   static constexpr std::size_t kTextBytesMax = 8192;
@@ -89,7 +90,7 @@ class Logging {
   bool cut_ GUARDED_BY(mutex_) = false;
 };
 
-// Writes the last message of a process to stderr. Gives up after `patience` if nobody reads it.
+// Writes the final message of a process to stderr. Gives up if that blocks for `timeout`.
 void write_fatal_message(std::string_view text, std::chrono::milliseconds timeout);
 
 }  // namespace lignum::server

@@ -67,7 +67,7 @@ std::int64_t thread_cpu_us() {
 
 std::string user_name() {
   const uid_t user = ::geteuid();
-  // Called at a start that fails, by one thread.
+  // Called only after a failed start, by one thread.
   const passwd* const entry = ::getpwuid(user);  // NOLINT(concurrency-mt-unsafe)
   return entry == nullptr ? std::to_string(user) : entry->pw_name;
 }
@@ -76,7 +76,7 @@ std::string absolute_path(const std::string& path) {
   std::error_code error;
   std::filesystem::path absolute = std::filesystem::absolute(path, error).lexically_normal();
   if (error) return path;
-  // Of "data/".
+  // Strip a trailing slash, as in "data/".
   if (!absolute.has_filename()) absolute = absolute.parent_path();
   return absolute;
 }
@@ -87,7 +87,7 @@ FileLimit raise_file_limit() {
   const std::uint64_t before = limit.rlim_cur;
   if (limit.rlim_cur < limit.rlim_max) {
     limit.rlim_cur = limit.rlim_max;
-    // Where that is refused what there was remains.
+    // On failure, the previous limit remains.
     if (::setrlimit(RLIMIT_NOFILE, &limit) != 0) return {.before = before, .now = before};
   }
   return {.before = before, .now = limit.rlim_cur};
@@ -103,23 +103,24 @@ namespace {
 
 namespace fs = std::filesystem;
 
-// Of one group.
+// Per group.
 constexpr std::uint64_t kCacheMin = std::uint64_t{64} << 10;
 constexpr std::uint64_t kCacheMax = std::uint64_t{8} << 20;
 // With these, a batch of the largest size always fits.
 constexpr std::uint64_t kCallersMin = std::uint64_t{30} << 20;
 constexpr std::uint64_t kInternalMin = std::uint64_t{18} << 20;
-// One unpacked batch.
+// One decompressed batch.
 constexpr std::uint64_t kScratchMin = std::uint64_t{16} << 20;
-// Heaps of malloc: each keeps some of what was freed.
+// Each malloc arena retains some freed memory.
 constexpr int kArenasMax = 4;
-// Megabytes come and go with every read and every batch: getting them from the kernel each time
-// cost a read from the page cache 40 % of its rate. A small container cannot keep as much.
+// Every read and batch allocates and frees megabytes. Getting them from the kernel each time
+// reduced the throughput of reads from the page cache by 40%. A small container cannot retain as
+// much.
 constexpr std::uint64_t kMallocRetainedMin = std::uint64_t{256} << 10;
 constexpr std::uint64_t kMallocRetainedMax = std::uint64_t{8} << 20;
 constexpr std::uint64_t kNoLimit = std::numeric_limits<std::uint64_t>::max();
 
-// A file that holds one number; no limit where it is missing or says "max".
+// Reads a file that holds one number. A missing file or "max" means no limit.
 std::uint64_t read_limit(const fs::path& file) {
   std::ifstream in(file);
   std::uint64_t bytes = 0;
@@ -142,7 +143,7 @@ std::map<int, std::string> own_groups(const fs::path& root) {
   return groups;
 }
 
-// The lowest limit from the group at `path` up to the top of what is mounted at `place`.
+// Returns the lowest limit from the cgroup at `path` up to the root of `mount_point`.
 std::uint64_t lowest_limit(const fs::path& mount_point, const fs::path& path) {
   constexpr std::array<std::string_view, 3> kFiles = {"memory.max", "memory.high",
                                                       "memory.limit_in_bytes"};
@@ -230,7 +231,7 @@ std::uint64_t memory_limit(const std::filesystem::path& root) {
   const std::map<int, std::string> groups = own_groups(root);
   std::ifstream in(root / "proc/self/mountinfo");
   for (std::string line; std::getline(in, line);) {
-    // id parent device root place options ... - type source options
+    // id parent device root mount-point options ... - type source options
     const auto dash = line.find(" - ");
     if (dash == std::string::npos) continue;
     std::istringstream front(line.substr(0, dash));
@@ -260,9 +261,7 @@ Resources::Resources(const Options& options, Logging& logging)
   const std::size_t wanted = options.connections_max + kReservedFiles;
   if (files_ < wanted) {
     logging.write(Severity::kWarn,
-                  fmt::format("only {} files may be open, but {} connections and the log may need "
-                              "{}: raise LimitNOFILE= of the service, or 'ulimit -Hn'. Until then "
-                              "at most {} connections are accepted",
+                  fmt::format("the open file limit is {}, but {} connections and the log may need {}: raise LimitNOFILE= of the service, or 'ulimit -Hn'. Until then at most {} connections are accepted",
                               files_, options.connections_max, wanted, connections_));
   }
   const std::uint64_t limit = memory_limit();

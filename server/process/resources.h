@@ -1,7 +1,7 @@
 #pragma once
 
-// What the process may use of its machine: memory, descriptors and threads, and how it divides
-// them.
+// The resource limits of the process (memory, file descriptors and threads) and how they are
+// divided.
 
 #include <cstddef>
 #include <cstdint>
@@ -17,10 +17,10 @@
 
 namespace lignum::server {
 
-// 0 if unknown.
+// Returns the resident set size, or 0 if it is unknown.
 [[nodiscard]] std::uint64_t resident_bytes();
-// The used bytes of the disk of `path`, and the used and available ones together, as `df` counts
-// them. Both 0 if unknown.
+// Returns the used bytes of the file system of `path`, and the sum of used and available bytes, as
+// `df` counts them. Both are 0 if unknown.
 [[nodiscard]] std::pair<std::uint64_t, std::uint64_t> disk_use(const std::string& path);
 // User and system time since the start of the process, in microseconds.
 [[nodiscard]] std::int64_t process_cpu_us();
@@ -30,7 +30,8 @@ namespace lignum::server {
 // The user that the process runs as: its name, or its number if it has none.
 [[nodiscard]] std::string user_name();
 
-// The same path from the root on, for logs and `stat`: their readers are in other directories.
+// Returns `path` as an absolute path, for logs and `stat`, whose readers have other working
+// directories.
 [[nodiscard]] std::string absolute_path(const std::string& path);
 
 // Limits for the number of open files.
@@ -41,25 +42,25 @@ struct FileLimit {
 // Raises the soft limit to the hard limit. Call it early; child processes inherit the limit.
 FileLimit raise_file_limit();
 
-// Files that may be open beside connections: one for each segment of 64 MiB, two for each group,
-// some for the database.
+// File descriptors reserved for storage: one per 64 MiB segment, two per group, and some for the
+// state database.
 inline constexpr std::size_t kReservedFiles = 4096;
 
 // Returns how many of the `wanted` connections are allowed if the process may open `files` files
-// (0: unknown). 4096 files are reserved for storage, or half of them if there are few. Without a
-// free file a log refuses appends or ends the process.
+// (0: unknown). 4096 descriptors are reserved for storage, or half of a low limit, because a log
+// without a free descriptor refuses appends or terminates the process.
 [[nodiscard]] std::size_t connections_within(std::uint64_t files, std::size_t wanted);
 
-// The memory limits of the process and its parts. limits.memory is for the whole process and is
-// divided once, at the start:
+// The memory limits of the process and its components. limits.memory covers the whole process and
+// is divided once, at startup:
 //
-//     fixed     code, threads, the state database, indexes of logs
-//     scratch   the batches that the I/O threads are unpacking to validate them
-//     cache     the newest records of every group, for readers that follow
-//     finder    the search index that is being built
-//     logins    connections that have not authenticated (net::LoginSlots)
-//     internal  requests of the nodes' own clients (net::Budgets::internal_memory)
-//     callers   the rest: requests, replies and connection buffers (net::Budgets::memory)
+//     fixed         code, threads, the state database, log indexes
+//     scratch       batches that the I/O threads decompress for validation
+//     cache         the newest records of every group, for tailing readers
+//     search_index  the search index that is being built
+//     logins        connections that have not authenticated (net::LoginSlots)
+//     internal      requests of internal clients (net::Budgets::internal_memory)
+//     callers       the rest: requests, replies and connection buffers (net::Budgets::memory)
 //
 // Consumer groups are charged to the callers' pool as they grow, within limits of their own.
 struct MemoryPlan {
@@ -79,19 +80,19 @@ struct MemoryPlan {
   // See ConsumerLimits: for each shard of consumer groups, and for each data group.
   std::size_t consumer_shard = 0;
   std::size_t consumer_members = 0;
-  // How much freed memory malloc may keep, in one piece.
+  // How much contiguous freed memory malloc may retain.
   std::size_t retained = 0;
 };
 
-// Divides the memory. `asked` is the setting. If it is empty, the total is kDefault, but at most
-// three quarters of `limit`.
+// Divides the memory. `requested` is limits.memory. If it is empty, the total is kDefault, but at
+// most three quarters of `limit`.
 [[nodiscard]] MemoryPlan plan_memory(std::optional<std::uint64_t> requested, std::uint64_t limit,
                                      std::uint32_t groups);
 
 // Configures malloc to keep no more than the plan allows. Called before any thread starts.
 void tune_malloc(const MemoryPlan& plan);
-// Returns freed memory to the system if malloc keeps much. Other threads that need memory wait
-// meanwhile, for some milliseconds.
+// Returns freed memory to the OS if malloc retains a lot. Allocations on other threads may block
+// for a few milliseconds.
 void trim_malloc(const MemoryPlan& plan);
 
 // Returns the memory of the machine, or the limit of its control group (container or service) if
@@ -100,22 +101,23 @@ void trim_malloc(const MemoryPlan& plan);
 // 0: unknown.
 [[nodiscard]] std::uint64_t memory_limit(const std::filesystem::path& root = "/");
 
-// Raises the limit of open files and divides the memory. Warns if the settings ask for more than
-// there is. Created before anything opens files or takes much memory, and before any thread starts.
+// Raises the open file limit and divides the memory. Warns if the settings exceed what is
+// available. Must be created before any thread starts, and before opening files or allocating much
+// memory.
 class Resources {
  public:
   Resources(const Options& options, Logging& logging);
 
-  // How many files may be open.
+  // The open file limit.
   [[nodiscard]] std::uint64_t files() const { return files_; }
-  // How many connections of clients are allowed.
+  // The maximum number of client connections.
   [[nodiscard]] std::size_t connections() const { return connections_; }
   [[nodiscard]] const MemoryPlan& memory() const { return memory_; }
-  // The pools that callers share.
+  // The resource pools shared by all callers.
   [[nodiscard]] const net::Budgets& budgets() const { return budgets_; }
 
-  // Returns memory that malloc keeps after a burst to the system. `traffic` counts the bytes that
-  // were received and sent since the start. Called about once a second.
+  // Returns memory that malloc retains after a burst to the OS. `traffic` is the total of bytes
+  // received and sent since startup. Called about once a second.
   void release_memory(std::uint64_t traffic);
 
  private:
@@ -123,7 +125,7 @@ class Resources {
   std::size_t connections_ = 0;
   MemoryPlan memory_;
   net::Budgets budgets_;
-  // At the last call.
+  // `traffic` at the last call of release_memory().
   std::uint64_t traffic_ = 0;
 };
 

@@ -40,7 +40,7 @@ namespace {
 
 using Clock = std::chrono::steady_clock;
 
-// timeout(1) signals a process and then its group: what follows at once is the same request.
+// timeout(1) signals a process and then its group, so signals this close together count as one.
 constexpr std::chrono::milliseconds kSameRequest{200};
 
 sigset_t awaited_signals() {
@@ -52,9 +52,9 @@ sigset_t awaited_signals() {
   return signals;
 }
 
-// The next signal, or -1 where none came until the deadline.
+// Returns the next signal, or -1 if none arrives before the deadline.
 int take_signal(const sigset_t& signals, std::optional<Clock::time_point> deadline) {
-  // Without a deadline any wait will do: the caller comes again.
+  // Without a deadline any timeout works, because the caller loops.
   const auto left = deadline ? std::max(Clock::duration::zero(), *deadline - Clock::now())
                              : std::chrono::hours(1);
   const auto seconds = std::chrono::duration_cast<std::chrono::seconds>(left);
@@ -127,7 +127,7 @@ void sd_notify(std::string_view state) {
   const int socket = ::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
   if (socket < 0) return;
   const auto length = static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + name.size());
-  // A reader that is stuck must not hold up the node: the notice is lost then.
+  // A stuck reader must not block the node; the notification is dropped instead.
   const auto sent = ::sendto(socket, state.data(), state.size(), MSG_NOSIGNAL | MSG_DONTWAIT,
                              reinterpret_cast<const sockaddr*>(&address), length);
   static_cast<void>(sent);
@@ -143,14 +143,14 @@ int exit_code(const Error& error) {
                                  Errc::kUnsupported,     Errc::kNotFound, Errc::kAlreadyExists,
                                  Errc::kPermissionDenied};
   if (error.code() == Errc::kInvalidArgument) return kUsage;
-  // Another start may find more: a service manager goes on trying.
+  // A restart may succeed, so the service manager should retry.
   if (error.code() == Errc::kUnavailable || is_shortage(error)) return kUnservable;
   return std::ranges::find(kLocal, error.code()) != kLocal.end() ? kLocalError : kOther;
 }
 
 namespace {
 
-// Or nothing.
+// Returns true if `path` is a regular file or does not exist.
 bool is_plain(const std::string& path) {
   std::error_code ignored;
   const auto status = std::filesystem::symlink_status(path, ignored);
@@ -166,7 +166,7 @@ bool leads_to(const std::string& path, int descriptor) {
 }
 
 Result<void> write_text(const std::string& path, const std::string& text) {
-  // Opened anew it would lose what it holds.
+  // Reopening the file would truncate it.
   for (const int descriptor : {STDOUT_FILENO, STDERR_FILENO}) {
     if (!leads_to(path, descriptor)) continue;
     if (::write(descriptor, text.data(), text.size()) == std::ssize(text)) return {};
@@ -215,7 +215,7 @@ void PortFile::remove() {
 
 namespace {
 
-// As a word of a shell.
+// Quotes `text` as a shell word.
 std::string shell_word(const std::string& text) {
   constexpr std::string_view kPlain =
       "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-+=:,@%";
@@ -234,8 +234,7 @@ std::string print_address(const HostPort& address, std::uint16_t port) {
 
 std::string ready_line(const Options& options, const BootReport& report, const ReadyInfo& info) {
   return fmt::format(
-      "ready: listening on {}, HTTP {}, data directory {}{}, {} groups ({} halted), {} of log, "
-      "started in {} ms, {} files may be open",
+      "ready: listening on {}, HTTP {}, data directory {}{}, {} groups ({} halted), {} of log, started in {} ms, open file limit {}",
       info.listening, info.http.empty() ? "is off (see --http)" : "on " + info.http, options.data,
       report.made ? " (new)" : "", report.groups, report.halted, exact_size(report.log_bytes),
       info.start_time.count(), info.files_max);
@@ -243,12 +242,11 @@ std::string ready_line(const Options& options, const BootReport& report, const R
 
 std::string first_user_line(const Options& options, std::uint16_t port) {
   HostPort address = *parse_host_port(options.listen);
-  // These stand for all addresses of the machine.
+  // Replace wildcard addresses with loopback.
   if (address.host == "0.0.0.0") address.host = "127.0.0.1";
   if (address.host == "::") address.host = "::1";
   return fmt::format(
-      "this cluster has no users yet, so this node serves nobody. Make the first administrator "
-      "with: logctl --token-file {} --endpoints {} users add NAME --admin",
+      "this cluster has no users yet, so this node refuses all clients. Create the first administrator with: logctl --token-file {} --endpoints {} users add NAME --admin",
       shell_word(options.data + "/" + storage::kTokenFileName), print_address(address, port));
 }
 

@@ -1,7 +1,7 @@
 #pragma once
 
-// What logd and the program that started it tell each other: signals, notifications for systemd,
-// the port file, the line that says "ready", and the exit code.
+// The interface between logd and its supervisor: signals, systemd notifications, the port file, the
+// ready line and the exit code.
 
 #include <chrono>
 #include <cstddef>
@@ -18,14 +18,14 @@
 
 namespace lignum::server {
 
-// Receives the signals of the process on a thread of its own, and limits the time of a stop.
+// Receives the process's signals on a dedicated thread, and enforces the shutdown timeout.
 //
-// The serving threads may be blocked by a disk that does not respond or a pipe that nobody reads.
-// So the signal thread ends the process `stop_max` after the first SIGTERM or SIGINT. A further
-// such signal, more than 200 ms after the first, ends it at once. Nothing is lost, because
-// acknowledged records are on disk.
+// The serving threads may be blocked by an unresponsive disk or a full pipe, so the signal thread
+// terminates the process `stop_max` after the first SIGTERM or SIGINT. Another such signal, more
+// than 200 ms after the first, terminates it immediately. Nothing is lost, because acknowledged
+// records are on disk.
 //
-// Created by main before any other thread, so that all threads inherit the blocked signals.
+// Created by main() before any other thread, so that all threads inherit the signal mask.
 class Signals {
  public:
   enum class Event : std::uint8_t {
@@ -35,7 +35,7 @@ class Signals {
   };
 
   explicit Signals(std::chrono::milliseconds stop_max);
-  // After this nothing limits the time of a stop.
+  // Disarms the shutdown timeout.
   ~Signals();
   Signals(const Signals&) = delete;
   Signals& operator=(const Signals&) = delete;
@@ -51,7 +51,7 @@ class Signals {
   bool reload_ GUARDED_BY(mutex_) = false;
   bool stop_ GUARDED_BY(mutex_) = false;
   bool ended_ GUARDED_BY(mutex_) = false;
-  // Last: it uses the others.
+  // Declared last because it uses the other members.
   std::thread thread_;
 };
 
@@ -89,7 +89,7 @@ class PortFile {
   std::string written_;
 };
 
-// What a node tells its operator once it serves. Pure.
+// The values that ready_line() reports.
 
 struct ReadyInfo {
   // host:port
@@ -100,15 +100,15 @@ struct ReadyInfo {
   std::size_t files_max = 0;
 };
 
-// Returns host:port. `port` is the one that was given if any free one was asked for.
+// Returns host:port. `port` is the bound port, which differs from `address` if that has port 0.
 [[nodiscard]] std::string print_address(const HostPort& address, std::uint16_t port);
 
-// Returns the line that says that the node serves.
+// Returns the log line that announces that the node is serving.
 [[nodiscard]] std::string ready_line(const Options& options, const BootReport& report,
                                      const ReadyInfo& info);
 
-// For a node that other machines can reach, and whose cluster has no users: says that it serves
-// nobody, and which command makes the first administrator. `port` is the bound one.
+// Returns the warning for a remotely reachable node whose cluster has no users: it refuses clients
+// until the given command creates the first administrator. `port` is the bound port.
 [[nodiscard]] std::string first_user_line(const Options& options, std::uint16_t port);
 
 }  // namespace lignum::server

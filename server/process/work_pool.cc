@@ -27,11 +27,11 @@ WorkPool::WorkPool(const WorkPoolOptions& options) : queue_max_(options.queue_ma
         run_thread();
       });
       const sched_param none{};
-      // Where that is forbidden the work is done all the same.
+      // If this is not permitted, the work runs at normal priority.
       if (options.idle) ::pthread_setschedparam(threads_.back().native_handle(), SCHED_IDLE, &none);
     }
   } catch (...) {
-    // A thread that is destroyed while it runs ends the process.
+    // Destroying a joinable thread would terminate the process.
     stop();
     throw;
   }
@@ -91,8 +91,8 @@ bool SerialQueue::start(const std::shared_ptr<State>& state) {
 
 void SerialQueue::run_waiting(const std::shared_ptr<State>& state) {
   for (int items = 0;; ++items) {
-    // To the end of the pool's queue, so that a line that never runs dry keeps no thread from
-    // others.
+    // Requeue at the end of the pool's queue, so that a busy SerialQueue does not monopolize a
+    // thread.
     if (items >= kItemsPerTurn && start(state)) return;
     WorkPool::Item item;
     {

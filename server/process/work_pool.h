@@ -1,5 +1,7 @@
 #pragma once
 
+// Thread pools for blocking work, and serial queues on top of them.
+
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -14,9 +16,9 @@ namespace lignum::server {
 
 struct WorkPoolOptions {
   std::size_t threads = 1;
-  // Limit for the waiting pieces. Further ones are refused.
+  // Maximum number of queued items. Further ones are refused.
   std::size_t queue_max = 4096;
-  // The threads get only the processor time that nobody else wants (SCHED_IDLE).
+  // The threads run only on otherwise idle CPU time (SCHED_IDLE).
   bool idle = false;
   // See lower_thread_priority().
   int nice = 0;
@@ -25,14 +27,14 @@ struct WorkPoolOptions {
 // Adds `nice` to the nice value of the calling thread. Does nothing if the system forbids it.
 void lower_thread_priority(int nice);
 
-// The nice value of the threads that work for one request, of which callers can keep dozens busy.
-// The threads that all requests and Raft share then still get a whole core.
+// The nice value of per-request threads, of which callers can keep dozens busy. It leaves a full
+// core to the threads that Raft and all requests share.
 inline constexpr int kRequestThreadNice = 5;
 
-// A pool of threads that run pieces of work in the order of submission.
+// A pool of threads that run work items in submission order.
 //
-// The pools behind server/base/env.h. Owned by App, which stops a pool after the lanes that
-// submit to it. Any thread may submit.
+// Implements the pools of server/base/env.h. Owned by App, which stops a pool after the reactors
+// that submit to it. Thread-safe.
 class WorkPool {
  public:
   using Item = std::move_only_function<void()>;
@@ -59,12 +61,12 @@ class WorkPool {
   std::vector<std::thread> threads_;
 };
 
-// Runs the work of one owner in order, one piece at a time, on any free thread of the pool. The
-// next waiting piece starts without involving the owner. Any thread may submit. The pool must
-// outlive the line; submitted work runs even if the line is destroyed.
+// Runs the work of one owner in order, one item at a time, on any free thread of the pool. The next
+// item starts without involving the owner. Thread-safe. The pool must outlive the queue; submitted
+// work runs even if the queue is destroyed.
 class SerialQueue {
  public:
-  // After this many pieces other lines get their turn.
+  // The queue yields its thread to other queues after this many items.
   static constexpr int kItemsPerTurn = 4;
 
   explicit SerialQueue(WorkPool& pool);

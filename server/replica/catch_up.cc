@@ -61,7 +61,7 @@ void RecentEntries::append(const Entry& entry, const Hash128& chain) {
 
 void RecentEntries::truncate_after(Index last_kept) {
   while (!items_.empty() && items_.back().entry.header.index > last_kept) {
-    // What is applied is committed and never cut.
+    // Applied entries are committed and never truncated.
     CHECK(items_.size() > applied_);
     items_.pop_back();
   }
@@ -111,7 +111,7 @@ void CatchUp::fetch(const raft::Fetch& fetch) {
 }
 
 void CatchUp::read(const raft::Fetch& fetch) {
-  // What is in memory may not be on the disk yet.
+  // Entries that are in memory may not be on disk yet.
   Index to = std::min(fetch.last, log_.last().index);
   if (!recent_.empty()) to = std::min(to, Index(recent_.first().value() - 1));
   std::shared_ptr<storage::ReadPlan> plan = log_.read(fetch.first, to, fetch.bytes_max);

@@ -20,14 +20,14 @@ namespace lignum::server {
 // The newest entries of a replica's log, in memory, so that followers can be served without reading
 // the disk. It has all entries that are not applied yet, and as many applied ones as fit the limit.
 //
-// A part of a replica; called from its lane. The entries are consecutive and end with the last
+// Part of a replica; called on its reactor. The entries are consecutive and end with the last
 // staged entry. Payloads are shared with the log's own cache. The core bounds the entries that are
 // not applied (uncommitted_bytes_max and the window of a leader).
 class RecentEntries {
  public:
   struct Item {
     Entry entry;
-    // The group chain after this entry.
+    // The group's hash chain after this entry.
     Hash128 chain;
   };
 
@@ -57,21 +57,21 @@ class RecentEntries {
   std::size_t applied_bytes_ = 0;
 };
 
-// The bytes that an entry counts in the limit of a message.
+// Returns the bytes that an entry counts towards the message size limit.
 [[nodiscard]] std::size_t entry_weight(const Entry& entry);
 // Removes entries from the end until the rest fits `bytes_max` or only one is left.
 void trim_to(std::vector<Entry>& entries, std::size_t bytes_max);
 
-// Gets old entries for followers, from memory if possible, otherwise from the log on disk.
+// Fetches old entries for followers, from memory if possible, otherwise from the log on disk.
 //
-// A part of a replica; called from its lane. The core asks for one piece per follower at a time
-// (raft::Fetch), so the number of reads is bounded by the number of members. A fetch that cannot be
-// served yet waits for retry(): its entries are not in the log yet, the queue of the readers is
-// full, or there are no free file descriptors.
+// Part of a replica; called on its reactor. The core requests one range per follower at a time
+// (raft::Fetch), so the number of reads is bounded by the number of members. A fetch waits for
+// retry() if its entries are not in the log yet, the read pool's queue is full, or there are no
+// free file descriptors.
 class CatchUp {
  public:
   // Receives the result of each fetch(), once, possibly during fetch(): entries, kTrimmed if the
-  // log no longer has the first one, or the error of a damaged log.
+  // log no longer has the first one, or the error of a corrupt log.
   using Supply = std::function<void(const raft::Fetch&, Result<std::vector<Entry>>)>;
 
   // References must outlive this object.

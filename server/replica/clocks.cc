@@ -44,7 +44,7 @@ void ConfirmedClock::at_least(std::int64_t confirmed_us, const Now& now) {
 }
 
 void ConfirmedClock::follow(Term term, std::optional<std::int64_t> confirmed_us, const Now& now) {
-  // Later messages of the same leader may have been on their way for longer.
+  // Later messages from the same leader may have been delayed longer, so never move backwards.
   if (followed_ == term) return at_least(confirmed_us.value_or(0), now);
   unbroken_ = confirmed_us.has_value();
   if (unbroken_) followed_ = term;

@@ -1,6 +1,7 @@
 #pragma once
 
-// Time in a group: the stamps of its entries, and the time that its members confirm to each other.
+// The clocks of a group: the append times of its entries, and the confirmed time that retention
+// uses.
 
 #include <atomic>
 #include <cstdint>
@@ -13,15 +14,15 @@
 
 namespace lignum::server {
 
-// The highest append time that a node has seen, in the logs of its groups or in messages of other
+// The highest append time that a node has seen, in the logs of its groups or in messages from other
 // nodes.
 //
-// A reader that merges groups asks a group to advance its closed time to a record of another group.
-// That record may have a stamp ahead of every clock, because a clock was wrong when it was
-// appended. A group follows such a request up to this stamp and no further, so a reader can
-// continue but cannot push time ahead (rule F2).
+// A reader that merges groups requests that one group advance its closed time to a record of
+// another group. That record's append time may be ahead of every clock, because a clock was wrong
+// when it was appended. A group honors such a request up to this value and no further, so a reader
+// can make progress but cannot push time ahead (invariant F2).
 //
-// One per node, shared by its replicas. May be used from any thread.
+// One per node, shared by its replicas. Thread-safe.
 class MaxAppendTime {
  public:
   void raise(TimeUs timestamp) {
@@ -36,28 +37,30 @@ class MaxAppendTime {
   std::atomic<TimeUs> highest_ = 0;
 };
 
-// Assigns the append times of a group's entries: strictly rising microseconds, as near to the wall
-// clock as possible (rule F1 of the contract; docs/design/0001-clock-steps.md).
+// Assigns the append times of a group's entries: strictly increasing microseconds, as close to the
+// wall clock as possible (invariant F1; docs/design/0001-clock-steps.md).
 //
-// append time = max(now, last stamp + 1 us). "Last" includes entries in flight and, after a
-// restart, the last entry of the log. So the order by append time is the order by index, even if
-// the wall clock is set back. If the wall clock steps by more than kStepMaxUs against the monotonic
-// one, the leader asks another voter, if there is one, to take over.
+// append time = max(now, last append time + 1 us). "Last" includes in-flight entries and, after a
+// restart, the last entry of the log. Append time order therefore equals index order, even if the
+// wall clock is set back. If the wall clock steps by more than kStepMaxUs relative to the monotonic
+// clock, the leader transfers leadership to another voter, if there is one.
 //
-// Owned by a replica; called from its lane. Reads no clock itself.
+// Owned by a replica; called on its reactor. Does not read a clock itself.
 class AppendClock {
  public:
   static constexpr std::int64_t kStepMaxUs = 500'000;
 
-  // All stamps will be above `last`. `highest` belongs to the node and must outlive this object.
+  // All append times will be above `last`. `highest` belongs to the node and must outlive this
+  // object.
   AppendClock(TimeUs last, MaxAppendTime& highest) : highest_(highest) { advance_to(last); }
 
-  // Returns the stamp of the next entry.
+  // Returns the append time of the next entry.
   [[nodiscard]] TimeUs timestamp(const Now& now);
-  // The same, but the stamp is at least `target`, so that closed time reaches it.
+  // Like timestamp(), but returns at least `target`, so that the closed time reaches it.
   [[nodiscard]] TimeUs next_at_least(const Now& now, TimeUs target);
 
-  // The log has an entry with this stamp, from any leader. Later stamps will be above it.
+  // The log has an entry with this append time, from any leader. Later append times will be above
+  // it.
   void advance_to(TimeUs timestamp);
 
   // Returns by how many microseconds the wall clock stepped against the monotonic one since the
@@ -74,18 +77,18 @@ class AppendClock {
   std::optional<Now> seen_;
 };
 
-// The confirmed time of a group: how long the group has existed, counted by monotonic clocks.
+// The confirmed time of a group: how long the group has existed, measured by monotonic clocks.
 //
 // Retention uses it for the age of records, because a wall clock may have just jumped, or may have
 // been wrong since the process started. The leader counts with its monotonic clock and sends the
 // count in its messages. A new leader continues from there (docs/design/0001-clock-steps.md).
 //
-// While all replicas are down, nobody counts. Only the length of such a gap is taken from wall
-// clocks. Each replica watches how far its wall clock is ahead of confirmed time, and reports that
-// distance after it was stable for an hour. The distance counts if a majority of the voters report
-// at least as much.
+// Time is not counted while all replicas are down. Only the length of such a gap is taken from wall
+// clocks. Each replica tracks how far its wall clock is ahead of confirmed time, and reports that
+// distance once it has been stable for an hour. The distance is accepted if a majority of the
+// voters report at least as much.
 //
-// Owned by a replica; called from its lane. Reads no clock itself.
+// Owned by a replica; called on its reactor. Does not read a clock itself.
 class ConfirmedClock {
  public:
   // How long the distance of a wall clock must be stable before it counts as proven.
@@ -105,9 +108,9 @@ class ConfirmedClock {
   void set_unbroken() { unbroken_ = true; }
   // An applied entry proves that confirmed time is at least this.
   void at_least(std::int64_t confirmed_us, const Now& now);
-  // Takes over the count that the leader of `term` sent. A leader that has lost its count sends
-  // none, and continues from the newest note. Then this count is forgotten, too: measured by it,
-  // the records under the next notes of that leader would seem older than they are.
+  // Adopts the count sent by the leader of `term`. A leader that has lost its count sends none and
+  // continues from the newest note. The local count is then discarded too, because it would make
+  // the records covered by that leader's next notes seem older than they are.
   void follow(Term term, std::optional<std::int64_t> confirmed_us, const Now& now);
 
   // Checks whether the distance of the wall clock is stable. Called about once a second.

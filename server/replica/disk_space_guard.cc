@@ -22,10 +22,10 @@ namespace lignum::server {
 
 namespace {
 
-// Of the reserve at once; one entry of those that may use it is much smaller.
+// Maximum taken from the reserve at a time. A single eligible entry is much smaller.
 constexpr std::size_t kReserveBytes = 2048;
 
-// Bytes of a leader's entries in `message`; 0 for what needs no room in the log.
+// Returns the log space that the entries in `message` need; 0 for other messages.
 std::size_t space_needed(const raft::Message& message) {
   const auto* const append = std::get_if<raft::AppendEntries>(&message.body);
   std::size_t bytes = 0;
@@ -65,16 +65,16 @@ Error DiskSpaceGuard::error() const {
             fmt::format("group {}: the next segment cannot be prepared: {}", group_.value(), why)};
   }
   return {Errc::kNoSpace,
-          fmt::format("the disk is full: {}; trim or delete streams, or make room", why)};
+          fmt::format("the disk is full: {}; trim or delete streams, or free disk space", why)};
 }
 
 bool DiskSpaceGuard::awaited() {
   if (!missed_) return false;
   const std::uint64_t steps = log_.preparation_steps();
   const bool answered = std::exchange(preparation_steps_, steps) != steps;
-  // (Where a checkpoint is waited for, that is no answer.)
+  // Segment preparation is not progress while the wait is for a checkpoint.
   if (answered && !housekeeper_.backlogged(EntryUse::kTakesSpace)) host_.on_space_progress();
-  // What came too late for one entry is there for the next.
+  // Space that came too late for one entry is available to the next.
   const storage::SpaceStatus found = space(*missed_);
   const bool refused =
       found == storage::SpaceStatus::kNoSpace || found == storage::SpaceStatus::kFailed;
@@ -82,7 +82,7 @@ bool DiskSpaceGuard::awaited() {
     missed_.reset();
     return false;
   }
-  // A checkpoint that failed is tried again in a while.
+  // A failed checkpoint is retried later, and the disk is not awaited meanwhile.
   return !housekeeper_.backlogged(EntryUse::kTakesSpace) || housekeeper_.checkpoints().busy();
 }
 
@@ -99,7 +99,7 @@ void DiskSpaceGuard::receive(raft::Message message) {
         [[fallthrough]];
       case storage::SpaceStatus::kNoSpace:
       case storage::SpaceStatus::kFailed:
-        // What is left out is lost, as far as the leader can tell; it goes on trying.
+        // The leader sees the dropped entries as lost and retransmits them.
         if (keep_reclaiming_entries(message)) host_.step(std::move(message));
         return;
     }
@@ -153,7 +153,7 @@ void DiskSpaceGuard::on_preparation() {
   const std::int64_t now = env_.now().monotonic_us;
   retry_preparation_at_ = now + kPrepareRetryUs;
   host_.wake_by(*retry_preparation_at_);
-  // By its kind: figures and names of files are others every time.
+  // Deduplicate by error code, because the numbers and file names in the message vary.
   const bool full = error->code() == Errc::kNoSpace;
   if (reported_error_ && reported_error_->code == error->code() &&
       now < reported_error_->at + kErrorReportIntervalUs) {
@@ -161,15 +161,14 @@ void DiskSpaceGuard::on_preparation() {
   }
   reported_error_ = ReportedError{.code = error->code(), .at = now};
   env_.report(full ? Severity::kWarn : Severity::kError,
-              fmt::format("group {}: the next segment cannot be prepared, and is tried again every "
-                          "second; appends go on while the present one has room: {}",
+              fmt::format("group {}: the next segment cannot be prepared; retrying every second. Appends continue while the current segment has space: {}",
                           group_.value(), error->describe()));
 }
 
 std::optional<std::int64_t> DiskSpaceGuard::retry_preparation(const Now& now) {
   if (!log_.prepare_error()) retry_preparation_at_.reset();
   if (retry_preparation_at_ && *retry_preparation_at_ <= now.monotonic_us) {
-    // Before it is tried, which may end at once.
+    // Set this before the attempt, which may complete synchronously.
     retry_preparation_at_ = now.monotonic_us + kPrepareRetryUs;
     log_.retry_preparation();
   }

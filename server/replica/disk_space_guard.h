@@ -1,5 +1,7 @@
 #pragma once
 
+// Back pressure on a replica whose log cannot grow.
+
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -14,19 +16,20 @@
 
 namespace lignum::server {
 
-// Decides whether a replica's log has room for more entries, and deals with the lack of it.
+// Decides whether a replica's log has space for more entries, and handles the lack of it.
 //
-// There is no room while the next segment is prepared, while too much log waits for a checkpoint,
-// and on a full disk. Entries from the leader wait here if room is coming. Otherwise they are
-// dropped, and the leader sends them again. A failed preparation is reported and repeated.
+// There is no space while the next segment is being prepared, while the checkpoint backlog is too
+// large, and on a full disk. Entries from the leader wait here if space is expected. Otherwise they
+// are dropped, and the leader retransmits them. A failed segment preparation is reported and
+// retried.
 //
-// A part of a replica; called from its lane.
+// Part of a replica; called on its reactor.
 class DiskSpaceGuard {
  public:
   // Limit for entries from the leader that wait while a segment is prepared. Further ones are
   // dropped; the leader sends them again.
   static constexpr std::size_t kIncomingBytesMax = std::size_t{32} << 20;
-  // How often the waiting entries are tried again.
+  // How often the waiting entries are retried.
   static constexpr std::int64_t kIncomingPollUs = 500;
   // Pause before a failed preparation of a segment is repeated.
   static constexpr std::int64_t kPrepareRetryUs = 1'000'000;
@@ -39,9 +42,9 @@ class DiskSpaceGuard {
     virtual ~Host() = default;
     // Passes a message to the core.
     virtual void step(raft::Message message) = 0;
-    // An entry has found no room: a wait for the disk begins.
+    // An entry found no space, so a wait for the disk begins.
     virtual void on_space_unavailable() = 0;
-    // The disk has done a step towards room.
+    // The disk has made progress towards providing space.
     virtual void on_space_progress() = 0;
     virtual void wake_by(std::int64_t monotonic_us) = 0;
   };
@@ -55,24 +58,24 @@ class DiskSpaceGuard {
   };
   DiskSpaceGuard(const Deps& deps, Host& host);
 
-  // Returns whether the log has room for another `bytes` of entries, in addition to the proposed
+  // Returns whether the log has space for another `bytes` of entries, in addition to the proposed
   // entries that are not staged yet.
   [[nodiscard]] storage::SpaceStatus space(std::size_t bytes, EntryUse use = EntryUse::kTakesSpace);
   void on_proposed(std::size_t bytes) { unstaged_bytes_ += bytes; }
   void on_staged() { unstaged_bytes_ = 0; }
   [[nodiscard]] std::size_t unstaged_bytes() const { return unstaged_bytes_; }
-  // The error for requests refused because room() returned kNoSpace or kFailed.
+  // The error for requests refused because space() returned kNoSpace or kFailed.
   [[nodiscard]] Error error() const;
 
-  // An entry has found no room, and awaited() has not seen any since.
+  // True if an entry found no space and awaited() has not found any since.
   [[nodiscard]] bool missed() const { return missed_.has_value(); }
-  // Looks for that room again. True if the disk may still provide it: a segment or a checkpoint is
-  // being written.
+  // Checks again for the missing space. Returns true if the disk may still provide it, because a
+  // segment or a checkpoint is being written.
   [[nodiscard]] bool awaited();
 
-  // Passes a message on as soon as its entries have room, in the order of arrival.
+  // Passes a message on as soon as its entries have space, in the order of arrival.
   void receive(raft::Message message);
-  // Passes on the waiting ones that have room now.
+  // Passes on the waiting messages that now have space.
   void receive_waiting();
   [[nodiscard]] bool waiting() const { return !incoming_.empty(); }
   [[nodiscard]] std::size_t incoming_bytes() const { return incoming_bytes_; }
@@ -84,8 +87,9 @@ class DiskSpaceGuard {
   [[nodiscard]] std::optional<std::int64_t> retry_preparation(const Now& now);
 
  private:
-  // The log has no room for the entries of `message`. Keeps only the first ones if they free space
-  // or are a new leader's no-op, and the reserve has room for them. Returns false if it has not.
+  // Called when the log has no space for the entries of `message`. Keeps only the leading entries
+  // that free space or are a new leader's no-op, provided that they fit into the reserve. Returns
+  // false if they do not.
   bool keep_reclaiming_entries(raft::Message& message);
 
   const GroupId group_;
@@ -96,7 +100,7 @@ class DiskSpaceGuard {
 
   // Bytes of the entries that are proposed and not staged.
   std::size_t unstaged_bytes_ = 0;
-  // The bytes that found no room, and the log's count of preparation steps at the last check.
+  // The bytes that found no space, and the log's count of preparation steps at the last check.
   std::optional<std::size_t> missed_;
   std::uint64_t preparation_steps_ = 0;
 

@@ -22,7 +22,7 @@ void DiskWatchdog::on_completion(DiskWait what, raft::Ticks waited) {
   const raft::Ticks least = kLimitMin * election_ticks_;
   const raft::Ticks most = kLimitMax * election_ticks_;
   Timeout& timeout = timeouts_.at(static_cast<std::size_t>(what));
-  // No more than what counts, so that twice as much is a number.
+  // Clamp first, so that doubling cannot overflow.
   const raft::Ticks wanted = 2 * std::min(waited, most);
   if (wanted >= least) {
     timeout.ticks = std::max(timeout.ticks.load(), std::min(wanted, most));

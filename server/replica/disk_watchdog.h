@@ -1,5 +1,7 @@
 #pragma once
 
+// Detects a disk that has stopped responding.
+
 #include <algorithm>
 #include <array>
 #include <atomic>
@@ -33,24 +35,23 @@ class DiskWaits {
   std::array<raft::Ticks, kDiskWaits> ticks_{};
 };
 
-// Tells the replicas of a node when they have waited too long for its disk, and whether any of them
+// Decides when a replica has waited too long for the node's disk, and tracks whether any replica
 // has. The disk is then called stuck.
 //
 // A leader with a stuck disk still sends heartbeats, so the other nodes cannot see why it
-// acknowledges nothing. It must find out by itself and hand its groups over. All replicas of a node
-// use one data directory and need one another (a leader refuses appends if the catalogue on its
-// node is stuck). So if the disk is stuck for one replica, it is stuck for all.
+// acknowledges nothing. It must detect this itself and transfer leadership. All replicas of a node
+// share one data directory and depend on one another (a leader refuses appends if the local
+// metadata replica is stuck). A disk that is stuck for one replica is therefore stuck for all.
 //
-// A slow disk is not stuck. After a slow operation the limit becomes twice its duration, so that
-// load does not move leaderships again and again. Limits count ticks, not time, so a pause of the
-// whole process does not count.
+// A slow disk is not stuck. After a slow operation the timeout becomes twice its duration, so that
+// load does not cause repeated leadership transfers. Timeouts count ticks, not time, so a pause of
+// the whole process does not count.
 //
-// Owned by the host. May be called from any thread; two results that arrive at the same moment may
-// count as one.
+// Owned by the host. Thread-safe; two concurrent completions may count as one.
 class DiskWatchdog {
  public:
-  // The smallest and largest limit, in election timeouts. A loaded disk takes some tenths of a
-  // second. A change of leadership takes less than two election timeouts, so a longer wait costs
+  // The smallest and largest timeout, in election timeouts. A loaded disk takes several hundred
+  // milliseconds. A leadership change takes less than two election timeouts, so a longer wait costs
   // more than it saves.
   static constexpr raft::Ticks kLimitMin = 2;
   static constexpr raft::Ticks kLimitMax = 8;
@@ -71,8 +72,8 @@ class DiskWatchdog {
   void end_stuck() { --stuck_; }
   [[nodiscard]] bool stuck() const { return stuck_ > 0; }
 
-  // The node's replica of group 0 is halted (away), or it is behind because it installs a snapshot
-  // or waits for a stuck disk. Without a current catalogue the node refuses appends.
+  // Records that the local metadata replica is halted, or that it lags because it is installing a
+  // snapshot or waiting for a stuck disk. Without current metadata the node refuses appends.
   void set_metadata_halted(bool away) { metadata_halted_ = away; }
   void set_metadata_lagging(bool behind) { metadata_lagging_ = behind; }
   [[nodiscard]] bool without_metadata() const { return metadata_halted_ || metadata_lagging_; }

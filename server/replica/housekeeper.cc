@@ -54,8 +54,7 @@ std::optional<Error> Housekeeper::stall() const {
   if (!backlogged(EntryUse::kTakesSpace) || !error_) return std::nullopt;
   return Error(
       is_shortage(*error_) ? error_->code() : Errc::kUnavailable,
-      fmt::format("group {}: {} MiB of log wait for a checkpoint, which cannot be written: "
-                  "{}",
+      fmt::format("group {}: cannot write a checkpoint, and {} MiB of log are waiting for one: {}",
                   group_.value(), bytes_unsaved_ >> 20U, error_->message()));
 }
 
@@ -106,7 +105,7 @@ void Housekeeper::begin(Checkpoints::SnapshotFile snapshot_file) {
                           bytes_unsaved_ -= bytes_being_saved_;
                         } else {
                           env_.report(Severity::kWarn,
-                                      fmt::format("group {}: no checkpoint: {}", group_.value(),
+                                      fmt::format("group {}: checkpoint failed: {}", group_.value(),
                                                   outcome.error().describe()));
                           error_ = outcome.error();
                         }
@@ -129,7 +128,7 @@ void Housekeeper::clean() {
           env_.report(Severity::kWarn, fmt::format("group {}: cleaning failed: {}", group_.value(),
                                                    outcome.error().describe()));
         } else {
-          // What was freed may be the room that copies of other segments wanted.
+          // The freed space may allow other segments to be rewritten.
           clean();
         }
         ended_();

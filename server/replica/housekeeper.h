@@ -1,5 +1,7 @@
 #pragma once
 
+// Background maintenance of a replica: checkpoints and log cleaning.
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -22,15 +24,16 @@ enum class EntryUse : std::uint8_t { kTakesSpace, kFreesSpace };
 // Bytes added to the payload of an entry when log bytes are counted.
 inline constexpr std::size_t kLogEntryWeight = 192;
 
-// Starts the checkpoints of a replica's state and the cleaning of its log.
+// Schedules the checkpoints of a replica's state and the cleaning of its log.
 //
-// A part of a replica; called from its lane. A checkpoint starts after kCheckpointLogBytes of log
-// were applied since the last one. The log after the last durable checkpoint must be replayed at
-// the next start and cannot be cleaned, and its changes of the state stay in memory. So it is
-// bounded (rule D1): at the limit new entries must wait (behind()).
+// Part of a replica; called on its reactor. A checkpoint starts once kCheckpointLogBytes of log
+// have been applied since the last one. The log after the last durable checkpoint must be replayed
+// at the next start and cannot be cleaned, and its state changes stay in memory. It is therefore
+// bounded (invariant D1): at the limit, new entries must wait (backlogged()).
 //
-// Such a checkpoint has an image only if the log has segments to free, which needs two images above
-// them (rule D2), and after kCheckpointsPerSnapshotFileMax without one.
+// A routine checkpoint includes a snapshot file only if the log has segments to free, which
+// requires two snapshot files above them (invariant D2), or after kCheckpointsPerSnapshotFileMax
+// checkpoints without one.
 class Housekeeper {
  public:
   static constexpr std::size_t kCheckpointLogBytes = std::size_t{32} << 20;
@@ -50,7 +53,7 @@ class Housekeeper {
     // Returns the index above which entries must not be cleaned, because a follower that is
     // receiving a snapshot needs them next. Empty if there is none.
     std::function<std::optional<Index>()> pinned;
-    // Called on the lane after each checkpoint or cleaning.
+    // Called on the reactor after each checkpoint or cleaning.
     std::function<void()> ended;
   };
   explicit Housekeeper(Deps deps);
@@ -59,15 +62,15 @@ class Housekeeper {
   void applied(std::size_t bytes);
   // Starts a checkpoint if enough log was applied.
   void checkpoint_if_due();
-  // Starts a checkpoint and an image, unless one is running or the state is imaged().
+  // Starts a checkpoint with a snapshot file, unless one is running or snapshot_file_current().
   void checkpoint();
-  // The newest checkpoint and the newest image have everything that is applied.
+  // The newest checkpoint and the newest snapshot file have everything that is applied.
   [[nodiscard]] bool snapshot_file_current() const;
-  // The same, even if nothing was applied, because there is no usable image.
+  // Like checkpoint(), even if nothing was applied. Used when there is no usable snapshot file.
   void make_snapshot_file();
   // Starts nothing until restored(), because a snapshot is about to replace log and state.
   void hold() { held_ = true; }
-  // The snapshot is installed. The state is that of `applied` and has its own image.
+  // The snapshot is installed. The state is that of `applied` and has its own snapshot file.
   void restored();
   // Starts cleaning the log, unless it is running already.
   void clean();
@@ -81,8 +84,8 @@ class Housekeeper {
   // Starts a checkpoint, unless one is running or the last attempt was less than kCheckpointRetryUs
   // ago. Returns when to try again.
   std::int64_t force_checkpoint();
-  // If entries must wait (behind()) and the last checkpoint failed: its error, kNoSpace or
-  // kUnavailable.
+  // If entries must wait (backlogged()) and the last checkpoint failed, returns its error: kNoSpace
+  // or kUnavailable.
   [[nodiscard]] std::optional<Error> stall() const;
   // The last checkpoint failed. A stop then continues without one.
   [[nodiscard]] bool failed() const { return error_.has_value(); }
@@ -92,7 +95,7 @@ class Housekeeper {
   [[nodiscard]] const Checkpoints& checkpoints() const { return *checkpoints_; }
 
  private:
-  // With an image if one is of use.
+  // Starts a checkpoint, with a snapshot file if that is useful.
   void begin_routine();
   void begin(Checkpoints::SnapshotFile snapshot_file);
 

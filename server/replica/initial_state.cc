@@ -26,9 +26,9 @@ constexpr std::size_t kReadBytes = std::size_t{4} << 20;
 Result<LogId> id_at(const storage::Log& log, Index index) {
   if (index == Index(0)) return LogId{};
   const auto id = log.id_at(index);
-  // The log has it: it was opened a moment ago.
+  // The log was just opened and contains the entry, so this is a read error.
   if (!id) {
-    return fail(Errc::kIo, fmt::format("the log's entry {} cannot be read now", index.value()));
+    return fail(Errc::kIo, fmt::format("cannot read log entry {}", index.value()));
   }
   return *id;
 }
@@ -82,8 +82,7 @@ Result<raft::InitialState> read_boot(storage::Log& log, const BootInfo& info) {
   if (applied != info.applied) {
     return fail(
         Errc::kCorrupt,
-        fmt::format("entry {} has term {} in the log, but the state was made by one of "
-                    "term {}",
+        fmt::format("entry {} has term {} in the log, but term {} in the stored state",
                     applied.index.value(), applied.term.value(), info.applied.term.value()));
   }
   TRY_ASSIGN(terms, term_runs(log, first));

@@ -1,11 +1,10 @@
 #pragma once
 
-// Reads the start values of the Raft core from the log: its first and last entry, the term of each
+// Reads the initial state of the Raft core from the log: its first and last entry, the term of each
 // entry, and the configurations in its tail.
 //
-// Called by the group host while it opens a group; blocks. Terms are found by bisection, because
-// even a log with millions of entries has few terms. Only entries that are not applied yet are
-// read.
+// Called by the group host while it opens a group; blocks. Terms are found by binary search,
+// because even a log with millions of entries has few terms. Only unapplied entries are read.
 
 #include "raft/base/error.h"
 #include "raft/base/types.h"
@@ -16,7 +15,7 @@
 
 namespace lignum::server {
 
-// The facts that are known before the log is read.
+// What is known before the log is read.
 struct BootInfo {
   ReplicaId self;
   GroupIncarnation group;

@@ -29,7 +29,7 @@ Leadership::Leadership(const Deps& deps, Host& host)
       disk_(deps.disk),
       host_(host) {}
 
-// ---------------------------------------------------------------- handing over
+// ---------------------------------------------------------------- leadership transfer
 
 void Leadership::begin_hand_over() {
   if (core_.role() != raft::Role::kLeader || core_.alone()) return;
@@ -50,7 +50,7 @@ std::optional<ReplicaId> Leadership::successor() const {
     return !core_.membership().is_voter(peer.replica);
   });
   if (voters.empty()) return std::nullopt;
-  // Who answers, and has most of the log, first; the next one where that comes to nothing.
+  // Prefer responsive voters, then those with the longest log. Each retry picks the next one.
   std::ranges::sort(voters, [](const raft::PeerStatus& left, const raft::PeerStatus& right) {
     return std::tuple(left.recently_active, left.match, right.replica) >
            std::tuple(right.recently_active, right.match, left.replica);
@@ -64,13 +64,14 @@ void Leadership::transfer_to_next() {
   if (to && core_.transfer_leadership(*to)) host_.schedule_pump();
 }
 
-// Rule F1. Where nobody takes over this one goes on: its stamps rise whatever the clock says.
+// Invariant F1. If no voter takes over, this leader continues; its append times increase regardless
+// of the clock.
 void Leadership::on_clock_step(std::int64_t by_us) {
   const bool others = successor().has_value();
   env_.report(Severity::kWarn, fmt::format("group {}: the wall clock stepped by {} ms; {}",
                                            group_.value(), by_us / 1000,
-                                           others ? "another node is asked to lead the group"
-                                                  : "append times stay strictly rising"));
+                                           others ? "transferring leadership to another node"
+                                                  : "append times remain strictly increasing"));
   if (!others || core_.transferring()) return;
   hand_overs_tried_ = 0;
   transfer_to_next();
@@ -78,15 +79,15 @@ void Leadership::on_clock_step(std::int64_t by_us) {
 
 // ---------------------------------------------------------------- a stuck disk
 
-// Appends and reads are taken once an entry of its own term is committed (thesis 6.4).
+// A leader serves appends and reads once an entry of its own term is committed (Raft thesis 6.4).
 bool Leadership::has_clients() const {
   return core_.role() != raft::Role::kLeader || core_.term_at(core_.commit()) == core_.term();
 }
 
-// A change must gain something: entries wait for this disk, here or elsewhere on the node, a
-// majority answers, this one only where its disk does, and another has stored all that was sent to
-// it, or more than this one. Where all disks are stuck it would only cost the reads that are still
-// served, if any.
+// A leadership change must be useful. That requires that entries are waiting for this disk, in this
+// or another group; that a majority responds, counting this node only if its disk does; and that
+// another voter has stored everything sent to it, or more than this node. If all disks are stuck, a
+// change would only interrupt the reads that are still served.
 bool Leadership::others_make_progress() const {
   const DiskWork work = host_.disk_work();
   const bool refuses = group_ != kMetaGroup && disk_.without_metadata();
@@ -115,8 +116,8 @@ void Leadership::count_wait(DiskWait what, bool waits) {
 void Leadership::count_waits() {
   const DiskWork work = host_.disk_work();
   count_wait(DiskWait::kFlush, work.flush);
-  // Old entries or a snapshot, without which the others cannot take what has to be committed; of
-  // the catalogue every node needs all that is.
+  // Reads for followers count only if they block commits. In the metadata group they always count,
+  // because every node needs all committed entries.
   const Index committed = std::exchange(committed_, core_.commit());
   const bool stands =
       group_ == kMetaGroup || (committed == core_.commit() && core_.last().index > committed);
@@ -144,20 +145,21 @@ void Leadership::watch_disk() {
   }
   if (!before) hand_overs_tried_ = 0;
   if (core_.alone()) return;
-  // It would wait for its own vote, and then for its first entry.
+  // A candidate would block on persisting its own vote, and then its first entry.
   if (core_.role() != raft::Role::kLeader) return core_.suspend_campaigning();
   if (core_.transferring() || !others_make_progress()) return;
   if (hand_overs_tried_ < kStuckHandOversMax) return transfer_to_next();
-  // Whose own log waits serves nobody. Another leader may be the best there is: where all disks are
-  // stuck, whoever is asked refuses.
+  // A leader whose own log is stuck cannot serve, so it steps down. Any other leader may be the
+  // best available, because all candidates refuse if all disks are stuck.
   if (stuck_) return core_.suspend_campaigning();
   if (++not_taken_over_for_ < kStuckHandOverAgain) return;
   not_taken_over_for_ = 0;
   hand_overs_tried_ = 0;
 }
 
-// It goes on to stand: a group may need its log, and serves reads meanwhile. Not at once: a repair
-// is mostly shorter, and where every catalogue is away each leader would pass the group on.
+// The replica remains a candidate, because the group may need its log, and it still serves reads.
+// The transfer is delayed, because a repair usually finishes sooner, and because leadership would
+// circulate if every node lacked its metadata.
 void Leadership::watch_metadata() {
   const bool leads = core_.role() == raft::Role::kLeader && group_ != kMetaGroup && !core_.alone();
   if (!leads || !disk_.without_metadata()) {
@@ -174,24 +176,23 @@ void Leadership::on_disk_completion(DiskWait what) {
   if (!stuck_ || disk_.too_long(waits_)) return;
   stuck_ = false;
   disk_.end_stuck();
-  env_.report(Severity::kInfo, fmt::format("group {}: the disk answers again, after {} ms",
+  env_.report(Severity::kInfo, fmt::format("group {}: the disk is responding again after {} ms",
                                            group_.value(), waited * tick_us_ / 1000));
 }
 
 std::string Leadership::stuck_text() const {
   return fmt::format(
-      "group {}: the disk has not answered for {} ms; until it does, this replica {}: look "
-      "at the disk of this node: docs/operating/disk-failure.md",
+      "group {}: the disk has not responded for {} ms; until it does, this replica {}. Check this node's disk; see docs/operating/disk-failure.md",
       group_.value(), waits_.longest() * tick_us_ / 1000,
-      core_.alone() ? "acknowledges no append"
-                    : "acknowledges nothing and leaves leading to the others");
+      core_.alone() ? "acknowledges no appends"
+                    : "acknowledges nothing and leaves leadership to the other nodes");
 }
 
 void Leadership::forget_disk() {
   if (std::exchange(stuck_, false)) disk_.end_stuck();
 }
 
-// ---------------------------------------------------------------- the end of the leader's process
+// ---------------------------------------------------------------- exit of the leader's process
 
 void Leadership::on_gone(NodeId node) {
   const auto leader = core_.leader();
@@ -203,8 +204,8 @@ void Leadership::on_gone(NodeId node) {
   const std::vector<ReplicaId>& voters = core_.membership().voters;
   const auto self = std::ranges::find(voters, core_.self());
   if (self == voters.end()) return;
-  // One after the other, so that they do not split the votes. Who is first differs by group: the
-  // groups of a node that ended spread over the others.
+  // Stagger the campaigns to avoid split votes. The order differs by group, so that the groups of
+  // the failed node spread over the others.
   const auto pos = static_cast<std::uint64_t>(self - voters.begin()) + group_.value();
   campaign_at_ = env_.now().monotonic_us + kSuccessorNoticeUs +
                  static_cast<std::int64_t>(pos % voters.size()) * kSuccessorPaceUs;
@@ -214,7 +215,7 @@ void Leadership::on_gone(NodeId node) {
 
 void Leadership::on_role_change(const raft::RoleChange& change) {
   if (!change.leader || change.leader->node != ended_leader_ || change.term != ended_term_) return;
-  // Its last messages still arrive, but a process that has ended leads no more in this term.
+  // Messages from the exited leader may still arrive, but it cannot lead again in this term.
   core_.forget_leader();
   host_.schedule_pump();
 }
@@ -222,7 +223,7 @@ void Leadership::on_role_change(const raft::RoleChange& change) {
 std::optional<std::int64_t> Leadership::on_timer(const Now& now) {
   if (!campaign_at_ || now.monotonic_us < *campaign_at_) return campaign_at_;
   campaign_at_.reset();
-  // In a new term somebody collects votes already.
+  // A new term means that another candidate is already campaigning.
   if (core_.leader() || core_.term() != ended_term_ || campaigns_left_ == 0) return std::nullopt;
   --campaigns_left_;
   core_.campaign();

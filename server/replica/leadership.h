@@ -1,5 +1,7 @@
 #pragma once
 
+// Proactive leadership transfers and fast failover.
+
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -14,14 +16,14 @@
 
 namespace lignum::server {
 
-// Changes the leader of a group where Raft would do it late or never.
+// Changes the leader of a group in cases where Raft would do so late or never.
 //
-// A leader hands its group over before it stops, when its clock has stepped, and when its disk is
-// stuck or its node has no current catalogue, which no other node would notice. A follower
-// campaigns at once when the leader's process has ended. All of it is advice to the core: safety
-// depends on none of it.
+// A leader transfers leadership before it stops, when its clock has stepped, and when its disk is
+// stuck or its node lacks current metadata, which no other node would notice. A follower campaigns
+// immediately when the leader's process has exited. All of this is only advice to the core; safety
+// does not depend on it.
 //
-// A part of a replica; called from its lane.
+// Part of a replica; called on its reactor.
 class Leadership {
  public:
   // How long a stop may spend on handing leadership over: enough for two attempts.
@@ -29,24 +31,24 @@ class Leadership {
   // How many other voters a leader with a stuck disk asks to take over before it steps down. Each
   // one gets an election timeout.
   static constexpr std::size_t kStuckHandOversMax = 2;
-  // Ticks until it asks again, if it need not step down.
+  // Ticks until such a leader retries, if it need not step down.
   static constexpr raft::Ticks kStuckHandOverAgain = 100;
-  // From the end of the leader's process to the first campaign. By then all members have noticed
-  // the end.
+  // Delay between the exit of the leader's process and the first campaign. By then all members have
+  // noticed the exit.
   static constexpr std::int64_t kSuccessorNoticeUs = 10'000;
   // Time between the campaigns of two members.
   static constexpr std::int64_t kSuccessorPaceUs = 60'000;
   // Campaigns of one member. The first one fails if another member has not noticed the end yet.
   static constexpr std::uint32_t kSuccessorCampaigns = 4;
 
-  // What the replica waits for its disk to do.
+  // The disk operations that the replica is waiting for.
   struct DiskWork {
     bool flush = false;
     // Reads for followers: of old entries, and of a snapshot, with the number of those completed.
     bool entries = false;
     bool snapshot = false;
     std::uint64_t snapshot_reads = 0;
-    // An entry has found no room in the log.
+    // An entry has found no space in the log.
     bool space = false;
     // This replica receives or installs a snapshot.
     bool restore = false;
@@ -59,7 +61,7 @@ class Leadership {
     [[nodiscard]] virtual DiskWork disk_work() const = 0;
     // See DiskSpaceGuard::awaited().
     [[nodiscard]] virtual bool awaits_space() = 0;
-    // The core has been told something, so its output must be taken.
+    // The core has received input, so its output must be drained.
     virtual void schedule_pump() = 0;
     virtual void wake_by(std::int64_t monotonic_us) = 0;
   };
@@ -77,12 +79,12 @@ class Leadership {
   Leadership(const Leadership&) = delete;
   Leadership& operator=(const Leadership&) = delete;
 
-  // ---- A stop.
+  // ---- Shutdown.
 
-  // Begins to hand the group over, if this replica leads it and has others.
+  // Starts a leadership transfer, if this replica leads a group with other members.
   void begin_hand_over();
   [[nodiscard]] bool handing_over() const { return hand_over_until_.has_value(); }
-  // Asks the next candidate if the last one has failed. Ends the hand-over after kHandOverUs.
+  // Tries the next candidate if the last one has failed. Gives up after kHandOverUs.
   void continue_hand_over();
   void end_hand_over() { hand_over_until_.reset(); }
 
@@ -91,17 +93,17 @@ class Leadership {
 
   // ---- A stuck disk (disk_watchdog.h).
 
-  // Called every tick. If the disk is stuck, a leader hands the group over and steps down if nobody
-  // takes it. Other replicas do not campaign until the disk works again.
+  // Called every tick. If the disk is stuck, a leader transfers leadership, and steps down if no
+  // voter takes over. Other replicas do not campaign until the disk works again.
   void watch_disk();
   void on_disk_completion(DiskWait what);
-  // This replica has waited too long for its disk. The operator was told.
+  // True if this replica has waited too long for its disk, which has been logged.
   [[nodiscard]] bool stuck() const { return stuck_; }
   [[nodiscard]] std::string stuck_text() const;
   // The replica has halted, so its waits no longer count for the node.
   void forget_disk();
 
-  // ---- The end of the leader's process.
+  // ---- Exit of the leader's process.
 
   void on_gone(NodeId node);
   void on_role_change(const raft::RoleChange& change);
@@ -115,7 +117,7 @@ class Leadership {
   [[nodiscard]] bool has_clients() const;
   // A majority of the voters is active, and another voter stores what this disk cannot.
   [[nodiscard]] bool others_make_progress() const;
-  // Hands the group over if this node has no current catalogue and therefore refuses appends.
+  // Transfers leadership if this node lacks current metadata and therefore refuses appends.
   void watch_metadata();
   void count_waits();
   void count_wait(DiskWait what, bool waits);
@@ -127,7 +129,7 @@ class Leadership {
   DiskWatchdog& disk_;
   Host& host_;
 
-  // Set while a stopping leader hands its group over: the time limit.
+  // The deadline of the transfer while a stopping leader hands over.
   std::optional<std::int64_t> hand_over_until_;
   std::size_t hand_overs_tried_ = 0;
 
@@ -135,13 +137,13 @@ class Leadership {
   // The commit index and DiskWork::snapshot_reads at the last tick.
   Index committed_;
   std::uint64_t snapshot_reads_ = 0;
-  // disk_ counts it.
+  // True while disk_ counts this replica as stuck.
   bool stuck_ = false;
   // True if any replica on this node was stuck at the last tick.
   bool disk_was_stuck_ = false;
   // Ticks since the last other voter failed to take over.
   raft::Ticks not_taken_over_for_ = 0;
-  // Ticks for which this replica has led without a current catalogue.
+  // Ticks for which this replica has led without current metadata.
   raft::Ticks without_metadata_ = 0;
 
   // The leader whose process has ended, its term, and when to campaign because of that.

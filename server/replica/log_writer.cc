@@ -25,9 +25,9 @@ namespace lignum::server {
 namespace {
 
 constexpr std::int64_t kSyncMarkerDelayUs = std::int64_t{storage::kSyncMarkerDelayMs} * 1000;
-// A group without traffic for this long holds no prepared segment.
+// A group that is idle for this long releases its prepared segment.
 constexpr std::int64_t kIdleUs = std::int64_t{10} * 1'000'000;
-// Before a flush is tried again that found no room, or no descriptor.
+// Retry interval for a flush that lacked disk space or file descriptors.
 constexpr std::int64_t kRetryUs = 1'000'000;
 
 }  // namespace
@@ -73,8 +73,8 @@ void LogWriter::put(Held held) {
   staged_.push_back(std::move(operation));
 }
 
-// Damage is repaired from the others, and what passes is tried again by opening the log anew; a
-// disk that does not answer is not gone on with.
+// Corruption is repaired from the other members, and a resource shortage is retried by reopening
+// the log. Any other disk error is fatal.
 void LogWriter::cannot_truncate(const Error& error) {
   broken_ = true;
   if (error.code() == Errc::kCorrupt || is_shortage(error)) return events_.on_unreadable(error);
@@ -108,11 +108,11 @@ void LogWriter::put_restore(Held held) {
       [this, alive = lifetime_.flag(), passing](const Result<void>& outcome) {
         if (!*alive) return;
         if (!*passing) return flushed(outcome);
-        require_reopen(**passing, "a snapshot cannot be installed");
+        require_reopen(**passing, "cannot install a snapshot");
       });
 }
 
-// As after a crash, the log on the disk is the old one or the new one: it is opened anew.
+// As after a crash, the disk holds either the old log or the new one, so it must be reopened.
 void LogWriter::require_reopen(const Error& error, std::string_view what) {
   broken_ = true;
   flushes_.clear();
@@ -127,13 +127,12 @@ bool LogWriter::put_entry(Entry& entry, std::optional<Term> own) {
              header.append_time <= log_.last_append_time()) {
     broken_ = true;
     events_.on_divergence(fmt::format(
-        "entry {} of term {} that the leader sent does not continue this log, which ends with "
-        "entry {} of term {}: the logs of this group have diverged",
+        "entry {} of term {} from the leader does not continue this log, which ends with entry {} of term {}: the logs of this group have diverged",
         header.index.value(), header.term.value(), log_.last().index.value(),
         log_.last().term.value()));
     return false;
   } else {
-    // Nobody asked for room here: a segment has to be prepared all the same.
+    // No space was requested for this entry, but the next segment must still be prepared.
     (void)log_.space(entry.payload.size());
   }
   log_.append({&entry, 1});
@@ -153,7 +152,7 @@ void LogWriter::launch() {
   if (broken_ || flushes_.size() == storage::Log::kFlushesInFlightMax) return;
   if (waiting_ > 0 || (!flushes_.empty() && flushes_.front().truncates)) return;
   PendingFlush pending{.job = log_.take_flush(), .operations = {}};
-  // What was staged with bytes leaves with them, or with the next flush.
+  // Staged operations complete with the flush that writes their bytes, or with the next one.
   if (pending.job == nullptr && (staged_.empty() || !flushes_.empty())) return;
   pending.operations = std::exchange(staged_, {});
   sync_marker_at_.reset();
@@ -167,25 +166,25 @@ void LogWriter::launch() {
     flush(flushes_.back());
     return;
   }
-  // Operations without bytes: there is nothing to wait for.
+  // These operations write nothing, so there is no flush to wait for.
   env_.post([this, alive = lifetime_.flag()] {
     if (*alive) flushed({});
   });
 }
 
 void LogWriter::flush(const PendingFlush& pending) {
-  // The job belongs to the writer and is touched by the worker only until `done` is posted; a
-  // replica is destroyed after its pools.
+  // The writer owns the job, and the worker uses it only until `done` is posted. A replica is
+  // destroyed after its pools.
   auto shortage = std::make_shared<std::optional<Error>>();
   env_.run(
       Pool::kFlush,
       [this, hard_state = pending.hard_state, job = pending.job.get(), shortage,
        blocked = blocked_]() -> Result<void> {
         if (*blocked) {
-          *shortage = Error(Errc::kUnavailable, "the flush before it waits");
+          *shortage = Error(Errc::kUnavailable, "an earlier flush is blocked");
           return {};
         }
-        // Vote and term are durable before any entry of that term (rule B9).
+        // Vote and term are durable before any entry of that term (invariant B9).
         if (hard_state) TRY(save_hard_state_(*hard_state));
         auto outcome = job == nullptr ? Result<void>{} : job->run();
         if (outcome || !is_shortage(outcome.error())) return outcome;
@@ -203,8 +202,7 @@ void LogWriter::flush(const PendingFlush& pending) {
 void LogWriter::wait_for_resources(const Error& shortage) {
   if (++waiting_ == 1) {
     env_.report(Severity::kWarn,
-                fmt::format("group {}: what is to be flushed has to wait, and is tried again every "
-                            "second: {}",
+                fmt::format("group {}: cannot flush the log; retrying every second: {}",
                             group_.value(), shortage.describe()));
   }
   retry_at_ = env_.now().monotonic_us + kRetryUs;
@@ -213,7 +211,7 @@ void LogWriter::wait_for_resources(const Error& shortage) {
 
 void LogWriter::flush_again() {
   retry_at_.reset();
-  // The other one is still on its way back, and sets the timer again.
+  // Another flush has not completed yet. It will set the timer again.
   if (waiting_ < flushes_.size()) return;
   waiting_ = 0;
   *blocked_ = false;
@@ -222,7 +220,7 @@ void LogWriter::flush_again() {
 
 void LogWriter::flushed(const Result<void>& outcome) {
   if (!outcome) {
-    // Nothing is known about the bytes concerned: no acknowledgement, no retry.
+    // The state of the written bytes is unknown, so neither acknowledge nor retry.
     broken_ = true;
     env_.disk_failed(fmt::format("group {}: {}", group_.value(), outcome.error().describe()));
     events_.on_disk_failed();

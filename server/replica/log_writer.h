@@ -1,5 +1,7 @@
 #pragma once
 
+// The write path of a replica's log, with group commit.
+
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
@@ -34,13 +36,13 @@ namespace lignum::server {
 //
 // The installation of a snapshot (PersistOp.restore) is a flush of its own; no other flush runs at
 // the same time. When it is done, the new log replaces the old one, and the entries of the
-// operation are appended. If the disk has no room for it, the log must be opened again
+// operation are appended. If the disk has no space for it, the log must be opened again
 // (on_unreadable).
 //
-// If a write fails, the process stops. If a flush lacks disk space or file descriptors, it is tried
-// again every second; later flushes wait for it, and nothing is acknowledged meanwhile.
+// If a write fails, the process stops. If a flush lacks disk space or file descriptors, it is
+// retried every second; later flushes wait for it, and nothing is acknowledged meanwhile.
 //
-// Owned by a replica; called from its lane.
+// Owned by a replica; called on its reactor.
 class LogWriter {
  public:
   // The steps that install a snapshot. They run on a flush worker, one after the other.
@@ -50,11 +52,11 @@ class LogWriter {
     std::unique_ptr<storage::FlushJob> job;
     Work after;
   };
-  // Receives the progress of the operations, on the lane.
+  // Receives the progress of the operations, on the reactor.
   class Events {
    public:
     virtual ~Events() = default;
-    // The entry is in the log, in memory. `chain` is the group chain after it.
+    // The entry is in the log, in memory. `chain` is the group's hash chain after it.
     virtual void on_staged(const Entry& entry, const Hash128& chain) = 0;
     // The log was truncated and now ends with `last_kept`.
     virtual void on_truncated(Index last_kept) = 0;
@@ -70,10 +72,10 @@ class LogWriter {
     virtual void on_flushed() = 0;
     // An entry from the leader does not continue this log. Nothing more is staged.
     virtual void on_divergence(std::string what) = 0;
-    // A truncation failed because the log is damaged or the disk has no room, or there is no room
+    // A truncation failed because the log is corrupt or the disk has no space, or there is no space
     // to install a snapshot. The log must be opened again. Nothing more is staged.
     virtual void on_unreadable(const Error& error) = 0;
-    // A write or sync of live data failed (after Ports::disk_failed).
+    // A write or sync of live data failed (after Env::disk_failed).
     virtual void on_disk_failed() = 0;
     // Call on_timer() at this time.
     virtual void wake_by(std::int64_t monotonic_us) = 0;
@@ -92,7 +94,7 @@ class LogWriter {
 
   // Adds the next operation. `own` is the newest term in which this replica led. The writer fills
   // in the previous chain of entries of that term. All other entries must continue the log's chain
-  // and have rising stamps.
+  // and have rising append times.
   void stage(raft::PersistOp operation, std::optional<Term> own);
   // Tries held operations again, after Events::may_restore returned false.
   void retry();
@@ -105,7 +107,7 @@ class LogWriter {
   [[nodiscard]] bool restoring() const {
     return !flushes_.empty() && flushes_.front().restored.has_value();
   }
-  // Stages the marker of an idle log and starts its flush. Returns false if no marker is needed.
+  // Stages the sync marker of an idle log and starts its flush. Returns false if none is needed.
   bool write_sync_marker();
 
   // Does the work that is due. Returns when there is more, in monotonic microseconds.
@@ -124,7 +126,7 @@ class LogWriter {
     std::optional<Held> restored = std::nullopt;
     // The flush truncates the log. No other flush runs at the same time.
     bool truncates = false;
-    // Is made durable before the job runs.
+    // Made durable before the job runs.
     std::optional<raft::HardState> hard_state = std::nullopt;
   };
 
@@ -132,11 +134,11 @@ class LogWriter {
   [[nodiscard]] bool may_put(const raft::PersistOp& operation) const;
   void put(Held held);
   void put_restore(Held held);
-  // The running flush found no room for `what`, so the log must be opened again.
+  // The running flush found no space for `what`, so the log must be opened again.
   void require_reopen(const Error& error, std::string_view what);
   bool put_entry(Entry& entry, std::optional<Term> own);
   void put_held();
-  // Runs a flight on the flush pool.
+  // Runs a pending flush on the flush pool.
   void flush(const PendingFlush& pending);
   // A flush lacked disk space or descriptors, or follows one that did. Schedules the next attempt.
   void wait_for_resources(const Error& shortage);
@@ -162,7 +164,7 @@ class LogWriter {
   std::shared_ptr<std::atomic<bool>> blocked_ = std::make_shared<std::atomic<bool>>(false);
   std::optional<std::int64_t> sync_marker_at_;
   std::optional<std::int64_t> idle_at_;
-  // After a divergence or a failed write.
+  // Set after a divergence or a failed write.
   bool broken_ = false;
   Lifetime lifetime_;
 };

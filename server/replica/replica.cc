@@ -70,7 +70,7 @@ void Replica::receive(net::PeerMessage received) {
 }
 
 void Replica::step(raft::Message message) {
-  // Of its own leadership, before it may end.
+  // Execute the outputs of the current leadership first, because this message may end it.
   drain();
   core_.step(std::move(message));
   drain();
@@ -84,9 +84,9 @@ Result<LogId> Replica::propose_at_least(TimeUs time, Entry entry) {
   if (!admitting()) return std::unexpected(refusal());
   const Now now = env_.now();
   if (const auto step = clock_.observe(now)) leadership_.on_clock_step(*step);
-  // Every later stamp is above one that was given, though no entry took it.
-  if (core_.transferring()) return fail(Errc::kNotLeader, "the leader hands its group over");
-  // Inside of drain(), a change of members may still wait for its stamp (rule F1).
+  // Refuse before assigning an append time. Even an unused one would raise all later ones.
+  if (core_.transferring()) return fail(Errc::kNotLeader, "a leadership transfer is in progress");
+  // Inside drain(), a membership change may still lack its append time (invariant F1).
   for (; timestamped_ < core_.last().index; timestamped_ = timestamped_.next()) {
     early_append_times_.push_back(clock_.timestamp(now));
   }
@@ -110,7 +110,7 @@ TimeUs Replica::last_append_time() const {
 
 Result<void> Replica::wait_for(LogId id, std::int64_t deadline_monotonic_us,
                                Waiters::Callback callback) {
-  if (waiters_.full()) return fail(Errc::kOverloaded, "too many appends wait in this group");
+  if (waiters_.full()) return fail(Errc::kOverloaded, "too many pending appends in this group");
   waiters_.add(id, deadline_monotonic_us, std::move(callback));
   wake_by(deadline_monotonic_us);
   return {};
@@ -119,7 +119,7 @@ Result<void> Replica::wait_for(LogId id, std::int64_t deadline_monotonic_us,
 void Replica::confirm_read(std::int64_t deadline_monotonic_us, ReadWaiters::Callback callback) {
   if (stopping_ || !corruption_.empty()) return callback(std::unexpected(refusal()));
   if (reads_.full() || buggify(Buggify::kServerReadsFull)) {
-    return callback(fail(Errc::kOverloaded, "too many reads wait; retry"));
+    return callback(fail(Errc::kOverloaded, "too many pending reads; retry"));
   }
   const auto id = core_.read_index();
   if (!id) return callback(std::unexpected(id.error()));
@@ -150,7 +150,7 @@ void Replica::schedule_pump() {
 
 void Replica::pump() {
   drain();
-  // Before applying, so that the disk works while the lane hashes and answers.
+  // Launch before applying, so that the disk works while the reactor hashes and replies.
   if (!buggify(Buggify::kServerLateLaunch)) writer_.launch();
   apply_committed();
   writer_.launch();
@@ -160,12 +160,12 @@ void Replica::pump() {
 }
 
 void Replica::drain() {
-  // What is supplied from memory comes back here; the loop below takes it up.
+  // Entries supplied from memory re-enter here. The loop below handles their output.
   if (draining_) return;
   draining_ = true;
   while (core_.has_output()) {
     core_.take_output(output_);
-    // A halted replica makes no promises any more.
+    // A halted replica must not vote or acknowledge.
     if (corruption_.empty()) execute(output_);
   }
   space_guard_.on_staged();
@@ -176,8 +176,7 @@ void Replica::drain() {
 void Replica::execute(raft::Output& output) {
   if (output.divergence) {
     return halt(
-        fmt::format("entry {} is committed here, and the leader of term {} has another one "
-                    "there: the logs of this group have diverged",
+        fmt::format("entry {} is committed here, but the leader of term {} has a different entry at that index: the logs of this group have diverged",
                     output.divergence->value(), core_.term().value()));
   }
   if (output.role_change) on_role_change(*output.role_change);
@@ -198,7 +197,7 @@ void Replica::stage(raft::PersistOp operation) {
     housekeeper_.hold();
   }
   for (Entry& entry : operation.append) {
-    // The core knows no clock: its own no-op, for one, comes without a stamp.
+    // The core has no clock, so its own entries, such as its no-op, have no append time yet.
     TimeUs& timestamp = entry.header.append_time;
     const bool own = led_ == entry.header.term;
     if (own && timestamp == 0 && !early_append_times_.empty()) {
@@ -211,7 +210,8 @@ void Replica::stage(raft::PersistOp operation) {
       entry.header.payload_bytes = static_cast<std::uint32_t>(entry.payload.size());
       entry.header.payload_crc = crc32c(entry.payload.bytes());
     }
-    // Whoever leads next stamps above everything that was here (rule F1).
+    // If this replica leads later, its append times must exceed all that it has seen (invariant
+    // F1).
     clock_.advance_to(timestamp);
   }
   writer_.stage(std::move(operation), led_);
@@ -225,7 +225,7 @@ void Replica::send(raft::Message message) {
 
 void Replica::send_or_defer(raft::Message message) {
   const auto* const append = std::get_if<raft::AppendEntries>(&message.body);
-  // Every node waits for the commits of the catalogue.
+  // Metadata commits are never deferred, because every node waits for them.
   if (append == nullptr || group_ == kMetaGroup) return send(std::move(message));
   const auto deferred = std::ranges::find(commit_updates_, message.to, &raft::Message::to);
   if (!append->entries.empty()) {
@@ -271,7 +271,7 @@ void Replica::observe_time(const net::PeerMessage& message) {
 
 void Replica::supply(const raft::Fetch& fetch, Result<std::vector<Entry>> entries) {
   if (!corruption_.empty()) return;
-  // From memory it comes while draining.
+  // Entries from memory are supplied during drain(); all others were read from disk.
   const bool read = !draining_;
   if (read) leadership_.on_disk_completion(DiskWait::kRead);
   if (entries) {
@@ -323,7 +323,7 @@ void Replica::on_role_change(const raft::RoleChange& change) {
 // ---------------------------------------------------------------- applying
 
 void Replica::apply_committed() {
-  // What follows a snapshot is applied to its state.
+  // Entries after a snapshot must be applied to the snapshot's state.
   if (receiver_.installing()) return;
   const Index target = std::min(core_.commit(), core_.durable());
   while (applied_.id.index < target && corruption_.empty()) {
@@ -387,14 +387,14 @@ bool Replica::replay(Index to) {
 }
 
 void Replica::on_restored() {
-  // Also of a replica that has halted: what its writer held comes behind the snapshot.
+  // Clear even if halted, because the operations held by the writer follow the snapshot.
   recent_.clear();
-  // What was applied is older than the log by now: stop() makes no checkpoint of it for as long as
-  // something is being installed.
+  // The applied state is now older than the log. stop() does not checkpoint it while an
+  // installation is pending.
   if (!corruption_.empty()) return;
   const auto installed = receiver_.finish(machine_);
   if (!installed) {
-    return halt(fmt::format("the state that came with a snapshot cannot be read: {}",
+    return halt(fmt::format("cannot read the state of a received snapshot: {}",
                             installed.error().message()));
   }
   applied_ = *installed;
@@ -402,7 +402,7 @@ void Replica::on_restored() {
   housekeeper_.restored();
   env_.report(Severity::kInfo, fmt::format("group {}: the snapshot up to entry {} is installed",
                                            group_.value(), applied_.id.index.value()));
-  // First: whoever has waited looks at what the owner makes of the new state.
+  // Notify the owner first, because the waiters read what it derives from the new state.
   owner_.on_restored();
   waiters_.skipped_to(applied_.id.index);
   reads_.applied(applied_.id.index);
@@ -411,7 +411,7 @@ void Replica::on_restored() {
 
 namespace {
 
-// More than any encoded membership takes.
+// An upper bound for the size of an encoded membership.
 constexpr std::size_t kMembershipBytes = std::size_t{8} << 10;
 constexpr std::int64_t kLeavePatienceUs = 5'000'000;
 
@@ -554,7 +554,7 @@ void Replica::on_timer() {
 }
 
 std::int64_t Replica::next_tick(std::int64_t now) const {
-  // Nodes on one machine have the same clock. They would campaign at the same moment.
+  // Offset the ticks by node. Otherwise nodes on one machine would campaign at the same moment.
   const std::int64_t phase = core_.self().node.value() * tick_us_ / 3 % tick_us_;
   return ((now - phase) / tick_us_ + 1) * tick_us_ + phase;
 }
@@ -562,11 +562,12 @@ std::int64_t Replica::next_tick(std::int64_t now) const {
 void Replica::tick(std::int64_t now) {
   tick_at_.reset();
   if (!ticks()) return;
-  // One, however late the timer was: time in which this process stood still is nobody's fault.
+  // Count one tick, however late the timer was. A pause of this process must not be blamed on
+  // peers.
   tick_at_ = next_tick(now);
   drain();
   leadership_.watch_disk();
-  // Whoever was being sent something is no member any more.
+  // Any snapshot recipient is no longer a member.
   if (leads_alone()) return sender_.clear();
   core_.tick();
   sender_.tick(core_);
@@ -592,7 +593,7 @@ Leadership::DiskWork Replica::disk_work() const {
 Result<LogId> Replica::change_membership(std::span<const raft::MemberChange> changes) {
   if (!admitting()) return std::unexpected(refusal());
   if (space(kMembershipBytes, EntryUse::kFreesSpace) != storage::SpaceStatus::kReady) {
-    return fail(Errc::kUnavailable, "the log has no room for a change of members; retry");
+    return fail(Errc::kUnavailable, "the log has no space for a membership change; retry");
   }
   auto id = core_.change_membership(changes);
   if (id) {
@@ -640,7 +641,7 @@ void Replica::gone(NodeId node) {
   if (!quiet() && corruption_.empty()) leadership_.on_gone(node);
 }
 
-// ---------------------------------------------------------------- trouble
+// ---------------------------------------------------------------- errors
 
 namespace {
 
@@ -676,28 +677,22 @@ Error Replica::refusal() const {
             fmt::format("node {} leads group {}", leader->node.value(), group_.value())};
   }
   return {Errc::kNotLeader,
-          fmt::format("this node leads group {} and is not ready yet", group_.value())};
+          fmt::format("this node leads group {} but is not ready yet", group_.value())};
 }
 
 std::string Replica::left_behind_text() const {
   if (!core_.knows_recovery()) {
     return fmt::format(
-        "group {}: this replica's part of recovery {} from a lost quorum is done, and it has heard "
-        "of "
-        "nobody whose log has that recovery: it takes no part until it does; the recovery may have "
-        "been broken off: docs/operating/lost-quorum.md",
+        "group {}: this replica has completed its step of recovery {} from a lost quorum, but is inactive until it hears from a replica whose log contains that recovery. The recovery may have been interrupted; see docs/operating/lost-quorum.md",
         group_.value(), core_.recovery());
   }
   return fmt::format(
-      "group {} was recovered from a lost quorum (recovery {}) and the log of this "
-      "replica is from before that: it takes no part until the group's leader "
-      "brings it up; where it is no member any more it has to be wiped: "
-      "docs/operating/lost-quorum.md",
+      "group {} was recovered from a lost quorum (recovery {}), and this replica is inactive until the leader updates its older log. If it is no longer a member, wipe it; see docs/operating/lost-quorum.md",
       group_.value(), core_.recovery());
 }
 
 void Replica::note_left_behind() {
-  // (A replica that is new to the group has nothing to be left behind with.)
+  // A replica that is new to the group has no outdated log to report.
   std::optional<bool> now;
   if (core_.missed_recovery() && !core_.membership().voters.empty()) now = core_.knows_recovery();
   const auto last_reported = std::exchange(reported_left_behind_, now);
@@ -747,21 +742,21 @@ void Replica::halt_unreadable(const Error& error) {
 void Replica::on_unreadable(const Error& error) {
   if (directory_sync_failed()) return;
   halt_unreadable(error);
-  // It may have halted before, and waited for the writer.
+  // The replica may have halted earlier and been waiting for the writer.
   advance_stop();
 }
 
 void Replica::halt(std::string why) {
   if (!corruption_.empty()) return;
   corruption_ = std::move(why);
-  env_.report(Severity::kError, fmt::format("group {} halts: {}", group_.value(), corruption_));
+  env_.report(Severity::kError, fmt::format("group {} halted: {}", group_.value(), corruption_));
   core_.on_corrupt(applied_.id.index.next());
   leadership_.forget_disk();
   space_guard_.drop_waiting();
   sender_.clear();
   receiver_.stop();
-  // What was applied is sound where only the log is not: the checkpoint of stop() spares the repair
-  // what lies below it.
+  // If only the log is corrupt, the applied state is intact. The checkpoint written by stop() then
+  // saves the repair from fetching the entries below it.
   if (log_corrupt_ && !alone()) {
     housekeeper_.stop();
   } else {
@@ -775,7 +770,7 @@ void Replica::halt(std::string why) {
   advance_stop();
 }
 
-// ---------------------------------------------------------------- the end
+// ---------------------------------------------------------------- shutdown
 
 void Replica::stop(Task done) {
   CHECK(!stopping_);
@@ -787,7 +782,7 @@ void Replica::stop(Task done) {
   pump();
 }
 
-// The group is given away when another leader is known, and what was asked for here is decided.
+// The transfer is complete when another leader is known and all local proposals are decided.
 void Replica::continue_hand_over() {
   if (!leadership_.handing_over()) return;
   const bool given = other_leader().has_value() && waiters_.empty();
@@ -818,7 +813,7 @@ void Replica::on_housekeeping_ended() {
 void Replica::advance_stop() {
   if (!quiet() || !stopped_ || writer_.flushing() || housekeeper_.busy() || pump_posted_) return;
   const bool intact = corruption_.empty();
-  // It waited for the upkeep that was out.
+  // The installation was waiting for housekeeping, and must finish first.
   if (intact && receiver_.installing()) return;
   const bool state_intact = intact || (log_corrupt_ && !alone() && !receiver_.installing());
   if (state_intact && !housekeeper_.failed() &&

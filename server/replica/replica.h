@@ -1,5 +1,7 @@
 #pragma once
 
+// The replica: drives the Raft core of one group on one node.
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -41,13 +43,13 @@
 namespace lignum::server {
 
 // Receives events from a replica. Implemented by the group that owns it. Called during calls of the
-// replica, on its lane.
+// replica, on its reactor.
 class ReplicaOwner {
  public:
   virtual ~ReplicaOwner() = default;
   // The known leader has changed. Empty if no leader is known.
   virtual void on_leader(std::optional<ReplicaId> leader) = 0;
-  // This replica leads and has applied its own no-op, so admission may begin (rule A2).
+  // This replica leads and has applied its own no-op, so admission may begin (invariant A2).
   virtual void on_admitting() = 0;
   // This replica no longer leads. The view of the entries in flight is invalid.
   virtual void on_leadership_lost() = 0;
@@ -62,7 +64,7 @@ class ReplicaOwner {
   virtual std::optional<std::int64_t> on_timer(const Now& now) = 0;
 };
 
-// What a replica is made of.
+// The dependencies and settings of a replica.
 struct ReplicaDeps {
   GroupId group;
   // The result of read_boot() (initial_state.h).
@@ -74,7 +76,7 @@ struct ReplicaDeps {
   raft::Options raft;
   // Length of a tick of the core.
   std::int64_t tick_us = 50'000;
-  // Size of one piece of a snapshot, at most net::kSnapshotChunkBytes.
+  // Size of one chunk of a snapshot, at most net::kSnapshotChunkBytes.
   std::size_t snapshot_chunk_bytes = net::kSnapshotChunkBytes;
   // Shared by the replicas of a node. They must outlive the replica.
   TransferRateLimiter& pace;
@@ -109,58 +111,58 @@ struct ReplicaStatus {
 // One node's replica of a group. It connects the Raft core, the log and the state machine, and
 // executes the core's outputs in the order of durability (raft/output.h).
 //
-// Owned by a group (data_group.h, meta_group.h); called from its lane. Never blocks. Uses clocks,
-// threads and the network only through Ports. The path of an entry:
+// Owned by a group (data_group.h, meta_group.h); called on its reactor. Never blocks. Uses clocks,
+// threads and the network only through Env. The path of an entry:
 //
 //     propose ─┐                        ┌─ stage ─ log_writer.h ─ flush worker
 //     receive ─┼─ core ─ Output ─ drain ┼─ fetch ─ catch_up.h ─ supply ─ core
-//     tick ────┘                        └─ send ─ Ports::send
+//     tick ────┘                        └─ send ─ Env::send
 //
 //     flushed ─ on_persisted ─ commit ─ apply ─ waiters
 //
-// This class holds that path (replica.cc), and the replica's life from start to stop or halt
-// (replica.cc). Everything else is a part with a header of its own: DiskSpaceGuard, Leadership,
-// Upkeep, SnapshotSender, SnapshotReceiver, RepairSource and LogScrubber.
+// This class implements that path and the replica's lifecycle from start to stop or halt.
+// Everything else is delegated to DiskSpaceGuard, Leadership, Housekeeper, SnapshotSender,
+// SnapshotReceiver, RepairSource and LogScrubber.
 //
 // An entry is applied and acknowledged only after the flush that contains it has completed. The
-// flush starts from a posted task, so all appends that already wait on the lane share it. A leader
-// sends its messages at the same time, so disks and network work in parallel.
+// flush starts from a posted task, so all appends that are already queued on the reactor share it.
+// A leader sends its messages at the same time, so disks and network work in parallel.
 //
-// When this replica stops leading, it admits no more entries. Callers still wait for entries in
-// flight, because these may be committed later; at the deadline they get kUnknown.
+// When this replica stops leading, it admits no more entries. Callers still wait for in-flight
+// entries, because these may be committed later; at the deadline they get kUnknown.
 //
-// If a follower needs entries that the leader's log no longer has, it gets a snapshot: the newest
-// image and what is left of the log before it (snapshot_sender.h, snapshot_receiver.h). When the
-// snapshot is complete, the core decides whether to install it (raft::InstallSnapshot). Until the
-// installation is durable, nothing is applied.
+// A follower that needs entries that the leader's log no longer has gets a snapshot: the newest
+// snapshot file and the retained log before it (snapshot_sender.h, snapshot_receiver.h). When the
+// snapshot is complete, the core decides whether to install it (raft::InstallSnapshot). Nothing is
+// applied until the installation is durable.
 //
-// Damage halts only this replica: an entry that contradicts the state, a log that fails its
+// Corruption halts only this replica: an entry that contradicts the state, a log that fails its
 // checksums, or a log that differs from the leader's. A halted replica admits nothing and sends
-// nothing, and status() shows the damage. The applied state stays readable. A log that fails its
-// checksums is repaired from the other members, and a new Replica object takes over
+// nothing, and status() describes the corruption. The applied state stays readable. A log that
+// fails its checksums is repaired from the other members, and a new Replica object takes over
 // (log_repairer.h).
 class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host {
  public:
-  // `machine` has the state at `applied`, from a checkpoint or image. The log has all later
+  // `machine` has the state at `applied`, from a checkpoint or snapshot file. The log has all later
   // entries, and boot.configs the configuration at `applied`. All references must outlive the
   // replica.
   Replica(ReplicaDeps deps, AppliedPosition applied, StateMachine& machine, Env& env,
           ReplicaOwner& owner);
 
-  // Starts the ticks. A group of one voter elects itself at once. ReplicaOwner::on_admitting
+  // Starts the ticks. A group of one voter elects itself immediately. ReplicaOwner::on_admitting
   // reports when the replica can serve.
   void start();
-  // Stops the replica: refuses proposals, hands leadership over if there are other voters (for at
-  // most a second), waits for running flushes, writes a last checkpoint and a marker, then calls
-  // `done`. Called once.
+  // Stops the replica: refuses proposals, transfers leadership if there are other voters (for at
+  // most a second), waits for running flushes, writes a final checkpoint and a sync marker, then
+  // calls `done`. Called once.
   void stop(Task done);
 
   // Handles a message from another replica of this group. It has been verified.
   void receive(net::PeerMessage received);
   // The connection to `node` was lost, with the messages in flight.
   void unreachable(NodeId node);
-  // The process of `node` has ended. If that node led the group, the others elect a new leader at
-  // once, without waiting for the election timeout.
+  // The process of `node` has ended. If that node led the group, the others elect a new leader
+  // immediately, without waiting for the election timeout.
   void gone(NodeId node);
 
   [[nodiscard]] bool admitting() const { return admitting_ && !stopping_ && corruption_.empty(); }
@@ -176,7 +178,7 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   // that was ever acknowledged. (After all other members have left, it must be elected first.)
   [[nodiscard]] bool leads_alone() const { return alone() && admitting(); }
 
-  // Returns whether the log has room for another `bytes` of entries, in addition to the proposed
+  // Returns whether the log has space for another `bytes` of entries, in addition to the proposed
   // entries that are not staged yet. Also kPreparing while too much log waits for a checkpoint
   // (kCheckpointBacklogMax).
   [[nodiscard]] storage::SpaceStatus space(std::size_t bytes,
@@ -188,24 +190,25 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   [[nodiscard]] std::optional<Error> checkpoint_stall() const { return housekeeper_.stall(); }
   // The last checkpoint failed.
   [[nodiscard]] bool checkpoint_failed() const { return housekeeper_.failed(); }
-  // The error for requests refused because room() returned kNoSpace or kFailed.
+  // The error for requests refused because space() returned kNoSpace or kFailed.
   [[nodiscard]] Error space_error() const { return space_guard_.error(); }
   // False if there are so many waiters that wait_for() would fail.
   [[nodiscard]] bool can_wait() const { return !waiters_.full(); }
 
-  // Stamps and proposes an entry. Sets header.append_time; the core sets group, index and term.
-  // Fails like Core::propose, or with refusal(). The caller has checked room().
+  // Assigns an append time to the entry and proposes it. The core sets group, index and term. Fails
+  // like Core::propose, or with refusal(). The caller must have checked space().
   Result<LogId> propose(Entry entry);
-  // The same, with a stamp that is at least `time`. Used for marks.
+  // Like propose(), with an append time of at least `time`. Used for closed-time entries.
   Result<LogId> propose_at_least(TimeUs time, Entry entry);
   // Calls `callback` with the outcome of the entry `id`. Fails with kOverloaded if there are too
   // many waiters.
   Result<void> wait_for(LogId id, std::int64_t deadline_monotonic_us, Waiters::Callback callback);
   // Calls `callback` when the applied state contains everything that was committed in the group
-  // before this call (thesis 6.4), or with the error that prevents this. May call it at once.
+  // before this call (Raft thesis 6.4), or with the error that prevents this. May call it
+  // immediately.
   void confirm_read(std::int64_t deadline_monotonic_us, ReadWaiters::Callback callback);
   // Leader only; see Core::change_membership and Core::transfer_leadership. They fail like those,
-  // or with refusal(). change_membership also fails with kUnavailable if the log has no room yet.
+  // or with refusal(). change_membership also fails with kUnavailable if the log has no space yet.
   Result<LogId> change_membership(std::span<const raft::MemberChange> changes);
   Result<void> transfer_leadership(ReplicaId to);
   // Makes the timer fire at this time or earlier.
@@ -213,8 +216,8 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
 
   // Halts the replica. `why` names file and byte if they are known.
   void halt(std::string why);
-  // Halts the replica because its log could not be read: it is damaged, or the disk failed, perhaps
-  // only for a moment. The log is then checked as a whole and repaired if necessary.
+  // Halts the replica because its log could not be read: it is corrupt, or the disk failed,
+  // possibly transiently. The whole log is then scanned, and repaired if necessary.
   void halt_unreadable(const Error& error);
   // The replica has halted because its log could not be read.
   [[nodiscard]] bool log_corrupt() const { return log_corrupt_; }
@@ -223,7 +226,7 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   // taken over. Nothing else may be called after it.
   void retire();
 
-  // Starts a checkpoint and an image, unless one is running or the state is imaged().
+  // Starts a checkpoint with a snapshot file, unless one is running or snapshot_file_current().
   void checkpoint() { housekeeper_.checkpoint(); }
   [[nodiscard]] bool snapshot_file_current() const { return housekeeper_.snapshot_file_current(); }
   // Starts cleaning the log, unless it is running already.
@@ -236,7 +239,7 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   [[nodiscard]] TimeUs closed_time() const { return applied_.append_time; }
   // Append time of the last entry in flight, or closed_time() if there is none.
   [[nodiscard]] TimeUs last_append_time() const;
-  // The highest stamp that this node has seen in any group or message.
+  // The highest append time that this node has seen in any group or message.
   [[nodiscard]] TimeUs max_append_time() const { return max_append_time_.get(); }
   [[nodiscard]] ConfirmedClock& confirmed_clock() { return confirmed_clock_; }
   // See ConfirmedClock::agreed_ahead.
@@ -255,8 +258,8 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   [[nodiscard]] std::uint64_t snapshots_installed() const { return receiver_.installed(); }
 
   // A checkpoint starts after this much log was applied since the last one. The contract's bound is
-  // twice that (rule D1), which leaves room for entries that arrive while the checkpoint is
-  // written.
+  // twice that (invariant D1), which leaves headroom for entries that arrive while the checkpoint
+  // is written.
   static constexpr std::size_t kCheckpointLogBytes = Housekeeper::kCheckpointLogBytes;
   // Limit for the log that waits for a durable checkpoint. At the limit, entries that take space
   // are refused. Entries that free space are admitted for another kCheckpointLogBytes.
@@ -294,20 +297,20 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   [[nodiscard]] bool awaits_space() override { return space_guard_.awaited(); }
   void schedule_pump() override;
 
-  // Executes the core's outputs until there are none. Runs at once after every input except
-  // proposals. So an output contains the consequences of one input, or only proposals, and stamps
-  // have the order of the log.
+  // Executes the core's outputs until there are none. Runs immediately after every input except
+  // proposals. So an output contains the consequences of one input, or only proposals, and append
+  // times have the order of the log.
   void drain();
   // Executes one output, in the order of durability.
   void execute(raft::Output& output);
   void stage(raft::PersistOp operation);
   void send(raft::Message message);
-  // After every commit the core sends each follower an AppendEntries without entries, which is
-  // answered. In a busy group the next entries tell the same a moment later. So it is kept back,
-  // and dropped if they come: half as many messages. To Raft that is a delay or a loss in the
-  // network.
+  // After every commit the core sends each follower an empty AppendEntries, which the follower
+  // acknowledges. In a busy group the next entries carry the same commit index a moment later. The
+  // empty message is therefore deferred, and dropped if entries follow, which halves the number of
+  // messages. To Raft this looks like network delay or loss.
   void send_or_defer(raft::Message message);
-  // Sends what is kept if that is due. Returns when it will be.
+  // Sends the deferred messages if they are due. Otherwise returns when they will be.
   std::optional<std::int64_t> send_commit_updates(const Now& now);
   void supply(const raft::Fetch& fetch, Result<std::vector<Entry>> entries);
   void on_leave_request(const net::LeaveRequest& request);
@@ -341,7 +344,7 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   [[nodiscard]] std::string left_behind_text() const;
   // Returns true if a directory could not be synced. The process then ends.
   bool directory_sync_failed();
-  // Messages between replicas carry stamps and clock readings.
+  // Messages between replicas carry append times and clock readings.
   void attach_time(net::PeerMessage& message) const;
   void observe_time(const net::PeerMessage& message);
   // The replica is stopping and no longer exchanges messages.
@@ -379,14 +382,14 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   std::optional<Term> led_;
   // Append time of the newest proposed entry.
   TimeUs last_proposed_ = 0;
-  // Of this leadership: the entries up to this one have a stamp, or one in early_append_times_.
-  // Those are for entries of the core that a proposal has followed before they were staged; the
-  // oldest first.
+  // In the current leadership, the entries up to this index have an append time, or one reserved in
+  // early_append_times_. That list, oldest first, is for entries created by the core that a
+  // proposal followed before they were staged.
   Index timestamped_;
   std::vector<TimeUs> early_append_times_;
   bool pump_posted_ = false;
-  // Entries to apply could not be read because there were no free file descriptors. The timer tries
-  // again.
+  // Entries to apply could not be read because there were no free file descriptors. The timer
+  // retries.
   bool apply_waits_ = false;
   bool draining_ = false;
   // Used by drain(). A member, so that its memory is reused.

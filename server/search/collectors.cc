@@ -35,12 +35,12 @@ namespace {
 
 using query::MatchExtent;
 
-// Beside the counts the largest batch fits into a message, too.
+// Leaves space in the message for the largest batch.
 constexpr std::size_t kReplyBytesMax = std::size_t{6} << 20;
-// A search ends when its counts take so much, so that the next batch most likely fits.
+// A search ends when its counts reach this size, so that the next batch most likely still fits.
 constexpr std::size_t kReplyBytesEnough = std::size_t{2} << 20;
-// The most that a group takes in the reply without its values, its Numbers without the rounded
-// ones, and each of these.
+// Upper bounds for the reply bytes of a group without its values, of its Numbers without the
+// rounded ones, and of each rounded number.
 constexpr std::size_t kGroupBytes = 48;
 constexpr std::size_t kNumbersBytes = 56;
 constexpr std::size_t kRoundedBytes = 18;
@@ -59,7 +59,7 @@ std::size_t encoded_bytes(const RecordGroup& group) {
 // Counts take this many times more memory than bytes in the reply.
 constexpr std::size_t kCountsMemoryFactor = 5;
 
-// Asks a MemoryCheck for the memory to look at one batch.
+// Requests the memory for evaluating one batch from a MemoryCheck.
 class BatchMemory {
  public:
   explicit BatchMemory(const MemoryCheck& check) : check_(check) {}
@@ -73,7 +73,7 @@ class BatchMemory {
     return std::move(reader);
   }
 
-  // True if there is memory for the batch and `bytes` more. Asks only now and then.
+  // True if there is memory for the batch and `bytes` more. Calls the check only occasionally.
   bool has_memory_for(std::size_t bytes) {
     if (!check_ || bytes <= covered_) return true;
     covered_ = bytes + bytes / 4;
@@ -153,7 +153,7 @@ void RecordCounter::add(RecordGroup group, std::optional<double> number, std::ui
       (before == 0 ? kNumbersBytes : 0) + (numbers.rounded.size() - before) * kRoundedBytes;
 }
 
-// ---------------------------------------------------------------- counting from a finder
+// ---------------------------------------------------------------- counting from the search index
 
 bool RecordCounter::begin(storage::SearchIndex& search_index) {
   columns_.emplace(search_index, scope_.by, scope_.level_mask);
@@ -239,7 +239,7 @@ RecordCounter::Verdict RecordCounter::collect(const Entry& batch) {
   const std::size_t bytes = reader->remaining().size();
   query::Prefilter prefilter(query_.root(), reader->remaining());
   if (!prefilter.may_match(reader->remaining())) return {.wanted = false, .bytes = bytes};
-  // Counted only when all of the batch was read.
+  // Matches are counted only after the entire batch was read.
   found_.clear();
   std::size_t reply_after = reply_bytes();
   std::vector<FieldView> fields;

@@ -1,9 +1,9 @@
 #pragma once
 
-// The two ways in which a node applies a query to a shard: it leaves out the batches without a
-// match, or it counts the matches. Each judge serves one read (storage/log/log_search.h).
+// The two ways in which a node applies a query to a shard: filtering out batches without a match,
+// and counting matches. Each collector serves one read (storage/log/log_search.h).
 //
-// A judge reports the memory that it needs for a batch to its MemoryCheck. If that refuses, the
+// A collector reports the memory that it needs for a batch to its MemoryCheck. If that refuses, the
 // batch is returned, and the client filters or counts it.
 
 #include <cstddef>
@@ -27,8 +27,8 @@
 
 namespace lignum::server {
 
-// Wants the batches with a record that matches, and those that cannot be decoded: the client
-// reports what is wrong with them.
+// Selects the batches that have a matching record, and those that cannot be decoded, so that the
+// client reports the error.
 class RecordFilter final : public storage::BatchCollector {
  public:
   explicit RecordFilter(query::Query query, MemoryCheck memory = {})
@@ -46,8 +46,8 @@ class RecordFilter final : public storage::BatchCollector {
   std::optional<IndexFilter> index_filter_;
 };
 
-// Counts the records that match. Wants only the batches that the client has to count: those that
-// cannot be decoded, and those with more long values than a reply has room for.
+// Counts matching records. Selects only the batches that the client has to count: those that cannot
+// be decoded, and those with more long values than fit into a reply.
 class RecordCounter final : public storage::BatchCollector {
  public:
   struct Scope {
@@ -70,12 +70,12 @@ class RecordCounter final : public storage::BatchCollector {
   [[nodiscard]] Verdict collect(const Entry& batch) override;
   [[nodiscard]] bool full() const override;
 
-  // After the search.
+  // Valid after the search.
   [[nodiscard]] const Counts& counts() const { return counts_; }
   [[nodiscard]] Counts take_counts() { return std::move(counts_); }
 
  private:
-  // A record that look() has found.
+  // A matching record found by collect().
   struct Found {
     RecordGroup group;
     std::optional<double> number;
@@ -83,10 +83,10 @@ class RecordCounter final : public storage::BatchCollector {
 
   // Counts a batch by its header alone, if all its records are in one group.
   [[nodiscard]] bool count_by_header(const EntryHeader& batch);
-  // Adds it to found_. Returns the most bytes that it adds to the reply.
+  // Adds the record to found_. Returns an upper bound for the bytes that it adds to the reply.
   [[nodiscard]] std::size_t note_found(const ReadRecord& record);
   void add(RecordGroup group, std::optional<double> number, std::uint64_t records);
-  // The most that one group of columns_ takes in the reply, and that all groups do.
+  // Upper bounds for the reply bytes of one group of columns_, and of all groups.
   [[nodiscard]] std::size_t group_bytes() const;
   [[nodiscard]] std::size_t reply_bytes() const;
 

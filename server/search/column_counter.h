@@ -1,5 +1,7 @@
 #pragma once
 
+// Counts records from the columns of a search index, without reading them.
+
 #include <array>
 #include <boost/unordered/unordered_flat_map.hpp>
 #include <cstddef>
@@ -17,26 +19,26 @@
 
 namespace lignum::server {
 
-// Counts records by the columns of one finder, batch by batch, without reading them.
-//
-// The codes of a record are put side by side into one number, its key. Keys are counted, and only
-// turned into values at the end. Used by one thread; the finder and `by` outlive it.
+// The column codes of a record are concatenated into one integer key. Keys are counted batch by
+// batch, and decoded into values only at the end. Not thread-safe; the search index and `by` must
+// outlive it.
 class ColumnCounter {
  public:
   // Only records with a level in `level_mask` are counted.
   ColumnCounter(storage::SearchIndex& search_index, const CountBy& by, std::uint32_t level_mask)
       : search_index_(search_index), fields_(search_index), by_(by), level_mask_(level_mask) {}
 
-  // Prepares to count the records of the batch from number `from` on, each if its share is "all".
-  // Returns false if the finder does not know enough about one of them. Counts nothing yet.
+  // Prepares to count the records of the batch, starting at number `from`, whose entry in `shares`
+  // is kAll. Returns false if the search index lacks information about one of them. Counts nothing
+  // yet.
   [[nodiscard]] bool prepare(const storage::SearchIndexBatch& batch, std::size_t from,
                              std::span<const query::MatchExtent> shares);
-  // The most groups that count() would add.
+  // An upper bound for the groups that count() would add.
   [[nodiscard]] std::size_t new_groups_max() const;
   // After a successful prepare(). Adds only Counts::other_fields to `counts`.
   void count(Counts& counts);
 
-  // The groups so far, and the most bytes that the values of one have.
+  // The number of groups so far, and the maximum size of one group's values.
   [[nodiscard]] std::size_t groups() const { return counted_.size() + dense_keys_.size(); }
   [[nodiscard]] std::size_t value_bytes_max() const { return value_bytes_max_; }
 
@@ -45,13 +47,13 @@ class ColumnCounter {
     std::optional<double> number;
     std::uint64_t records = 0;
   };
-  // Returns all that was counted. A group may come more than once. Called once.
+  // Returns all counts. A group may appear more than once. Called once.
   [[nodiscard]] std::vector<Counted> take();
 
  private:
-  // Keys of so few bits are counted in an array.
+  // Keys of up to this many bits are counted in an array.
   static constexpr unsigned kDenseBitsMax = 16;
-  // A column that is counted by, and the place of its code in a key. Null: not asked for.
+  // A grouping column and the position of its code in a key. The column is null if not requested.
   struct Part {
     const storage::SearchIndexColumn* column = nullptr;
     unsigned shift = 0;
@@ -62,7 +64,7 @@ class ColumnCounter {
   void load_columns();
   [[nodiscard]] std::span<const std::uint16_t> codes_of(
       const storage::SearchIndexColumn& column) const;
-  // Both return false if a chosen record has a value, or names, that the finder does not list.
+  // Both return false if a chosen record has a value or names that the search index does not list.
   [[nodiscard]] bool check_codes(PartOf part);
   [[nodiscard]] bool note_names(std::size_t record);
   void empty_dense();
@@ -80,7 +82,7 @@ class ColumnCounter {
   unsigned key_bits_ = 0;
   std::size_t value_bytes_max_ = 0;
   const storage::SearchIndexColumn* levels_ = nullptr;
-  // For each code of levels_: level_mask_ has it.
+  // For each code of levels_, whether level_mask_ includes it.
   std::vector<std::uint8_t> wanted_levels_;
   // The column of names, once it is needed; and for each code whether it was noted.
   const storage::SearchIndexColumn* names_ = nullptr;
@@ -90,13 +92,13 @@ class ColumnCounter {
   std::size_t first_record_ = 0;
   std::vector<std::uint8_t> chosen_;
   std::vector<std::uint64_t> keys_;
-  // Their interval, if they all have the same.
+  // The records' interval, if they all share one.
   std::optional<TimeUs> interval_;
   std::vector<std::uint16_t> names_to_note_;
 
   // By interval and key.
   boost::unordered_flat_map<std::pair<TimeUs, std::uint64_t>, std::uint64_t> counted_;
-  // More records, of one interval: by key, and the keys that have some.
+  // Additional counts for one interval, indexed by key, and the keys with a nonzero count.
   TimeUs dense_interval_ = 0;
   std::vector<std::uint32_t> dense_;
   std::vector<std::uint16_t> dense_keys_;

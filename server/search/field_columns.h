@@ -12,14 +12,14 @@
 
 namespace lignum::server {
 
-// The columns of one finder, by the names that queries use. A finder stores no column for a label,
-// so that one is derived from the field names of each record and from the columns of those fields.
-// Used by one thread; the finder outlives it.
+// The columns of one search index, by the names that queries use. Labels have no stored column, so
+// theirs is derived from each record's field names and the columns of those fields. Not
+// thread-safe; the search index must outlive it.
 class FieldColumns {
  public:
   explicit FieldColumns(storage::SearchIndex& search_index) : search_index_(search_index) {}
 
-  // Null if the finder does not know the values. The column lives as long as this object.
+  // Null if the search index does not have the values. The column lives as long as this object.
   [[nodiscard]] const storage::SearchIndexColumn* find(std::string_view name);
 
  private:

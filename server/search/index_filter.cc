@@ -45,7 +45,7 @@ void write_names(const ReadRecord& record, std::string& out) {
   constexpr std::size_t kNameMax = 255;
   out.clear();
   for (const FieldView& field : record.fields) {
-    // So long a value is not listed.
+    // A value of this length is not listed.
     if (field.name.size() > kNameMax)
       return out.resize(storage::SearchIndexWriter::kValueBytesMax + 1);
     out += static_cast<char>(field.name.size());
@@ -118,7 +118,7 @@ std::vector<std::string_view> names_in(std::string_view value) {
   return names;
 }
 
-// ---------------------------------------------------------------- asking
+// ---------------------------------------------------------------- evaluating
 
 query::BatchTraits IndexFilter::traits() const {
   return {.earliest = batch_.earliest, .latest = batch_.latest, .levels = levels_, .tokens = this};

@@ -1,7 +1,8 @@
 #pragma once
 
-// What finders mean to queries: what a batch tells the builder, and what a query concludes from it.
-// Both sides are here, because "absent" is right only as long as they agree.
+// Builds search index entries from record batches, and evaluates queries against the search index.
+// Both must tokenize records identically. Otherwise a search would skip batches that contain
+// matches.
 
 #include <cstdint>
 #include <map>
@@ -28,8 +29,8 @@ namespace lignum::server {
 // as `record` and `fields` are.
 [[nodiscard]] ReadRecord view_of(const RecordView& record, std::vector<FieldView>& fields);
 
-// A storage::DescribeBatch: the words of every text that a query can see, a column for every name
-// that it can ask for, and the two columns below. Any thread.
+// A storage::DescribeBatch. Indexes the tokens of every searchable text, a column for every
+// queryable name, and the two columns below. Thread-safe.
 [[nodiscard]] bool describe_batch(const Entry& batch, storage::SearchIndexWriter& writer);
 
 // The column with the level of each record. Null if unknown.
@@ -41,26 +42,27 @@ namespace lignum::server {
 [[nodiscard]] const storage::SearchIndexColumn* names_column(storage::SearchIndex& search_index);
 [[nodiscard]] std::vector<std::string_view> names_in(std::string_view value);
 
-// Applies a query to what one finder knows. Each answer is none, all or unknown; whoever gets
-// "unknown" reads the records. Used by one thread; the query and the finder outlive it.
+// Evaluates a query against one search index. Each result is kNone, kAll or kUnknown; for kUnknown
+// the caller must read the records. Not thread-safe; the query and the search index must outlive
+// it.
 class IndexFilter final : private query::TokenFilter {
  public:
-  // The finder has a summary.
+  // The search index must have a summary.
   IndexFilter(const query::Query& query, storage::SearchIndex& search_index)
       : query_(query), search_index_(search_index), fields_(search_index) {}
 
-  // False if no record matches that the finder has seen. Reads only the pages of the words.
+  // False if no indexed record matches. Reads only the Bloom filter pages of the query's tokens.
   [[nodiscard]] bool may_match();
-  // From the words, times and `levels` of the batch.
+  // Evaluates the query against the tokens, times and `levels` of the batch.
   [[nodiscard]] query::MatchExtent match_extent_of(const storage::SearchIndexBatch& batch,
                                                    std::uint32_t levels);
-  // For each record, from the columns as well. Valid until the next call.
+  // Returns a result for each record, also using the columns. Valid until the next call.
   [[nodiscard]] std::span<const query::MatchExtent> shares_of(
       const storage::SearchIndexBatch& batch, std::uint32_t levels);
 
  private:
   using Shares = std::span<query::MatchExtent>;
-  // A node that a column decides, and its answer for each code.
+  // A query node that a column decides, and its result for each code.
   struct Leaf {
     const storage::SearchIndexColumn* column = nullptr;
     std::vector<query::MatchExtent> by_code;
@@ -79,7 +81,7 @@ class IndexFilter final : private query::TokenFilter {
   const query::Query& query_;
   storage::SearchIndex& search_index_;
   FieldColumns fields_;
-  // The batch that is being judged.
+  // The batch being evaluated.
   storage::SearchIndexBatch batch_;
   std::uint32_t levels_ = 0;
   std::map<const query::Node*, Leaf> leaves_;

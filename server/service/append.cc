@@ -46,8 +46,8 @@ ServiceReply encode(const AppendOutcome& outcome) {
 // Kafka's timestamp of a record that has none.
 constexpr TimeMs kNoTimestamp = -1;
 
-// Returns a valid batch again, with `now` as the time of the records without one. Otherwise they
-// would be from 1969, and no search by time would find them.
+// Rebuilds a valid batch with `now` as the timestamp of records that have none. Otherwise they
+// would date from 1969, and no search by time would find them.
 Result<Payload> with_times(Bytes batch, TimeMs now) {
   TRY_ASSIGN(reader, BatchReader::open(batch));
   BatchBuilder builder({.batch_bytes_max = kDecompressedBytesMax});
@@ -124,7 +124,7 @@ void serve_append(const ServiceContext& context, Call call, Respond respond) {
       .account = std::move(call.account.name),
       .not_before_us = call.not_before_us};
   if (wanted.has_expected_offset()) request.expected_offset = Offset(wanted.expected_offset());
-  // Shared with the refusal below: exactly one of the two ways uses it.
+  // Shared with the refusal below; exactly one of the two paths uses it.
   auto back = std::make_shared<Respond>(std::move(respond));
   const auto reply = [&router, back, shard,
                       section](const std::expected<AppendOutcome, Refusal>& outcome) {

@@ -27,7 +27,7 @@ namespace lignum::server {
 
 namespace {
 
-// How long group 0 may take to answer.
+// Timeout for a confirmation from the metadata group.
 constexpr std::int64_t kConfirmUs = 2'000'000;
 
 Result<Requirement> stream_requirement(Permission permission, std::uint64_t id,
@@ -39,7 +39,7 @@ Result<Requirement> stream_requirement(Permission permission, std::uint64_t id,
 
 Result<void> check_token(const Router& router, const Caller& caller) {
   if (!caller.has_token || !router.rejects_token()) return {};
-  // The users behind a node's own client are not at fault, and may try another node.
+  // The users of an internal client are not at fault, and may try another node.
   return fail(caller.acts_for_others ? Errc::kUnavailable : Errc::kUnauthenticated,
               "the cluster's token was rotated, and this node still has the old one; copy the file "
               "'token' from another node to its data directory, and restart it");
@@ -51,26 +51,25 @@ Result<void> check_current(const Router& router, const AccessPolicy& policy,
                            const Requirement& requirement) {
   if (requirement.permission == Permission::kNothing) return {};
   const bool is_node = caller.acts_for_others && caller.acts_for == Caller::kNode;
-  // The probes ask like this, without a connection.
+  // Health probes call in this way, without a connection.
   if (is_node && caller.address.empty() && requirement.status_only) return {};
   TRY(check_token(router, caller));
   if (policy.insecure || (caller.has_token && !caller.acts_for_others)) return {};
   if (users.empty()) {
-    // The checkpoint of a node that has just started may be older than the first user. Then it must
-    // not serve streams to everybody on its machine.
+    // The checkpoint of a node that has just started may predate the first user. The node must not
+    // serve streams to all local clients in that state.
     if (requirement.permission == Permission::kLogin || router.knows_users()) return {};
-    return fail(Errc::kUnavailable, "this node does not know yet who may use it; retry");
+    return fail(Errc::kUnavailable, "this node has not loaded the users yet; retry");
   }
   const bool anonymous = caller.login == nullptr && !caller.acts_for_others;
   if (anonymous || is_node || requirement.status_only || trusts_users(router, policy)) return {};
   return fail(Errc::kUnavailable,
-              fmt::format("this node serves no users, because it has not reached a quorum of group "
-                          "0 {} and may have missed a revocation (access.max_staleness); retry, or "
-                          "use another node",
+              fmt::format("this node serves no users, because it has not reached a quorum of the metadata group {} and may have missed a revocation (access.max_staleness); retry, or use another node",
                           router.knows_users() ? "for too long" : "since its start"));
 }
 
-// Ids can be guessed, so a refusal does not name a stream on which the user has no right at all.
+// Ids can be guessed, so a refusal does not name a stream on which the user has no permission at
+// all.
 Result<void> check_permission(const AccessTable& users, const AccessPolicy& policy,
                               const Caller& caller, const Requirement& requirement) {
   auto checked = check_access(users, policy, caller, requirement.permission, requirement.name);
@@ -134,7 +133,7 @@ net::Identity identify(const Router& router, const AccessPolicy& policy, const C
     return {.kind = Kind::kUser, .name = user->name};
   }
   if (requires_login(router, policy)) return {.kind = Kind::kUnauthenticated};
-  // Without users the nodes' own clients prove nothing, and every client may do everything.
+  // Without users, internal clients do not authenticate, and every client has full access.
   if (users->empty() && caller.name == Caller::node().name) {
     return {.kind = Kind::kInternal, .name = Caller::kNode};
   }
@@ -167,7 +166,7 @@ Result<Requirement> requirement_of(const wire::Request& request, const net::Rout
     case Body::kStat:
       return Requirement{.permission = Permission::kLogin, .status_only = true};
     case Body::kInitProducer:
-    // These leave out what the user has no right to.
+    // These omit streams on which the user has no permission.
     case Body::kBulk:
     case Body::kWatch:
     case Body::kListStreams:
@@ -206,19 +205,19 @@ Result<Requirement> requirement_of(const wire::Request& request, const net::Rout
     case Body::kShards: {
       if (!request.shards().has_load()) return Requirement{.permission = Permission::kAdmin};
       const std::string& name = request.shards().load().stream();
-      // A list leaves out what the user has no right to.
+      // A listing omits entries on which the user has no permission.
       return Requirement{
           .permission = name.empty() ? Permission::kLogin : Permission::kAnyPermission,
           .name = name};
     }
     case Body::kUsers: {
-      // Everybody may see what they may do themselves.
+      // Every user may see their own permissions.
       const bool changes = request.users().change_case() != wire::UsersRequest::CHANGE_NOT_SET;
       return Requirement{.permission = changes ? Permission::kChangeUsers : Permission::kLogin};
     }
     case Body::kConsumers: {
       const std::string& name = request.consumers().name();
-      // A list leaves out what the user has no right to.
+      // A listing omits entries on which the user has no permission.
       return name.empty() ? Requirement{.permission = Permission::kLogin}
                           : Requirement{.permission = Permission::kGroup, .name = name};
     }
@@ -241,7 +240,7 @@ Result<void> check_request(const Router& router, const AccessPolicy& policy, con
   const auto users = router.users();
   const auto table = router.table();
   auto requirement = requirement_of(request, *table);
-  // Without users, the inner clients of nodes may have no token.
+  // Without users, internal clients may have no token.
   if (request.has_section() && !users->empty())
     requirement = Requirement{.permission = Permission::kToken};
   const bool of_streams = !requirement || request.has_bulk() || request.has_watch();
@@ -252,9 +251,9 @@ Result<void> check_request(const Router& router, const AccessPolicy& policy, con
     TRY(check_access(*users, policy, caller, Permission::kAnyPermission, names[i]));
   }
   if (!requirement) {
-    // Strangers do not learn which ids exist.
+    // Unauthenticated clients must not learn which ids exist.
     TRY(check_access(*users, policy, caller, Permission::kLogin, {}));
-    // The service says what is wrong, but only to callers with all rights: it may know the stream a
+    // Only administrators reach the service, which reports the error: it may know the stream a
     // moment later.
     if (check_access(*users, policy, caller, Permission::kAdmin, {})) return {};
     return std::unexpected(requirement.error());
@@ -267,15 +266,15 @@ Result<void> check_request(const Router& router, const AccessPolicy& policy, con
 void confirm_refusal(const Router& router, const Caller& caller, Error refusal,
                      std::int64_t deadline_monotonic_us, Check check,
                      AuthorizationCallback decided) {
-  // Nothing that group 0 knows lets in a client that has shown nothing. Once there are users, there
-  // always are.
+  // Newer metadata cannot admit a client without credentials, because a cluster that has users
+  // never loses all of them.
   const bool unauthenticated = refusal.code() == Errc::kUnauthenticated &&
                                caller.login == nullptr && caller.acts_for.empty() &&
                                !router.users()->empty();
   if (unauthenticated || !check_token(router, caller))
     return decided(std::unexpected(std::move(refusal)));
   if (router.hosted_group(kMetaGroup)->group() == nullptr) {
-    return decided(fail(Errc::kUnavailable, "this node does not know yet who may use it; retry"));
+    return decided(fail(Errc::kUnavailable, "this node has not loaded the users yet; retry"));
   }
   // The client may have waited for records until its deadline.
   const std::int64_t requested = router.now().monotonic_us;
@@ -288,8 +287,7 @@ void confirm_refusal(const Router& router, const Caller& caller, Error refusal,
     if (current) return decided(check());
     if (stale) return decided(std::unexpected(std::move(refusal)));
     decided(fail(Errc::kUnavailable,
-                 fmt::format("group 0 cannot say now who may do this, so only holders of the "
-                             "token are served: {}",
+                 fmt::format("the metadata group cannot confirm permissions now, so only holders of the token are served: {}",
                              current.error().message())));
   };
   router.on_meta([until, confirmed = std::move(confirmed)](MetaGroup& meta) mutable {
@@ -311,24 +309,24 @@ void authorize(const Router& router, const AccessPolicy& policy, const Caller& c
 
 void authorize_hello(const Router& router, const AccessPolicy& policy, const Caller& caller,
                      AuthorizationCallback decided) {
-  // Each request of a node's own client is checked, and gets an error that its user can retry.
+  // Each request of an internal client is checked separately, and gets an error that its user can
+  // retry.
   if (caller.has_token && caller.acts_for_others) return decided({});
   if (caller.has_token) return decided(check_token(router, caller));
   if (caller.acts_for_others) {
     return decided(fail(Errc::kPermissionDenied,
-                        "only a client that shows the cluster's token may act for others"));
+                        "only a client that presents the cluster token may act for others"));
   }
   if (!caller.encrypted && !caller.local && !policy.insecure) {
     return decided(fail(Errc::kUnauthenticated,
-                        "this node takes only encrypted connections from other machines: log in "
-                        "with the line that 'logctl users add' has printed, or use --token-file"));
+                        "this node accepts only encrypted connections from other machines: log in with the connection string printed by 'logctl users add', or use --token-file"));
   }
-  // Requests without a login are refused one by one: some need none.
+  // Requests without a login are checked individually, because some need none.
   if (caller.login == nullptr) return decided({});
   authorize(router, policy, caller, {.permission = Permission::kLogin, .status_only = true},
             router.now().monotonic_us + kConfirmUs,
             [decided = std::move(decided)](Result<void> checked) mutable {
-              // Each request is checked, too. Until then group 0 may have a leader.
+              // Each request is checked again, and by then the metadata group may have a leader.
               const bool unknown = !checked && checked.error().code() == Errc::kUnavailable;
               decided(unknown ? Result<void>() : std::move(checked));
             });

@@ -36,7 +36,7 @@ namespace lignum::server {
 namespace {
 
 constexpr std::int64_t kProposeUs = 10'000'000;
-// With the moves that are done, they fit into a reply.
+// Chosen so that planned and completed moves fit into one reply.
 constexpr std::size_t kStepsShownMax = 300;
 
 void propose_move(MetaGroup& meta, const net::StreamRoute& stream, ShardNumber shard, GroupId to,
@@ -91,7 +91,7 @@ void add_disk_warnings(const ClusterLoad& load, bool on, wire::BalanceState& sta
     state.add_warnings(fmt::format(
         "the disk of node {} is {:.0f} % full: its groups take no shards{}", node.node(),
         100 * fill,
-        on && fill > kDiskHigh ? ", and its replicas move to other nodes that have room" : ""));
+        on && fill > kDiskHigh ? ", and its replicas move to other nodes that have free space" : ""));
   }
 }
 
@@ -159,7 +159,7 @@ void Balancer::average(const ClusterLoad& load) {
   for (auto& [shard, sum] : state_.shards) sum *= retained;
   for (auto& [group, sum] : state_.others) sum *= retained;
   state_.weight = state_.weight * retained + 1;
-  // Less than a byte in each second.
+  // Drop shards that average less than one byte per second.
   std::erase_if(state_.shards, [this](const auto& each) { return each.second < state_.weight; });
   for (const auto& [shard, rate] : load.shards()) state_.shards[shard] += load_of(rate);
   for (const wire::NodeLoad& node : load.nodes) {
@@ -225,7 +225,7 @@ std::string Balancer::why_no_move(const net::RoutingTable& table) const {
   const auto [idlest, busiest] = std::ranges::minmax(groups, {}, &GroupWeight::load);
   if (busiest.load < kLoadMin) {
     return fmt::format(
-        "nothing needs to move: the busiest group takes {}, and the balance begins at {}",
+        "nothing needs to move: the busiest group takes {}, and rebalancing starts at {}",
         rate_text(busiest.load), rate_text(kLoadMin));
   }
   const double mean = sum / static_cast<double>(groups.size());
@@ -238,7 +238,7 @@ std::string Balancer::why_no_move(const net::RoutingTable& table) const {
     return fmt::format("{}; but group {} has no leader yet, or a replica of it is being copied",
                        spread, waits->group.value());
   }
-  return spread + "; but no move would help: the busy shards are too large, or have moved lately";
+  return spread + "; but no move would help: the busy shards are too large, or have moved recently";
 }
 
 wire::BalanceState Balancer::describe(const ServiceContext& context, const MetaGroup& meta) const {

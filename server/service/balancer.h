@@ -1,5 +1,7 @@
 #pragma once
 
+// Automatic rebalancing of shards (docs/operating/balance.md).
+
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -19,29 +21,30 @@ namespace lignum::server {
 class MetaGroup;
 struct ServiceContext;
 
-// Spreads the load of the cluster while this node leads group 0 (docs/operating/balance.md).
+// Balances the cluster's load while this node is the metadata leader.
 //
-// It measures all nodes every kMeasureUs and keeps an average for each shard. Then it plans one
-// move at a time, as shard_balance.h decides, and tells the Placer about the disks. A new leader
-// measures anew. Part of the ServiceContext. Its state belongs to the meta group's lane.
+// It measures all nodes every kMeasureUs and keeps a moving average per shard. It plans one move at
+// a time, using shard_balance.h, and reports disk usage to the ReplicaAllocator. A new leader
+// starts with no measurements. Part of the ServiceContext; its state is confined to the metadata
+// group's reactor.
 class Balancer {
  public:
   static constexpr std::int64_t kMeasureUs = 10'000'000;
   static constexpr std::int64_t kHalfLifeUs = 600'000'000;
-  // So many measurements, without a silent node, come before the first move.
+  // Number of measurements in which all nodes replied that must precede the first move.
   static constexpr int kMeasurementsMin = 12;
-  // Between the end of a move and the next one.
+  // Pause between the end of a move and the start of the next.
   static constexpr std::int64_t kPauseUs = 2'000'000;
   // A planned move that has not happened is withdrawn after this time.
   static constexpr std::int64_t kPlanUs = 60'000'000;
   // A shard stays this long after a move, and twice as long for each older section that it has.
   static constexpr std::int64_t kCooldownUs = 3'600'000'000;
-  // A group takes no shard while a disk of it is fuller than this.
+  // A group receives no shards while any of its disks is fuller than this fraction.
   static constexpr double kDiskFillMax = 0.8;
 
   // Call this once a second, from any thread. `context` owns this object.
   void on_tick(const ServiceContext& context);
-  // On the lane of `meta`, which leads.
+  // Must be called on the reactor of `meta`, which must be the leader.
   [[nodiscard]] wire::BalanceState describe(const ServiceContext& context,
                                             const MetaGroup& meta) const;
 
@@ -51,20 +54,21 @@ class Balancer {
   void average(const ClusterLoad& load);
   // Withdraws plans that are too old. Returns true if a move is planned.
   static bool expire_plans(const net::RoutingTable& table, const Now& now, MetaGroup& meta);
-  // Why nothing moves now, whatever the load. Empty if there is no such reason.
+  // Returns the reasons, other than load, why no shard can move now.
   [[nodiscard]] std::vector<std::string> blockers(const net::RoutingTable& table) const;
   [[nodiscard]] std::vector<GroupWeight> group_weights(const net::RoutingTable& table) const;
   [[nodiscard]] std::vector<BalanceStep> plan(const net::RoutingTable& table, TimeUs now,
                                               std::size_t steps_max) const;
   [[nodiscard]] std::string why_no_move(const net::RoutingTable& table) const;
 
-  // All of it is of this leadership.
+  // State that is valid for one leadership term.
   struct LeaderState {
     Term term;
     std::int64_t next_measure = 0;
     std::int64_t next_move = 0;
     int measurements = 0;
-    // Decaying sums of the loads of shards, of what each group has besides, and of the number 1.
+    // Exponentially decaying sums of each shard's load, of each group's remaining load, and of the
+    // constant 1 (the normalizing weight).
     std::map<ShardKey, double> shards{};
     std::map<GroupId, double> others{};
     double weight = 0;

@@ -64,7 +64,7 @@ std::uint32_t access_version(const ServiceContext& context, const Caller& caller
   return crc32c(std::as_bytes(std::span(text)));
 }
 
-// One bulk request. Runs on the lane of its group after begin().
+// One bulk request. Runs on its group's reactor after begin().
 class Bulk : public std::enable_shared_from_this<Bulk> {
  public:
   Bulk(const ServiceContext& context, Call call, Respond respond)
@@ -191,8 +191,8 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
              });
   }
 
-  // Adds the answers of a wave to the reply. False if it has failed the request instead: the group
-  // has stopped and must not be used any more.
+  // Adds the results of a wave to the reply. Returns false if it has failed the request instead,
+  // because the group has stopped and must not be used any more.
   bool collect_wave() {
     const bool stopped = std::ranges::any_of(wave_, [](const ServiceReply& response) {
       return static_cast<Errc>(response.response.failure().code()) == Errc::kShuttingDown;
@@ -240,14 +240,14 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
 
   void finish() {
     if (access_version(context_, call_.caller) != access_) {
-      return respond_(failure(Error(Errc::kUnavailable, "the user's rights have changed; retry")));
+      return respond_(failure(Error(Errc::kUnavailable, "the user's permissions have changed; retry")));
     }
     reply_.set_access_version(access_);
     respond_(std::move(result_));
   }
 
   struct Unread {
-    // Into the shards of the request and the results of the reply.
+    // Index into the shards of the request and the results of the reply.
     int index = 0;
     ShardKey stored;
   };
@@ -315,7 +315,7 @@ void serve_watch(const ServiceContext& context, const Call& call, Respond respon
         fmt::format("a watch needs at most {} ascending ranges of ids", net::kWatchRangesMax))));
   }
   const std::uint32_t access = access_version(context, call.caller);
-  // A reader whose rights have changed reads all its shards again, and is refused there.
+  // A reader whose permissions have changed rereads all its shards, and is refused there.
   const bool same_access = access == wanted.access_version();
   const std::int64_t wait_us = same_access ? std::int64_t{wanted.wait_ms()} * 1000 : 0;
   WatchRequest request{

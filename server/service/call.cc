@@ -51,7 +51,7 @@ ServiceReply failure(const Refusal& refusal) {
 std::string cut_text(std::string_view text, std::size_t bytes_max) {
   if (text.size() <= bytes_max) return std::string(text);
   std::size_t end = bytes_max;
-  // A byte 10xxxxxx goes on with a character.
+  // Skip UTF-8 continuation bytes (10xxxxxx).
   while (end > 0 && (static_cast<unsigned char>(text[end]) & 0xC0U) == 0x80U) --end;
   return std::string(text.substr(0, end)) + "...";
 }
@@ -65,10 +65,9 @@ std::string chain_bytes(const Hash128& chain) {
   return text;
 }
 
-// The sizes of the product in one line, each of which must fit into the next:
-// a record into a batch, a batch into what a group may hold uncommitted, that into what a flush may
-// have under way when the power fails, a batch into a message, all of it into a segment. Nothing
-// here runs: a change that breaks the order does not compile.
+// Compile-time checks that each size limit fits into the next: a record into a batch, a batch into
+// a group's uncommitted bytes, those into the bytes that may be in flight at a power failure, a
+// batch into a message, and all of them into a segment.
 
 inline constexpr raft::Options kCore;
 inline constexpr net::MessageLimits kMessage;
@@ -77,8 +76,8 @@ static_assert(kRecordBytesMax <= kBatchBytesMax);
 static_assert(kBatchBytesMax <= storage::kPayloadBytesMax);
 static_assert(kBatchBytesMax + raft::kEntryOverheadBytes <= kCore.uncommitted_bytes_max);
 
-// What the core counts for an entry is at least what it takes on disk, so that its bound holds for
-// the bytes of a torn tail too. An entry over the bound goes through alone.
+// The Raft core's accounted size of an entry is at least its size on disk, so its bound also holds
+// for a torn tail. An entry that exceeds the bound is admitted alone.
 static_assert(storage::kEnvelopeBytes + storage::kEntryHeaderBytes + storage::kFrameAlignment <=
               raft::kEntryOverheadBytes);
 static_assert(kCore.uncommitted_bytes_max + kBatchBytesMax <= storage::kInFlightWindowMax);

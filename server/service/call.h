@@ -1,6 +1,6 @@
 #pragma once
 
-// What all services share: a request and its answer, and the lookup of the shard that it names.
+// Types and helpers shared by all services: the request, its reply, and shard lookup.
 
 #include <atomic>
 #include <cstddef>
@@ -28,7 +28,7 @@ namespace lignum::server {
 
 class Search;
 
-// The reply: the header, and the pieces of the payload in order.
+// A reply: the header, and the payload buffers in order.
 struct ServiceReply {
   wire::Response response;
   std::vector<Payload> payload;
@@ -44,18 +44,18 @@ struct Call {
   // The server replies with an error at this time.
   std::int64_t deadline_monotonic_us = 0;
   Caller caller{};
-  // Becomes true when the connection closes: nobody waits for the answer any more. May be null.
+  // Becomes true when the connection closes. May be null.
   std::shared_ptr<const std::atomic<bool>> closed{};
-  // Of a search: becomes true when its client cancels it or has left. May be null.
+  // For a search: becomes true when the client cancels it or disconnects. May be null.
   std::shared_ptr<const std::atomic<bool>> cancelled{};
-  // The Kafka front end has made it, and has held the caller to its rates. An append then follows
-  // Kafka's rules for forgotten producers and for records without a time.
+  // The request comes from the Kafka front end, which has already enforced the caller's quotas. An
+  // append then follows Kafka's rules for expired producers and for records without a timestamp.
   bool from_kafka = false;
-  // Of an append: the section to send it to, in place of the newest one.
+  // For an append: the section to send it to, instead of the newest one.
   std::optional<net::Section> section{};
-  // Of an append whose user is above its rate: the monotonic time until which it waits.
+  // For an append that exceeds its user's quota: the monotonic time until which it is delayed.
   std::int64_t not_before_us = 0;
-  // Who is charged for the request in ServiceContext::budgets. Set by dispatch().
+  // The account that is charged for the request in ServiceContext::budgets. Set by dispatch().
   net::Account account{};
   // The grant that a read grows for its reply, before it responds. Null: not charged.
   std::shared_ptr<net::Grant> memory{};
@@ -70,7 +70,7 @@ inline constexpr std::int64_t kDeadlineMaxUs = 300'000'000;
 // Limit for the bytes of an error message.
 inline constexpr std::size_t kFailureTextMax = 4096;
 
-// Makes the reply for an error. Cuts the message at kFailureTextMax, because it may quote the
+// Builds an error reply. Truncates the message at kFailureTextMax, because it may quote the
 // request.
 [[nodiscard]] ServiceReply failure(const Error& error);
 [[nodiscard]] ServiceReply failure(const Refusal& refusal);
@@ -81,15 +81,15 @@ inline constexpr std::size_t kFailureTextMax = 4096;
 
 [[nodiscard]] std::string chain_bytes(const Hash128& chain);
 
-// Returns the stream of a shard, valid as long as `table`. kNotFound if the catalogue does not
-// contain the stream or shard.
+// Returns the stream of a shard, valid as long as `table`. Fails with kNotFound if the cluster
+// metadata does not contain the stream or shard.
 [[nodiscard]] Result<const net::StreamRoute*> find_stream(const Router& router,
                                                           const net::RoutingTable& table,
                                                           ShardKey shard);
 
-// Checks that a producer id was allocated or is a content id. kUnknownProducer if it was not;
-// kUnavailable if this node may not know it yet. Without this check a client could invent a very
-// high id. When its session was evicted, the shard would refuse all new producers.
+// Checks that a producer id was allocated or is a content id. Fails with kUnknownProducer if not,
+// or with kUnavailable if this node may not know it yet. Without this check a client could invent a
+// very high id, and once its producer state was evicted, the shard would refuse all new producers.
 [[nodiscard]] Result<void> check_producer(const Router& router, ProducerId producer);
 
 void encode_stream(const net::StreamRoute& stream, wire::StreamInfo& info);
@@ -104,11 +104,11 @@ class StreamsPage {
 
   explicit StreamsPage(Streams& streams) : streams_(streams) {}
 
-  // Adds a stream. Returns false and adds nothing if there is no room. The first stream always
+  // Adds a stream. Returns false and adds nothing if the page is full. The first stream always
   // fits.
   [[nodiscard]] bool add(const net::StreamRoute& stream);
-  // Adds the visible streams whose names sort after `after`, while there is room. Returns true if
-  // there are more. The internal stream of the consumer groups is left out.
+  // Adds the visible streams whose names sort after `after`, until the page is full. Returns true
+  // if there are more. Omits the internal stream of the consumer groups.
   [[nodiscard]] bool add_after(const net::RoutingTable& table, std::string_view after,
                                const StreamFilter& visible);
 

@@ -48,7 +48,7 @@ void serve_routing(const Router& router, const AddressOf& address_of, Respond re
     if (!leader) continue;
     if (auto address = address_of(*leader)) route.set_leader(*std::move(address));
   }
-  // The clients of a node that is alone keep to the address that they were given.
+  // Clients of a single-node cluster keep the address that they were given.
   for (const net::NodeRoute& node : table->nodes()) {
     if (table->nodes().size() > 1 && !node.address.empty()) reply.add_nodes(node.address);
   }
@@ -60,7 +60,7 @@ void serve_routing(const Router& router, const AddressOf& address_of, Respond re
 
 namespace {
 
-// `left` names more were asked for than `request` has.
+// `left` is the number of requested names that were cut from `request`.
 ServiceReply resolved(const Router& router, const StreamFilter& visible,
                       const wire::ResolveRequest& request, int left) {
   const auto table = router.table();
@@ -96,7 +96,7 @@ void serve_resolve(const Router& router, const AccessPolicy& access, const Call&
   if (all) {
     return respond(resolved(router, visible_streams(router, access, call.caller), request, left));
   }
-  // That a stream does not exist may only be said by a catalogue that is not behind.
+  // Only up-to-date metadata may report that a stream does not exist.
   router.on_meta([&router, access, caller = call.caller, request = std::move(request), left,
                   deadline = call.deadline_monotonic_us,
                   respond = std::move(respond)](MetaGroup& meta) mutable {
@@ -133,7 +133,7 @@ void encode_node(const net::NodeRoute& node, wire::ClusterNode& out) {
   out.set_draining(node.draining);
 }
 
-// A client that waits for a change gets its answer so long before its deadline.
+// A client that waits for a change gets its reply this long before its deadline.
 constexpr std::int64_t kReplyMarginUs = 200'000;
 
 ServiceReply members_of_cluster(const Router& router) {

@@ -56,14 +56,13 @@ ServiceReply reply_to_decision(CoordinatorResult<void> decision, DataGroup& grou
   switch (decision.error()) {
     case CoordinatorError::kNotCoordinator:
       return failure(
-          Refusal{.error = Error(Errc::kNotLeader, "another node keeps this consumer group"),
+          Refusal{.error = Error(Errc::kNotLeader, "another node coordinates this consumer group"),
                   .leader = group.replica().other_leader()});
     case CoordinatorError::kNotFound:
       return failure(Error(Errc::kNotFound, "there is no such consumer group"));
     case CoordinatorError::kFull:
       return failure(Error(Errc::kTooLarge,
-                           "there is no room for more offsets of consumer groups; "
-                           "delete those that are not needed, or raise limits.memory"));
+                           "memory limit for consumer group offsets reached; delete unused consumer groups, or raise limits.memory"));
     case CoordinatorError::kHasMembers:
     case CoordinatorError::kUnknownMember:
       return failure(
@@ -87,7 +86,7 @@ ServiceReply home_reply(const net::RoutingTable& table) {
   return reply;
 }
 
-// `use` gets a catalogue that is not behind.
+// Calls `use` with an up-to-date routing table.
 void with_current_table(const Router& router, std::int64_t deadline, Respond respond,
                         std::move_only_function<void(Router::TablePtr, Respond)> use) {
   router.on_meta([&router, deadline, respond = std::move(respond),
@@ -175,7 +174,7 @@ void encode_view(const ConsumerGroupView& view, const net::RoutingTable& table,
   info.set_active_us(view.active);
   std::map<ShardKey, wire::ConsumedShard> shards;
   for (const auto& [key, committed] : view.offsets) {
-    // Kafka clients take a negative offset for none.
+    // Kafka clients treat a negative offset as none.
     if (committed.offset >= 0) shards[key].set_committed(committed.offset);
   }
   for (const schema::ConsumerMember& member : view.members.members()) {
@@ -222,7 +221,7 @@ Result<CommittedOffsets> offsets_to_set(const ServiceContext& context, const Cal
   CommittedOffsets offsets;
   for (const wire::ConsumedShard& each : call.request.consumers().set_offsets().offsets()) {
     const ShardKey key{.stream = StreamId(each.stream()), .shard = ShardNumber(each.shard())};
-    // First, so that the number of shards of a foreign stream stays unknown.
+    // Check first, so that the shard count of an inaccessible stream is not revealed.
     if (const net::StreamRoute* const stream = table.find(key.stream)) {
       TRY(check_requirement(
           context.router, context.access, call.caller,
@@ -287,7 +286,7 @@ void serve_consumers(const ServiceContext& context, const Call& call, Respond re
   const wire::ConsumersRequest& request = call.request.consumers();
   const bool needs_name = !request.has_find() && !request.has_list();
   if (request.what_case() == wire::ConsumersRequest::WHAT_NOT_SET) {
-    return respond(failure(Error(Errc::kUnsupported, "this server does not know the request")));
+    return respond(failure(Error(Errc::kUnsupported, "this server does not support the request")));
   }
   if ((needs_name && request.name().empty()) ||
       request.name().size() > kConsumerGroupNameBytesMax) {
@@ -296,7 +295,7 @@ void serve_consumers(const ServiceContext& context, const Call& call, Respond re
                                                   kConsumerGroupNameBytesMax))));
   }
   if (request.has_find()) return find_consumers(context.router, call, std::move(respond));
-  // Offsets of a stream that this node does not know yet would be left out in silence.
+  // Otherwise the offsets of a stream that this node does not know yet would be silently omitted.
   with_current_table(context.router, call.deadline_monotonic_us, std::move(respond),
                      [&context, call](Router::TablePtr table, Respond back) {
                        call_coordinator(context, call, std::move(table), std::move(back));

@@ -89,19 +89,19 @@ void serve(const ServiceContext& context, Call call, Respond respond) {
       return serve_shards(context, call, std::move(respond));
     case Body::kSection:
       return serve_section(context, std::move(call), std::move(respond));
-    // The session answers these.
+    // The session handles these.
     case Body::kHello:
     case Body::kPing:
     case Body::kCancel:
-    // Only older versions told the token.
+    // Only older versions returned the token.
     case Body::kToken:
     case Body::BODY_NOT_SET:
       break;
   }
-  respond(failure(Error(Errc::kUnsupported, "this server does not know the request")));
+  respond(failure(Error(Errc::kUnsupported, "this server does not support the request")));
 }
 
-// Whoever asked the wrong node is told where the right one is.
+// Adds the leader's address to a failure that names a leader.
 void add_leader_address(const ServiceContext& context, ServiceReply& reply) {
   if (!reply.response.has_failure() || !reply.response.failure().has_leader_node()) return;
   wire::Failure& failure = *reply.response.mutable_failure();
@@ -111,14 +111,14 @@ void add_leader_address(const ServiceContext& context, ServiceReply& reply) {
   *(moved ? failure.mutable_group_leader() : failure.mutable_leader()) = *std::move(address);
 }
 
-// Replies to these tell what is in a stream.
+// Returns true if the reply reveals the contents of a stream.
 bool reveals_content(const wire::Request& request) {
   return request.has_read() || request.has_offsets() || request.has_describe_stream() ||
          request.has_read_group() || request.has_watch();
 }
 
 // If the users change or become stale while a request is served, its caller is checked again before
-// the reply leaves. So a waiting read ends when its right is taken away.
+// the reply is sent. A waiting read therefore ends when its permission is revoked.
 Respond checked_again(const ServiceContext& context, const Call& call, Respond respond) {
   auto requested =
       std::make_shared<const Call>(Call{.request = call.request,
@@ -178,7 +178,7 @@ void serve_safely(const ServiceContext& context, Call call, const std::shared_pt
             (*back)(std::move(reply));
           });
   } catch (const std::bad_alloc&) {
-    (*back)(failure(Error(Errc::kOverloaded, "this node has no memory for the request; retry")));
+    (*back)(failure(Error(Errc::kOverloaded, "this node is out of memory for the request; retry")));
   } catch (const std::exception& error) {
     (*back)(failure(Error(Errc::kInternal, fmt::format("a request failed: {}", error.what()))));
   }

@@ -1,8 +1,8 @@
 #pragma once
 
-// Passes every client request to its service, with a deadline, if its caller has the right to it
-// (authorization.h) and is within its rates (quota.h). Runs on the connection's lane; never blocks
-// or throws. An exception from a library becomes kInternal. Services may reply from any lane.
+// Routes each client request to its service with a deadline, if the caller is authorized
+// (authorization.h) and within its quotas (quota.h). Runs on the connection's reactor; never blocks
+// or throws. An exception from a library becomes kInternal. Services may reply from any reactor.
 
 #include <cstdint>
 #include <functional>
@@ -25,12 +25,12 @@ namespace lignum::server {
 struct ServiceContext {
   const Router& router;
   NodeInfo info;
-  // Returns the host:port at which clients reach a node. Empty if it is unknown. Called for each
-  // request, because the node's own port may be known only after the server listens. Called on any
-  // lane.
+  // Returns the host:port at which clients reach a node, or nothing if it is unknown. Called for
+  // each request, because the node's own port may be known only after the server listens. Called on
+  // any reactor.
   std::function<std::optional<std::string>(NodeId)> address_of;
   AccessPolicy access{};
-  // The pools that callers share.
+  // The resource pools shared by all callers.
   net::Budgets budgets = net::unlimited_budgets();
   // Returns the CPU time of the calling thread in microseconds. Simulations have none.
   std::function<std::int64_t()> thread_cpu_us = [] { return std::int64_t{0}; };

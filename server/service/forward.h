@@ -11,10 +11,10 @@ namespace lignum::server {
 // True if Request.forward_to names another address than that of this node.
 [[nodiscard]] bool is_for_another_node(const ServiceContext& context, const Call& call);
 
-// Sends the request once, in the caller's name, to the member at Request.forward_to, and responds
-// with its response. The caller's rights must have been checked; the other node checks them again.
-// Without a response the error is kNotLeader if the request was not sent. Otherwise it is
-// kUnknownOutcome for a change and kUnavailable for a read. May be called from any thread.
+// Sends the request once, on the caller's behalf, to the member at Request.forward_to, and relays
+// its response. The caller's permissions must have been checked; the other node checks them again.
+// Without a response, the error is kNotLeader if the request was not sent, and otherwise
+// kUnknownOutcome for a change and kUnavailable for a read. Thread-safe.
 void forward_request(const ServiceContext& context, Call call, Respond respond);
 
 }  // namespace lignum::server

@@ -40,12 +40,12 @@ void add_to(wire::AppendRate& sum, const wire::AppendRate& rate) {
   sum.set_batches(sum.batches() + rate.batches());
 }
 
-// Results that arrive on several threads, each in its own place.
+// Collects results from several threads, each in its own slot.
 template <class Part>
 struct Deps {
   Deps(std::size_t count, std::function<void(std::vector<Part>)> then)
       : parts(count), open(count + 1), done(std::move(then)) {}
-  // Called once for each part, and once by the one who asks.
+  // Called once for each part, and once by the initiator.
   void one_done() {
     if (open.fetch_sub(1) == 1) done(std::move(parts));
   }
@@ -105,7 +105,7 @@ NodePart part_of(NodeId node, const net::CallResult& result) {
   if (load.node() == node.value()) return {.load = load};
   const bool older = result.error && result.error->code() == Errc::kUnsupported;
   return {.missing = fmt::format("node {} {}", node.value(),
-                                 older ? "runs an older version" : "does not answer")};
+                                 older ? "runs an older version" : "does not respond")};
 }
 
 ClusterLoad joined(std::vector<NodePart> parts) {

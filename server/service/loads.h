@@ -1,7 +1,7 @@
 #pragma once
 
-// Measures the load of a node, and collects that of all nodes. From any thread; so are the
-// callbacks.
+// Measures the load of this node and collects the load of all nodes. The functions are thread-safe,
+// and callbacks may run on any thread.
 
 #include <functional>
 #include <map>
@@ -16,27 +16,27 @@ namespace lignum::server {
 
 struct ServiceContext;
 
-// Lists all shards of `stream` that had appends. Without one: the 100 busiest of each group, but
-// no more than fit into a reply.
+// Reports all shards of `stream` that had appends. Without a stream, reports the 100 busiest shards
+// of each group, but no more than fit into a reply.
 void measure_node(const ServiceContext& context, std::optional<StreamId> stream,
                   std::function<void(wire::NodeLoad)> done);
 
 struct ClusterLoad {
-  // Of the nodes that have answered.
+  // The loads of the nodes that replied.
   std::vector<wire::NodeLoad> nodes;
-  // One sentence for each of the others.
+  // One message for each node that did not reply.
   std::vector<std::string> missing;
 
-  // A shard counts on every node that has led it lately.
+  // Sums each shard's rate over all nodes that have recently led it.
   [[nodiscard]] std::map<ShardKey, wire::AppendRate> shards() const;
   [[nodiscard]] std::map<GroupId, NodeId> leaders() const;
 };
 
-// Asks all nodes, and waits two seconds at most. `stream` is a name, or empty.
+// Queries all nodes, and waits at most two seconds. `stream` is a name, or empty.
 void measure_cluster(const ServiceContext& context, const std::string& stream,
                      std::function<void(ClusterLoad)> done);
 
-// What the balance counts (server/state/meta/shard_balance.h).
+// Returns the load figure that the balancer uses (server/state/meta/shard_balance.h).
 [[nodiscard]] double load_of(const wire::AppendRate& rate);
 
 }  // namespace lignum::server

@@ -41,18 +41,18 @@ const char* role_name(raft::Role role) {
   return "unknown";
 }
 
-// What is wrong with all groups together may take so much of a reply, whose header has 256 KiB:
-// 1,024 groups take some 130 KiB without it.
+// Total size limit for the corruption and error messages of all groups. A reply's header holds 256
+// KiB, and 1,024 groups take about 130 KiB without them.
 constexpr std::size_t kCorruptionBytesMax = std::size_t{96} << 10;
-// Of the data directory's path.
+// Maximum length of the data directory's path in a reply.
 constexpr std::size_t kPathBytesMax = 4096;
 
-// The answer while the groups are being asked; each writes its own message.
+// The reply under construction. Each group writes its own message.
 struct Stat {
   ServiceReply result;
   std::atomic<std::size_t> open{0};
   std::atomic<bool> disk_full{false};
-  // Of one group.
+  // Per group.
   std::size_t corruption_bytes_max = 0;
   Respond respond;
 
@@ -163,7 +163,7 @@ void encode_group(const ReplicaStatus& status, std::size_t corruption_bytes_max,
     group.add_learners(learner.node.value());
   }
   group.set_corruption(cut_text(status.corruption, corruption_bytes_max));
-  // Damage that was cut is longer than its bound by what says so.
+  // A truncated corruption message exceeds its limit by the truncation notice.
   const std::size_t left =
       corruption_bytes_max - std::min(corruption_bytes_max, group.corruption().size());
   group.set_error(cut_text(status.error, left));
@@ -182,7 +182,7 @@ void serve_stat(const ServiceContext& context, const Call& call, Respond respond
   const std::size_t groups = hosted_groups->size() + 1;
   stat->open = groups;
   stat->corruption_bytes_max = kCorruptionBytesMax / groups;
-  // All messages exist before the first group answers.
+  // Allocate all messages before the first group replies.
   for (std::size_t i = 0; i < groups; ++i) reply.add_groups();
   reply.mutable_groups(0)->set_group(kMetaGroup.value());
   router.on_meta([stat, &group = *reply.mutable_groups(0)](const MetaGroup& meta) {

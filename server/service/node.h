@@ -1,6 +1,6 @@
 #pragma once
 
-// The services about this node: its status, and the level of its own log.
+// Node-level services: status and log level.
 
 #include <cstddef>
 #include <cstdint>
@@ -20,7 +20,7 @@ namespace lignum::server {
 
 struct ServiceContext;
 
-// Facts about the process. Filled in by App; the functions are called on lanes.
+// Information about the process. Filled in by App; the functions are called on reactors.
 struct NodeInfo {
   std::string cluster_id;  // 16 bytes
   std::uint32_t node_id = 0;
@@ -28,23 +28,23 @@ struct NodeInfo {
   std::string data_directory;
   std::function<std::uint64_t()> uptime_ms;
   std::function<std::uint64_t()> disk_free_bytes;
-  // Used bytes of that disk, and used and available ones together, as `df` counts. 0: unknown.
+  // Used bytes of the data disk, and the sum of used and available bytes, as in `df`. 0: unknown.
   std::function<std::pair<std::uint64_t, std::uint64_t>()> disk_use = [] {
     return std::pair<std::uint64_t, std::uint64_t>();
   };
   std::function<std::uint64_t()> resident_bytes;
   std::function<std::int64_t()> cpu_us;
   std::function<std::uint32_t()> connections;
-  // Those of clients without a login.
+  // The number of unauthenticated connections.
   std::function<std::uint32_t()> connections_without_login = [] { return 0U; };
   // --insecure
   bool insecure = false;
   // How far the wall clock is ahead of those of the other nodes; empty if none is known.
   std::function<std::optional<std::int64_t>()> clock_ahead_us = [] { return std::nullopt; };
   std::function<Result<std::string>(std::string_view)> set_log_level;
-  // Makes the key of a user: "lgn_" and 32 random bytes as 43 characters (base64url).
+  // Generates a user key: "lgn_" and 32 random bytes as 43 characters (base64url).
   std::function<std::string()> make_user_key = nullptr;
-  // The public key of the cluster, for login lines. Empty while the node has no token.
+  // The cluster's public key, for connection strings. Empty while the node has no token.
   std::function<std::string()> cluster_key = [] { return std::string(); };
   // As ClusterKeys::sign_backup(). Returns an empty string while the node has no token.
   std::function<std::string(std::string_view digest)> sign_backup = [](std::string_view) {
@@ -56,8 +56,8 @@ struct NodeInfo {
   std::function<std::optional<wire::CertificateStatus>()> certificate = [] { return std::nullopt; };
 };
 
-// Fills in the status of one group. Its damage and trouble texts together take at most
-// `corruption_bytes_max`; longer ones are cut and marked.
+// Fills in the status of one group. Its corruption and error messages together take at most
+// `corruption_bytes_max`; longer ones are visibly truncated.
 void encode_group(const ReplicaStatus& status, std::size_t corruption_bytes_max,
                   wire::GroupStatus& group);
 

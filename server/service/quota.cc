@@ -69,7 +69,7 @@ std::optional<ServiceReply> enforce_rate_quota(const ServiceContext& context, Ca
   const std::int64_t wait_ms = (wait_us + kMillisecond - 1) / kMillisecond;
   ServiceReply refused = failure(
       Error(Errc::kOverloaded,
-            fmt::format("this user may not {} more than its rate on this node; retry in {} ms",
+            fmt::format("this user has exceeded its {} quota on this node; retry in {} ms",
                         writes ? "write" : "read", wait_ms)));
   refused.response.mutable_failure()->set_retry_ms(static_cast<std::uint32_t>(wait_ms));
   return refused;
@@ -93,7 +93,7 @@ void charge_read(const ServiceContext& context, const Caller& caller,
 
 std::string search_account(const ServiceContext& context, const Call& call) {
   constexpr std::size_t kAccountBytesMax = 256;
-  // Without users the nodes have no login, and every client may do everything.
+  // Without users, nodes have no login and every client has full access.
   const bool trusted = call.caller.has_token || context.router.users()->empty();
   const std::string& named = call.request.account();
   if (trusted && !named.empty()) return named.substr(0, kAccountBytesMax);
@@ -114,7 +114,7 @@ std::int64_t charge_search_cpu(const ServiceContext& context, const std::string&
 }
 
 std::optional<ServiceReply> enforce_quota(const ServiceContext& context, const Call& call) {
-  // A cluster has 2^34 producer ids for its whole life.
+  // A cluster has only 2^34 producer ids for its lifetime.
   constexpr std::uint64_t kProducerIdsPerSecond = 1000;
   if (net::is_search(call.request)) {
     const std::int64_t wait_us = charge_search_cpu(context, search_account(context, call), 0);
@@ -129,7 +129,7 @@ std::optional<ServiceReply> enforce_quota(const ServiceContext& context, const C
       user->name, Flow::kProducerIds, kProducerIdsPerSecond, 1, context.router.now().monotonic_us);
   if (wait_us == 0) return std::nullopt;
   return retry_after(
-      wait_us, fmt::format("a user may start {} producers in a second", kProducerIdsPerSecond));
+      wait_us, fmt::format("a user may start at most {} producers per second", kProducerIdsPerSecond));
 }
 
 }  // namespace lignum::server

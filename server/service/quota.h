@@ -1,6 +1,6 @@
 #pragma once
 
-// Holds users to the rates that their administrator has set (server/access/rate_limits.h).
+// Enforces per-user quotas on requests (server/access/rate_limits.h).
 
 #include <cstdint>
 #include <optional>
@@ -15,8 +15,8 @@
 
 namespace lignum::server {
 
-// A write above the rate is delayed for at most this long, and refused if it would wait longer.
-// Agents such as Promtail give up on a request after 10 s.
+// A write that exceeds the quota is delayed for at most this long, and refused if it would wait
+// longer. Agents such as Promtail give up on a request after 10 s.
 inline constexpr std::int64_t kWriteDelayMaxUs = 5'000'000;
 
 // Returns the µs after which the user of `caller` may continue. Counts `bytes` only if that is at
@@ -25,16 +25,17 @@ inline constexpr std::int64_t kWriteDelayMaxUs = 5'000'000;
                                        RateLimits::Flow flow, std::uint64_t bytes,
                                        std::int64_t wait_max_us = 0);
 
-// Applies the user's rate to an append or read. Sets Call::not_before_us of an append that must
-// wait. Returns the refusal of a read above the rate, or of an append that would wait too long.
+// Applies the user's quota to an append or read. Sets Call::not_before_us for an append that must
+// wait. Returns a refusal for a read that exceeds the quota, or for an append that would wait too
+// long.
 [[nodiscard]] std::optional<ServiceReply> enforce_rate_quota(const ServiceContext& context,
                                                              Call& call);
 
-// Counts `bytes` of a request that was admitted before their number was known.
+// Charges bytes that were not yet known when the request was admitted.
 void charge_bytes(const ServiceContext& context, const Caller& caller, RateLimits::Flow flow,
                   std::uint64_t bytes);
 
-// Counts the records in the reply to a read.
+// Charges the records in the reply to a read.
 void charge_read(const ServiceContext& context, const Caller& caller,
                  std::span<const Payload> records);
 

@@ -283,7 +283,7 @@ ServiceReply sign_backup_digest(const NodeInfo& info, const std::string& digest)
   }
   std::string signature = info.sign_backup(digest);
   if (signature.empty()) {
-    return failure(Error(Errc::kUnavailable, "this node has no token yet to sign a backup with"));
+    return failure(Error(Errc::kUnavailable, "cannot sign the backup: this node has no token yet"));
   }
   ServiceReply result;
   result.response.mutable_read_group()->set_signature(std::move(signature));

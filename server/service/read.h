@@ -1,6 +1,6 @@
 #pragma once
 
-// The parts of the read services that bulk requests (bulk.cc) share.
+// Read helpers shared by the read services and bulk requests (bulk.cc).
 
 #include <memory>
 
@@ -14,7 +14,7 @@
 namespace lignum::server {
 
 // Reads the section that `wanted` names from the applied state, without waiting for records.
-// `search` is Call::search. Call on the group's lane; `respond` runs there, too.
+// `search` is Call::search. Must be called on the group's reactor; `respond` also runs there.
 void read_now(DataGroup& group, const wire::ReadRequest& wanted,
               const std::shared_ptr<Search>& search, const std::shared_ptr<net::Grant>& memory,
               Respond respond);

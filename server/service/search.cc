@@ -56,7 +56,7 @@ bool PooledSearchStep::admit(std::move_only_function<void()> wake) {
   if (!slot_) {
     auto grant =
         search_->context().budgets.searches.acquire(search_->account(), 1, std::move(wake));
-    // Every pool has room for one unit.
+    // Every pool has capacity for at least one unit.
     CHECK(grant.has_value());
     slot_ = *std::move(grant);
   }

@@ -1,11 +1,11 @@
 #pragma once
 
-// Runs the searches of callers: reads with a query or a count (docs/design/0031-budgets.md).
+// Runs searches, which are reads with a query or a count (docs/design/0031-budgets.md).
 //
 // A search proceeds in steps, one for each read of a shard. Each step takes a slot of
 // net::Budgets::searches, is charged to its user's --search-cpu, and stops when its request is
-// cancelled or its deadline passes. Even the query is parsed in the pool: patterns can take long to
-// compile, and a lane must not wait for that.
+// cancelled or its deadline passes. The query is also parsed in the pool, because compiling
+// patterns can be slow and must not block a reactor.
 
 #include <atomic>
 #include <cstdint>
@@ -30,10 +30,10 @@
 
 namespace lignum::server {
 
-// What the steps of one request share. Safe from any thread.
+// State shared by the steps of one request. Thread-safe.
 class Search {
  public:
-  // Returns null if the call is no search. `context` must outlive the result.
+  // Returns null if the call is not a search. `context` must outlive the result.
   [[nodiscard]] static std::shared_ptr<Search> of(const ServiceContext& context, const Call& call);
 
   Search(const ServiceContext& context, const Call& call);
@@ -63,8 +63,8 @@ class Search {
 // One step of a Search, which filters or counts.
 class PooledSearchStep final : public SearchStep {
  public:
-  // A step ends with the first batch after this time, so that other steps get their turn and the
-  // client sees progress. The simulator's clock stands still during a step.
+  // A step ends with the first batch after this time slice, so that other steps can run and the
+  // client sees progress. The simulator's clock does not advance during a step.
   static constexpr std::int64_t kSliceUs = 200'000;
 
   // Without `count`, the step returns the batches that have a match.
@@ -98,7 +98,7 @@ class PooledSearchStep final : public SearchStep {
   // Only valid during run().
   storage::BatchCollector* collector_ = nullptr;
   std::int64_t slice_us_ = 0;
-  // Set by the first full(), so that a step with a slow start still gets somewhere.
+  // Set by the first full(), so that a step that starts slowly still makes progress.
   mutable std::optional<std::int64_t> slice_end_;
 };
 

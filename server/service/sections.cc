@@ -29,10 +29,11 @@ namespace lignum::server {
 
 namespace {
 
-// How long this node's replica may take, and then the leader.
+// Timeouts for this node's replica, and then for the leader.
 constexpr std::int64_t kLocalUs = 1'000'000;
 constexpr std::int64_t kRelayUs = 5'000'000;
-// The client must hear which group is silent before it gives up, or it would blame this node.
+// The client must learn which group is unresponsive before it times out, or it would blame this
+// node.
 constexpr std::int64_t kRelayMarginUs = 100'000;
 
 template <class Body>
@@ -68,14 +69,14 @@ Errc code_of(const ServiceReply& outcome) {
   return static_cast<Errc>(outcome.response.failure().code());
 }
 
-// As if this node's own replica had given it.
+// Converts a remote result into the reply that a local replica would have given.
 ServiceReply reply_of(net::CallResult result, GroupId group) {
   if (result.error && (!result.response.has_failure() || result.error->may_retry())) {
     ServiceReply silent =
         failure(Error(Errc::kUnavailable,
-                      fmt::format("group {}, which has records of this shard, does not answer: {}",
+                      fmt::format("group {}, which has records of this shard, does not respond: {}",
                                   group.value(), result.error->message())));
-    // A last attempt without time would blame the wrong group.
+    // A final attempt with no time left would blame the wrong group.
     silent.response.mutable_failure()->set_retry_ms(2 * kRelayMarginUs / 1000);
     return silent;
   }
@@ -125,7 +126,7 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
 
   [[nodiscard]] const net::Section& newest() const { return sections_.back(); }
 
-  // Asks this node's replica, and the leader if that fails or is behind.
+  // Queries this node's replica, and the leader if that fails or lags.
   void send_request(const net::Section& section, wire::Request request, IsEnough is_enough,
                     Then then) {
     set_shard(request, net::stored_key(shard_, section.number));
@@ -204,8 +205,8 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
         });
   }
 
-  // Completes the answer of the newest section by the older ones from `index` on. It asks only
-  // those that matter.
+  // Merges the older sections from `index` on into the reply of the newest one. Queries only those
+  // that can affect the result.
   void add_offsets(std::size_t index) {
     const wire::OffsetsRequest& wanted = request_.offsets();
     for (; index + 1 < sections_.size(); ++index) {
@@ -216,7 +217,7 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
       if (!has_start_ || (may_contain && !has_offset_) || wanted.with_bytes()) break;
     }
     if (index + 1 >= sections_.size()) return respond_(std::move(reply_));
-    // A replica that has not applied the seal may lack the record that is looked for.
+    // A replica that has not applied the seal may lack the requested record.
     send_request(
         sections_[index], request_,
         [](const wire::Response& reply) { return reply.offsets().sealed(); },
@@ -230,7 +231,7 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
 
   void merge(const net::Section& section, const wire::OffsetsReply& older) {
     wire::OffsetsReply& all = *reply_.response.mutable_offsets();
-    // It is trimmed, so what the sections before it have said is out of date.
+    // This section is trimmed, so the results of earlier sections are stale.
     if (older.start_offset() > section.first.value()) {
       all = of_newest_;
       has_start_ = has_offset_ = false;
@@ -301,7 +302,7 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
   const std::int64_t deadline_;
   const std::shared_ptr<net::Grant> memory_;
   Respond respond_;
-  // Of an offsets request: the answer so far, and what an older section has contributed.
+  // For an offsets request: the reply so far, and which fields an older section has supplied.
   ServiceReply reply_;
   wire::OffsetsReply of_newest_;
   bool has_start_ = false;
@@ -348,7 +349,7 @@ ServiceReply for_shard(const Router& router, ShardKey shard, const net::Section&
   const net::Section newest = router.newest_section(*stream, shard.shard);
   wire::Failure& refusal = *response.mutable_failure();
   refusal.set_group(newest.group.value());
-  // With kNotLeader, older clients would take the leader for that of the group that they know.
+  // With kNotLeader, older clients would mistake the leader for that of the group that they know.
   if (newest.number > 0) refusal.set_code(static_cast<std::uint32_t>(Errc::kNotFound));
   if (newest.number == section.number && !opens) return outcome;
   refusal.set_message(fmt::format("the shard continues in group {}{}", newest.group.value(),

@@ -1,10 +1,11 @@
 #pragma once
 
-// Makes the sections of a shard (net/routing/sections.h) look like one shard to clients.
+// Presents the sections of a shard (net/routing/sections.h) to clients as one shard.
 //
-// Clients know one group for each shard: that of the newest section. For an older one the node asks
-// its own replica, or else that group's leader through its inner client. A node that does not know
-// the newest section yet meets a sealed one, which never claims to be the end. From any thread.
+// Clients know only the group of each shard's newest section. For an older section, the node
+// queries its own replica, or else that group's leader through the internal client. A node that
+// does not know the newest section yet finds a sealed one, which never claims to be the end of the
+// shard. The functions are thread-safe.
 
 #include "net/routing/sections.h"
 #include "raft/base/types.h"
@@ -13,11 +14,12 @@
 
 namespace lignum::server {
 
-// Serves a read, an offsets request or a trim. With Request.group: of that one section alone.
+// Serves a read, an offsets request or a trim. If Request.group is set, serves only that group's
+// section.
 void serve_in_sections(const Router& router, Call call, Respond respond);
 
-// Turns the answer of `section`, which this node took for the newest one, into that of the shard.
-// A refusal with kNotLeader then names the group in which the shard continues.
+// Converts the reply of `section`, which this node assumed to be the newest, into the reply for the
+// shard. A kNotLeader refusal then names the group in which the shard continues.
 [[nodiscard]] ServiceReply for_shard(const Router& router, ShardKey shard,
                                      const net::Section& section, ServiceReply outcome);
 

@@ -19,15 +19,16 @@
 
 namespace lignum::server {
 
-// The append service: checks the batch, passes it to the group of its shard, and sends the reply.
+// The append service: validates the batch, passes it to the group of its shard, and sends the
+// reply.
 //
-// The batch is checked here, on the connection's lane, so that groups on one lane do not wait for
-// the checks of others. All later work is constant for each batch (rule A6).
+// Validation runs on the connection's reactor, so that it does not delay other groups on the
+// group's reactor. All later work is constant per batch (invariant A6).
 
 void serve_append(const ServiceContext& context, Call call, Respond respond);
 
-// The read services: read batches of a section from an offset on, and get its first and next
-// offset. These and serve_trim() ask this node's replica of `group`; sections.h finds the sections.
+// The read services: read a section's batches from an offset, and get its first and next offsets.
+// These and serve_trim() use this node's replica of `group`; sections.h locates the sections.
 
 void serve_read(const Router& router, GroupId group, const wire::ReadRequest& wanted,
                 const std::shared_ptr<Search>& search, std::int64_t deadline_monotonic_us,
@@ -35,8 +36,8 @@ void serve_read(const Router& router, GroupId group, const wire::ReadRequest& wa
 void serve_offsets(const Router& router, GroupId group, const wire::OffsetsRequest& wanted,
                    std::int64_t deadline_monotonic_us, Respond respond);
 
-// The services for readers of many shards of one group (bulk.cc). Both leave out the streams that
-// the caller has no right to.
+// The services for readers of many shards of one group (bulk.cc). Both omit streams on which the
+// caller has no permission.
 
 void serve_bulk(const ServiceContext& context, Call call, Respond respond);
 void serve_watch(const ServiceContext& context, const Call& call, Respond respond);
@@ -48,10 +49,10 @@ void serve_read_group(const Router& router, const NodeInfo& info, const Call& ca
 // The stream services: create, list, describe, trim, change and delete streams.
 
 void serve_create_stream(const Router& router, const Call& call, Respond respond);
-// Leaves out what the caller has no right to.
+// Omits streams on which the caller has no permission.
 void serve_list_streams(const Router& router, const AccessPolicy& access, const Call& call,
                         Respond respond);
-// Asks the group of each shard. If a group is halted, the reply marks its shards as unavailable.
+// Queries the group of each shard. If a group is halted, the reply marks its shards as unavailable.
 void serve_describe_stream(const Router& router, const Call& call, Respond respond);
 void serve_trim(const Router& router, GroupId group, const wire::TrimRequest& wanted,
                 std::int64_t deadline_monotonic_us, Respond respond);
@@ -62,16 +63,16 @@ void serve_delete_stream(const Router& router, const Call& call, Respond respond
 using AddressOf = std::function<std::optional<std::string>(NodeId)>;
 
 void serve_routing(const Router& router, const AddressOf& address_of, Respond respond);
-// Leaves out what the caller has no right to.
+// Omits streams on which the caller has no permission.
 void serve_resolve(const Router& router, const AccessPolicy& access, const Call& call,
                    Respond respond);
 void serve_init_producer(const Router& router, const Call& call, Respond respond);
 
-// Lists the members from this node's copy of the catalogue: at once, or when that is newer than the
-// client's.
+// Lists the members from this node's copy of the cluster metadata: immediately, or once that copy
+// is newer than the client's.
 void serve_cluster(const Router& router, const Call& call, Respond respond);
-// Only the leader of group 0 can do this. Other nodes reply with kNotLeader and name the leader.
-// A caller without the token is told the path of this node's token file, never the token.
+// Only the metadata leader admits a node. Other nodes reply with kNotLeader and name the leader. A
+// caller without the token receives the path of this node's token file, never the token.
 void serve_join(const ServiceContext& context, const Call& call, Respond respond);
 void serve_drain_node(const Router& router, const Call& call, Respond respond);
 void serve_add_groups(const Router& router, const Call& call, Respond respond);
@@ -81,9 +82,9 @@ void serve_remove_node(const Router& router, const Call& call, Respond respond);
 
 void serve_users(const ServiceContext& context, const Call& call, Respond respond);
 
-// Lists the load of shards, moves one, or tells about the balance.
+// Lists the load of shards, moves a shard, or shows and configures the balancer.
 void serve_shards(const ServiceContext& context, const Call& call, Respond respond);
-// What nodes ask each other for that.
+// Serves the requests that nodes send each other to move shards.
 void serve_section(const ServiceContext& context, Call call, Respond respond);
 
 // Finds, lists and deletes consumer groups, and sets their offsets.

@@ -39,10 +39,10 @@ namespace lignum::server {
 
 namespace {
 
-// Of the shards in a reply, whose header has 256 KiB.
+// Size limit for the shards in a reply, whose header holds 256 KiB.
 constexpr std::size_t kListBytesMax = std::size_t{200} << 10;
 constexpr std::int64_t kOfferLimitUs = 3'000'000;
-// A client that waits for a move gets its answer so long before its deadline.
+// A client that waits for a move gets its reply this long before its deadline.
 constexpr std::int64_t kBeforeDeadlineUs = 200'000;
 
 Error no_stream(const std::string& name) {
@@ -98,7 +98,7 @@ ServiceReply list_shards(const net::RoutingTable& table, const ClusterLoad& load
   return response;
 }
 
-// Calls `use` on the meta group's lane, once the catalogue here is current.
+// Calls `use` on the metadata group's reactor, once the local metadata is up to date.
 void with_metadata(const Router& router, std::int64_t deadline, Respond respond,
                    std::move_only_function<void(MetaGroup&, Respond)> use) {
   router.on_meta(
@@ -121,7 +121,7 @@ void serve_load(const ServiceContext& context, const Call& call, Respond respond
                                           visible_streams(context.router, context.access, caller)));
                     });
   };
-  // That a stream does not exist may only be said by a catalogue that is not behind.
+  // Only up-to-date metadata may report that a stream does not exist.
   if (name.empty() || context.router.table()->find(name) != nullptr)
     return measure(std::move(respond));
   with_metadata(context.router, call.deadline_monotonic_us, std::move(respond),
@@ -135,8 +135,8 @@ ServiceReply not_leader(MetaGroup& meta) {
       Refusal{.error = meta.replica().refusal(), .leader = meta.replica().other_leader()});
 }
 
-// A move by hand, on the leader of group 0. It first asks both groups, so that the user learns at
-// once what is in the way. Then it plans the move and waits for its section.
+// A manual move, run on the metadata leader. It first checks both groups, so that the user
+// immediately learns of any obstacle. Then it plans the move and waits for the new section.
 class Move : public std::enable_shared_from_this<Move> {
  public:
   Move(const Router& router, const Call& call, Respond respond)
@@ -191,7 +191,7 @@ class Move : public std::enable_shared_from_this<Move> {
                                                                              : result.error->code(),
                 fmt::format("group {} is not ready for the move: {}", group.value(),
                             result.error->message())));
-      // A last attempt without time would blame the wrong group.
+      // A final attempt with no time left would blame the wrong group.
       refused.response.mutable_failure()->set_retry_ms(2 * kBeforeDeadlineUs / 1000);
       self->respond_(std::move(refused));
     };
@@ -237,7 +237,7 @@ class Move : public std::enable_shared_from_this<Move> {
                        .callback = [self = shared_from_this(),
                                     epoch = table->epoch()](const Result<void>& /*waited*/) {
                          if (self->router_.table()->epoch() == epoch) return self->give_up();
-                         // Not from inside of the list of waiters.
+                         // Post it, to avoid reentering the list of waiters.
                          self->router_.on_meta([self](MetaGroup& leader) { self->wait(leader); });
                        }});
   }
@@ -266,7 +266,7 @@ class Move : public std::enable_shared_from_this<Move> {
   const GroupId to_;
   const std::int64_t deadline_;
   Respond respond_;
-  // As it was at the beginning.
+  // The routing table at the start of the move.
   Router::TablePtr table_;
   const net::StreamRoute* stream_ = nullptr;
   net::Section from_;
@@ -293,7 +293,7 @@ void serve_shards(const ServiceContext& context, const Call& call, Respond respo
   const wire::ShardsRequest& request = call.request.shards();
   if (request.has_load()) return serve_load(context, call, std::move(respond));
   if (!request.has_move() && !request.has_balance()) {
-    return respond(failure(Error(Errc::kUnsupported, "this server does not know the request")));
+    return respond(failure(Error(Errc::kUnsupported, "this server does not support the request")));
   }
   with_metadata(
       context.router, call.deadline_monotonic_us, std::move(respond),

@@ -34,17 +34,17 @@ namespace lignum::server {
 
 namespace {
 
-// What is wrong with all shards of a stream together may take so much of a reply, whose header has
-// 256 KiB: 1,024 shards take some 85 KiB without it.
+// Total size limit for the error messages of all shards of a stream. A reply's header holds 256
+// KiB, and 1,024 shards take about 85 KiB without them.
 constexpr std::size_t kErrorBytesMax = std::size_t{96} << 10;
 
-// The answer to a describe while its shards are being asked. Each shard writes its own message.
+// The reply to a describe request, under construction. Each shard writes its own message.
 struct Description {
   ServiceReply result;
   // The shard that the client needs, and why this node cannot describe it.
   std::optional<std::uint32_t> wanted;
   std::optional<Refusal> refusal;
-  // Of one shard.
+  // Per shard.
   std::size_t error_bytes_max = 0;
   std::atomic<std::size_t> open{1};
   Respond respond;
@@ -138,7 +138,7 @@ void serve_list_streams(const Router& router, const AccessPolicy& access, const 
 
 namespace {
 
-// Completes the status of a shard's newest section by the older ones.
+// Merges the older sections into the status of a shard's newest section.
 void add_older(const Router& router, ShardKey shard,
                const std::shared_ptr<Description>& description, wire::ShardStatus& status) {
   // Short, because writers describe their stream, too.
@@ -197,7 +197,7 @@ PendingStatus locate_shard(const Router& router, const net::StreamRoute& stream,
                            wire::ShardStatus& status) {
   const ShardKey key{.stream = stream.id, .shard = ShardNumber(status.shard())};
   if (!whole) return {.status = &status, .stored = key};
-  // A replica here may know of a move that the catalogue here does not.
+  // A local replica may know of a move that the local metadata does not.
   const std::vector<net::Section> sections = router.sections(stream, key.shard);
   status.set_group(sections.back().group.value());
   return {.status = &status,
@@ -232,7 +232,7 @@ void describe_shards(const Router& router, GroupId id, const std::vector<Pending
   }
 }
 
-// As the catalogue is known here.
+// Describes a stream from the local metadata.
 void describe_known(const Router& router, const wire::DescribeStreamRequest& request,
                     Respond respond) {
   const std::string& name = request.name();
@@ -256,7 +256,7 @@ void describe_known(const Router& router, const wire::DescribeStreamRequest& req
   const auto count = static_cast<std::size_t>(reply.stream().shards_size());
   description->open = count + 1;
   description->error_bytes_max = kErrorBytesMax / std::max<std::size_t>(1, count);
-  // All messages exist before the first group answers.
+  // Allocate all messages before the first group replies.
   for (const wire::ShardPlacement& placement : reply.stream().shards()) {
     wire::ShardStatus& status = *reply.add_shards();
     status.set_shard(placement.shard());
@@ -289,7 +289,7 @@ void serve_describe_stream(const Router& router, const Call& call, Respond respo
     }
     return describe_known(router, request, std::move(respond));
   }
-  // That a stream does not exist may only be said by a catalogue that is not behind.
+  // Only up-to-date metadata may report that a stream does not exist.
   router.on_meta([&router, request, deadline = call.deadline_monotonic_us,
                   respond = std::move(respond)](MetaGroup& meta) mutable {
     meta.when_current(deadline, [&router, request, respond = std::move(respond)](
@@ -349,7 +349,7 @@ void serve_change_stream(const Router& router, const Call& call, Respond respond
 }
 
 void serve_delete_stream(const Router& router, const Call& call, Respond respond) {
-  // It would be written to the catalogue's log.
+  // Validate the name first, because it is written to the metadata log.
   const auto valid = check_stream_name(call.request.delete_stream().name());
   if (!valid) return respond(failure(valid.error()));
   router.on_meta([name = call.request.delete_stream().name(), deadline = call.deadline_monotonic_us,

@@ -62,7 +62,7 @@ Result<User> decode_user(const wire::User& user) {
   for (const wire::Rule& encoded : user.rules()) {
     const auto permission = parse_permission(encoded.permission());
     if (!permission) {
-      return fail(Errc::kInvalidArgument, "a right is read, write, manage, group or admin");
+      return fail(Errc::kInvalidArgument, "a permission must be read, write, manage, group or admin");
     }
     Rule rule{.permission = *permission, .names = encoded.names()};
     // A rule that is given twice counts once.
@@ -111,10 +111,10 @@ Result<Change> change_of(const wire::UsersRequest& request, const NodeInfo& info
     case Body::CHANGE_NOT_SET:
       break;
   }
-  return fail(Errc::kUnsupported, "this node does not know that change of a user");
+  return fail(Errc::kUnsupported, "this node does not support the requested user change");
 }
 
-// Administrators see all users; others see themselves, and so what they may do.
+// Administrators see all users; others see only themselves and their own permissions.
 ServiceReply list_of(const ServiceContext& context, const Caller& caller,
                      const std::string& after) {
   ServiceReply result;

@@ -31,24 +31,24 @@ namespace lignum::server {
 namespace {
 
 constexpr std::string_view kFooter = R"(
-Settings come from four places; a later one overrides an earlier one: defaults, the file of
---config (or LOGD_CONFIG), LOGD_* variables, flags.
+Settings are read from four sources, each overriding the previous one: defaults, the --config file
+(or LOGD_CONFIG), LOGD_* environment variables, flags.
 
-Signals: SIGTERM and SIGINT finish the work in progress and stop within five seconds; a second
-one stops at once. SIGHUP reads log.level again.
+Signals: SIGTERM and SIGINT shut down gracefully within five seconds; a second signal exits
+immediately. SIGHUP reloads log.level.
 
 Exit codes:
-  0  stopped, or done as asked
-  1  anything that is not listed here
-  2  wrong flag or setting
-  5  the address is in use, or the disk, files or memory are used up: another start may work
-  7  the data directory is in use, damaged, unreadable or was removed)";
+  0  success
+  1  any other error
+  2  invalid flag or setting
+  5  address in use, or out of disk space, file descriptors or memory; a restart may succeed
+  7  the data directory is in use, corrupt, unreadable or was removed)";
 
 struct Flags {
-  // By setting name; the app owns them and holds what was given.
+  // Keyed by setting name. The CLI::App owns the options and their parsed values.
   std::map<std::string, const CLI::Option*, std::less<>> settings;
   std::string config;
-  // Owned by the app as well.
+  // Also owned by the CLI::App.
   const CLI::Option* config_option = nullptr;
   bool print_config = false;
   bool version = false;
@@ -60,7 +60,7 @@ void declare(CLI::App& app, Flags& flags) {
   flags.config_option =
       app.add_option("--config", flags.config, "configuration file (TOML)")->type_name("FILE");
   for (const SettingInfo& info : setting_infos()) {
-    // Const: CLI11 takes a second argument for its result where that can be written.
+    // Must be const: CLI11 treats a writable second argument as the result variable.
     const std::string help = fmt::format("{} [{}]", info.help, info.variable);
     CLI::Option* const option = info.is_switch
                                     ? app.add_flag(info.flag, help)
@@ -79,16 +79,14 @@ std::string flag_of(std::string_view name) {
 CLI::App* declare_recovery(CLI::App& app, RecoverRequest& request) {
   CLI::App* const recover =
       app.add_subcommand("recover-group",
-                         "let groups continue after a majority was lost for ever; needs a stopped "
-                         "node (docs/operating/lost-quorum.md)");
+                         "recover groups that permanently lost their quorum; the node must be stopped (docs/operating/lost-quorum.md)");
   recover
       ->add_option("--survivors", request.survivors,
-                   "files with the output of 'logd recover-group' of each surviving node; without: "
-                   "print it for this node")
+                   "reports written by 'logd recover-group' on each surviving node; if omitted, print this node's report")
       ->type_name("FILE");
-  recover->add_option("--group", request.group, "only this group; without: all groups")
+  recover->add_option("--group", request.group, "recover only this group (default: all groups)")
       ->type_name("N");
-  recover->add_flag("--dry-run", request.dry_run, "print what would be done, and change nothing");
+  recover->add_flag("--dry-run", request.dry_run, "print the recovery plan without changing anything");
   recover->fallthrough();
   return recover;
 }
@@ -96,30 +94,30 @@ CLI::App* declare_recovery(CLI::App& app, RecoverRequest& request) {
 CLI::App* declare_restore(CLI::App& app, RestoreRequest& request) {
   CLI::App* const restore = app.add_subcommand(
       "restore",
-      "make the data directory of a new cluster from a backup (docs/operating/backup.md)");
-  restore->add_option("URL", request.url, "where the backups are: a directory, or s3://BUCKET/PATH")
+      "create the data directory of a new cluster from a backup (docs/operating/backup.md)");
+  restore->add_option("URL", request.url, "backup location: a directory or s3://BUCKET/PATH")
       ->required();
-  restore->add_option("--at", request.at, "the newest backup up to this time; without: the newest")
+  restore->add_option("--at", request.at, "restore the latest backup taken at or before TIME (default: the latest)")
       ->type_name("TIME")
-      // Of a variable that is not set.
-      ->check([](const std::string& time) { return time.empty() ? "it is empty" : ""; });
+      // An empty value usually comes from an unset shell variable.
+      ->check([](const std::string& time) { return time.empty() ? "must not be empty" : ""; });
   restore
       ->add_option("--cluster", request.cluster,
-                   "the cluster of the backup, if there are several at URL")
+                   "cluster to restore, if URL holds backups of several clusters")
       ->type_name("ID");
   restore
       ->add_option("--cluster-key", request.cluster_key,
-                   "accept only a backup that this key signed: the last part of a login line")
+                   "require a backup signed with this key (the last part of a connection string)")
       ->type_name("KEY")
-      ->check([](const std::string& key) { return key.empty() ? "it is empty" : ""; });
-  restore->add_flag("--incomplete", request.incomplete, "also take a backup that lacks records");
+      ->check([](const std::string& key) { return key.empty() ? "must not be empty" : ""; });
+  restore->add_flag("--incomplete", request.incomplete, "allow a backup with missing records");
   restore->add_flag("--old-cluster-is-gone", request.old_cluster_is_gone,
-                    "take its place, with the old token of --token-file");
+                    "replace the old cluster, reusing its token from --token-file");
   restore->add_flag("--dry-run", request.dry_run,
-                    "print which backup it is and the room that it needs, and change nothing");
+                    "print the selected backup and the disk space it needs, without changing anything");
   restore->footer(
-      "--data names the new data directory, --token-file a token, and --backup-key-file the keys\n"
-      "of an encrypted backup: see logd --help.");
+      "--data sets the new data directory, --token-file its token, and --backup-key-file the keys\n"
+"of an encrypted backup: see logd --help.");
   restore->fallthrough();
   return restore;
 }
@@ -145,7 +143,7 @@ std::unexpected<Error> refuse(const CommandInput& input, const CLI::ParseError& 
 Result<Settings> gather(const CommandInput& input, const Flags& flags) {
   Settings settings;
   if (flags.config_option->count() > 0 && flags.config.empty()) {
-    return fail(Errc::kInvalidArgument, "--config needs the name of a file");
+    return fail(Errc::kInvalidArgument, "--config requires a file name");
   }
   std::string file = flags.config;
   for (const auto& [variable, value] : input.environment) {
@@ -157,7 +155,7 @@ Result<Settings> gather(const CommandInput& input, const Flags& flags) {
   }
   TRY(apply_environment(settings, input.environment));
   for (const auto& [name, option] : flags.settings) {
-    // A switch that says nothing of itself has the result "true".
+    // A switch without a value yields "true".
     if (!option->empty()) {
       TRY(apply_setting(settings, name, option->results().back(), flag_of(name)));
     }
@@ -171,10 +169,10 @@ std::unexpected<Error> unknown_name(const std::string& source, std::string_view 
   const auto near = closest_match(name, known);
   return fail(Errc::kInvalidArgument, fmt::format("{}: unknown {} '{}'{}", source, what, name,
                                                   near ? fmt::format("; did you mean '{}'?", *near)
-                                                       : "; see logd --help for the known ones"));
+                                                       : "; see logd --help for the valid names"));
 }
 
-// A TOML value as the text that the same setting takes elsewhere.
+// Converts a TOML value to the text that the setting takes as a flag or variable.
 std::optional<std::string> text_of(const toml::node& node) {
   if (const auto* text = node.as_string()) return text->get();
   if (const auto* number = node.as_integer()) return fmt::format("{}", number->get());
@@ -202,14 +200,14 @@ Result<void> apply_table(Settings& settings, const toml::table& table, const std
     if (!text) {
       return fail(
           Errc::kInvalidArgument,
-          fmt::format("{}: {} needs one value: a text, a number, true or false", where, name));
+          fmt::format("{}: {} must be a single string, integer or boolean", where, name));
     }
     TRY(apply_setting(settings, name, *text, where));
   }
   return {};
 }
 
-// What TOML's grammar does not tell: the most frequent mistake is a text without quotes.
+// Returns a hint for the most common syntax error, an unquoted string.
 std::string_view quotes_hint(std::string_view text, std::size_t line_number) {
   for (std::size_t line = 1; line < line_number && text.contains('\n'); ++line) {
     text.remove_prefix(text.find('\n') + 1);
@@ -220,10 +218,10 @@ std::string_view quotes_hint(std::string_view text, std::size_t line_number) {
   const std::size_t value = text.find_first_not_of(" \t\r", equals + 1);
   constexpr std::string_view kNoPlainText = "\"'[{#";
   if (value == std::string_view::npos || kNoPlainText.contains(text[value])) return "";
-  return "; text needs quotes, such as listen = \"127.0.0.1:7400\"";
+  return "; strings must be quoted, as in listen = \"127.0.0.1:7400\"";
 }
 
-// toml++ throws in this configuration; nothing leaves this function.
+// toml++ throws in this configuration; no exception escapes this function.
 Result<toml::table> parse_toml(std::string_view text, const std::string& file) {
   try {
     return toml::parse(text, file);
@@ -263,16 +261,16 @@ std::string version_text() {
                      net::kProtocolVersion);
 }
 
-// CLI11 throws to say what it found; nothing leaves this function.
+// CLI11 reports results by throwing; no exception escapes this function.
 Result<Command> parse_command_line(const CommandInput& input) {
   Flags flags;
-  CLI::App app("Lignum's server: a durable log.", "logd");
+  CLI::App app("The server of Lignum, a durable distributed log.", "logd");
   app.footer(std::string(kFooter));
-  app.set_help_flag("--help,-h", "print this help and end");
-  app.add_flag("--version", flags.version, "print the version and end");
+  app.set_help_flag("--help,-h", "print this help and exit");
+  app.add_flag("--version", flags.version, "print the version and exit");
   app.add_flag("--print-config", flags.print_config,
-               "print the settings in effect with the source of each, and end");
-  CLI::App* check = app.add_subcommand("check-config", "check the configuration and end");
+               "print the effective settings and their sources, and exit");
+  CLI::App* check = app.add_subcommand("check-config", "validate the configuration and exit");
   declare(app, flags);
   check->fallthrough();
   const CLI::App* const recover = declare_recovery(app, flags.recover);
@@ -293,8 +291,7 @@ Result<Command> parse_command_line(const CommandInput& input) {
     const std::size_t changed = count_changed(settings.options);
     return Command{
         .action = Action::kPrint,
-        .text = fmt::format("the configuration is fine ({} of {} settings differ{} from the "
-                            "defaults)\n",
+        .text = fmt::format("the configuration is valid ({} of {} settings differ{} from the defaults)\n",
                             changed, setting_infos().size(), changed == 1 ? "s" : ""),
         .settings = std::move(settings),
         .recover = {}};
@@ -349,7 +346,7 @@ Result<std::string> read_small_file(const std::string& name, std::string_view wh
   if (std::ferror(file.get()) != 0) return failed(errno);
   if (text.size() > kConfigBytesMax) {
     return refuse(
-        fmt::format("it is larger than {} bytes, so it is probably another file", kConfigBytesMax));
+        fmt::format("it is larger than {} bytes; check the file name", kConfigBytesMax));
   }
   return text;
 }

@@ -1,5 +1,14 @@
 #pragma once
 
+// Parses the command line of logd, together with the environment and the configuration file.
+//
+//     logd [flags]                      serve
+//     logd check-config [--config F]    validate the configuration and report the result
+//     logd --print-config [flags]       print the effective settings and their sources
+//     logd recover-group [flags]        recover a group that lost its majority (recover_command.h)
+//     logd restore URL [flags]          create a data directory from a backup (backup/)
+//     logd --version, logd --help
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -15,26 +24,17 @@
 
 namespace lignum::server {
 
-// Parses the command line of logd, with the environment and the configuration file.
-//
-//     logd [flags]                      serve
-//     logd check-config [--config F]    check the configuration and report the result
-//     logd --print-config [flags]       print the effective settings and their sources
-//     logd recover-group [flags]        recover a group that lost its majority (recover_command.h)
-//     logd restore URL [flags]          make a data directory from a backup (backup/)
-//     logd --version, logd --help
-
-// What logd shall do.
+// The action that the command line selects.
 enum class Action : std::uint8_t {
   kServe,
-  kPrint,  // write `text` to stdout and end with success
+  kPrint,  // write `text` to stdout and exit with 0
   kRecover,
   kRestore,
 };
 
 // The arguments of `logd recover-group`.
 struct RecoverRequest {
-  // Files with the facts of the surviving nodes. Empty: print those of this node.
+  // Files with the reports of the surviving nodes. If empty, this node's report is printed.
   std::vector<std::string> survivors;
   // Recover only this group.
   std::optional<std::uint32_t> group;
@@ -43,11 +43,11 @@ struct RecoverRequest {
 
 // The arguments of `logd restore`.
 struct RestoreRequest {
-  // Where the backups are.
+  // The backup location.
   std::string url;
-  // 32 hexadecimal digits. Empty: the only one there.
+  // Cluster id as 32 hexadecimal digits. May be empty if `url` holds only one cluster.
   std::string cluster{};
-  // Take the newest backup that is not after this time. Empty: the newest one.
+  // Selects the latest backup at or before this time. If empty, the latest backup.
   std::string at{};
   // The public key that must have signed the backup. May be empty.
   std::string cluster_key{};
@@ -66,17 +66,17 @@ struct Command {
 
 // The inputs of parse_command_line().
 struct CommandInput {
-  // Without the name of the program.
+  // Excludes the program name.
   std::vector<std::string> arguments;
   std::vector<std::pair<std::string, std::string>> environment;
   // Returns the text of a file, or fails with kNotFound or kIo.
   std::function<Result<std::string>(const std::string&)> read_file;
 };
 
-// Fails with kInvalidArgument and a sentence that says what is wrong; the exit code is then 2.
+// Fails with kInvalidArgument and a message for the user; logd then exits with code 2.
 [[nodiscard]] Result<Command> parse_command_line(const CommandInput& input);
 
-// Applies the text of a configuration file. Messages call it `file`.
+// Applies the contents of a configuration file. `file` is its name in error messages.
 Result<void> apply_toml(Settings& settings, std::string_view text, const std::string& file);
 // Applies the variables that begin with LOGD_ and ignores all others. LOGD_CONFIG is not a setting.
 Result<void> apply_environment(Settings& settings,
@@ -85,13 +85,13 @@ Result<void> apply_environment(Settings& settings,
 [[nodiscard]] std::string version_text();
 inline constexpr const char* kServerVersion = "0.1.0";
 
-// Size limit of a file.
+// Maximum size of a configuration file.
 inline constexpr std::size_t kConfigBytesMax = std::size_t{1} << 20;
 
 // Returns the text of a configuration file. Fails with kInvalidArgument, which names the file, if
 // it is missing, a directory, unreadable or too large.
 [[nodiscard]] Result<std::string> read_config_file(const std::string& name);
-// The same for another small file. Messages call it `what`.
+// Like read_config_file(), for any small file. `what` describes it in error messages.
 [[nodiscard]] Result<std::string> read_small_file(const std::string& name, std::string_view what);
 
 }  // namespace lignum::server

@@ -40,7 +40,7 @@ std::unexpected<Error> invalid(std::string why) {
 // The TOML type of a printed value: text is quoted, the others are not.
 enum class Shape : std::uint8_t { kText, kNumber, kSwitch };
 
-// How a value is read and printed. Printed text parses back to the same value.
+// How a value is parsed and printed. Printed text parses back to the same value.
 struct Kind {
   std::function<Result<void>(Options&, std::string_view)> parse;
   std::function<std::string(const Options&)> print;
@@ -59,7 +59,7 @@ Kind value(T Options::* member, auto parse, auto print, Shape shape = Shape::kTe
           .shape = shape};
 }
 
-// The same, or the word `none` for no value.
+// Like value(), but the keyword `none` stands for an unset value.
 template <class T>
 Kind value_or(std::string_view none, std::optional<T> Options::* member, auto parse, auto print) {
   return value(
@@ -86,7 +86,7 @@ Kind count(std::uint32_t Options::* member, std::uint32_t low, std::uint32_t hig
     const auto [rest, error] = std::from_chars(text.data(), text.data() + text.size(), number);
     const bool whole = error == std::errc{} && rest == text.data() + text.size();
     if (whole && number >= low && number <= high) return number;
-    return invalid(fmt::format("'{}' is not a whole number from {} to {}", text, low, high));
+    return invalid(fmt::format("'{}' is not an integer from {} to {}", text, low, high));
   };
   return value(
       member, parse, [](std::uint32_t number) { return std::to_string(number); }, Shape::kNumber);
@@ -100,14 +100,14 @@ Kind yes_or_no(bool Options::* member) {
   return value(member, parse, [](bool on) { return on ? "true" : "false"; }, Shape::kSwitch);
 }
 
-// ---------------------------------------------------------------- what each one allows
+// ---------------------------------------------------------------- validation
 
 Result<void> check_address(std::string_view text) {
   TRY(parse_host_port(text));
   return {};
 }
 
-// Nothing stands for none, so that --print-config can be read back.
+// Accepts an empty value, so that the output of --print-config can be read back.
 Result<void> check_optional_address(std::string_view text) {
   return text.empty() ? Result<void>() : check_address(text);
 }
@@ -117,7 +117,7 @@ Result<void> check_http(std::string_view text) {
 }
 
 Result<void> check_data(std::string_view text) {
-  if (text.empty()) return invalid("the data directory needs a name");
+  if (text.empty()) return invalid("the path must not be empty");
   return {};
 }
 
@@ -157,7 +157,7 @@ Result<T> at_least(Result<T> parsed, T least, std::string why) {
 
 Result<milliseconds> parse_replace_after(std::string_view text) {
   return at_least(parse_period(text), milliseconds(10'000),
-                  "a node that restarts would be replaced; write 10s or more");
+                  "must be at least 10s, or restarting nodes would be replaced");
 }
 
 Result<milliseconds> parse_max_staleness(std::string_view text) {
@@ -167,22 +167,22 @@ Result<milliseconds> parse_max_staleness(std::string_view text) {
 }
 
 Result<milliseconds> parse_query_time(std::string_view text) {
-  return at_least(parse_period(text), milliseconds(1), "no query could finish; write 2m or 1h");
+  return at_least(parse_period(text), milliseconds(1), "must be greater than 0, such as 2m or 1h");
 }
 
 Result<milliseconds> parse_retention(std::string_view text) {
   return at_least(parse_period(text), milliseconds(1),
-                  "a retention of 0 would keep nothing; write forever for no limit");
+                  "a retention of 0 would keep nothing; use forever for no limit");
 }
 
 Result<std::uint64_t> parse_retention_bytes(std::string_view text) {
   return at_least(parse_size(text), std::uint64_t{1},
-                  "a retention of 0 bytes would keep nothing; write unlimited for no limit");
+                  "a retention of 0 bytes would keep nothing; use unlimited for no limit");
 }
 
 Result<std::uint64_t> parse_memory(std::string_view text) {
   return at_least(parse_size(text), std::uint64_t{64} << 20,
-                  "a node needs at least 64MiB; write more, or auto");
+                  "must be at least 64MiB, or auto");
 }
 
 Result<milliseconds> parse_backup_period(std::string_view text) {
@@ -192,7 +192,7 @@ Result<milliseconds> parse_backup_period(std::string_view text) {
 }
 
 Result<std::uint64_t> parse_backup_rate(std::string_view text) {
-  return at_least(parse_rate(text), std::uint64_t{64} << 10, "write 64KiB/s or more, or unlimited");
+  return at_least(parse_rate(text), std::uint64_t{64} << 10, "must be at least 64KiB/s, or unlimited");
 }
 
 std::string print_rate(std::uint64_t bytes) { return exact_size(bytes) + "/s"; }
@@ -209,40 +209,40 @@ const std::vector<Setting>& settings_table() {
   // NOLINTBEGIN(modernize-use-designated-initializers): a table.
   static const std::vector<Setting> kSettings = {
       {"listen", text(&Options::listen, check_address),
-       "address to serve clients on (HOST:PORT; port 0: any free one)"},
+       "address to listen on (HOST:PORT; port 0 picks a free port)"},
       {"http", text(&Options::http, check_http),
-       "address to serve HTTP on (HOST:PORT), off, or auto: port 7402 beside 7400"},
+       "HTTP address (HOST:PORT), off, or auto: port 7402 if listening on 7400"},
       {"data", text(&Options::data, check_data), "data directory; created if it does not exist"},
       {"join", text(&Options::join, check_optional_address),
-       "join the cluster of this node (HOST:PORT)"},
+       "address of a node in the cluster to join (HOST:PORT)"},
       {"token_file", text(&Options::token_file),
-       "copy of the file 'token' of another node's data directory, to join it"},
+       "cluster token for --join: a copy of the file 'token' in a member's data directory"},
       {"advertise", text(&Options::advertise, check_optional_address),
-       "address by which others reach this node (default: listen)"},
+       "address advertised to clients and other nodes (default: listen)"},
       {"zone", text(&Options::zone),
-       "rack or data centre of this node: replicas are spread over zones"},
+       "rack or data center of this node; replicas are spread across zones"},
       {"insecure", yes_or_no(&Options::insecure),
-       "serve everybody, without encryption and login: for networks you trust entirely"},
-      {"groups", count(&Options::groups, 1, 1024), "data groups of a new data directory (1-1024)"},
-      {"lanes", count(&Options::reactors, 0, 256),
-       "threads that run connections and groups; 0: one fewer than cores"},
+       "allow access without encryption or authentication; for trusted networks only"},
+      {"groups", count(&Options::groups, 1, 1024), "number of data groups in a new data directory (1-1024)"},
+      {"reactor_threads", count(&Options::reactors, 0, 256),
+       "threads that run connections and groups (0: number of cores minus one)"},
       {"flush_workers", count(&Options::flush_workers, 1, 256),
-       "threads that write and sync (1-256)"},
-      {"finders", yes_or_no(&Options::search_indexes),
-       "build finders, which make searches and counts fast (--finders=false to stop)"},
-      {"pack", yes_or_no(&Options::compress_segments),
-       "compress full segments (--pack=false: older versions can still read the data)"},
-      {"port_file", text(&Options::port_file), "write the bound port to this file once serving"},
+       "threads that write and sync logs (1-256)"},
+      {"search_index", yes_or_no(&Options::search_indexes),
+       "build search indexes to speed up searches and counts (disable: --search-index=false)"},
+      {"compress_segments", yes_or_no(&Options::compress_segments),
+       "compress sealed segments (--compress-segments=false keeps data readable by older versions)"},
+      {"port_file", text(&Options::port_file), "write the bound port to this file once the node is ready"},
       {"cluster.replace_after", value(&Options::replace_after, parse_replace_after, exact_period),
-       "rebuild the replicas of a node that is silent for so long (10s or more)"},
+       "rebuild a node's replicas elsewhere after it is unreachable this long (at least 10s)"},
       {"access.max_staleness",
        value_or("off", &Options::access_max_staleness, parse_max_staleness, exact_period),
-       "stop serving users after this time without a quorum of group 0 (or off)"},
+       "stop serving users after this long without a metadata quorum (or off)"},
       {"tls.certificate", text(&Options::tls_certificate),
-       "certificate for browsers, curl and others (PEM); default: the cluster signs one"},
-      {"tls.key", text(&Options::tls_key), "key of tls.certificate (PEM, without a password)"},
+       "certificate for third-party clients such as curl (PEM; default: signed by the cluster)"},
+      {"tls.key", text(&Options::tls_key), "private key for tls.certificate (PEM, unencrypted)"},
       {"tls.names", text(&Options::tls_names),
-       "more names of this node for the certificate that the cluster signs (A,B)"},
+       "additional host names for the cluster-signed certificate (comma-separated)"},
       {"log.level", text(&Options::log_level, check_log_level),
        "trace, debug, info, warn or error"},
       {"log.format", value(&Options::log_format, parse_log_format, print_log_format),
@@ -251,26 +251,26 @@ const std::vector<Setting>& settings_table() {
        "default number of shards of a new stream (1-1024)"},
       {"streams.retention",
        value_or("forever", &Options::stream_retention, parse_retention, exact_period),
-       "default age at which records are deleted (7d, 12h ... or forever)"},
+       "default age at which records are deleted (such as 7d or 12h, or forever)"},
       {"streams.retention_bytes",
        value_or("unlimited", &Options::stream_retention_bytes, parse_retention_bytes, exact_size),
        "default size above which a stream's oldest records are deleted (or unlimited)"},
       {"backup.to", text(&Options::backup_to, check_backup_to),
-       "make backups in this directory, or in s3://BUCKET/PATH; the same on all nodes"},
+       "backup location: a directory or s3://BUCKET/PATH; must be the same on all nodes"},
       {"backup.every", value(&Options::backup_every, parse_backup_period, exact_period),
-       "time from one backup to the next"},
+       "interval between backups"},
       {"backup.keep", value_or("forever", &Options::backup_keep, parse_backup_period, exact_period),
-       "age at which backups are deleted, except for the newest (or forever)"},
+       "age at which backups are deleted; the latest is always kept (or forever)"},
       {"backup.rate", value_or("unlimited", &Options::backup_rate, parse_backup_rate, print_rate),
-       "records that a backup reads in a second (such as 50MiB/s, or unlimited)"},
+       "maximum rate at which a backup reads records (such as 50MiB/s, or unlimited)"},
       {"backup.key_file", text(&Options::backup_key_file),
        "encrypt backups with the first key in this file (see logctl backup key)"},
       {"limits.connections", count(&Options::connections_max, 1, 65536),
-       "connections served at once (1-65536)"},
+       "maximum number of concurrent connections (1-65536)"},
       {"limits.memory", value_or("auto", &Options::memory_max, parse_memory, exact_size),
-       "memory of the whole process (64MiB or more; auto: depends on the container)"},
+       "memory limit of the process (at least 64MiB; auto: based on the container limit)"},
       {"limits.query_time", value(&Options::query_time, parse_query_time, exact_period),
-       "time limit of HTTP queries that collect their result, such as counts and LogQL"},
+       "timeout for non-streaming HTTP queries, such as counts and LogQL"},
   };
   // NOLINTEND(modernize-use-designated-initializers)
   return kSettings;
@@ -368,8 +368,7 @@ std::string print_config(const Settings& settings) {
 Result<HostPort> parse_host_port(std::string_view text) {
   const auto wrong = [text] {
     return fail(Errc::kInvalidArgument,
-                fmt::format("'{}' is not an address: write HOST:PORT, such as 127.0.0.1:7400, "
-                            "[::1]:7400 or localhost:7400",
+                fmt::format("'{}' is not an address: use HOST:PORT, such as 127.0.0.1:7400, [::1]:7400 or localhost:7400",
                             text));
   };
   const std::size_t colon = text.rfind(':');
@@ -392,7 +391,7 @@ Result<HostPort> parse_host_port(std::string_view text) {
 
 bool is_loopback(std::string_view host) {
   if (host == "localhost" || host == "::1") return true;
-  // 127.0.0.0/8, and nothing like 127.evil.example.
+  // Matches 127.0.0.0/8, but not a name such as 127.evil.example.
   return host.starts_with("127.") &&
          std::ranges::all_of(host, [](char c) { return c == '.' || (c >= '0' && c <= '9'); });
 }

@@ -24,7 +24,7 @@ namespace lignum::server {
 
 enum class LogFormat : std::uint8_t { kHuman, kJson, kLogfmt };
 
-// From the one that logs most.
+// Ordered from most to least verbose.
 inline constexpr std::array<std::string_view, 5> kLogLevels = {"trace", "debug", "info", "warn",
                                                                "error"};
 
@@ -34,37 +34,39 @@ struct Options {
   // 7400, else none.
   std::string http = "auto";
   std::string data = "./lignum-data";
-  // host:port of a member of the cluster that a node without data shall join. Empty: it starts a
-  // cluster of its own.
+  // host:port of a member of the cluster that a node without data joins. If empty, the node starts
+  // a new cluster.
   std::string join;
   // A file with the cluster's token, for a node that has none in its data directory.
   std::string token_file;
   // host:port at which other nodes and clients reach this node. Empty: `listen`.
   std::string advertise;
-  // What fails together with this node: a rack or a data centre. Empty: nothing else.
+  // The failure domain of this node, such as a rack or data center. If empty, the node is its own
+  // failure domain.
   std::string zone;
-  // The replicas of a node that was silent for so long are rebuilt on others.
+  // The replicas of a node that has been unreachable for this long are rebuilt on other nodes.
   std::chrono::milliseconds replace_after = std::chrono::minutes(10);
-  // A node stops serving users if group 0 has not confirmed them for this long. Empty: never.
+  // A node stops serving users if the metadata group has not confirmed its user table for this
+  // long. Empty: no limit.
   std::optional<std::chrono::milliseconds> access_max_staleness = std::chrono::minutes(1);
-  // Serve everybody, also without encryption and without a login.
+  // Allows access without encryption or authentication.
   bool insecure = false;
-  // PEM files with the certificate for programs that are not ours, such as browsers, and with its
-  // key. Empty: the cluster signs one.
+  // PEM files with the certificate for third-party clients, such as browsers, and its private key.
+  // If empty, the cluster signs a certificate.
   std::string tls_certificate;
   std::string tls_key;
-  // More names and addresses for that one, with commas between them.
+  // Additional names and addresses for the cluster-signed certificate, separated by commas.
   std::string tls_names;
-  // Data groups of a new data directory; an existing one keeps its own number.
+  // Number of data groups in a new data directory; an existing one keeps its number.
   std::uint32_t groups = 8;
   // Number of threads that run connections and groups. 0: one fewer than there are cores, but at
   // least one.
   std::uint32_t reactors = 0;
   std::uint32_t flush_workers = 8;
-  // Build finders, and pack sealed segments. Those that exist are used in any case.
+  // Whether to build search indexes and compress sealed segments. Existing ones are always used.
   bool search_indexes = true;
   bool compress_segments = true;
-  // File that gets the port number, for scripts. Empty: none.
+  // File to which the bound port is written, for scripts. Empty: none.
   std::string port_file;
 
   std::string log_level = "info";
@@ -98,7 +100,7 @@ using Sources = std::map<std::string, std::string, std::less<>>;
 
 struct Settings {
   Options options;
-  // By the name of the setting. Names that are missing have their defaults.
+  // Keyed by setting name. Settings that are absent have their defaults.
   Sources sources;
 };
 
@@ -119,7 +121,7 @@ struct SettingInfo {
 // invalid value and what is valid.
 Result<void> apply_setting(Settings& settings, std::string_view name, std::string_view value,
                            const std::string& source);
-// Checks the settings together.
+// Checks constraints that involve more than one setting.
 Result<void> validate(const Settings& settings);
 
 // Returns how many settings differ from their defaults.
@@ -136,7 +138,7 @@ struct HostPort {
 // Parses "127.0.0.1:7400", "[::1]:7400", "localhost:0".
 [[nodiscard]] Result<HostPort> parse_host_port(std::string_view text);
 [[nodiscard]] bool is_loopback(std::string_view host);
-// Where HTTP is served. Empty: nowhere. The options are valid.
+// Returns the HTTP address, or nothing if HTTP is disabled. `options` must be valid.
 [[nodiscard]] std::optional<HostPort> http_address(const Options& options);
 
 }  // namespace lignum::server

@@ -212,7 +212,7 @@ Result<Output> snappy_decompress(Bytes bytes, const OutputLimit& limit) {
     const auto length = cursor.read_be<std::uint32_t>();
     const auto block = length ? cursor.read_bytes(*length) : std::nullopt;
     if (!block) {
-      return corrupt(Codec::kSnappy, "a block passes the end");
+      return corrupt(Codec::kSnappy, "a block exceeds the end of the input");
     }
     TRY(snappy_decompress_block(*block, limit, output));
   }
@@ -356,10 +356,10 @@ Result<std::vector<std::byte>> compress(Codec codec, Bytes bytes) {
 Result<std::vector<std::byte>> compress_fast(Bytes bytes) { return zstd(bytes, 1); }
 
 Result<void> decompress_exactly(Bytes bytes, std::span<std::byte> out) {
-  // To make a context takes as long as to unpack a small piece.
+  // Creating a context takes as long as decompressing a small chunk.
   thread_local const std::unique_ptr<ZSTD_DCtx, std::size_t (*)(ZSTD_DCtx*)> kContext(
       ZSTD_createDCtx(), ZSTD_freeDCtx);
-  // Without memory this must not look like damage.
+  // An allocation failure must not be reported as corruption.
   CHECK(kContext != nullptr);
   const std::size_t length =
       ZSTD_decompressDCtx(kContext.get(), out.data(), out.size(), bytes.data(), bytes.size());

@@ -40,10 +40,10 @@ enum class Codec : std::uint8_t { kNone = 0, kGzip = 1, kSnappy = 2, kLz4 = 3, k
 // Decompresses one zstd frame that fills `out`; kCorrupt if it is anything else. Each thread that
 // calls it keeps about 200 KiB for the next call.
 [[nodiscard]] Result<void> decompress_exactly(Bytes bytes, std::span<std::byte> out);
-// The size that a zstd frame says it has decompressed. 0 if it says none, or more than `bytes_max`.
+// Returns the content size declared by a zstd frame, or 0 if it is absent or exceeds `bytes_max`.
 [[nodiscard]] std::size_t decompressed_bytes(Bytes bytes, std::size_t bytes_max);
 
-// Is told the total number of bytes that decompression is about to hold. An error ends the
+// Called with the total number of bytes that decompression is about to hold. An error aborts the
 // decompression and is returned unchanged. May be empty.
 using MemoryCheck = std::function<Result<void>(std::size_t bytes)>;
 

@@ -80,7 +80,7 @@ Result<Codec> check_fixed_part(const BatchHeader& header) {
     return fail(Errc::kInvalidArgument,
                 "record batch: producer id " + std::to_string(header.producer_id) + ", epoch " +
                     std::to_string(header.producer_epoch) + ", sequence " +
-                    std::to_string(header.base_sequence) + " is no producer");
+                    std::to_string(header.base_sequence) + " is not a valid combination");
   }
   return codec;
 }
@@ -160,7 +160,7 @@ std::optional<ProducerInfo> BatchHeader::producer() const {
 Result<BatchHeader> parse_batch_header(Bytes batch) {
   if (batch.size() < kBatchHeaderBytes) {
     return fail(Errc::kInvalidArgument, "record batch: " + std::to_string(batch.size()) +
-                                            " bytes are less than its header");
+                                            " bytes is shorter than the batch header");
   }
   BatchHeader header{.base_offset = load_be<std::int64_t>(batch, 0),
                      .length = load_be<std::int32_t>(batch, 8),
@@ -190,7 +190,7 @@ Result<BatchHeader> parse_batch_header(Bytes batch) {
 
 Result<void> check_batch_crc(Bytes batch, const BatchHeader& header) {
   if (crc32c(batch.subspan(kBatchHashedFrom)) != header.crc) {
-    return fail(Errc::kCorrupt, "record batch: its checksum does not match its bytes");
+    return fail(Errc::kCorrupt, "record batch: checksum mismatch");
   }
   return {};
 }

@@ -106,7 +106,8 @@ inline constexpr std::uint16_t kBatchDeleteHorizonBit = 0x40;
                                                                 const BatchLimits& limits,
                                                                 const MemoryCheck& check = {});
 
-// What validate_batch() found out about a batch. It is copied into the entry header.
+// The properties of a batch, as computed by validate_batch(). They are copied into the entry
+// header.
 struct BatchSummary {
   std::uint32_t record_count = 0;
   TimeMs event_time_min = 0;
@@ -120,12 +121,12 @@ struct BatchSummary {
   std::size_t saved_bytes = 0;
 };
 
-// Validates a batch before it is admitted (rules A6). After this check the server does not look at
-// the records again. Allocates memory only to decompress.
+// Validates a batch before it is admitted (invariant A6). The server does not validate the records
+// again. Allocates memory only to decompress.
 //
 // Checks lengths, magic, CRC, attributes, base offset 0, leader epoch -1, the producer fields, the
-// record count, offset deltas 0 .. n-1, and shape and size of every record.
-//   kCorrupt          the CRC does not match, or the compressed records are damaged
+// record count, offset deltas 0 .. n-1, and the structure and size of every record.
+//   kCorrupt          the CRC does not match, or the compressed records are corrupt
 //   kTooLarge         batch, record or decompressed size is over its limit
 //   kUnsupported      magic, codec or attribute bits that this build does not accept
 //   kInvalidArgument  anything else; the message names the record and the problem

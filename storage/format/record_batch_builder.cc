@@ -77,7 +77,7 @@ Result<void> BatchBuilder::add(const RecordInput& record) {
                                      std::to_string(limits_.record_bytes_max));
   }
   if (bytes() + sizes.total > limits_.batch_bytes_max) {
-    return fail(Errc::kTooLarge, "the batch would pass its limit of " +
+    return fail(Errc::kTooLarge, "the batch would exceed its limit of " +
                                      std::to_string(limits_.batch_bytes_max) + " bytes");
   }
   TimeMs delta = 0;

@@ -21,7 +21,8 @@ namespace lignum {
 // Collects records into one batch and encodes them immediately. Used by one thread at a time.
 // Borrows nothing after add() returns. Reusable: build() and clear() empty it.
 //
-// Records are encoded behind room for the header, so that buffer becomes the batch without a copy.
+// Records are encoded after space reserved for the header, so the buffer becomes the batch without
+// a copy.
 class BatchBuilder {
  public:
   explicit BatchBuilder(const BatchLimits& limits = {}) : limits_(limits) {}

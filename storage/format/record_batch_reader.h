@@ -22,8 +22,8 @@ class BatchReader {
  public:
   // Parses the header, checks the CRC and decompresses the records. kInvalidArgument or
   // kUnsupported as parse_batch_header(); kCorrupt if the CRC does not match or the compressed
-  // records are damaged; kTooLarge if they exceed the limits. `check` can refuse the memory for
-  // decompression, with an error of its own.
+  // records are corrupt; kTooLarge if they exceed the limits. `check` can deny the memory for
+  // decompression with its own error.
   [[nodiscard]] static Result<BatchReader> open(Bytes batch, const BatchLimits& limits = {},
                                                 const MemoryCheck& check = {});
 
@@ -41,7 +41,7 @@ class BatchReader {
   // Returns the next record, or null after the last one. The next call overwrites the record.
   // kInvalidArgument, naming the record, if it cannot be decoded; the reader is then at its end.
   [[nodiscard]] Result<const RecordView*> next();
-  // Passes over records without decoding them, until `wanted` returns true for the bytes of one.
+  // Skips records without decoding them, until `wanted` returns true for the bytes of one.
   template <class Wanted>
   void skip_until(Wanted wanted) {
     for (; next_record_ < header_.record_count; ++next_record_) {

@@ -80,7 +80,7 @@ Bytes RecordCursor::take(std::int64_t count) {
 std::optional<std::string_view> parse_record(RecordCursor& records, RecordFields& fields) {
   const Bytes bytes = records.take(records.varint());
   if (records.broken()) {
-    return "its length passes the end of the batch";
+    return "its length exceeds the end of the batch";
   }
   RecordCursor body(bytes);
   fields.body_bytes = bytes.size();
@@ -93,7 +93,7 @@ std::optional<std::string_view> parse_record(RecordCursor& records, RecordFields
   fields.value = body.nullable_bytes();
   fields.header_count = body.varint();
   if (body.broken()) {
-    return "a field passes its end";
+    return "a field exceeds the end of the record";
   }
   if (fields.header_count < 0 ||
       static_cast<std::uint64_t>(fields.header_count) > kRecordHeadersMax) {
@@ -108,7 +108,7 @@ std::optional<std::string_view> parse_header(RecordCursor& headers, HeaderView& 
   header.key = std::string_view(reinterpret_cast<const char*>(key.data()), key.size());
   header.value = headers.nullable_bytes();
   if (headers.broken()) {
-    return "a header passes its end";
+    return "a header exceeds the end of the record";
   }
   return std::nullopt;
 }

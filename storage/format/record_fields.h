@@ -1,5 +1,7 @@
 #pragma once
 
+// Maps record headers to fields, and defines the reserved header names.
+
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -13,8 +15,8 @@
 
 namespace lignum {
 
-// The place in a file that `logctl follow` notes for itself. Nobody looks for it: it is neither
-// shown nor searched for words.
+// The field in which `logctl follow` records its position in a file. It is internal: neither
+// displayed nor included in full-text search.
 inline constexpr std::string_view kPositionField = "file_position";
 
 // The header that stores ReadRecord::event_nanos in decimal digits.

@@ -21,9 +21,9 @@ namespace lignum::storage {
 
 namespace {
 
-// Freed beside what a write takes: for the file system's own blocks, and for whoever is quicker.
+// Extra space freed for each write, for file system metadata and for competing writers.
 constexpr std::uint64_t kSlackBytes = std::uint64_t{64} << 10;
-// The file grows by pieces of this where the file system cannot reserve blocks.
+// Growth increment if the file system cannot reserve blocks.
 constexpr std::size_t kChunkBytes = std::size_t{1} << 20;
 
 std::uint64_t round_down(std::uint64_t bytes) { return bytes / kBlockBytes * kBlockBytes; }
@@ -35,7 +35,7 @@ class DiskReserve {
 
   [[nodiscard]] Directory& root() { return *root_; }
 
-  // Calls `write` until it finds room, or the reserve is used up.
+  // Retries `write` until it has enough space, or the reserve is exhausted.
   template <class Write>
   auto retry(std::uint64_t bytes, Write write) {
     auto outcome = write();
@@ -45,7 +45,7 @@ class DiskReserve {
     return outcome;
   }
 
-  // Grows to its size again, by half of what is free at most.
+  // Replenishes the reserve, using at most half of the free space.
   void refill() EXCLUDES(mutex_) {
     const MutexLock lock(mutex_);
     if (size_ >= wanted_ || !open() || size_ >= wanted_) return;
@@ -54,12 +54,12 @@ class DiskReserve {
     if (more == 0) return;
     auto grown = file_->resize(size_ + more);
     if (!grown && grown.error().code() == Errc::kUnsupported) grown = write(size_ + more);
-    // Where that failed, some of it may be there.
+    // A failed attempt may still have grown the file.
     size_ = file_->size().value_or(size_);
   }
 
  private:
-  // False: there is nothing to give.
+  // Shrinks the reserve. Returns false if it is empty.
   bool give(std::uint64_t bytes) EXCLUDES(mutex_) {
     const MutexLock lock(mutex_);
     if (!open() || size_ == 0) return false;
@@ -81,7 +81,7 @@ class DiskReserve {
     return true;
   }
 
-  // Bytes that a file system which compresses cannot make disappear.
+  // Incompressible bytes, so that a compressing file system really allocates the space.
   Result<void> write(std::uint64_t end) REQUIRES(mutex_) {
     std::vector<std::byte> chunk(kChunkBytes);
     std::uint64_t state = 1;
@@ -126,7 +126,7 @@ class ReservedFile final : public File {
 
 class ReservedDirectory final : public Directory {
  public:
-  // Without `own` it is the root, which the reserve holds.
+  // If `own` is null, this wraps the root directory, which the reserve owns.
   explicit ReservedDirectory(std::shared_ptr<DiskReserve> reserve,
                              std::unique_ptr<Directory> own = nullptr)
       : reserve_(std::move(reserve)),

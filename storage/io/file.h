@@ -1,20 +1,19 @@
 #pragma once
 
-// The one seam to the file system: POSIX stands behind it in production (posix_file.h), a
-// simulated disk in tests (jepsen/sim/env/sim_disk.h). Crash semantics are part of the contract:
+// The file system interface, implemented by POSIX in production (posix_file.h) and by a simulated
+// disk in tests (jepsen/sim/env/sim_disk.h). Crash semantics are part of the contract:
 //
-//   - Bytes written are durable after File::sync() returned ok. Before that a crash may keep any
-//     subset of the 512-byte sectors written since, each old or new.
-//   - A file's existence and its name are durable after Directory::sync() of the directory that
-//     holds it. Before that a crash may lose a creation, a removal or a rename; a rename is never
-//     half done.
-//   - A process may open so many files; more fail with kTooManyFiles, and nothing was changed.
-//   - The size of a file is durable with the bytes that extended it.
-//   - After a failed sync, or a write that failed with kIo, nothing is known about the bytes
-//     concerned, now or later: the caller stops the process and never retries. A write that failed
-//     for a shortage (raft/base/error.h) can be repeated as a whole.
+// - Written bytes are durable once File::sync() succeeds. Until then a crash may preserve any
+//   subset of the 512-byte sectors written since the last sync.
+// - A file's existence and name are durable after Directory::sync() of its directory. Until then a
+//   crash may undo a creation, removal or rename; a rename is atomic.
+// - Exceeding the open file limit fails with kTooManyFiles and changes nothing.
+// - The size of a file becomes durable together with the bytes that extended it.
+// - After a failed sync, or a write that failed with kIo, the affected bytes are permanently
+//   undefined: the caller stops the process and never retries. A write that failed from resource
+//   exhaustion (is_shortage()) can be retried in full.
 //
-// Paths are relative to a Directory, one component each; nothing climbs out of it.
+// Paths are single components relative to a Directory and cannot escape it.
 
 #include <algorithm>
 #include <atomic>
@@ -44,18 +43,18 @@ inline constexpr std::size_t kBlockBytes = 4096;
 class File {
  public:
   virtual ~File() = default;
-  // Fills `out` from `position` on; returns the bytes read, fewer than asked only at the end of
-  // the file. Fails with kIo.
+  // Fills `out` from `position`. Returns the number of bytes read, which is short only at the end
+  // of the file. Fails with kIo.
   virtual Result<std::size_t> read_at(std::uint64_t position, std::span<std::byte> out) const = 0;
-  // Writes all of `data`, extending the file where it must. Fails with kNoSpace or kIo; then part
-  // of it may have been written.
+  // Writes all of `data`, extending the file if necessary. Fails with kNoSpace or kIo, possibly
+  // after a partial write.
   virtual Result<void> write_at(std::uint64_t position, Bytes data) = 0;
-  // Makes all completed writes of this file durable (fdatasync). Fails with kIo only, also for want
-  // of room, and where the file was removed meanwhile: its bytes go when it is closed.
+  // Makes all completed writes durable (fdatasync). Fails only with kIo, even if the disk is full.
+  // Also fails if the file was unlinked meanwhile, because its data is lost when it is closed.
   virtual Result<void> sync() = 0;
   virtual Result<std::uint64_t> size() const = 0;
-  // Cuts, or extends with zeros for which there is room: writing them later does not fail with
-  // kNoSpace. Fails with kUnsupported where the file system cannot promise that.
+  // Truncates the file, or extends it with allocated zeros, so that overwriting them does not fail
+  // with kNoSpace. Fails with kUnsupported if the file system cannot guarantee that.
   virtual Result<void> resize(std::uint64_t bytes) = 0;
   // True when writes need kBlockBytes alignment of address, position and length (O_DIRECT).
   [[nodiscard]] virtual bool direct() const = 0;
@@ -64,8 +63,8 @@ class File {
 enum class OpenMode : std::uint8_t {
   kRead,         // must exist; buffered
   kReadWrite,    // must exist; buffered
-  kWriteDirect,  // must exist; direct where the file system allows it, else buffered
-  kWriteSynced,  // as kWriteDirect, of which each write is synced soon: large ones may be buffered
+  kWriteDirect,  // must exist; direct if the file system allows it, else buffered
+  kWriteSynced,  // like kWriteDirect, for writes synced promptly; large ones may be buffered
   kCreate,       // must not exist; buffered
 };
 
@@ -73,8 +72,8 @@ enum class OpenMode : std::uint8_t {
 class DirectoryLock {
  public:
   virtual ~DirectoryLock() = default;
-  // Fails with kNotFound where what was locked has been removed or replaced, so that another
-  // process could lock the directory, too.
+  // Fails with kNotFound if the lock file was removed or replaced, so that another process could
+  // also lock the directory.
   [[nodiscard]] virtual Result<void> check() const = 0;
 };
 
@@ -84,27 +83,27 @@ class Directory {
   virtual ~Directory() = default;
   // Fails with kNotFound, kAlreadyExists, kNoSpace or kIo.
   virtual Result<std::unique_ptr<File>> open(std::string_view name, OpenMode mode) = 0;
-  // Replaces `to` atomically where it exists.
+  // Atomically replaces `to` if it exists.
   virtual Result<void> rename(std::string_view from, std::string_view to) = 0;
   // Removes a file, or an empty directory. An open file keeps its bytes until it is closed.
   virtual Result<void> remove(std::string_view name) = 0;
   [[nodiscard]] virtual Result<bool> exists(std::string_view name) const = 0;
   // Names of files and subdirectories, sorted.
   [[nodiscard]] virtual Result<std::vector<std::string>> list() const = 0;
-  // Makes creations, removals and renames in this directory durable. Where it failed once it fails
-  // for ever, with the same error: the next one might succeed and save nothing of what the first
-  // one lost, whichever of the users of this directory that was.
+  // Makes creations, removals and renames in this directory durable. A failure is sticky: all later
+  // calls, from any caller, return the same error, because a retry might succeed without persisting
+  // what the failed sync lost.
   Result<void> sync() EXCLUDES(sync_mutex_);
-  // A sync failed, and why: the process has to end.
+  // Returns the error of a failed sync, after which the process must exit.
   [[nodiscard]] std::optional<Error> sync_error() const EXCLUDES(sync_mutex_);
-  // Opens a subdirectory; makes it (and syncs this directory) where it does not exist.
+  // Opens a subdirectory. If it does not exist, creates it and syncs this directory.
   virtual Result<std::unique_ptr<Directory>> open_directory(std::string_view name) = 0;
   // Fails with kLocked when another process holds the lock.
   virtual Result<std::unique_ptr<DirectoryLock>> lock() = 0;
   // Bytes that can still be written to this file system.
   [[nodiscard]] virtual Result<std::uint64_t> free_bytes() const = 0;
-  // Fails with kNotFound where path() leads nowhere any more, or to another directory: this one was
-  // removed, moved or replaced.
+  // Fails with kNotFound if path() no longer refers to this directory because it was removed, moved
+  // or replaced.
   [[nodiscard]] virtual Result<void> check_path() const = 0;
   // For messages only: never parsed.
   [[nodiscard]] virtual std::string path() const = 0;
@@ -112,18 +111,17 @@ class Directory {
  private:
   virtual Result<void> sync_names() = 0;
 
-  // One at a time: the kernel tells of what is lost only once.
+  // Serializes syncs, because the kernel reports a writeback error only once.
   mutable Mutex sync_mutex_;
   std::optional<Error> sync_error_ GUARDED_BY(sync_mutex_);
-  // So that nobody has to wait for a sync in order to ask.
+  // Lets sync_error() return without waiting for a sync in progress.
   std::atomic<bool> sync_failed_ = false;
 };
 
-// Replaces a small file durably: after a crash it has the old bytes or the new ones. NAME.tmp is
-// used meanwhile.
+// Atomically and durably replaces a small file, using NAME.tmp as a temporary file.
 [[nodiscard]] Result<void> replace_file(Directory& directory, const std::string& name, Bytes bytes);
 
-// Memory that is aligned for direct writes (O_DIRECT).
+// Rounds up to the alignment of direct writes (O_DIRECT).
 
 [[nodiscard]] constexpr std::size_t round_up_to_block(std::size_t bytes) {
   return (bytes + kBlockBytes - 1) / kBlockBytes * kBlockBytes;
@@ -161,8 +159,8 @@ class AlignedBuffer {
   std::size_t size_ = 0;
 };
 
-// Reading of files that hold two copies of their data: a block that the disk cannot read must not
-// hide the other copy.
+// A block that read_readable_blocks() could not read. In files that hold two copies of their data,
+// such a block must not hide the other copy.
 
 struct UnreadableBlock {
   std::uint64_t position = 0;

@@ -35,7 +35,7 @@ namespace lignum::storage {
 namespace {
 
 constexpr mode_t kDirectoryMode = 0750;
-constexpr mode_t kFileMode = 0600;  // the log of group 0 has the cluster's token
+constexpr mode_t kFileMode = 0600;  // the metadata log contains the cluster token
 constexpr std::string_view kLockName = "LOCK";
 
 Errc code_of(int number) {
@@ -67,7 +67,7 @@ Errc code_of(int number) {
 std::string too_many_files() {
   rlimit limit{};
   const bool known = ::getrlimit(RLIMIT_NOFILE, &limit) == 0;
-  return ": too many open files: " + (known ? std::to_string(limit.rlim_cur) : "so many") +
+  return ": too many open files: " + (known ? std::to_string(limit.rlim_cur) : "no more") +
          " are allowed; raise LimitNOFILE= of the service, or 'ulimit -n'";
 }
 
@@ -80,12 +80,12 @@ std::unexpected<Error> failed(int number, std::string_view call, const std::stri
                                    std::to_string(number) + ")");
 }
 
-// Whatever the reason, what was to be saved may be lost: it is never one that passes.
+// Whatever the errno, data may have been lost, so a failed sync is never a transient error.
 std::unexpected<Error> sync_failed(int number, std::string_view call, const std::string& path) {
   return fail(Errc::kIo, failed(number, call, path).error().message());
 }
 
-// Repeats a call that a signal interrupted.
+// Retries a call on EINTR.
 template <class Call>
 auto uninterrupted(Call call) {
   auto result = call();
@@ -121,7 +121,7 @@ bool block_aligned(const std::byte* data, std::uint64_t position, std::size_t by
 
 class PosixFile final : public File {
  public:
-  // `cached`: of a direct file, a second descriptor that is not; or none.
+  // `cached` is an optional second, buffered descriptor for a direct file.
   PosixFile(Descriptor descriptor, Descriptor cached, std::string path, bool direct)
       : descriptor_(std::move(descriptor)),
         cached_(std::move(cached)),
@@ -221,14 +221,14 @@ class PosixFile final : public File {
   }
 
   Descriptor descriptor_;
-  // None: a number below 0. A sync through either covers both.
+  // Negative if absent. A sync through either descriptor covers both.
   Descriptor cached_;
   TimedWrites timed_;
   std::string path_;
   bool direct_;
 };
 
-// That what is open is what its path leads to.
+// Checks that the path still refers to the open file.
 Result<void> check_at_path(const Descriptor& open, const std::string& path) {
   struct stat ours{};
   struct stat there{};
@@ -239,10 +239,10 @@ Result<void> check_at_path(const Descriptor& open, const std::string& path) {
     if (errno != ENOENT && errno != ENOTDIR) {
       return failed(errno, "stat", path);
     }
-    return fail(Errc::kNotFound, path + ": it was removed or moved away while in use");
+    return fail(Errc::kNotFound, path + ": removed or moved while in use");
   }
   if (ours.st_dev != there.st_dev || ours.st_ino != there.st_ino) {
-    return fail(Errc::kNotFound, path + ": it was replaced by another one while in use");
+    return fail(Errc::kNotFound, path + ": replaced while in use");
   }
   return {};
 }
@@ -324,7 +324,7 @@ class PosixDirectory final : public Directory {
   }
 
   [[nodiscard]] Result<std::vector<std::string>> list() const override {
-    // A descriptor of its own: reading moves the position, and any thread may list.
+    // Use a separate descriptor, because reading moves its position and any thread may call list().
     const int copy = ::openat(descriptor_.get(), ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     const std::unique_ptr<DIR, int (*)(DIR*)> stream(copy < 0 ? nullptr : ::fdopendir(copy),
                                                      ::closedir);
@@ -437,22 +437,22 @@ Result<std::unique_ptr<Directory>> open_existing(const std::string& path) {
   if (descriptor.get() < 0) {
     if (errno == ENOTDIR) {
       return fail(Errc::kInvalidArgument,
-                  path + ": a file is in the way, there or above; a directory is needed");
+                  path + ": the path or one of its parents is not a directory");
     }
     return failed(errno, "open", path);
   }
   return std::make_unique<PosixDirectory>(std::move(descriptor), path);
 }
 
-// A start that was killed may have made the directory `path` and not synced its name. Whoever may
-// not read the one above did not make it there.
+// A process that was killed during startup may have created the directory `path` without syncing
+// its name. A process that cannot read the parent directory did not create it there.
 Result<void> sync_name_of(const std::string& path) {
   const std::string above = path + "/..";
   const Descriptor descriptor(::open(above.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   if (descriptor.get() < 0) {
     return {};
   }
-  // File systems that are only read know no sync.
+  // Read-only file systems do not support fsync.
   if (uninterrupted([&] { return ::fsync(descriptor.get()); }) != 0 && errno == EIO) {
     return failed(errno, "fsync", above);
   }
@@ -463,7 +463,7 @@ Result<void> sync_name_of(const std::string& path) {
 
 Result<std::unique_ptr<Directory>> open_posix_directory(const std::string& path) {
   if (path.empty() || path.contains('\0')) {
-    return fail(Errc::kInvalidArgument, "a directory needs a path");
+    return fail(Errc::kInvalidArgument, "the directory path is empty");
   }
   if (auto found = open_existing(path); found || found.error().code() != Errc::kNotFound) {
     if (found) {
@@ -491,7 +491,7 @@ Result<std::unique_ptr<Directory>> open_posix_directory(const std::string& path)
     }
     done += "/";
   }
-  // Opened anew under its whole name, so that messages say what the operator wrote.
+  // Reopen under the full path, so that messages show the path as the operator wrote it.
   return open_existing(path);
 }
 

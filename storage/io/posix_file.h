@@ -1,6 +1,6 @@
 #pragma once
 
-// The file system seam (storage/io/file.h) on Linux.
+// The Linux implementation of the file system interface (storage/io/file.h).
 
 #include <memory>
 #include <string>
@@ -10,21 +10,24 @@
 
 namespace lignum::storage {
 
-// Opens the directory at `path`, making it and its missing parents (each synced into its parent)
-// with mode 0750. Fails with kIo, kNoSpace or kPermissionDenied; messages hold path and errno.
+// Opens the directory at `path`, creating it and any missing parents with mode 0750 and syncing
+// each into its parent. Fails with kIo, kNoSpace or kPermissionDenied; messages include the path
+// and errno.
 //
-// What the handles do beyond the seam:
-//   - kWriteDirect opens with O_DIRECT; where the file system refuses O_DIRECT
-//     (EINVAL, as tmpfs does) the file is buffered and direct() says so. Reads through a direct
-//     handle need no alignment: unaligned ones go through a bounce buffer.
-//   - Through a handle of kWriteSynced, writes of 48 KiB and more go by way of the page cache: the
-//     sync then writes and flushes at once, where a direct write and its flush take turns
-//     (docs/design/0002-segmented-log.md). Any number of either kind, in any order, is seen by all.
-//   - sync() is fdatasync; Directory::sync() is fsync of the directory.
-//   - lock() is flock on a file "LOCK" in the directory, created on demand and listed.
-//   - Interrupted calls are repeated, short ones continued. ENOSPC and EDQUOT are kNoSpace, ENOENT
-//     kNotFound, EEXIST kAlreadyExists, EACCES and EPERM kPermissionDenied, EMFILE and ENFILE
-//     kTooManyFiles, ENOMEM kOverloaded, anything else kIo.
+// Implementation notes:
+// - kWriteDirect opens with O_DIRECT. If the file system rejects that (EINVAL, as tmpfs does), the
+//   file is buffered and direct() returns false. Reads through a direct handle need no alignment:
+//   unaligned ones use a bounce buffer.
+// - With kWriteSynced, writes of 48 KiB or more may go through the page cache, so that the sync
+//   issues the data and the flush together rather than one after the other
+//   (docs/design/0002-segmented-log.md). Direct and buffered writes can be mixed in any order and
+//   are visible through all handles.
+// - sync() is fdatasync; Directory::sync() is fsync of the directory.
+// - lock() is flock on a file "LOCK" in the directory, which is created on demand and appears in
+//   list().
+// - Interrupted calls are retried and short ones continued. ENOSPC and EDQUOT map to kNoSpace,
+//   ENOENT to kNotFound, EEXIST to kAlreadyExists, EACCES and EPERM to kPermissionDenied, EMFILE
+//   and ENFILE to kTooManyFiles, ENOMEM to kOverloaded, and anything else to kIo.
 [[nodiscard]] Result<std::unique_ptr<Directory>> open_posix_directory(const std::string& path);
 
 }  // namespace lignum::storage

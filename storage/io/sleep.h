@@ -1,13 +1,15 @@
 #pragma once
 
+// Blocking sleeps that can be interrupted.
+
 #include <atomic>
 #include <chrono>
 
 namespace lignum {
 
-// Blocks for this long, or until a signal arrives.
+// Blocks for `duration`, or until a signal arrives.
 void interruptible_sleep(std::chrono::milliseconds duration);
-// Blocks for this long, or until `stop` is true; it is read ten times a second.
+// Blocks for `duration`, or until `stop` is true. Polls `stop` every 100 ms.
 void sleep_unless_stopped(const std::atomic<bool>& stop, std::chrono::microseconds duration);
 
 }  // namespace lignum

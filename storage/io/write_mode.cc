@@ -33,7 +33,7 @@ void WriteModeSelector::on_flushed(WriteMode taken, std::size_t bytes,
     --flushes_left_;
     return;
   }
-  // Several groups flush at once, and this one began when the other way was next.
+  // Groups flush concurrently, so this flush may have started under the other mode.
   if (taken != write_mode()) return;
   const double cost = static_cast<double>(took.count()) / static_cast<double>(bytes);
   if (taken == WriteMode::kCached) {

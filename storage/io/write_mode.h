@@ -1,5 +1,7 @@
 #pragma once
 
+// Chooses between buffered and direct I/O for large flushes.
+
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -9,37 +11,38 @@ namespace lignum::storage {
 // How the bytes of a flush reach the disk.
 enum class WriteMode : std::uint8_t { kCached, kDirect };
 
-// Finds out whether large flushes are faster through the page cache or around it.
+// Measures whether large flushes are faster through the page cache or with direct I/O.
 //
-// That depends on the machine. A disk with one queue is faster with the cache, because the sync
-// then sends data and flush together. Where fresh memory is dear, as in many virtual machines, it
-// is faster without (docs/design/0002-segmented-log.md). So flushes take the two ways in turn for
-// kTrialPairs pairs, and the way that was faster for each byte in most pairs is used for the next
-// kSettledFlushes. Both ways are equally durable.
+// That depends on the machine. A single-queue disk is faster with the cache, because the sync then
+// issues the data and the flush together. If page allocation is expensive, as in many virtual
+// machines, direct I/O is faster (docs/design/0002-segmented-log.md). Flushes therefore alternate
+// between the modes for kTrialPairs pairs, and the mode that was faster per byte in most pairs is
+// used for the next kSettledFlushes. Both modes are equally durable.
 //
-// Pure; the caller measures. Used by one thread at a time.
+// Reads no clock; the caller measures. Used by one thread at a time.
 class WriteModeSelector {
  public:
   static constexpr int kTrialPairs = 15;
   static constexpr int kSettledFlushes = 1000;
 
-  // The way for the next large flush.
+  // Returns the mode for the next large flush.
   [[nodiscard]] WriteMode write_mode() const;
-  // A flush of `bytes`, at least one, took this long from its first write to the end of its sync.
+  // Records a flush of `bytes` (at least 1), timed from its first write to the end of its sync.
   void on_flushed(WriteMode taken, std::size_t bytes, std::chrono::nanoseconds took);
 
  private:
   WriteMode winner_ = WriteMode::kCached;
-  // Until the next trial. 0 during one.
+  // Flushes until the next trial; 0 during a trial.
   int flushes_left_ = 0;
   int pairs_ = 0;
   int direct_wins_ = 0;
-  // Nanoseconds for each byte of the pair's first flush. Below 0 if that is still to come.
+  // Nanoseconds per byte of the pair's first flush; negative until it has been measured.
   double cached_cost_ = -1;
 };
 
-// Chooses the way for the writes of one file, and times them until its sync. All files of the
-// process share one trial, because they share the machine. Used by one thread at a time.
+// Selects the write mode for one file, and times its writes up to the sync. All files of the
+// process share one WriteModeSelector, because they share the machine. Used by one thread at a
+// time.
 class TimedWrites {
  public:
   // Smaller writes are always direct.
@@ -51,7 +54,7 @@ class TimedWrites {
 
  private:
   WriteMode mode_ = WriteMode::kDirect;
-  // Of the large writes since the last sync.
+  // Total size of the large writes since the last sync.
   std::size_t bytes_ = 0;
   std::chrono::steady_clock::time_point start_time_;
 };

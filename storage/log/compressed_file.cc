@@ -44,7 +44,7 @@ std::size_t table_bytes(std::uint64_t segment_bytes) {
   return windows * kWindowParts * kRowBytes;
 }
 
-// The first copy of the table has its blocks to itself.
+// The first copy of the table shares no block with other data.
 std::uint64_t first_part_at(std::uint64_t segment_bytes) {
   return round_up_to_block(kHeadBytes + table_bytes(segment_bytes));
 }
@@ -52,11 +52,11 @@ std::uint64_t first_part_at(std::uint64_t segment_bytes) {
 Result<void> read_whole(const File& file, std::uint64_t position, std::span<std::byte> out) {
   TRY_ASSIGN(count, file.read_at(position, out));
   if (count == out.size()) return {};
-  return fail(Errc::kCorrupt, "the segment became shorter while it was packed");
+  return fail(Errc::kCorrupt, "the segment was truncated during compression");
 }
 
-// The bytes of a segment from `position` to the next stretch belong to one shard, known by its
-// rank.
+// A range of a segment, from `position` to the start of the next range, that belongs to one shard,
+// identified by its rank.
 struct Stretch {
   std::uint64_t position = 0;
   std::uint32_t rank = 0;
@@ -145,7 +145,7 @@ class PartWriter {
 
 }  // namespace
 
-// ---------------------------------------------------------------- packing
+// ---------------------------------------------------------------- compression
 
 Result<std::uint64_t> CompressedFile::estimate(const File& from) {
   constexpr std::uint64_t kSamplesMax = 32;
@@ -202,7 +202,7 @@ CompressedFile::CompressedFile(std::unique_ptr<File> file, std::uint64_t stored_
     : file_(std::move(file)), stored_bytes_(stored_bytes), table_(std::move(table)) {}
 
 Result<void> CompressedFile::refuse() {
-  return fail(Errc::kUnsupported, "a packed segment cannot be changed");
+  return fail(Errc::kUnsupported, "a compressed segment is read-only");
 }
 
 Result<std::optional<CompressedFile::Table>> CompressedFile::read_table(const File& file,
@@ -260,7 +260,7 @@ std::vector<CompressedFile::Run> CompressedFile::runs_of(Bytes map, std::size_t 
   if (map.empty()) return {{.end = whole, .sorted_end = whole}};
   // No segment has more shards.
   constexpr std::int64_t kRanksMax = std::int64_t{1} << 22;
-  // First the bytes of each rank; then where the next run of each goes.
+  // Holds the total size of each rank at first, and then the position of its next run.
   std::vector<std::uint32_t> positions;
   std::uint64_t sum = 0;
   for (RecordCursor in(map); !in.at_end();) {

@@ -1,13 +1,14 @@
 #pragma once
 
-// A sealed segment, compressed so that any part of it can be read.
+// The file format of a compressed sealed segment, which supports random access.
 //
-//     | head, table | map | piece | piece | ... | map | piece | ... | table, head |
+//     | head, table | map | chunk | chunk | ... | map | chunk | ... | table, head |
 //                   |<--------- a window ------>|
 //
-// The segment is cut into windows of 2 MiB. The frames of a window are sorted by shard, so that a
-// reader of one shard unpacks little else; its map says how to put them back. The result is cut
-// into pieces of 128 KiB, each compressed by itself. docs/log_format.md describes the bytes.
+// The segment is split into 2 MiB windows. The frames of a window are sorted by shard, so that a
+// reader of one shard decompresses little else; the window's map records their original order. The
+// result is split into 128 KiB chunks, each compressed independently. docs/log_format.md describes
+// the format.
 
 #include <array>
 #include <cstddef>
@@ -27,26 +28,28 @@
 
 namespace lignum::storage {
 
-// The segment that a packed file holds: the same bytes at the same positions. It cannot be written.
+// A read-only view of the original segment in a compressed file: the same bytes at the same
+// positions.
 //
-// A piece that fails its checksum reads as zeros, and so does a window whose map fails it. Its
-// frames then fail theirs, so packed segments need no repair of their own. Safe from any thread.
+// A chunk that fails its checksum reads as zeros, and so does a window whose map fails its
+// checksum. The affected frames then fail their own checksums, so compressed segments need no
+// separate repair path. Thread-safe.
 class CompressedFile final : public File {
  public:
   static constexpr std::size_t kChunkBytes = std::size_t{128} << 10;
   static constexpr std::size_t kWindowChunks = 16;
   static constexpr std::size_t kWindowBytes = kWindowChunks * kChunkBytes;
 
-  // Returns `file` itself unless it is packed and one copy of its table is sound. kIo if the disk
-  // does not let it find out.
+  // Wraps `file` if it is compressed and a copy of its table is intact; otherwise returns `file`
+  // itself. Returns kIo if a read error prevents the decision.
   [[nodiscard]] static Result<std::unique_ptr<File>> wrap_if_compressed(std::unique_ptr<File> file);
 
-  // Packs the segment `from`, whose frames `index` lists, into the empty file `to`. Does not sync
-  // it. `check_cancelled` is asked before each window, and its error ends the work.
+  // Compresses the segment `from`, whose frames `index` lists, into the empty file `to`, without
+  // syncing it. `check_cancelled` is called before each window; an error from it aborts the work.
   [[nodiscard]] static Result<void> compress_segment(
       const File& from, const SegmentIndex& index, File& to,
       const std::function<Result<void>()>& check_cancelled);
-  // Returns about how many bytes pack() would write, from a sample.
+  // Estimates from a sample how many bytes compress_segment() would write.
   [[nodiscard]] static Result<std::uint64_t> estimate(const File& from);
 
   Result<std::size_t> read_at(std::uint64_t position, std::span<std::byte> out) const override
@@ -59,7 +62,7 @@ class CompressedFile final : public File {
 
   // The size of the file on the disk.
   [[nodiscard]] std::uint64_t stored_bytes() const { return stored_bytes_; }
-  // Bytes of the file on the disk.
+  // A byte range of the on-disk file.
   struct Range {
     std::uint64_t position = 0;
     std::uint64_t bytes = 0;
@@ -68,7 +71,7 @@ class CompressedFile final : public File {
   [[nodiscard]] Result<std::vector<Range>> check() const;
 
  private:
-  // A map or a piece.
+  // A map or a chunk.
   struct Stored {
     std::uint64_t position = 0;
     std::uint32_t bytes = 0;
@@ -76,10 +79,11 @@ class CompressedFile final : public File {
   };
   struct Table {
     std::uint64_t segment_bytes = 0;
-    // For each window its map and kWindowChunks pieces. A map without bytes: nothing was moved.
+    // For each window, its map and kWindowChunks chunks. An empty map means that nothing was
+    // reordered.
     std::vector<Stored> parts;
   };
-  // Bytes of a window that have stayed together, and where they are among its sorted bytes.
+  // A range of a window that stayed contiguous, and its position in the sorted bytes.
   struct Run {
     std::uint32_t end = 0;
     std::uint32_t sorted_end = 0;
@@ -87,7 +91,7 @@ class CompressedFile final : public File {
   // The window that was read last.
   struct Window {
     std::optional<std::uint64_t> number;
-    // Empty if the map is damaged.
+    // Empty if the map is corrupt.
     std::vector<Run> runs;
     std::array<std::unique_ptr<std::byte[]>, kWindowChunks> chunks;
     std::array<bool, kWindowChunks> decompressed{};
@@ -96,7 +100,7 @@ class CompressedFile final : public File {
 
   CompressedFile(std::unique_ptr<File> file, std::uint64_t stored_bytes, Table table);
   [[nodiscard]] static Result<void> refuse();
-  // Returns nothing unless this copy is sound.
+  // Returns nullopt unless this copy is intact.
   [[nodiscard]] static Result<std::optional<Table>> read_table(const File& file, Copy copy);
   [[nodiscard]] static std::vector<Run> runs_of(Bytes map, std::size_t window_bytes);
 
@@ -117,11 +121,11 @@ class CompressedFile final : public File {
   mutable Window window_ GUARDED_BY(mutex_);
 };
 
-// Opens a segment to read it, packed or not. Fails as Directory::open() and
-// CompressedFile::unpack().
+// Opens a segment for reading, whether or not it is compressed. Fails as Directory::open() and
+// CompressedFile::wrap_if_compressed().
 [[nodiscard]] Result<std::unique_ptr<File>> open_segment(Directory& directory,
                                                          std::string_view name);
-// Null unless the file is packed.
+// Returns null unless the file is compressed.
 [[nodiscard]] inline const CompressedFile* as_compressed(const File& file) {
   return dynamic_cast<const CompressedFile*>(&file);
 }

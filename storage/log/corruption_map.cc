@@ -36,7 +36,7 @@ namespace {
 constexpr std::size_t kConsecutiveUnreadableMax = 32;
 constexpr std::size_t kUnreadableSkipBytes = std::size_t{1} << 20;
 
-// Collects the sound frames of one segment, and skips bad ones.
+// Collects the intact frames of one segment, and skips bad ones.
 class IntactFrames {
  public:
   IntactFrames(ScannedSegment& out, Bytes bytes, const SegmentedLogOptions& options)
@@ -45,7 +45,7 @@ class IntactFrames {
   void walk_sealed() {
     const std::uint64_t end = std::min<std::uint64_t>(out_.record.frames_end, bytes_.size());
     while (at_ < end) {
-      if (!take(end)) skip_over(end, "the frame there fails its checksum");
+      if (!take(end)) skip_over(end, "the frame fails its checksum");
     }
     if (log_position_ != out_.record.after) miss(at_, "the segment ends too early");
   }
@@ -56,9 +56,9 @@ class IntactFrames {
       if (take(bytes_.size())) continue;
       const std::string proof = proof_of_flush(bytes_, out_.record.id, at_);
       if (!proof.empty()) {
-        skip_over(bytes_.size(), "the frame there fails its checksum, but " + proof);
-        // Only a frame header proves that these bytes were flushed, and no sound frame follows.
-        // Acknowledged entries after them may be lost too, so a leader must say where the log
+        skip_over(bytes_.size(), "the frame fails its checksum, but " + proof);
+        // Only a frame header proves that these bytes were flushed, and no intact frame follows.
+        // Acknowledged entries after them may be lost too, so a leader must confirm where the log
         // ended.
         if (skipped_) out_.open_ended = true;
       } else if (log_position_.id.index >= proven || !skip_proven(proven)) {
@@ -101,7 +101,8 @@ class IntactFrames {
           found->entry() != nullptr ? IntactFrame::Kind::kEntry : IntactFrame::Kind::kSkip;
       log_position_ = intact.after;
     } else {
-      // If entries before it are missing, the marker gives the chain value that they must lead to.
+      // If entries before it are missing, the sync marker gives the chain value that they must lead
+      // to.
       log_position_.id.index = Index(intact.first.value() - 1);
       log_position_.chain = intact.chain_before;
     }
@@ -120,7 +121,7 @@ class IntactFrames {
     const LogPosition position = log_position_;
     const std::uint64_t at = at_;
     const std::size_t count = out_.frames.size();
-    skip_over(bytes_.size(), "the frame there fails its checksum, but was flushed once");
+    skip_over(bytes_.size(), "the frame fails its checksum, but is known to have been flushed");
     if (out_.frames.size() > count && out_.frames.back().first <= proven.next()) return true;
     out_.frames.resize(count);
     log_position_ = position;
@@ -156,7 +157,7 @@ bool check_header(IntactFrames& walk, SegmentId segment, Bytes bytes,
                            .segment = segment,
                            .node = options.node};
   if (!header || *header == ours) return true;
-  walk.miss(0, "the header block is that of another segment");
+  walk.miss(0, "the header block belongs to another segment");
   return false;
 }
 
@@ -199,7 +200,7 @@ Result<std::vector<std::byte>> read_segment(const SegmentOwner& owner, ScannedSe
 void scan_sealed(ScannedSegment& out, Bytes bytes, const SegmentedLogOptions& options) {
   IntactFrames walk(out, bytes, options);
   (void)check_header(walk, out.record.id, bytes, options);
-  if (bytes.size() < out.record.file_bytes) walk.miss(bytes.size(), "the file ends here");
+  if (bytes.size() < out.record.file_bytes) walk.miss(bytes.size(), "unexpected end of file");
   walk.walk_sealed();
   if (!out.segment->load_index()) {
     walk.miss(out.record.footer_at, "the footer fails its checksum");
@@ -210,14 +211,14 @@ void scan_active(ScannedSegment& out, Bytes bytes, const SegmentedLogOptions& op
                  const LogEvidence& evidence) {
   IntactFrames walk(out, bytes, options);
   if (bytes.size() < out.record.file_bytes) {
-    walk.miss(bytes.size(), "the file ends here");
+    walk.miss(bytes.size(), "unexpected end of file");
     out.open_ended = true;
   }
   // The file belongs to another segment, so its end is not a torn tail.
   if (!check_header(walk, out.record.id, bytes, options)) out.open_ended = true;
   walk.walk_active(evidence.index);
   if (walk.foreign()) {
-    walk.miss(walk.at(), "another node wrote what stands there");
+    walk.miss(walk.at(), "the frame was written by another node");
     out.open_ended = true;
   }
   // The end of the log may be in the unreadable blocks, unless it is known how far the log was
@@ -251,7 +252,7 @@ void add_evidence(ScannedSegment& out, const LogEvidence& evidence) {
                         .location = {}});
 }
 
-// Returns the sound frames after `after` up to the first gap.
+// Returns the intact frames after `after` up to the first gap.
 std::vector<const IntactFrame*> run_of(const ScannedSegment& segment, Index after, Index to) {
   std::vector<const IntactFrame*> run;
   Index at = after;
@@ -282,7 +283,7 @@ Result<std::vector<RetainedItem>> read_run(const ScannedSegment& segment, Index 
   return items;
 }
 
-// Parameters of the survey that are the same for all segments.
+// Scan parameters that are the same for all segments.
 struct Wanted {
   const LogEvidence& evidence;
   std::optional<Index> frames_after;
@@ -294,7 +295,8 @@ Result<ScannedSegment> scan_segment(Directory& directory, const SegmentRecord& r
   const std::string name = segment_file_name(record.id);
   const std::string path = directory.path() + "/" + name;
   auto file = open_segment(directory, name);
-  // If neither end can be read, nobody knows whether it is packed. The rest may have sound frames.
+  // If neither end is readable, it is unknown whether the file is compressed. The rest may have
+  // intact frames.
   if (!file && file.error().code() == Errc::kIo) file = directory.open(name, OpenMode::kRead);
   if (!file && file.error().code() != Errc::kNotFound) return std::unexpected(file.error());
   if (!file) {
@@ -312,7 +314,7 @@ Result<ScannedSegment> scan_segment(Directory& directory, const SegmentRecord& r
     } else {
       scan_active(out, bytes, options, wanted.evidence);
     }
-    // A damaged one is replaced soon, and read from all the same.
+    // A corrupt segment stays open, because it is still read after it has been replaced.
     if (out.intact) out.segment->release();
   }
   if (!record.sealed) add_evidence(out, wanted.evidence);

@@ -1,21 +1,20 @@
 #pragma once
 
-// A survey of a damaged log: reads every frame of every segment once and records which are sound.
+// Scans every frame of a corrupt log once and records which frames are intact.
 //
-// The manifest gives start, end and chain of each sealed segment, and every frame states its
-// position in the file and in the chain. So a sound frame after a damaged one is still recognized.
-// Entries between two known positions are missing, and the chain value at the second position
-// proves which entries belong there. LogRepair uses the survey to restore them (rules I); other
-// damaged replicas are served from it meanwhile. Blocks that the disk cannot read count as missing.
-// After many unreadable blocks in a row, the survey skips ahead by one MiB at a time.
+// The manifest gives the start, end and hash chain of each sealed segment, and every frame records
+// its position in the file and in the chain, so an intact frame after a corrupt one is still
+// recognized. Entries between two known positions are missing, and the chain value at the second
+// position proves which entries belong there. LogRepair uses the map to restore them (invariants
+// I); meanwhile other corrupt replicas are served from it. Unreadable blocks count as missing.
+// After many consecutive unreadable blocks, the scan skips ahead 1 MiB at a time.
 //
-// In the active segment, a bad frame ends the log if nothing proves that it was flushed (the rule
-// of the torn tail). If there is such a proof but no sound frame follows, or if the file is
-// missing, short or partly unreadable, the survey cannot know how far the log reached. The segment
-// is then open-ended, unless everything flushed by the previous process is present.
+// In the active segment, a bad frame is a torn tail and ends the log unless something proves that
+// it was flushed. If there is such a proof but no intact frame follows, or if the file is missing,
+// short or partly unreadable, the end of the log is unknown. The segment is then open-ended, unless
+// everything flushed by the previous process is present.
 //
-// Created by one thread, which blocks. Immutable afterwards and safe from any thread. Changes
-// nothing on disk.
+// make() blocks and modifies nothing on disk. The result is immutable and thread-safe.
 
 #include <cstddef>
 #include <cstdint>
@@ -40,7 +39,7 @@ struct IntactFrame {
   enum class Kind : std::uint8_t {
     kEntry,
     kSkip,
-    kPlace,  // only chain_before is known: a marker, or evidence from outside the log
+    kPlace,  // only chain_before is known: a sync marker, or external evidence
   };
   Kind kind = Kind::kPlace;
   Index first;
@@ -63,15 +62,15 @@ struct ScannedSegment {
   bool refused = false;
   // Names file and byte position of the first problem.
   std::string error;
-  // In ascending order. Empty for a sound sealed segment, unless make() was asked for its frames.
+  // In ascending order. Empty for an intact sealed segment, unless `frames_after` selected it.
   std::vector<IntactFrame> frames;
 };
 
 class CorruptionMap {
  public:
-  // Reads the log. kCorrupt if the manifest is lost or belongs to another group; kIo. `directory`
-  // must outlive the survey. The segment that contains the entry after `frames_after` lists its
-  // frames even if it is sound.
+  // Scans the log. Errors: kCorrupt if the manifest is lost or belongs to another group; kIo.
+  // `directory` must outlive the map. The segment that contains the entry after `frames_after`
+  // lists its frames even if it is intact.
   [[nodiscard]] static Result<CorruptionMap> make(Directory& directory,
                                                   const SegmentedLogOptions& options,
                                                   const LogEvidence& evidence,
@@ -80,11 +79,11 @@ class CorruptionMap {
   // In log order; the last one is active.
   [[nodiscard]] const std::vector<ScannedSegment>& segments() const { return segments_; }
   [[nodiscard]] bool intact() const;
-  // True if the disk could not read a part of some segment, so that another survey may find more.
+  // True if part of some segment was unreadable, so that another scan may find more.
   [[nodiscard]] bool refused() const;
 
-  // Reads the sound items after `after` up to `to`, as Log::read_retained(): about `bytes_max`
-  // bytes, at least one item if there is one. Reads from disk.
+  // Reads the intact items in (after, to] from disk, like Log::read_retained(): about `bytes_max`
+  // bytes, and at least one item if there is one.
   [[nodiscard]] Result<std::vector<RetainedItem>> read_retained(Index after, Index to,
                                                                 std::size_t bytes_max) const;
 

@@ -1,7 +1,6 @@
 #pragma once
 
-// The bytes of a segment: its header block and its frames, and pure functions that encode and
-// decode them.
+// The on-disk format of a segment: encoding and decoding of its header block and frames.
 
 #include <cstddef>
 #include <cstdint>
@@ -45,7 +44,7 @@ inline constexpr std::size_t kEnvelopeBytes = 56;
 // Body of an entry frame: the entry header as it is hashed into the group chain. The order of its
 // fields is in frame_codec.cc.
 inline constexpr std::size_t kEntryHeaderBytes = 104;
-// Body of a marker: group incarnation u64, last index u64, chain 16 bytes.
+// Body of a sync marker: group incarnation u64, last index u64, chain 16 bytes.
 inline constexpr std::size_t kSyncMarkerBytes = 32;
 // Body of a skip: group incarnation u64, first index u64, last index u64, last term u64, chain
 // before 16 bytes, chain after 16 bytes, append time of the last entry i64.
@@ -71,9 +70,9 @@ inline constexpr std::size_t kPayloadBytesMax = std::size_t{8} << 20;
 inline constexpr std::size_t kSegmentBytesMin = std::size_t{256} << 10;
 inline constexpr std::size_t kSegmentBytesMax = std::size_t{64} << 20;
 inline constexpr std::size_t kSegmentGrowth = 4;
-// Space at the end of every segment that is reserved for small entries, which must fit even when
-// the disk is full. Half of it is for entries that free space (a trim, a dropped shard), the rest
-// for a leader's no-op and markers.
+// Space reserved at the end of every segment for small entries, which must fit even when the disk
+// is full. Half is for entries that free space (a trim, a dropped shard), the rest for a leader's
+// no-op and sync markers.
 inline constexpr std::size_t kSegmentReserve = std::size_t{32} << 10;
 // Upper limit of one flush: the raft core's uncommitted_bytes_max plus one batch. So a torn tail is
 // never longer.
@@ -100,7 +99,7 @@ struct SyncMarker {
   Hash128 chain;
 };
 
-// Takes the place of the entries [first, last], which the cleaner removed.
+// Replaces the entries [first, last], which the cleaner removed.
 struct Skip {
   GroupIncarnation group;
   Index first;
@@ -127,8 +126,8 @@ void encode_entry_header(const EntryHeader& header, std::span<std::byte, kEntryH
 // Returns the position in the log after an entry with this header.
 [[nodiscard]] LogPosition position_after(const EntryHeader& header);
 
-// Each writes a whole frame, padding included, to the front of `out` and returns its length. `out`
-// must have room for frame_bytes().
+// Each writes a complete frame, padding included, to the front of `out` and returns its length.
+// `out` must hold at least frame_bytes().
 std::size_t encode_entry(const Envelope& envelope, const Entry& entry, std::span<std::byte> out);
 std::size_t encode_sync_marker(const Envelope& envelope, const SyncMarker& marker,
                                std::span<std::byte> out);
@@ -146,14 +145,14 @@ std::size_t encode_skip(const Envelope& envelope, const Skip& skip, std::span<st
 // True if the payload has the length and CRC that the header names.
 [[nodiscard]] bool payload_intact(const EntryHeader& header, Bytes payload);
 
-// The first block of a segment file: whose it is. Local frames repeat the segment's id, so a lost
-// header costs nothing; a wrong one tells `verify` and people that a file was mixed up.
+// The first block of a segment file, which identifies its owner. Frames repeat the segment id, so a
+// lost header is harmless; a mismatching one shows that a file was copied from elsewhere.
 
 struct SegmentHeader {
   GroupId group;
   GroupIncarnation incarnation;
   SegmentId segment;
-  // Of the data directory: another node's segments of the group have the same numbers, too.
+  // The incarnation of the data directory. Other nodes use the same segment ids for this group.
   NodeIncarnation node;
   friend bool operator==(const SegmentHeader&, const SegmentHeader&) = default;
 };
@@ -161,7 +160,7 @@ struct SegmentHeader {
 // One block: magic u32, CRC u32 (of the rest of the block), version u32, group u32, incarnation
 // u64, segment u64, node incarnation u64, zeros.
 [[nodiscard]] AlignedBuffer encode_segment_header(const SegmentHeader& header);
-// None unless the block checks.
+// Returns nullopt if the block is invalid.
 [[nodiscard]] std::optional<SegmentHeader> decode_segment_header(Bytes block);
 
 }  // namespace lignum::storage

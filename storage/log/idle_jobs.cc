@@ -46,8 +46,8 @@ std::vector<Location> locations_of(std::span<const IndexEntry> entries) {
   return all;
 }
 
-// A job for one segment. It has a Segment and a file of its own, so it shares no lock with the
-// lane.
+// A job for one segment. It has its own Segment and file, so it shares no lock with the reactor
+// thread.
 class SegmentJob : public IdleJob {
  public:
   SegmentJob(const LogFiles& files, const Segment& segment)
@@ -56,7 +56,7 @@ class SegmentJob : public IdleJob {
         segment_(std::make_shared<Segment>(segment.owner(), segment.record(), files.directory)) {}
 
   [[nodiscard]] const SegmentPtr& segment() const { return segment_; }
-  // Gives the result to the log's own Segment.
+  // Applies the result to the log's own Segment.
   virtual void complete(Segment& segment) = 0;
 
  protected:
@@ -88,12 +88,12 @@ class SegmentJob : public IdleJob {
     return writer.encode(key);
   }
 
-  // Makes the file of about `bytes` that publish() will rename, and has `fill` write it. After an
-  // error it is gone.
+  // Creates the temporary file of about `bytes` that publish() will rename, and calls `fill` to
+  // write it. Removes the file on error.
   Result<void> write_unfinished(std::uint64_t bytes,
                                 const std::function<Result<void>(File&)>& fill) const {
     TRY_ASSIGN(free, directory_.free_bytes());
-    // Appends come first: they stop when free_bytes_min are left.
+    // Appends have priority: they are refused once only free_bytes_min remain.
     if (free < bytes + 2 * options_.free_bytes_min) {
       return fail(Errc::kNoSpace, fmt::format("{}: the disk is nearly full", directory_.path()));
     }
@@ -104,7 +104,7 @@ class SegmentJob : public IdleJob {
     return outcome;
   }
 
-  // Renames that file if `prepared` is no error. After an error it is gone.
+  // Renames the temporary file if `prepared` succeeded. Removes the file on error.
   Result<void> rename_unfinished(Result<void> prepared, const std::string& name) const {
     if (prepared) prepared = directory_.rename(unfinished_name(), name);
     if (!prepared) (void)directory_.remove(unfinished_name());
@@ -118,7 +118,8 @@ class SegmentJob : public IdleJob {
   const SegmentPtr segment_;
 };
 
-// Builds the finder of a sealed segment. It is not synced: its checksums tell if a crash tore it.
+// Builds the search index of a sealed segment. The file is not synced; its checksums detect a torn
+// write.
 class SearchIndexJob final : public SegmentJob {
  public:
   SearchIndexJob(const LogFiles& files, const Segment& segment)
@@ -141,7 +142,7 @@ class SearchIndexJob final : public SegmentJob {
   std::uint64_t bytes_ = 0;
 };
 
-// Builds a finder in memory for some entries of the active segment.
+// Builds an in-memory search index for a range of the active segment.
 class InMemoryIndexJob final : public SegmentJob {
  public:
   InMemoryIndexJob(const LogFiles& files, const Segment& segment,
@@ -167,7 +168,7 @@ class InMemoryIndexJob final : public SegmentJob {
   Payload search_index_;
 };
 
-// Replaces a sealed segment by its packed form, unless that would save less than a fifth.
+// Replaces a sealed segment with a compressed copy, unless that would save less than 20%.
 class CompressJob final : public SegmentJob {
  public:
   using SegmentJob::SegmentJob;
@@ -183,7 +184,8 @@ class CompressJob final : public SegmentJob {
     TRY_ASSIGN(estimate, CompressedFile::estimate(*plain));
     if (estimate > size - size / 5) return {};
     TRY_ASSIGN(index, segment_->load_index());
-    // Damage is not packed: one bad byte more would cost a whole piece.
+    // A corrupt segment is not compressed, because one more bad byte would then cost an entire
+    // chunk.
     TRY(read(*plain, locations_of(index->entries()), [](const Entry& /*entry*/) {}));
     TRY(write_unfinished(estimate, [&](File& file) -> Result<void> {
       TRY(CompressedFile::compress_segment(*plain, *index, file,
@@ -198,8 +200,8 @@ class CompressJob final : public SegmentJob {
   Result<void> publish() override {
     if (!written_) return {};
     Result<void> prepared = options_.before_compression();
-    // The new file must exist for good before it takes the place of the old one. Whether the rename
-    // survives a crash does not matter.
+    // The new file must be durable before it replaces the old one. It does not matter whether the
+    // rename survives a crash.
     if (prepared) prepared = directory_.sync();
     return rename_unfinished(std::move(prepared), segment_file_name(segment_->id()));
   }
@@ -210,7 +212,7 @@ class CompressJob final : public SegmentJob {
   }
 
  private:
-  // Reads the packed file back, around the page cache.
+  // Reads the compressed file back, bypassing the page cache.
   Result<void> compare(const File& plain, std::uint64_t size) {
     TRY_ASSIGN(stored, directory_.open(unfinished_name(), OpenMode::kWriteDirect));
     TRY_ASSIGN(decompressed, CompressedFile::wrap_if_compressed(std::move(stored)));
@@ -226,7 +228,7 @@ class CompressJob final : public SegmentJob {
     }
     if (!same) {
       return fail(Errc::kIo,
-                  fmt::format("{}: its packed copy reads back with other bytes", segment_->path()));
+                  fmt::format("{}: the compressed copy does not match the original segment", segment_->path()));
     }
     compressed_bytes_ = compressed->stored_bytes();
     return {};
@@ -273,7 +275,7 @@ std::unique_ptr<IdleJob> IdleJobs::take_idle(Index applied) {
 std::unique_ptr<IdleJob> IdleJobs::take_in_memory_index_job(Index applied) {
   const Segment& active = *contents_.active();
   if (!files_.options.describe || active.extras().job_failed) return nullptr;
-  // Those of an ordinary segment take a fortieth of the default.
+  // Bound the memory used. A typical segment's in-memory indexes take 1/40 of the default limit.
   std::size_t held = 0;
   for (const Payload& search_index : active.extras().in_memory_indexes) held += search_index.size();
   if (held >= files_.options.search_index_memory_bytes / 8) return nullptr;
@@ -287,9 +289,9 @@ std::unique_ptr<IdleJob> IdleJobs::take_in_memory_index_job(Index applied) {
   const std::uint64_t seen = seen_segment_ == active.id() ? seen_end_ : 0;
   seen_segment_ = active.id();
   seen_end_ = end;
-  // A segment that fills so fast is sealed soon, and would be read twice.
+  // A segment that fills this fast will be sealed soon, and would be read twice.
   const bool fills_fast = end > seen + files_.options.segment_bytes_max / 16;
-  // In a pause less is worth a finder, as long as that does not make too many.
+  // While appends pause, index smaller ranges too, unless there are already many indexes.
   const bool pauses = end == seen && active.extras().in_memory_indexes.size() < kInMemoryIndexesFew;
   const std::size_t least = files_.options.in_memory_index_bytes / (pauses ? 16 : 1);
   if (fills_fast || end - from->position < least) return nullptr;
@@ -300,7 +302,7 @@ Result<void> IdleJobs::complete_idle(IdleJob& job, const Result<void>& outcome) 
   auto& done = dynamic_cast<SegmentJob&>(job);
   const auto found = std::ranges::find(contents_.segments, done.segment()->id(), &Segment::id);
   if (found == contents_.segments.end()) {
-    // The job may have brought a file back that was removed.
+    // The job may have recreated a file that was removed.
     files_.discard({std::make_shared<Segment>(done.segment()->owner(), done.segment()->record(),
                                               files_.directory)});
   } else if (outcome) {

@@ -1,14 +1,15 @@
 #pragma once
 
-// What a log does when nothing else needs the processor: it builds finders, and packs segments.
+// Low-priority background work of a log: building search indexes and compressing segments. In order
+// of priority:
 //
-//   1. Sealed segments get a finder on the disk, the newest first.
-//   2. The active segment gets finders in memory, each for the entries since the last one.
-//   3. Sealed segments are packed, the oldest first.
+//   1. Build on-disk search indexes for sealed segments, newest first.
+//   2. Build in-memory search indexes for the active segment, each covering the latest entries.
+//   3. Compress sealed segments, oldest first.
 //
-// A job writes its file under another name, and publish() renames it. Nothing depends on a finder,
-// and a segment has the same bytes packed and unpacked. So a job needs no agreement with the
-// cleaner or with a snapshot: if its segment has gone meanwhile, its file is removed.
+// A job writes to a temporary name, and publish() renames the file. Search indexes are optional,
+// and compression does not change a segment's logical bytes. A job therefore needs no coordination
+// with the cleaner or with snapshots: if its segment was removed meanwhile, its file is deleted.
 
 #include <cstddef>
 #include <cstdint>
@@ -24,17 +25,17 @@
 
 namespace lignum::storage {
 
-// Chooses the idle jobs of a log, and takes their results.
+// Schedules the idle jobs of a log and applies their results.
 //
-// A part of SegmentedLog; used only on its lane. Each method is the one of Log with the same name.
-// The references must outlive it.
+// Part of SegmentedLog; used only on its reactor thread. Each method implements the Log method of
+// the same name. The references must outlive it.
 class IdleJobs {
  public:
   IdleJobs(const LogFiles& files, LogContents& contents) : files_(files), contents_(contents) {}
 
   [[nodiscard]] std::unique_ptr<IdleJob> take_idle(Index applied);
   [[nodiscard]] Result<void> complete_idle(IdleJob& job, const Result<void>& outcome);
-  // Fills in what Log::Usage says about finders and packing.
+  // Fills in the search index and compression fields of `usage`.
   void add_to(Log::Usage& usage) const;
 
  private:
@@ -44,8 +45,8 @@ class IdleJobs {
 
   const LogFiles& files_;
   LogContents& contents_;
-  // The active segment when take_in_memory_index_job() last looked at it, and where its applied
-  // entries ended.
+  // The active segment, and the end of its applied entries, at the last call of
+  // take_in_memory_index_job().
   SegmentId seen_segment_;
   std::uint64_t seen_end_ = 0;
 };

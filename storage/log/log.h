@@ -1,15 +1,16 @@
 #pragma once
 
-// The log of one group. Entries are stored once and can be read by index and by shard offset.
+// The interface of a group's log. Entries are stored once and can be read by Raft index or by shard
+// offset.
 //
-// A Log belongs to one replica and is called on its lane. It does not wait for the disk, except to
-// read a single footer or frame. FlushJobs and ReadPlans do all other input and output and may run
-// on any thread. docs/log_format.md describes the bytes, segmented_log.h the files.
+// A Log belongs to one replica and is called on its reactor thread. It does not block on the disk,
+// except to read a single footer or frame. FlushJobs and ReadPlans perform all other I/O and may
+// run on any thread. docs/log_format.md describes the format, and segmented_log.h the files.
 //
 // Durability: append() and truncate_after() only stage changes. take_flush() returns everything
 // staged as one job, which is run once on another thread. complete_flush() is then called on the
-// lane and advances durable(). Changes staged while a job is running are written by the next job
-// (group commit).
+// reactor thread and advances durable(). Changes staged while a job is running are written by the
+// next job (group commit).
 
 #include <atomic>
 #include <cstddef>
@@ -27,21 +28,21 @@
 
 namespace lignum::storage {
 
-// Writes and syncs staged changes. Owned by the thread that runs it; uses no state of the lane.
+// Writes and syncs staged changes. Owned by the thread that runs it; accesses no reactor state.
 class FlushJob {
  public:
   virtual ~FlushJob() = default;
   // An error means that a write or sync of live data failed: the caller must stop the process.
-  // After a shortage (raft/base/error.h) a job of take_flush() may be called again: it continues
+  // After resource exhaustion (is_shortage()), a job from take_flush() may be run again and resumes
   // where it stopped.
   virtual Result<void> run() = 0;
 };
 
-// Why a read returned less than was asked for.
+// Why a read returned less than was requested.
 struct ReadError {
   // kCorrupt, which names file and byte, kIo or kTooManyFiles.
   Error error;
-  // Set by reads of a shard, except for a shortage: the unreadable offsets [from, to).
+  // The unreadable offsets [from, to). Set by shard reads, unless the error is resource exhaustion.
   struct Offsets {
     Offset from;
     Offset to;
@@ -49,11 +50,11 @@ struct ReadError {
   std::optional<Offsets> offsets = std::nullopt;
 };
 
-// Reads entries that were located on the lane. Keeps the segments that it needs open.
+// Reads entries that were located on the reactor thread. Keeps the segments that it needs open.
 class ReadPlan {
  public:
   virtual ~ReadPlan() = default;
-  // True if run() does not read from disk, so that the lane may call it directly.
+  // True if run() does not read from disk, so that it may be called on the reactor thread.
   [[nodiscard]] virtual bool in_memory() const = 0;
   // Returns the entries in order, up to the first one that cannot be read. Every checksum is
   // verified. Fails only if the first entry cannot be read. Called once.
@@ -65,7 +66,7 @@ class ReadPlan {
 // Whether append() can take more bytes now.
 enum class SpaceStatus : std::uint8_t {
   kReady,
-  kPreparing,  // a segment is being prepared; ask again soon
+  kPreparing,  // a segment is being preallocated; retry soon
   kNoSpace,    // the disk is full: refuse appends, continue to serve reads and trims
   kFailed,     // a segment cannot be prepared for another reason; handle it as kNoSpace
 };
@@ -85,10 +86,10 @@ struct ShardReadOptions {
 using RetainedRead = std::move_only_function<Result<std::vector<RetainedItem>>()>;
 using PositionSearch = std::move_only_function<Result<std::optional<LogPosition>>()>;
 
-// What a search (log_search.h) has found.
+// The result of a search (log_search.h).
 struct SearchResult {
   std::vector<Entry> wanted;
-  // The last batch that it has dealt with. Empty if it got nowhere.
+  // The last batch that the search processed. Empty if it made no progress.
   struct Last {
     Offset end;
     TimeUs append_time = 0;
@@ -98,15 +99,15 @@ struct SearchResult {
 // May run on any thread and is called once. It keeps the segments that it needs open.
 using SearchPlan = std::move_only_function<SearchResult()>;
 
-// Builds a finder or packs a segment (idle_jobs.h). Uses no state of the lane, and may outlive the
-// log, but not its directory. No failure does any harm.
+// Builds a search index or compresses a segment (idle_jobs.h). Accesses no reactor state, and may
+// outlive the log but not its directory. Failures are harmless.
 class IdleJob {
  public:
   virtual ~IdleJob() = default;
-  // Does the work, which may take seconds. Nobody has to wait for it.
+  // Does the work, which may take seconds. No other operation waits for it.
   virtual Result<void> run() = 0;
-  // After a successful run(), on a thread that others may wait for: puts the result in its place.
-  // Not to be begun once the log is closed.
+  // Installs the result after a successful run(). Runs on a thread that other work may wait for.
+  // Must not be started once the log is closed.
   virtual Result<void> publish() = 0;
   // Makes run() end soon. Any thread.
   void cancel() { cancelled_ = true; }
@@ -130,20 +131,20 @@ class Log {
   [[nodiscard]] virtual TimeUs last_append_time() const = 0;
   [[nodiscard]] virtual Index durable() const = 0;
 
-  // Called before `bytes` of entries (headers included) are admitted: reports whether there is room
-  // for them. Starts to prepare a segment if one will be needed.
+  // Reports whether there is space for `bytes` of entries (headers included), before they are
+  // admitted. Starts preallocating a segment if one will be needed.
   [[nodiscard]] virtual SpaceStatus space(std::size_t bytes) = 0;
   // The same for a small entry that frees space (a trim, a dropped shard). It may use half of the
   // reserve for the node's own entries, so that a full disk does not refuse it.
   [[nodiscard]] virtual SpaceStatus housekeeping_space(std::size_t bytes) = 0;
   // Stages entries. Their indexes must continue last(), and each header's previous_chain must equal
-  // the chain so far (CHECKed). The caller must have called room().
+  // the current hash chain value (CHECKed). The caller must have called space().
   virtual void append(std::span<const Entry> entries) = 0;
-  // Why the last attempt to prepare a segment failed; empty after a success. It is set as soon as
-  // the attempt fails, while room() still returns kReady until the active segment is full.
+  // Why the last attempt to preallocate a segment failed; empty after a success. It is set as soon
+  // as the attempt fails, while space() still returns kReady until the active segment is full.
   [[nodiscard]] virtual const std::optional<Error>& prepare_error() const = 0;
-  // Number of steps of segment preparation that have finished or failed since the log was opened.
-  // While room() is not kReady, a step is running: if this number does not change, the disk is not
+  // Number of preallocation steps that have finished or failed since the log was opened. While
+  // space() is not kReady, a step is running: if this number does not change, the disk is not
   // responding.
   [[nodiscard]] virtual std::uint64_t preparation_steps() const = 0;
   // The error if a sync of the directory failed (Directory::sync_error()). The process must then be
@@ -152,7 +153,7 @@ class Log {
   // Tries again to prepare a segment after a failure. Without this call, only an append that needs
   // the segment tries again.
   virtual void retry_preparation() = 0;
-  // Sets a callback that is called on the lane whenever prepare_error() was set or cleared.
+  // Sets a callback that runs on the reactor thread whenever prepare_error() is set or cleared.
   virtual void on_preparation(std::function<void()> changed) = 0;
   // Stops the preparation of segments, because the log will be opened again and this object is only
   // read until then. A step that is already running still finishes.
@@ -162,14 +163,14 @@ class Log {
   // the last kept entry from disk. kCorrupt, kIo or kTooManyFiles; then nothing has changed.
   [[nodiscard]] virtual Result<void> truncate_after(Index last_kept) = 0;
 
-  // Returns null if nothing is staged, or if it is better to gather more while earlier jobs run. At
-  // most kFlushesInFlightMax jobs are out. They must be run one after the other, in the order in
+  // Returns null if nothing is staged, or if it is better to batch more while earlier jobs run. At
+  // most kFlushesInFlightMax jobs are outstanding. They must be run sequentially, in the order in
   // which they were taken, and none after a failed one.
   static constexpr std::size_t kFlushesInFlightMax = 2;
   [[nodiscard]] virtual std::unique_ptr<FlushJob> take_flush() = 0;
-  // Called on the lane after `job` ran successfully, in the order in which jobs were taken.
+  // Called on the reactor thread after `job` succeeded, in the order in which jobs were taken.
   virtual void complete_flush(std::unique_ptr<FlushJob> job) = 0;
-  // Stages a marker frame that covers durable(), unless one is already there. Called when the log
+  // Stages a sync marker that covers durable(), unless there already is one. Called when the log
   // has been idle for kSyncMarkerDelayMs, and at shutdown. Returns true if there is something to
   // flush.
   virtual bool stage_sync_marker() = 0;
@@ -187,14 +188,14 @@ class Log {
   // returned.
   [[nodiscard]] virtual std::unique_ptr<ReadPlan> read_shard(ShardKey shard,
                                                              const ShardReadOptions& options) = 0;
-  // Searches the same entries, and returns those that `judge` wants.
+  // Searches the same entries, and returns those that `collector` selects.
   [[nodiscard]] virtual SearchPlan search_shard(ShardKey shard, const ShardReadOptions& options,
                                                 std::shared_ptr<BatchCollector> collector) = 0;
   // Returns the first offset of the first entry of the shard whose append time is at or after
   // `time`, or nothing if there is no such entry.
   [[nodiscard]] virtual std::optional<Offset> find_time(ShardKey shard, TimeUs time) const = 0;
-  // Append time of the entry that holds `offset`; none where it is not in the log, or the index
-  // that says so cannot be read.
+  // Returns the append time of the entry that holds `offset`, or nullopt if the offset is not in
+  // the log or its segment index cannot be read.
   [[nodiscard]] virtual std::optional<TimeUs> append_time_at(ShardKey shard,
                                                              Offset offset) const = 0;
   // Returns the index of the first record batch appended after `time`, or the one after last() if
@@ -202,24 +203,24 @@ class Log {
   [[nodiscard]] virtual Index index_at(TimeUs time) const = 0;
 
   // Declares the records of `shard` below `start` as no longer needed. (An entry that contains
-  // `start` is kept whole.) `at` is the log entry that made this change; it must never decrease.
-  // For a dropped shard, `start` is the highest offset.
+  // `start` is retained in full.) `at` is the log entry that made this change; it must never
+  // decrease. For a dropped shard, `start` is the highest offset.
   virtual void set_shard_start(ShardKey shard, Offset start, Index at) = 0;
   // Returns a job that deletes sealed segments without live data and rewrites those that are less
   // than half live, or null if there is nothing to do. The job may run on any thread.
   //
-  // Only segments at or below `durable_snapshot_file` are cleaned. Data counts as dead only if the
-  // state of that image does not need it: a replica that starts from the image must find all
-  // records in the log that the state promises to readers.
+  // Only segments at or below `durable_snapshot_file` are cleaned. Data is dead only if the state
+  // in that snapshot file does not need it: a replica that starts from the file must find in the
+  // log every record that the state exposes to readers.
   [[nodiscard]] virtual std::unique_ptr<FlushJob> take_clean(Index durable_snapshot_file) = 0;
-  // Called on the lane after `job` ran. If it failed, the log is unchanged.
+  // Called on the reactor thread after `job` ran. If it failed, the log is unchanged.
   virtual void complete_clean(std::unique_ptr<FlushJob> job, bool ok) = 0;
 
-  // Returns the next job for entries up to `applied`, or null if there is nothing to do now. One
-  // job is out at a time.
+  // Returns the next job for entries up to `applied`, or null if there is nothing to do now. At
+  // most one job is outstanding.
   [[nodiscard]] virtual std::unique_ptr<IdleJob> take_idle(Index /*applied*/) { return nullptr; }
-  // Called on the lane with the outcome of the job. Returns its error if the log gives up the
-  // segment; after a shortage the job comes again.
+  // Called on the reactor thread with the outcome of the job. Returns its error if the log gives up
+  // on the segment; after resource exhaustion the job is retried.
   [[nodiscard]] virtual Result<void> complete_idle(IdleJob& /*job*/,
                                                    const Result<void>& /*outcome*/) {
     return {};
@@ -240,7 +241,7 @@ class Log {
   // Begins a staged log that continues this one at `after` (one of boundaries(), or index 0) and
   // later replaces the rest of it. This log is unchanged until take_restore().
   [[nodiscard]] virtual std::unique_ptr<StagedLog> begin_stage(const LogPosition& after) = 0;
-  // Must be called on the lane before every StagedLog::add().
+  // Must be called on the reactor thread before every StagedLog::add().
   virtual void extend(StagedLog& stage) = 0;
   // Returns a job that replaces everything after stage->after() by the staged entries. The stage
   // must be finished, everything flushed and no job of any kind running (CHECKed). The switch is
@@ -248,19 +249,20 @@ class Log {
   // this object still shows the old log, and nothing may be appended or truncated.
   [[nodiscard]] virtual std::unique_ptr<FlushJob> take_restore(
       std::unique_ptr<StagedLog> stage) = 0;
-  // Called on the lane after `job` ran successfully.
+  // Called on the reactor thread after `job` succeeded.
   virtual void complete_restore(std::unique_ptr<FlushJob> job) = 0;
 
   struct Usage {
-    std::uint64_t bytes = 0;       // size of the segments, as if none were packed
+    std::uint64_t bytes = 0;       // uncompressed size of the segments
     std::uint64_t live_bytes = 0;  // size of the entries that are still needed
     std::uint64_t segments = 0;
-    // Those that the cleaner would delete or rewrite, given an image of all that it was told.
+    // Segments that the cleaner would delete or rewrite, given a snapshot file that covers every
+    // set_shard_start() so far.
     std::uint64_t wasteful_segments = 0;
-    // What segments and finders take on the disk, and the finders' part of that.
+    // Disk usage of segments and search indexes, and the search indexes' share of it.
     std::uint64_t disk_bytes = 0;
     std::uint64_t search_index_bytes = 0;
-    // Sealed segments that still have to get a finder, or to be packed.
+    // Sealed segments that still await indexing or compression.
     std::uint64_t waiting_segments = 0;
   };
   [[nodiscard]] virtual Usage usage() const = 0;
@@ -273,7 +275,7 @@ class Log {
                                                                        Offset offset) const = 0;
 };
 
-// How long a log must be idle before its marker is written.
+// How long a log must be idle before a sync marker is written.
 inline constexpr std::uint32_t kSyncMarkerDelayMs = 10;
 
 }  // namespace lignum::storage

@@ -150,7 +150,7 @@ class Copier {
   SegmentIndex index_;
 };
 
-// A copy of its `live` bytes would be less than half as large.
+// True if a copy of the segment's `live` bytes would be less than half its size.
 bool is_sparse(const Segment& segment, std::uint64_t live) {
   return live < segment.record().frames_end / 2 && live < segment.entry_bytes();
 }
@@ -226,8 +226,7 @@ class CleanJob final : public FlushJob {
     const std::uint64_t left = options_.free_bytes_min / 2;
     if (free >= bytes + left) return {};
     return fail(Errc::kNoSpace,
-                fmt::format("{}: {} bytes are free; the copy of a segment takes {} and must leave "
-                            "{}",
+                fmt::format("{}: not enough disk space to rewrite a segment: {} bytes are free, the copy needs {} and {} must stay free",
                             directory_.path(), free, bytes, left));
   }
 

@@ -1,5 +1,7 @@
 #pragma once
 
+// Reclaims the disk space of trimmed records.
+
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -15,11 +17,11 @@
 
 namespace lignum::storage {
 
-// The cleaner of a log (rule E): knows which entries are live, deletes segments without any, and
-// rewrites those in which less than half is live.
+// The log cleaner (invariants E). Tracks which entries are live, deletes segments that have none,
+// and rewrites those that are less than half live.
 //
-// A part of SegmentedLog; used only on its lane. Each method is the one of Log with the same name.
-// The references must outlive it.
+// Part of SegmentedLog; used only on its reactor thread. Each method implements the Log method of
+// the same name. The references must outlive it.
 class LogCleaner {
  public:
   LogCleaner(const LogFiles& files, LogContents& contents, SpareSegments& spares)
@@ -31,9 +33,10 @@ class LogCleaner {
   [[nodiscard]] Log::Usage usage() const;
   [[nodiscard]] std::optional<std::uint64_t> shard_bytes_below(ShardKey shard, Offset offset) const;
 
-  // A job was taken and is not completed.
+  // True while a cleaning job is outstanding.
   [[nodiscard]] bool busy() const { return clean_in_flight_; }
-  // Starts of shards that are remembered: none of a dropped shard for long after its last entry.
+  // Number of tracked shard start offsets. Those of a dropped shard are discarded soon after its
+  // last entry is.
   [[nodiscard]] std::size_t starts_known() const {
     return starts_.size() + snapshot_starts_.size();
   }
@@ -50,14 +53,14 @@ class LogCleaner {
   // Empty if the footer cannot be read.
   [[nodiscard]] std::optional<std::uint64_t> bytes_below(const Segment& segment, ShardKey shard,
                                                          Offset offset) const;
-  // Forgets those of which nothing is in the log any more.
+  // Discards the start offsets of dropped shards that have no entries left in the log.
   void forget_dropped_shards();
 
   const LogFiles& files_;
   LogContents& contents_;
   SpareSegments& spares_;
-  // Where each shard begins: as far as was told; as the image says up to which the log was cleaned
-  // last; and what was told since, in the order of `at`.
+  // The start offset of each shard: the latest values, the values as of the snapshot file used by
+  // the last cleaning, and the updates since then, ordered by `at`.
   Starts starts_;
   Starts snapshot_starts_;
   std::deque<StartUpdate> start_updates_;

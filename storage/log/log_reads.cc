@@ -177,7 +177,7 @@ class DiskPlan final : public ReadPlan {
     Segment::Reading more = segment.read(found.locations, bytes_left_);
     const std::size_t count = more.entries.size();
     if (more.error) {
-      // Want of descriptors says nothing of what lies there.
+      // Running out of file descriptors says nothing about the data.
       const bool shortage = is_shortage(*more.error);
       error_ = ReadError{.error = std::move(*more.error),
                          .offsets = shortage ? std::nullopt : unreadable(segment, found, count)};
@@ -341,8 +341,8 @@ std::optional<Offset> LogContents::find_time(ShardKey shard, TimeUs time) const 
       continue;
     }
     const auto index = index_of(segment);
-    // If the footer is damaged, start at the segment's first offset: too early rather than too
-    // late. Reading the shard reports the damage.
+    // If the footer is corrupt, start at the segment's first offset: too early rather than too
+    // late. Reading the shard reports the corruption.
     const auto batches = index == nullptr ? nullptr : index->find(shard);
     return batches == nullptr ? summary->second.first : first_since(*batches);
   }

@@ -1,6 +1,6 @@
 #pragma once
 
-// The reading side of a SegmentedLog: where its entries are, in memory and on disk.
+// The read path of a SegmentedLog: locates entries in memory and on disk.
 
 #include <cstddef>
 #include <deque>
@@ -31,8 +31,8 @@ class TailCache {
   // Removes everything. Called when the log is truncated.
   void clear();
 
-  // Returns what `options` asks for, or nothing if options.from is below the first cached offset of
-  // the shard.
+  // Returns the entries that `options` selects, or nullopt if options.from is below the first
+  // cached offset of the shard.
   [[nodiscard]] std::optional<std::vector<Entry>> read(ShardKey shard,
                                                        const ShardReadOptions& options) const;
 
@@ -47,10 +47,11 @@ class TailCache {
 // Memory that an entry is assumed to use in addition to its payload.
 inline constexpr std::size_t kCachedEntryBytes = 192;
 
-// What a log holds, and the searches in it. Each method is the one of Log with the same name: it
-// locates entries on the lane, and returns them or a plan that reads them on any thread.
+// The segments of a log and the lookups in them. Each method implements the Log method of the same
+// name: it locates entries on the reactor thread, and returns them or a plan that reads them on any
+// thread.
 //
-// A part of SegmentedLog, which changes the members when it writes; used only on its lane.
+// Part of SegmentedLog, which updates the members as it writes; used only on its reactor thread.
 struct LogContents {
   explicit LogContents(std::size_t tail_cache_bytes) : cache(tail_cache_bytes) {}
 
@@ -74,7 +75,7 @@ struct LogContents {
 
   // In log order; the last one is active.
   std::vector<SegmentPtr> segments;
-  // Of the active segment. Sealed ones have theirs in their footers.
+  // The index of the active segment. Sealed segments store theirs in their footers.
   SegmentIndex active_index;
   std::shared_ptr<FooterCache> footers = std::make_shared<FooterCache>();
   TailCache cache;

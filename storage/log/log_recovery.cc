@@ -50,11 +50,12 @@ class LogRecovery {
  private:
   Result<void> check_identity(const Manifest& manifest) const;
   Result<void> open_segments(const Manifest& manifest);
-  // Checks that the file is the segment that its name says, of this group and this node.
+  // Checks that the file is the segment that its name indicates, and belongs to this group and
+  // node.
   Result<void> check_header(const Segment& segment) const;
   Result<void> open_sealed(const SegmentRecord& record);
   Result<void> open_active(const SegmentRecord& record);
-  // Fails if the bytes after the last good frame are damage, not a torn tail.
+  // Fails if the bytes after the last good frame are corruption rather than a torn tail.
   Result<void> check_tail(const TailScan& scan) const;
   Result<void> cut(const TailScan& scan);
   static Result<void> write_again(File& file, Bytes bytes, const TailScan& scan);
@@ -128,8 +129,7 @@ Result<void> LogRecovery::open_segments(const Manifest& manifest) {
     }
     TRY_ASSIGN(size, (*file)->size());
     if (size < record.file_bytes) {
-      return fail(Errc::kCorrupt, fmt::format("{}/{}: byte {}: the file ends here; it was {} bytes "
-                                              "long",
+      return fail(Errc::kCorrupt, fmt::format("{}/{}: byte {}: unexpected end of file; expected {} bytes",
                                               directory_.path(), name, size, record.file_bytes));
     }
     Segment::Extras extras;
@@ -179,7 +179,7 @@ Result<void> LogRecovery::open_sealed(const SegmentRecord& record) {
   TRY_ASSIGN(index, segment->load_index());
   segment->seal(record, index);
   segment->release();
-  // The first search finds out whether it is sound.
+  // The first search detects whether the search index is intact.
   const auto search_index = segment->open_search_index();
   if (search_index) segment->set_search_index((*search_index)->size().value_or(0));
   return {};
@@ -214,8 +214,7 @@ Result<void> LogRecovery::open_active(const SegmentRecord& record) {
     TRY(file->sync());
     if (end > kFramesStart) {
       report_.warnings.push_back(
-          fmt::format("{}: byte 0: the header block was damaged and has been rewritten; the "
-                      "entries are whole",
+          fmt::format("{}: byte 0: the header block was corrupt and has been rewritten; the entries are intact",
                       active_path_));
     }
   }
@@ -249,14 +248,12 @@ Result<void> LogRecovery::check_tail(const TailScan& scan) const {
   const Index next = scan.position.id.index.next();
   if (!scan.corruption.empty()) {
     return fail(Errc::kCorrupt,
-                fmt::format("{}: byte {}: entry {} fails its checksum, but {}: this is damage, not "
-                            "a torn write; nothing was changed",
+                fmt::format("{}: byte {}: entry {} fails its checksum, but {}: this is corruption, not a torn write; nothing was changed",
                             active_path_, scan.end, next.value(), scan.corruption));
   }
   if (evidence_.index < next) return {};
   return fail(Errc::kCorrupt,
-              fmt::format("{}: byte {}: entry {} {}, but {} proves that entry {} was flushed: this "
-                          "is damage, not a torn write; nothing was changed",
+              fmt::format("{}: byte {}: entry {} {}, but {} proves that entry {} was flushed: this is corruption, not a torn write; nothing was changed",
                           active_path_, scan.end, next.value(),
                           scan.torn() ? "fails its checksum" : "is missing", evidence_.source,
                           evidence_.index.value()));
@@ -305,7 +302,7 @@ Result<void> LogRecovery::remove_orphan_files(const Manifest& manifest) {
       const auto number = std::strtoull(name.c_str(), nullptr, 16);
       log_->spares_.skip_to(SegmentId(number + 1));
     }
-    // The log that was open before may remove its last files at this moment.
+    // The previous instance of the log may be removing its last files concurrently.
     const auto removed = directory_.remove(name);
     if (!removed && removed.error().code() != Errc::kNotFound) return removed;
   }

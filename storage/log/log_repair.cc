@@ -36,7 +36,7 @@ constexpr std::uint64_t kFreeSpaceMargin = std::uint64_t{64} << 20;
 
 std::unexpected<Error> foreign(Index index) {
   return fail(Errc::kCorrupt,
-              fmt::format("entry {} is not the one that this log had", index.value()));
+              fmt::format("entry {} does not match the entry that this log originally had", index.value()));
 }
 
 }  // namespace
@@ -114,7 +114,7 @@ Result<void> LogRepair::check_space() const {
   TRY_ASSIGN(free, directory_.free_bytes());
   if (free >= bytes) return {};
   return fail(Errc::kNoSpace,
-              fmt::format("{}: {} bytes are free; to make the log anew beside the old one takes {}",
+              fmt::format("{}: not enough disk space: {} bytes are free, and rebuilding the log needs {}",
                           directory_.path(), free, bytes));
 }
 
@@ -335,9 +335,9 @@ Result<void> LogRepair::replace_segments(std::size_t from) {
     disk_failed_ = switched.error().code() == Errc::kIo;
     return switched;
   }
-  // If the removal fails, the next start removes the file as debris.
+  // If the removal fails, the file is removed as an orphan at the next startup.
   for (std::size_t at = from; at <= segment_at_; ++at) {
-    // Others are still given what is sound in it.
+    // Its intact frames are still served to other replicas.
     if (scanned[at].segment && !scanned[at].segment->hold_open()) continue;
     (void)directory_.remove(segment_file_name(scanned[at].record.id));
   }

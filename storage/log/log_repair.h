@@ -1,33 +1,32 @@
 #pragma once
 
-// Repair of a damaged log (rules I): rebuilds it from its sound frames and from entries that other
-// members still have.
+// Repairs a corrupt log from its intact frames and from entries that other replicas still have
+// (invariants I).
 //
-//     survey ── advance ──► wanted: entries after a place, up to a known chain ──► add ─┐
-//                  ▲                                                                    │
-//                  └────────────────────────────────────────────────────────────────────┘
-//                  └──► nothing is wanted any more: the log opens
+//     scan ──── advance ──► missing: entries after a position, up to a known hash ► add ─┐
+//                  ▲                                                                     │
+//                  └─────────────────────────────────────────────────────────────────────┘
+//                  └──► nothing is missing: the log can be opened
 //
-// Each damaged segment is rewritten beside the old one, from its sound frames and the entries that
-// were added between them. Every entry must continue the group chain. The last entry before a sound
+// Each corrupt segment is rewritten to new files from its intact frames and the entries added
+// between them. Every entry must continue the group's hash chain. The last entry before an intact
 // frame, or before the segment's end in the manifest, must produce the chain value recorded there.
-// Then one edit of the manifest replaces the old segment by the new ones, and the old file is
-// removed. If the node crashes before that edit, the old log is unchanged and the new files are
-// debris.
+// One manifest edit then replaces the old segment with the new ones, and the old file is removed.
+// If the node crashes before that edit, the old log is unchanged and the new files are orphans.
 //
 // A peer may have cleaned the missing entries and send a hole instead. The hole is accepted only if
-// a state that is durable on this node already contains those entries (LogEvidence); otherwise they
+// a state that is durable on this node already covers those entries (LogEvidence); otherwise they
 // would be lost. A segment with a hole is never replayed (Log::first_index), so entries that the
-// durable state does not contain go into another segment.
+// durable state does not cover go into another segment.
 //
-// If no member has the missing entries any more, the log is rebuilt up to a state of the group that
-// another member sent (begin_rebuild). That state contains everything that was committed until
-// then. All entries and holes up to it are added from the beginning. Entries of this log after it
-// are kept if they continue it. One edit of the manifest replaces all segments. The caller holds
-// the state and installs it once the log is complete (storage/node/snapshot_file_transfer.h).
+// If no replica has the missing entries, the log is rebuilt up to a state that another replica sent
+// (begin_rebuild), which covers everything committed up to that point. All entries and holes up to
+// it are added from the beginning. Later entries of this log are retained if they continue it. One
+// manifest edit replaces all segments. The caller holds the state and installs it once the log is
+// complete (storage/node/snapshot_file_transfer.h).
 //
-// Used while the log is not open; any thread, one call at a time. After an error, begin a new
-// repair: segments that are already replaced stay.
+// Used while the log is closed, from any thread, one call at a time. After an error, begin a new
+// repair; segments that were already replaced stay repaired.
 
 #include <cstddef>
 #include <cstdint>
@@ -61,7 +60,7 @@ struct MissingRange {
 
 class LogRepair {
  public:
-  // Surveys the log. `directory` must outlive the repair. kCorrupt or kIo as CorruptionMap::make().
+  // Scans the log. `directory` must outlive the repair. Fails as CorruptionMap::make().
   [[nodiscard]] static Result<std::unique_ptr<LogRepair>> begin(Directory& directory,
                                                                 const SegmentedLogOptions& options,
                                                                 const LogEvidence& evidence);
@@ -73,28 +72,28 @@ class LogRepair {
     return corruption_map_;
   }
 
-  // Continues the repair until entries are missing, and returns their range. Returns nothing when
-  // the log is complete. kNoSpace or kIo; kCorrupt if the added entries do not lead to the sound
-  // frame after them.
+  // Continues the repair until entries are missing, and returns their range. Returns nullopt when
+  // the log is complete. Errors: kNoSpace, kIo, or kCorrupt if the added entries do not chain to
+  // the next intact frame.
   [[nodiscard]] Result<std::optional<MissingRange>> advance();
   enum class Added : std::uint8_t {
     kTaken,
     kHole,     // the items contain a hole that cannot be accepted; nothing was added
-    kForeign,  // the items belong to another history or are damaged; nothing was added
+    kForeign,  // the items are corrupt or from another history; nothing was added
   };
-  // Adds items that follow the start of the wanted range. Any number may be given; those after its
-  // end are ignored. kNoSpace or kIo. Call advance() next.
+  // Adds items that follow the start of the missing range; those past its end are ignored. Errors:
+  // kNoSpace, kIo. Call advance() next.
   [[nodiscard]] Result<Added> add(std::span<const RetainedItem> items);
   // True from begin_rebuild() until the new log has replaced the old one.
   [[nodiscard]] bool is_rebuilding() const { return rebuild_target_.has_value(); }
-  // Starts to rebuild the log up to `state`. kCorrupt or kIo as begin(); kNoSpace if the new log
-  // does not fit beside the old one. Call advance() next.
+  // Starts rebuilding the log up to `state`. Fails as begin(), or with kNoSpace if there is no disk
+  // space for both logs. Call advance() next.
   [[nodiscard]] Result<void> begin_rebuild(const LogPosition& state);
   // Ends the log after the last entry added. Call this only if a leader has confirmed that no
   // committed entry follows.
   void end_here();
-  // Removes files that the manifest does not list yet. Otherwise they stay as debris. Call nothing
-  // else afterwards.
+  // Removes files that the manifest does not list yet, which would otherwise be orphaned. No other
+  // method may be called afterwards.
   void discard();
   // True if the failed operation was a write or sync of the manifest. The state on disk is then
   // unknown, and the process must be stopped.
@@ -114,14 +113,14 @@ class LogRepair {
   [[nodiscard]] bool diverges_from_state() const;
   // Last entry that a durable state contains.
   [[nodiscard]] Index contained() const;
-  // Copies sound frames. Returns the range that is missing before the next one.
+  // Copies intact frames. Returns the range that is missing before the next one.
   Result<std::optional<MissingRange>> copy_frames();
   Result<void> copy(const IntactFrame& frame);
   Result<void> put(std::span<const RetainedItem> items);
   Result<void> put_run(std::span<const RetainedItem> items);
-  // Returns the range that is missing after the last sound frame.
+  // Returns the range that is missing after the last intact frame.
   [[nodiscard]] Result<std::optional<MissingRange>> missing_at_end() const;
-  // Replaces the segments [from, segment_at_] of the survey by the staged ones.
+  // Replaces the segments [from, segment_at_] of the corruption map with the staged ones.
   Result<void> replace_segments(std::size_t from);
   Result<SegmentRecord> make_active();
   // Returns the part of a hole that can be accepted, or nothing.
@@ -138,7 +137,7 @@ class LogRepair {
   SegmentId next_number_;
 
   std::size_t segment_at_ = 0;
-  // The replacement of segment(), if that is damaged.
+  // The replacement for segment(), if that is corrupt.
   std::unique_ptr<StagedLog> stage_;
   std::size_t frame_at_ = 0;
   std::optional<MissingRange> wanted_;

@@ -1,5 +1,5 @@
-// How a SegmentedLog replaces its end: by a truncation, or by the staged log of a snapshot. Each is
-// one edit of the manifest, and no frame is overwritten (rule B3).
+// Replaces the end of a SegmentedLog, by truncation or with the staged log of a snapshot. Each is
+// one manifest edit, and no frame is overwritten (invariant B3).
 
 #include <algorithm>
 #include <cstdint>
@@ -29,11 +29,11 @@ namespace lignum::storage {
 
 namespace {
 
-// Where a segment is cut so that it ends with an entry it holds.
+// The point at which a segment is truncated so that it ends with one of its entries.
 struct Cut {
   LogPosition position;
   std::uint64_t frames_end = 0;
-  // Of a sealed segment: its shorter self.
+  // For a sealed segment: its index after the truncation.
   std::shared_ptr<SegmentIndex> index{};
 };
 
@@ -44,7 +44,7 @@ std::vector<IndexEntry>::const_iterator first_above(const SegmentIndex& index, I
       [](Index wanted, const IndexEntry& entry) { return wanted < entry.index; });
 }
 
-// Everything that may fail; nothing has changed.
+// Perform all fallible steps before changing anything.
 Result<Cut> cut_point(const Segment& segment, const SegmentIndex& index, Index last_kept) {
   const auto gone = first_above(index, last_kept);
   CHECK(gone != index.entries().begin());

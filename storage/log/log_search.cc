@@ -30,21 +30,21 @@ namespace {
 
 // Batches are gathered up to this size, and read at once.
 constexpr std::size_t kBatchedReadBytes = std::size_t{1} << 20;
-// What a batch costs that is not read: its place in the footer, and the decision.
+// The cost charged for a batch that is not read: its footer entry and the filter decision.
 constexpr std::size_t kPassedBatchBytes = 128;
-// What it costs to open a finder.
+// The cost charged for opening a search index.
 constexpr std::size_t kOpenedSearchIndexBytes = std::size_t{8} << 10;
-// Limits for what the lane copies into one plan.
+// Limits on what the reactor thread copies into one plan.
 constexpr std::size_t kPlannedSegmentsMax = 1024;
 constexpr std::size_t kPlannedBatchesMax = 32'768;
 
-// A segment, and what the lane knew of it when the search was planned.
+// A segment and its state when the search was planned.
 struct SearchedSegment {
   SegmentPtr segment;
-  // The key of its finder on the disk, if it has one. Otherwise those in memory.
+  // The key of its on-disk search index, if any; otherwise its in-memory indexes.
   std::optional<Hash128> search_index;
   std::vector<Payload> in_memory_indexes;
-  // Only of the active segment: the batches to search. Others have them in their footers.
+  // Active segment only: the batches to search. Sealed segments list them in their footers.
   std::optional<std::vector<ShardEntry>> batches;
 };
 
@@ -59,7 +59,7 @@ SearchedSegment searched_of(const SegmentPtr& segment) {
   return searched;
 }
 
-// One search. Methods that return a bool return false if it has to end.
+// One search. Methods that return a bool return false if the search must stop.
 class ShardSearch {
  public:
   ShardSearch(const ShardReadOptions& options, BatchCollector& collector)
@@ -98,7 +98,7 @@ class ShardSearch {
   [[nodiscard]] bool has_capacity() const {
     const std::size_t most = result_.wanted.empty() ? kSearchBytesMax : options_.bytes_max;
     const bool few = result_.wanted.size() < kSearchBatchesMax;
-    // Every search gets somewhere.
+    // Every search processes at least one batch.
     return !result_.last || (work_ < most && few && !collector_.full());
   }
 
@@ -121,9 +121,9 @@ class ShardSearch {
     return continues && has_capacity();
   }
 
-  // With small batches, or many shards, the footer is far larger than the columns of one shard. It
-  // is not needed if the judge can tally all of them as one batch. Returns false if nothing was
-  // done.
+  // With small batches or many shards, the footer is far larger than the columns of one shard. It
+  // is not needed if the collector can count all batches as one from the search index. Returns
+  // false if nothing was done.
   bool count_immediately(SearchIndex& search_index, const SearchIndexSummary& summary) {
     constexpr std::uint64_t kFooterBytesPerRecord = 16;
     const Segment& segment = *searched_->segment;
@@ -138,7 +138,7 @@ class ShardSearch {
                                .block = search_index.blocks(),
                                .earliest = summary.earliest,
                                .latest = summary.latest};
-    // The judge may want only some append times.
+    // The collector may select only a range of append times.
     for (const TimeUs time : {segment.shards().at(shard_).first_time, summary.last_append}) {
       const ShardEntry batch{
           .base = all.base, .count = all.count, .level_mask = summary.levels, .append_time = time};
@@ -242,7 +242,7 @@ class ShardSearch {
   std::shared_ptr<const File> file_;
   std::vector<Location> gathered_;
   std::size_t gathered_bytes_ = 0;
-  // The last batch that was left out while others were gathered.
+  // The last batch that was skipped while others were gathered.
   std::optional<SearchResult::Last> after_gathered_;
 };
 
@@ -265,7 +265,7 @@ SearchPlan LogContents::search_shard(ShardKey shard, const ShardReadOptions& opt
   ShardReadOptions all_levels = options;
   all_levels.level_mask = kLevelMaskAll;
   auto cached = cache.read(shard, all_levels);
-  // To ask a finder is faster than to look at records, even in memory.
+  // Querying a search index is faster than scanning records, even in memory.
   if (cached && (cached->empty() ||
                  cached->front().header.index > active()->extras().in_memory_indexed_until)) {
     return [entries = std::move(*cached), options, collector = std::move(collector)]() mutable {
@@ -281,7 +281,7 @@ SearchPlan LogContents::search_shard(ShardKey shard, const ShardReadOptions& opt
       searched.push_back(searched_of(segment));
     }
   }
-  // The active segment is left to the next search if there are others: few get that far.
+  // If there are other segments, leave the active one to the next search: few searches reach it.
   const std::vector<ShardEntry>* const newest = active_index.find(shard);
   if (searched.empty() && newest != nullptr) {
     const auto from = std::ranges::partition_point(

@@ -1,10 +1,10 @@
 #pragma once
 
-// A search in the log: a read of a shard that leaves out the batches which nobody wants, if it can
-// without reading them.
+// Searches in the log: shard reads that filter out unwanted batches, if possible without reading
+// them.
 //
-// A search has no errors. It ends before the first batch that is missing or cannot be read. If it
-// gets nowhere, the caller reads as usual (Log::read_shard), which tells what is wrong.
+// A search never fails. It stops before the first missing or unreadable batch. If it makes no
+// progress, the caller falls back to Log::read_shard, which reports the error.
 
 #include <cstddef>
 #include <cstdint>
@@ -21,24 +21,25 @@ namespace lignum::storage {
 
 // Decides what a search does with each batch. Serves one read; used by one thread at a time.
 //
-// Every batch up to SearchResult::last is either left out because nothing was needed of it, or goes
-// to exactly one of tally() and look(). No later batch does. So a judge may count.
+// Every batch up to SearchResult::last is either skipped as Need::kNothing, or passed to exactly
+// one of collect_from_index() and collect(). No later batch is passed, so a collector can count
+// records exactly.
 class BatchCollector {
  public:
   virtual ~BatchCollector() = default;
 
-  // The next batches are described by `finder`, which has a summary. Returns false if nothing is
-  // needed of any batch that it has seen.
+  // Announces that `search_index`, which has a summary, covers the next batches. Returns false if
+  // none of the batches that it covers is needed.
   virtual bool begin(SearchIndex& search_index) = 0;
-  // The finder is about to be destroyed.
+  // Called before the search index is destroyed.
   virtual void end() = 0;
 
   enum class Need : std::uint8_t {
     kNothing,
-    kIndexOnly,  // what the finder has is enough
-    kRecords,    // it has to be read
+    kIndexOnly,  // the search index is sufficient
+    kRecords,    // the batch must be read
   };
-  // Changes no result.
+  // Classifies a batch without affecting the results.
   [[nodiscard]] virtual Need need(const ShardEntry& batch, const SearchIndexBatch& described) = 0;
   // For the batch of the last need(), which was kIndexOnly.
   virtual void collect_from_index() {}
@@ -46,24 +47,24 @@ class BatchCollector {
   struct Verdict {
     // The batch is returned.
     bool wanted = true;
-    // How many bytes had to be looked at.
+    // Number of bytes examined.
     std::size_t bytes = 0;
   };
   [[nodiscard]] virtual Verdict collect(const Entry& batch) = 0;
-  // The search should end here.
+  // True if the search should stop.
   [[nodiscard]] virtual bool full() const { return false; }
 };
 
-// A search ends when it has read and looked at so many bytes, even if it has found nothing. If it
-// has found something, ShardReadOptions::bytes_max is the limit. Bytes are counted, not time, so
-// that the simulator can repeat a run.
+// A search stops after it has read and examined this many bytes, even if it has found nothing. Once
+// it has a match, ShardReadOptions::bytes_max is the limit. The budget is in bytes rather than
+// time, so that simulations are deterministic.
 inline constexpr std::size_t kSearchBytesMax = std::size_t{32} << 20;
-// It returns at most so many batches.
+// Maximum number of batches that a search returns.
 inline constexpr std::size_t kSearchBatchesMax = 4096;
 
-// The key of the finders that are in memory only.
+// The key of in-memory search indexes.
 inline constexpr Hash128 kInMemoryIndexKey{};
-// The key of a sealed segment's finder. It changes with any of its entries.
+// Returns the key of a sealed segment's search index, which changes if any of its entries does.
 [[nodiscard]] Hash128 search_index_key(const Segment& segment);
 
 // Searches batches that are in memory: all those of one shard from options.from on.

@@ -206,7 +206,7 @@ Result<ManifestRead> read_manifest(Directory& directory) {
   ManifestRead found;
   found.file_bytes = size;
   // Search for the second copy: its position depends on the length of the first, which may be
-  // damaged.
+  // corrupt.
   for (std::size_t at = 0; at < bytes.size(); at += kBlockBytes) {
     auto copy = decode(Bytes(bytes).subspan(at));
     if (!copy) continue;
@@ -216,8 +216,7 @@ Result<ManifestRead> read_manifest(Directory& directory) {
   // The disk may be able to read the block later, so the manifest is not lost yet.
   if (found.good.empty() && !refused.empty()) return std::unexpected(refused.front().error);
   if (found.good.empty()) {
-    return fail(Errc::kCorrupt, fmt::format("{}/{}: byte 0: neither copy of the list of segments "
-                                            "passes its checksum",
+    return fail(Errc::kCorrupt, fmt::format("{}/{}: byte 0: both copies of the manifest fail their checksums",
                                             directory.path(), kManifestName));
   }
   return found;
@@ -233,8 +232,8 @@ Result<ManifestFile::Loaded> ManifestFile::load(Directory& directory) {
     // One copy is enough to open the log on a full disk. The next edit writes both.
     if (!healed && healed.error().code() != Errc::kNoSpace) return std::unexpected(healed.error());
     loaded.warning = fmt::format(
-        "{}/{}: one of two copies was damaged and {}", directory.path(), kManifestName,
-        healed ? "has been rewritten" : "stays so until there is room for another file");
+        "{}/{}: one of two copies was corrupt and {}", directory.path(), kManifestName,
+        healed ? "has been rewritten" : "will be rewritten when there is enough disk space");
   }
   return loaded;
 }

@@ -1,11 +1,11 @@
 #pragma once
 
-// The list of a group's live segments. Segment files that are not in the list are debris.
+// The manifest, which lists a group's live segments. Unlisted segment files are orphans.
 //
-// The file `manifest` is always replaced as a whole: it is written under another name, synced and
-// renamed, and the directory is synced. It holds two copies with checksums in different blocks, so
-// one bad block does no harm. If both copies are bad, the group is halted: a shorter list would
-// silently lose records. docs/log_format.md describes the bytes.
+// The file `manifest` is always replaced atomically: it is written under another name, synced and
+// renamed, and the directory is synced. It holds two checksummed copies in different blocks, so it
+// survives one bad block. If both copies are bad, the group is halted, because a shorter list would
+// silently lose records. docs/log_format.md describes the format.
 
 #include <cstddef>
 #include <cstdint>
@@ -50,7 +50,7 @@ struct SegmentRecord {
 struct Manifest {
   GroupId group;
   GroupIncarnation incarnation;
-  // How often the log was truncated (rule B3).
+  // Number of times the log was truncated (invariant B3).
   std::uint64_t truncation = 0;
   SegmentId next_segment;
   // In log order; the last one is the active one.
@@ -60,12 +60,12 @@ struct Manifest {
 
 inline constexpr std::string_view kSegmentSuffix = ".seg";
 inline constexpr std::string_view kSearchIndexSuffix = ".find";
-// Of a finder or a packed segment that is being written.
+// Suffix of a search index or compressed segment that is being written.
 inline constexpr std::string_view kUnfinishedSuffix = ".part";
 [[nodiscard]] std::string segment_file_name(SegmentId id);
 [[nodiscard]] std::string search_index_file_name(SegmentId id);
 [[nodiscard]] std::string unfinished_file_name(SegmentId id);
-// True for a file that a log has made, and that is no part of the log which `manifest` describes.
+// True if a log created the file `name` but `manifest` does not reference it.
 [[nodiscard]] bool is_orphan_file(const std::string& name, const Manifest& manifest);
 
 // The result of read_manifest().

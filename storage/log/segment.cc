@@ -27,15 +27,16 @@ namespace lignum::storage {
 
 namespace {
 
-// Frames of other shards between two wanted ones are read along rather than skipped, up to this.
+// A gap of up to this size between two requested frames is read rather than skipped.
 constexpr std::size_t kReadGapMax = std::size_t{16} << 10;
-// In a packed segment they lie in other pieces. This much allows for a marker.
+// In a compressed segment, frames of other shards are in other chunks. This gap allows only for a
+// sync marker.
 constexpr std::size_t kCompressedReadGapMax = 128;
-// One read is not larger, unless a single frame is.
+// Maximum size of one read, unless a single frame is larger.
 constexpr std::size_t kReadBytesMax = std::size_t{1} << 20;
 
 std::unexpected<Error> corruption(const Segment& segment, std::uint64_t position) {
-  return fail(Errc::kCorrupt, fmt::format("{}: byte {}: the entry there fails its checksum",
+  return fail(Errc::kCorrupt, fmt::format("{}: byte {}: the entry fails its checksum",
                                           segment.path(), position));
 }
 
@@ -94,9 +95,9 @@ Result<void> Segment::hold_open() {
 }
 
 void remove_segment_file(Directory& directory, const SegmentPtr& segment) {
-  // It has values of the records in clear text.
+  // The search index contains record values in plain text.
   (void)directory.remove(search_index_file_name(segment->id()));
-  // Only who holds a segment can hand it on, so one holder stays one.
+  // Only an owner can copy the pointer, so a use count of 1 cannot increase concurrently.
   if (segment.use_count() > 1 && !segment->hold_open()) return;
   (void)directory.remove(segment_file_name(segment->id()));
 }
@@ -115,8 +116,7 @@ Result<void> Segment::read_exactly(const File& file, std::uint64_t position,
                                    std::span<std::byte> out) const {
   TRY_ASSIGN(read, file.read_at(position, out));
   if (read == out.size()) return {};
-  return fail(Errc::kCorrupt, fmt::format("{}: byte {}: the file ends here; {} more bytes were "
-                                          "written once",
+  return fail(Errc::kCorrupt, fmt::format("{}: byte {}: unexpected end of file; {} more bytes were expected",
                                           path_, position + read, out.size() - read));
 }
 
@@ -132,7 +132,7 @@ Result<std::shared_ptr<const SegmentIndex>> Segment::load_index() const {
     return fail(Errc::kCorrupt, fmt::format("{}: byte {}: the footer fails its checksum", path_,
                                             record_.footer_at));
   }
-  // Nothing, unless the log was truncated to here after the segment had been sealed.
+  // Has no effect unless the log was truncated here after the segment was sealed.
   index->truncate_after(record_.after.id.index);
   return std::make_shared<const SegmentIndex>(std::move(*index));
 }
@@ -146,8 +146,7 @@ Result<Entry> Segment::entry_in(const Payload& block, std::uint64_t begin,
   if (header == nullptr) return corruption(*this, at.position);
   if (header->group != owner_.group || frame->envelope.node != owner_.node) {
     return fail(Errc::kCorrupt,
-                fmt::format("{}: byte {}: the entry there is one of another group or node: was a "
-                            "file copied here?",
+                fmt::format("{}: byte {}: the entry belongs to another group or node: was a file copied here?",
                             path_, at.position));
   }
   Entry entry{.header = *header,
@@ -168,7 +167,7 @@ Segment::Reading Segment::read(const File& file, std::span<const Location> locat
   Reading reading;
   std::size_t taken = 0;
   std::size_t first = 0;
-  // Of neighbours that are read at once; one where they could not be.
+  // Maximum number of adjacent frames per read; drops to 1 after a combined read fails.
   std::size_t together = locations.size();
   while (first < locations.size() && (taken < bytes_max || first == 0)) {
     const std::uint64_t begin = locations[first].position;
@@ -182,7 +181,7 @@ Segment::Reading Segment::read(const File& file, std::span<const Location> locat
       wanted += locations[last].bytes;
       ++last;
     }
-    // Not a vector, which would be zeroed first: half the cost of a read from the page cache.
+    // A vector would zero the memory first, which is half the cost of a read from the page cache.
     const std::size_t bytes = end - begin;
     auto buffer = std::make_shared_for_overwrite<std::byte[]>(bytes);
     if (auto read = read_exactly(file, begin, std::span(buffer.get(), bytes)); !read) {
@@ -226,7 +225,7 @@ Result<std::shared_ptr<const SegmentIndex>> FooterCache::get(const Segment& segm
       return found->index;
     }
   }
-  // Not under the lock: another reader may wait for another footer.
+  // Load outside the lock, so that readers of other footers are not blocked.
   TRY_ASSIGN(index, segment.load_index());
   const MutexLock lock(mutex_);
   cached_.push_front({.id = segment.id(), .last = last, .index = index});

@@ -1,9 +1,9 @@
 #pragma once
 
-// A segment as readers see it: a file, its place in the log, and how to find things in it.
+// The read side of a segment: its file, its position in the log, and its index.
 //
-// Shared by the log and the ReadPlans that still read from it: a segment that the cleaner removed
-// stays readable until the last of them is gone. Immutable once sealed; safe from any thread.
+// Shared by the log and by in-progress ReadPlans, so a segment that the cleaner removed stays
+// readable until the last reference is dropped. Immutable and thread-safe once sealed.
 
 #include <atomic>
 #include <cstddef>
@@ -27,7 +27,7 @@
 
 namespace lignum::storage {
 
-// What a sealed segment holds of one shard; kept in memory for every segment.
+// Summary of one shard's batches in a sealed segment; kept in memory for every segment.
 struct ShardSummary {
   Offset first;
   Offset end;  // one past the last
@@ -42,23 +42,23 @@ struct Location {
   std::uint32_t bytes = 0;
 };
 
-// Whose a segment is: others have segments of the same number.
+// Identifies the replica that wrote a segment. Segment ids are unique only per replica.
 struct SegmentOwner {
   GroupIncarnation group;
-  // Of the data directory that it was written in.
+  // The incarnation of the data directory in which the segment was written.
   NodeIncarnation node;
 };
 
 class Segment {
  public:
-  // What idle jobs (idle_jobs.h) have made of it.
+  // The results of idle jobs (idle_jobs.h) for this segment.
   struct Extras {
-    // The size of its file, if that is packed.
+    // The file size, if the segment is compressed.
     std::optional<std::uint64_t> compressed_bytes{};
     bool compression_tried = false;
-    // The size of its finder on the disk; 0 if it has none.
+    // The size of the on-disk search index; 0 if there is none.
     std::uint64_t search_index_bytes = 0;
-    // Until it has one: finders in memory, in log order, for its entries up to
+    // Until the on-disk index exists: in-memory search indexes, in log order, for the entries up to
     // `in_memory_indexed_until`.
     std::vector<Payload> in_memory_indexes{};
     Index in_memory_indexed_until{};
@@ -66,8 +66,9 @@ class Segment {
     bool job_failed = false;
   };
 
-  // `directory` outlives the segment. With `file` it is open until release(); without one it is
-  // opened for each read, so that a log needs no descriptor for each of its segments.
+  // `directory` must outlive the segment. If `file` is given, it stays open until release().
+  // Otherwise the file is opened for each read, so that a log does not hold a descriptor per
+  // segment.
   Segment(SegmentOwner owner, const SegmentRecord& record, Directory& directory,
           std::shared_ptr<const File> file = nullptr)
       : owner_(owner),
@@ -79,14 +80,14 @@ class Segment {
 
   [[nodiscard]] const SegmentOwner& owner() const { return owner_; }
   [[nodiscard]] SegmentId id() const { return id_; }
-  // The lane alone, until the segment is sealed.
+  // Reactor thread only, until the segment is sealed.
   [[nodiscard]] const SegmentRecord& record() const { return record_; }
   [[nodiscard]] const std::string& path() const { return path_; }
   [[nodiscard]] const std::map<ShardKey, ShardSummary>& shards() const { return shards_; }
   // Bytes of entry frames.
   [[nodiscard]] std::uint64_t entry_bytes() const { return entry_bytes_; }
 
-  // These four are for the lane alone.
+  // The next four methods are for the reactor thread only.
   [[nodiscard]] Extras& extras() { return extras_; }
   [[nodiscard]] const Extras& extras() const { return extras_; }
   void set_search_index(std::uint64_t bytes);
@@ -95,45 +96,46 @@ class Segment {
   }
   // Fails as Directory::open().
   [[nodiscard]] Result<std::unique_ptr<File>> open_search_index() const;
-  // The finder is missing or damaged, and has to be built again.
+  // Flags the search index as missing or corrupt, so that it is rebuilt.
   void lose_search_index() { search_index_lost_ = true; }
 
-  // By the lane, before anybody else sees the segment as sealed. The footer may still be on its
-  // way to the disk: `index` stays in memory until release().
+  // Called on the reactor thread before other threads see the segment as sealed. The footer may not
+  // be on disk yet, so `index` stays in memory until release().
   void seal(const SegmentRecord& record, std::shared_ptr<const SegmentIndex> index);
-  // The manifest lists it as sealed: forgets the index and closes the file. Both are read from the
-  // disk from now on.
+  // Drops the resident index and closes the file, once the manifest lists the segment as sealed.
+  // Later reads go to disk.
   void release() EXCLUDES(mutex_);
-  // Opens the file for good: it is about to be removed, and somebody still reads from it.
-  // kTooManyFiles ...
+  // Keeps the file open permanently, for a segment that is about to be removed but still has
+  // readers. Fails as open().
   [[nodiscard]] Result<void> hold_open() EXCLUDES(mutex_);
   // True from seal() to release(): the manifest does not list it as sealed yet.
   [[nodiscard]] bool index_resident() const EXCLUDES(mutex_);
 
-  // The index of a sealed segment, from memory or from the footer, checked; entries that a
-  // truncation cut off are not in it. kCorrupt (also where another group's file lies there), kIo or
+  // Returns the verified index of a sealed segment, from memory or from the footer, without
+  // truncated entries. Errors: kCorrupt (also if the file belongs to another group), kIo,
   // kTooManyFiles.
   [[nodiscard]] Result<std::shared_ptr<const SegmentIndex>> load_index() const EXCLUDES(mutex_);
 
-  // What read() found: entries, up to the first one that cannot be read.
+  // The result of read(): the entries up to the first unreadable one.
   struct Reading {
     std::vector<Entry> entries;
-    // kCorrupt (naming file and byte), kIo or kTooManyFiles, of the location after the last entry.
+    // Why the next location could not be read: kCorrupt (naming file and byte), kIo or
+    // kTooManyFiles.
     std::optional<Error> error;
   };
-  // The entries at `locations`, ascending, every checksum verified, and that this segment's owner
-  // wrote them: files may be mixed up while this process runs. Stops once bytes_max is passed,
-  // after at least one.
+  // Reads the entries at `locations`, in ascending order. Verifies every checksum, and that this
+  // segment's owner wrote the frames, because files may be swapped while the process runs. Stops
+  // once `bytes_max` is exceeded, but reads at least one entry.
   [[nodiscard]] Reading read(std::span<const Location> locations, std::size_t bytes_max) const;
-  // The same from a file of open(), for a reader that comes back.
+  // Like read(), but uses a file returned by open(), for repeated reads.
   [[nodiscard]] Reading read(const File& file, std::span<const Location> locations,
                              std::size_t bytes_max) const;
   // kCorrupt if the file is missing, kIo or kTooManyFiles.
   [[nodiscard]] Result<std::shared_ptr<const File>> open() const EXCLUDES(mutex_);
-  // As read(); fails where one of them cannot be read.
+  // Like read(), but fails if an entry cannot be read.
   [[nodiscard]] Result<std::vector<Entry>> read_intact(std::span<const Location> locations,
                                                        std::size_t bytes_max) const;
-  // `out.size()` bytes from `position`; kCorrupt when the file is too short.
+  // Fills `out` from `position`. Returns kCorrupt if the file is too short.
   [[nodiscard]] Result<void> read_exactly(std::uint64_t position, std::span<std::byte> out) const;
 
  private:
@@ -158,12 +160,13 @@ class Segment {
 
 using SegmentPtr = std::shared_ptr<Segment>;
 
-// Removes the files of a segment that no manifest and no log holds any more. Readers that still
-// hold it keep the file open. What cannot be removed now is debris at the next boot. Any thread.
+// Removes the files of a segment that neither the manifest nor the log references. Remaining
+// readers keep the file open. Files that cannot be removed now are removed as orphans at the next
+// startup. Thread-safe.
 void remove_segment_file(Directory& directory, const SegmentPtr& segment);
 
-// The footers read last, so that a reader does not read one for every request. Shared by the
-// ReadPlans of one log; any thread. Known by segment and last entry: a truncation makes another.
+// An LRU cache of segment footers, shared by the ReadPlans of one log. Keyed by segment id and last
+// index, so that a truncation invalidates the entry. Thread-safe.
 class FooterCache {
  public:
   static constexpr std::size_t kFootersMax = 4;

@@ -57,7 +57,7 @@ void take_frames(TailScan& scan, const SegmentFrames& frames, GroupIncarnation i
       scan.index.add(*header, static_cast<std::uint32_t>(scan.end),
                      static_cast<std::uint32_t>(found->frame.bytes));
     } else if (found->after) {
-      return;  // an active segment has no skips
+      return;  // an active segment has no skip frames
     } else {
       scan.sync_marker_end = found->end();
     }
@@ -104,8 +104,8 @@ std::string proof_of_flush(Bytes bytes, SegmentId segment, std::uint64_t positio
   const auto later = evidence_after(bytes, segment, position);
   const bool flushed_past = later && later->flushed > position;
   const bool too_far = later && later->position - position > kInFlightWindowMax;
-  if (flushed_past) return fmt::format("byte {} was flushed after it", later->flushed);
-  if (too_far) return fmt::format("an entry stands at byte {}", later->position);
+  if (flushed_past) return fmt::format("a later frame shows that the file was flushed up to byte {}", later->flushed);
+  if (too_far) return fmt::format("there is a later entry at byte {}", later->position);
   return "";
 }
 

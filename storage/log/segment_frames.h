@@ -1,11 +1,11 @@
 #pragma once
 
-// The frames in the file of a segment: the one way to walk over them, and the rule that tells a
-// torn tail from damage (rules B4). Pure.
+// Iterates over the frames of a segment file, and distinguishes a torn tail from corruption
+// (invariant B4). Performs no I/O.
 //
-// Three parts walk, and differ only in what they do at a bad frame. Recovery stops there
-// (scan_tail), a repair goes on to collect the sound frames (corruption_map.h), and `logctl verify`
-// accounts for every byte (storage/verify).
+// Its three users differ only in how they handle a bad frame. Recovery stops there (scan_tail),
+// repair continues to collect intact frames (corruption_map.h), and `logctl verify` accounts for
+// every byte (storage/verify).
 
 #include <cstdint>
 #include <optional>
@@ -21,20 +21,21 @@
 
 namespace lignum::storage {
 
-// A frame whose own checksum is right, and its place in the file and in the log.
+// A frame with a valid frame checksum, and its position in the file and in the log.
 struct FoundFrame {
   Frame frame;
   std::uint64_t position = 0;
-  // Of an entry; not checked.
+  // The payload of an entry frame; not yet verified.
   Bytes payload;
-  // The first entry that it stands for, or that follows a marker, and the group chain before that.
+  // The first entry that the frame covers (for a sync marker, the next entry), and the group's hash
+  // chain value before that entry.
   Index first;
   Hash128 chain_before;
-  // The position in the log after it. Empty for a marker.
+  // The log position after the frame. Empty for a sync marker.
   std::optional<LogPosition> after;
 
   [[nodiscard]] std::uint64_t end() const { return position + frame.bytes; }
-  // Null for a marker and a skip.
+  // Null for sync markers and skip frames.
   [[nodiscard]] const EntryHeader* entry() const { return std::get_if<EntryHeader>(&frame.body); }
   [[nodiscard]] bool follows(const LogPosition& previous) const {
     return first == previous.id.index.next() && chain_before == previous.chain;
@@ -65,12 +66,12 @@ struct TailScan {
   std::uint64_t end = 0;
   // Everything below this position was flushed, as the frames state. At least kFramesStart.
   std::uint64_t flushed = 0;
-  // End of the newest marker; 0 if there is none.
+  // End of the latest sync marker; 0 if there is none.
   std::uint64_t sync_marker_end = 0;
   // Position after the last byte that is not zero; `end` if only zeros follow.
   std::uint64_t content_end = 0;
-  // If not empty: later bytes prove that the bytes at `end` were once flushed, so this is damage.
-  // The text says which bytes prove it.
+  // Non-empty if later bytes prove that the bytes at `end` were once flushed, which means
+  // corruption rather than a torn tail. The text describes the proof.
   std::string corruption;
 
   [[nodiscard]] bool torn() const { return corruption.empty() && content_end > end; }

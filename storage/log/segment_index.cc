@@ -54,7 +54,7 @@ class Writer {
   std::size_t at_ = 0;
 };
 
-// The caller has judged the length.
+// The caller has validated the length.
 class Reader {
  public:
   explicit Reader(Bytes in) : in_(in) {}
@@ -164,14 +164,14 @@ std::vector<std::byte> SegmentIndex::encode(GroupIncarnation group, SegmentId se
 }
 
 Result<SegmentIndex> SegmentIndex::decode(Bytes bytes, GroupIncarnation group, SegmentId segment) {
-  const auto refuse = [] { return fail(Errc::kCorrupt, "the footer does not check"); };
+  const auto refuse = [] { return fail(Errc::kCorrupt, "the segment footer is corrupt"); };
   if (bytes.size() < kFixedBytes || load_le<std::uint32_t>(bytes) != kFooterMagic ||
       load_le<std::uint32_t>(bytes, 4) != crc32c(bytes.subspan(kCrcFrom)) ||
       load_le<std::uint64_t>(bytes, kGroupAt) != group.value() ||
       load_le<std::uint64_t>(bytes, kSegmentAt) != segment.value()) {
     return refuse();
   }
-  // The checksum holds: what follows is what was written. Bounds are judged all the same.
+  // The checksum matches, but bounds are validated anyway.
   Reader in(bytes.subspan(kCountsAt));
   const std::uint64_t entries = in.get<std::uint32_t>();
   const std::uint64_t terms = in.get<std::uint32_t>();

@@ -1,8 +1,8 @@
 #pragma once
 
-// What one segment holds, by entry: where each one lies and which shard's offsets it carries. The
-// arrays of the active segment live in memory; those of a sealed one lie in its footer and are
-// read when they are needed.
+// The index of one segment: the file position of each entry, and the offsets of each shard. The
+// active segment's index is in memory; a sealed segment's is stored in its footer and loaded on
+// demand.
 
 #include <cstddef>
 #include <cstdint>
@@ -43,16 +43,16 @@ struct TermRun {
 class SegmentIndex {
  public:
   void add(const EntryHeader& header, std::uint32_t position, std::uint32_t bytes);
-  // Forgets entries above `last`.
+  // Removes entries above `last`.
   void truncate_after(Index last);
 
-  // Ascending by index; holes where a skip frame stands.
+  // Sorted by index, with gaps for skip frames.
   [[nodiscard]] const std::vector<IndexEntry>& entries() const { return entries_; }
   // Ascending by offset.
   [[nodiscard]] const std::map<ShardKey, std::vector<ShardEntry>>& shards() const {
     return shards_;
   }
-  // Null where it holds nothing of the shard.
+  // Returns null if the segment has no batches of `shard`.
   [[nodiscard]] const std::vector<ShardEntry>* find(ShardKey shard) const {
     const auto found = shards_.find(shard);
     return found == shards_.end() ? nullptr : &found->second;
@@ -63,9 +63,9 @@ class SegmentIndex {
 
   // Bytes of encode()'s result, for planning.
   [[nodiscard]] std::size_t encoded_bytes() const;
-  // Footer bytes: self-checking, with group and segment as their identity.
+  // Encodes the footer, which includes checksums and identifies its group and segment.
   [[nodiscard]] std::vector<std::byte> encode(GroupIncarnation group, SegmentId segment) const;
-  // kCorrupt unless every checksum and bound is right.
+  // Returns kCorrupt if any checksum or bound is invalid.
   [[nodiscard]] static Result<SegmentIndex> decode(Bytes bytes, GroupIncarnation group,
                                                    SegmentId segment);
 

@@ -26,7 +26,7 @@ namespace {
 
 constexpr std::uint64_t kShareOfRest = 4;
 
-// The size of a segment that takes `needed` bytes of entries.
+// Returns the size of a segment that holds `needed` bytes of entries.
 std::size_t bytes_for(std::size_t needed) { return kFramesStart + needed + 2 * kSegmentReserve; }
 
 }  // namespace
@@ -50,7 +50,7 @@ void SegmentPreallocator::start(bool flushing) {
 void SegmentPreallocator::on_flushed(std::size_t flush_bytes, std::size_t space, bool flushing) {
   flushing_ = flushing;
   if (running_) return;
-  // Ready when three quarters of the room are used: rates change.
+  // Aim to finish when three quarters of the space is used, because the write rate varies.
   const std::uint64_t flushes =
       std::max<std::uint64_t>(space / 4 * 3 / std::max<std::size_t>(flush_bytes, 1), 1);
   const std::size_t chunk = round_up_to_block((plan_.bytes - filled_) / flushes);
@@ -73,7 +73,7 @@ void SegmentPreallocator::run(std::move_only_function<Result<void>()> work) {
   runner_(
       [self = shared_from_this(), moved = std::move(work)]() mutable -> Result<void> {
         auto outcome = moved();
-        // Half a segment helps nobody; what cannot be removed now is debris at the next boot.
+        // Remove the partial file. If that fails, it is removed as an orphan at the next startup.
         if (!outcome && self->file_ != nullptr)
           (void)self->directory_.remove(self->plan_.file_name);
         return outcome;
@@ -108,14 +108,14 @@ void SegmentPreallocator::continue_with(std::size_t chunk) {
 Result<void> SegmentPreallocator::shrink_to_free_space() {
   TRY_ASSIGN(free, directory_.free_bytes());
   if (free < plan_.bytes + plan_.free_bytes_min && plan_.bytes_min != 0) {
-    // A part of what there is: other groups need some, too.
+    // Take only a share of the free space, because other groups need some too.
     const std::uint64_t left = free - std::min(free, plan_.free_bytes_min);
     plan_.bytes = std::clamp<std::size_t>(left / kShareOfRest / kBlockBytes * kBlockBytes,
                                           plan_.bytes_min, plan_.bytes);
   }
   if (free < plan_.bytes + plan_.free_bytes_min) {
     return fail(Errc::kNoSpace,
-                fmt::format("{}: {} bytes are free; the next segment takes {} and must leave {}",
+                fmt::format("{}: not enough disk space: {} bytes are free, the next segment needs {} and {} must stay free",
                             directory_.path(), free, plan_.bytes, plan_.free_bytes_min));
   }
   return {};
@@ -125,7 +125,7 @@ Result<void> SegmentPreallocator::make_file() {
   TRY(directory_.check_path());
   TRY(shrink_to_free_space());
   TRY(manifest_->reserve());
-  // Not a file that was there before: that would be a segment of the log.
+  // Never reuse an existing file, which would be a segment of the log.
   TRY_ASSIGN(made, directory_.open(plan_.file_name, OpenMode::kCreate));
   file_ = std::move(made);
   if (plan_.blocks == Blocks::kReserved) {
@@ -135,7 +135,7 @@ Result<void> SegmentPreallocator::make_file() {
       return reserved;
     }
   }
-  // Around the page cache: pages of zeros would push out what readers want.
+  // Bypass the page cache, so that zeros do not evict data that readers need.
   TRY_ASSIGN(direct, directory_.open(plan_.file_name, OpenMode::kWriteDirect));
   file_ = std::move(direct);
   return {};
@@ -147,7 +147,7 @@ Result<void> SegmentPreallocator::write_zeros(std::size_t from, std::size_t byte
 }
 
 Result<void> SegmentPreallocator::finish() {
-  // Whoever changed the list meanwhile used up what was reserved.
+  // A manifest edit may have consumed the reserved file meanwhile.
   TRY(manifest_->reserve());
   TRY(file_->sync());
   TRY(directory_.sync());
@@ -175,7 +175,7 @@ SegmentId SpareSegments::take_id() {
 }
 
 SpaceStatus SpareSegments::space(std::size_t needed, const Demand& demand) {
-  // In good time; where that failed, retry() comes before the segment is needed.
+  // Start early. If that fails, retry() is called before the segment is needed.
   const bool soon = demand.available < demand.capacity / 2 && !error_;
   if (!spare_ && (soon || demand.available < needed)) prepare(needed, demand);
   if (buggify(Buggify::kStorageNotPrepared)) return SpaceStatus::kPreparing;
@@ -185,7 +185,7 @@ SpaceStatus SpareSegments::space(std::size_t needed, const Demand& demand) {
     prepare(needed, demand);
   }
   if (spare_) return SpaceStatus::kReady;
-  // A copy: it may end at once.
+  // Copy the pointer, because the preallocation may finish during the call.
   if (const auto preparation = preparing_) preparation->expedite();
   if (spare_) return SpaceStatus::kReady;
   if (!error_) return SpaceStatus::kPreparing;
@@ -194,7 +194,7 @@ SpaceStatus SpareSegments::space(std::size_t needed, const Demand& demand) {
 
 void SpareSegments::release() {
   if (!spare_) return;
-  // What cannot be removed now is debris at the next boot.
+  // A file that cannot be removed now is removed as an orphan at the next startup.
   files_.options.background(
       [&directory = files_.directory, name = segment_file_name(spare_->id)]() -> Result<void> {
         return directory.remove(name);
@@ -221,7 +221,7 @@ void SpareSegments::retry(const Demand& demand) {
   if (error_ && !spare_) prepare(wanted_bytes_, demand);
 }
 
-// It stays in its place, so that no other one is begun.
+// The abandoned preallocator stays in preparing_, so that no other one starts.
 void SpareSegments::stop() {
   if (preparing_) preparing_->abandon();
 }

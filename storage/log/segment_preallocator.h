@@ -1,6 +1,6 @@
 #pragma once
 
-// The options of a SegmentedLog, and the segments that it prepares for later.
+// The options of a SegmentedLog, and background preallocation of its segments.
 
 #include <algorithm>
 #include <cstddef>
@@ -23,70 +23,69 @@
 
 namespace lignum::storage {
 
-// Runs `work` on a background thread, then `done` on the lane of the log.
+// Runs `work` on a background thread, then `done` on the log's reactor thread.
 using BackgroundRunner = std::function<void(std::move_only_function<Result<void>()> work,
                                             std::move_only_function<void(Result<void>)> done)>;
 
-// While one flush is out, a second one is taken once this much is staged, so that the disk need not
-// wait for the lane between two. With less it is better to wait: what comes meanwhile shares the
-// flush.
+// While one flush is in progress, a second one is taken once this much is staged, so that the disk
+// does not idle between them. Below this size it is better to wait and batch more entries.
 inline constexpr std::size_t kEarlyFlushBytes = std::size_t{320} << 10;
 
-// While flushes are of this size, segments are prepared by reserving their blocks instead of
-// writing zeros: the first write to a reserved block costs a journal commit (90 us where this was
-// measured), which is less than writing every byte twice (docs/design/0002-segmented-log.md).
+// At or above this flush size, segments are preallocated by reserving blocks instead of writing
+// zeros: the first write to a reserved block costs a journal commit (measured at 90 us), which is
+// less than writing every byte twice (docs/design/0002-segmented-log.md).
 inline constexpr std::size_t kReserveFromBytes = std::size_t{32} << 10;
 
-// Of the newest entries of a group, for readers that follow.
+// Size of each group's cache of recent entries, which serves tailing readers.
 inline constexpr std::size_t kTailCacheBytes = std::size_t{8} << 20;
 
-// The active segment gets another finder when so many of its bytes have none.
+// Another in-memory search index is built once this many bytes of the active segment are unindexed.
 inline constexpr std::size_t kInMemoryIndexBytes = std::size_t{1} << 20;
 
 struct SegmentedLogOptions {
   GroupId group;
   GroupIncarnation incarnation;
   NodeIncarnation node;
-  // Outlives the log.
+  // Must outlive the log.
   BackgroundRunner background;
   std::size_t segment_bytes_min = kSegmentBytesMin;
   std::size_t segment_bytes_max = kSegmentBytesMax;
   std::size_t tail_cache_bytes = kTailCacheBytes;
   std::size_t early_flush_bytes = kEarlyFlushBytes;
   std::size_t reserve_from_bytes = kReserveFromBytes;
-  // No segment is prepared unless this much would stay free beside it.
+  // A segment is preallocated only if this much disk space would remain free.
   std::uint64_t free_bytes_min = std::uint64_t{16} << 20;
-  // Without it no finders are built. Called on the thread of idle jobs.
+  // If unset, no search indexes are built. Called on the idle job thread.
   DescribeBatch describe{};
   std::size_t in_memory_index_bytes = kInMemoryIndexBytes;
   std::size_t search_index_memory_bytes = SearchIndexWriter::kMemoryBytes;
-  // Without it nothing is packed. Called each time before a packed segment takes its place, on the
-  // thread that publishes; after an error it does not.
+  // If unset, no segments are compressed. Called on the publishing thread before each compressed
+  // segment is installed; an error prevents the installation.
   std::function<Result<void>()> before_compression{};
 
   [[nodiscard]] SegmentOwner owner() const { return {.group = incarnation, .node = node}; }
 };
 
-// The directory of a log and its options: what all its parts work with.
+// The directory, options and manifest that all components of a log share.
 struct LogFiles {
   Directory& directory;
   const SegmentedLogOptions options;
   const std::shared_ptr<ManifestFile> manifest;
 
-  // Removes the files of segments that the log holds no more, in the background.
+  // Removes the files of segments that are no longer in the log, in the background.
   void discard(std::vector<SegmentPtr> segments) const;
 };
 
-// The making of the segment that a log rolls into next, in the background.
+// Preallocates the log's next segment in the background.
 //
-// Its file is made, filled with zeros and synced, and the directory is synced; so that later writes
-// only overwrite blocks. Zeros are written between flushes: a flush that falls behind a large write
-// waits for it, and a log that is written to steadily would stand still for as long as the whole
-// file takes (docs/design/0002-segmented-log.md). So each flush that completes lets a piece follow,
-// so large that the segment is ready in time; while no flush is out small ones follow each other,
-// and large ones when the segment is waited for.
+// The file is created, zero-filled and synced, and the directory is synced, so that later writes
+// only overwrite blocks. A flush that is queued after a large write must wait for it, so filling
+// the file at once would stall a busy log (docs/design/0002-segmented-log.md). Zeros are therefore
+// written between flushes: one chunk after each flush, sized so that the segment is ready in time.
+// While no flush is in progress, small chunks are written back to back, or large ones if the log is
+// waiting for the segment.
 //
-// Owned by a log and called on its lane; the work runs on whatever thread the runner has.
+// Owned by a log and called on its reactor thread; the I/O runs on the BackgroundRunner.
 class SegmentPreallocator final : public std::enable_shared_from_this<SegmentPreallocator> {
  public:
   enum class Blocks : std::uint8_t {
@@ -96,39 +95,40 @@ class SegmentPreallocator final : public std::enable_shared_from_this<SegmentPre
   struct Plan {
     SegmentId id;
     std::size_t bytes = 0;
-    // What it may be cut to where the disk is nearly full; 0: it is not cut.
+    // The size to which the segment may shrink if the disk is nearly full; 0 disables shrinking.
     std::size_t bytes_min = 0;
     Blocks blocks = Blocks::kZeroed;
-    // Nothing is made unless this much would stay free beside it.
+    // The file is created only if this much disk space would remain free.
     std::uint64_t free_bytes_min = 0;
     std::string file_name;
   };
-  // Called once, on the lane. After an error nothing of the file is left, or debris.
+  // Called once, on the reactor thread. After an error the file is removed or left as an orphan.
   using Done = std::function<void(Result<void>)>;
 
-  // `directory` outlives the work that was begun.
+  // `directory` must outlive any work in progress.
   SegmentPreallocator(Directory& directory, std::shared_ptr<ManifestFile> manifest,
                       BackgroundRunner runner, Plan plan, Done done);
 
   void start(bool flushing);
   void on_flush_taken() { flushing_ = true; }
-  // A flush has completed. On average one has `flush_bytes`, and `room` is left to write to before
-  // the segment is needed. `flushing`: another is out already.
+  // Reports a completed flush. `flush_bytes` is the average flush size, `space` is the number of
+  // bytes left before the segment is needed, and `flushing` is true if another flush is in
+  // progress.
   void on_flushed(std::size_t flush_bytes, std::size_t space, bool flushing);
-  // The segment is waited for.
+  // Speeds up the work, because the log is waiting for the segment.
   void expedite();
-  // Nobody wants it any more: nothing more is begun, and `done` is not called. What was made is
-  // debris.
+  // Cancels the preallocation: no further step starts, and `done` is not called. The partial file
+  // becomes an orphan.
   void abandon();
 
   [[nodiscard]] const Plan& plan() const { return plan_; }
-  // Pieces of work that are over, well or not.
+  // Number of steps that have finished or failed.
   [[nodiscard]] std::uint64_t steps() const { return steps_; }
-  // Of a segment that is ready: once.
+  // Each may be called once, after the segment is ready.
   [[nodiscard]] std::unique_ptr<File> take_writer() { return std::move(file_); }
   [[nodiscard]] std::unique_ptr<File> take_reader() { return std::move(reader_); }
 
-  // Bounds of a piece, and its size where nothing else asks for another.
+  // Minimum, default and maximum size of a chunk of zeros.
   static constexpr std::size_t kChunkMin = std::size_t{64} << 10;
   static constexpr std::size_t kChunkIdle = std::size_t{128} << 10;
   static constexpr std::size_t kChunkMax = std::size_t{1} << 20;
@@ -147,10 +147,10 @@ class SegmentPreallocator final : public std::enable_shared_from_this<SegmentPre
   Directory& directory_;
   const std::shared_ptr<ManifestFile> manifest_;
   const BackgroundRunner runner_;
-  // Its size is settled when the file is made.
+  // The final size is determined when the file is created.
   Plan plan_;
   Done done_;
-  // Used by the work alone, until the segment is ready.
+  // Used only by the background work until the segment is ready.
   std::unique_ptr<File> file_;
   std::unique_ptr<File> reader_;
   std::size_t filled_ = 0;
@@ -161,23 +161,24 @@ class SegmentPreallocator final : public std::enable_shared_from_this<SegmentPre
   bool flushing_ = false;
 };
 
-// The segment that a log rolls into next, and the numbers of all its new segments. There is at most
-// one spare, ready or being prepared.
+// Manages the spare segment that the log rolls to next, and allocates segment ids. There is at most
+// one spare, either ready or being preallocated.
 //
-// A part of SegmentedLog; used only on its lane. `files` must outlive it.
+// Part of SegmentedLog; used only on its reactor thread. `files` must outlive it.
 class SpareSegments {
  public:
   struct Spare {
     SegmentId id;
     std::size_t bytes = 0;
     std::shared_ptr<File> writer;
-    // None: it is opened for each read.
+    // If null, the file is opened for each read.
     std::unique_ptr<File> reader;
   };
-  // The active segment and its flushes. They decide how large a spare is, and how it is made.
+  // The state of the active segment and its flushes, which determines the size of the spare and how
+  // it is preallocated.
   struct Demand {
     std::size_t capacity = 0;
-    // Bytes that entries may still take in it.
+    // Bytes still available for entries.
     std::size_t available = 0;
     // The size of recent flushes: a moving average.
     std::size_t flush_bytes = 0;
@@ -189,13 +190,13 @@ class SpareSegments {
   SpareSegments(const SpareSegments&) = delete;
   SpareSegments& operator=(const SpareSegments&) = delete;
 
-  // Returns a number that no segment has had.
+  // Returns an unused segment id.
   [[nodiscard]] SegmentId take_id();
   [[nodiscard]] SegmentId next_id() const { return next_id_; }
-  // At a start: numbers below `id` have been used.
+  // Called at startup to skip the ids below `id`, which are already used.
   void skip_to(SegmentId id) { next_id_ = std::max(next_id_, id); }
 
-  // As Log::room(), for frames and their part of the footer of `needed` bytes.
+  // Like Log::space(). `needed` includes the frames and their share of the footer.
   [[nodiscard]] SpaceStatus space(std::size_t needed, const Demand& demand);
   [[nodiscard]] bool ready() const { return spare_.has_value(); }
   [[nodiscard]] std::optional<Spare> take() { return std::exchange(spare_, std::nullopt); }
@@ -223,9 +224,9 @@ class SpareSegments {
   std::optional<Spare> spare_;
   std::shared_ptr<SegmentPreallocator> preparing_;
   std::optional<Error> error_;
-  // Of the preparations that are over.
+  // Steps of earlier preallocations.
   std::uint64_t steps_before_ = 0;
-  // What the segment that is, or was, prepared last has to hold at least.
+  // Minimum capacity of the current or most recent preallocation.
   std::size_t wanted_bytes_ = 0;
   std::function<void()> changed_;
 };

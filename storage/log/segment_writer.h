@@ -1,10 +1,10 @@
 #pragma once
 
-// The write end of the active segment: frames gather in whole blocks until a flush takes them.
+// The write path of the active segment: buffers frames in aligned blocks until a flush takes them.
 //
-// A part of SegmentedLog; its lane only. The last block of a flush is usually partial: it is
-// written padded with zeros, and written again, longer, with the next flush. Its flushed bytes are
-// the same in both images, so a crash between, whatever sectors it keeps, cannot hurt them.
+// Part of SegmentedLog; used only on its reactor thread. The last block of a flush is usually
+// partial: it is written padded with zeros, and rewritten with more data by the next flush. The
+// already flushed bytes are identical in both versions, so a torn rewrite cannot corrupt them.
 
 #include <cstddef>
 #include <cstdint>
@@ -40,21 +40,21 @@ class SegmentWriter {
 
   // Where the next frame begins.
   [[nodiscard]] std::uint64_t end() const { return end_; }
-  // Bytes that no take() has taken.
+  // Bytes not yet returned by take().
   [[nodiscard]] std::size_t pending() const { return end_ - taken_end_; }
   [[nodiscard]] bool dirty() const { return pending() != 0; }
   [[nodiscard]] const std::shared_ptr<File>& file() const { return file_; }
 
-  // Room for a frame at end(), valid until the next call; the caller writes every byte of it, and
-  // advance() makes it part of the segment.
+  // Returns a buffer for a frame at end(), valid until the next call. The caller must write every
+  // byte of it, then call advance() to add it to the segment.
   [[nodiscard]] std::span<std::byte> space(std::size_t bytes);
   void advance(std::size_t bytes);
   // Everything staged, as one write; the partial block stays staged too.
   [[nodiscard]] BlockWrite take();
-  // Takes a written buffer back, so that a busy log neither asks for memory nor grows a small
-  // buffer at every flush. Keeps one, of kSpareBytesMax at most.
+  // Recycles a written buffer, so that a busy log does not allocate or grow one for every flush.
+  // Keeps one buffer of at most kSpareBytesMax.
   void give_back(AlignedBuffer buffer);
-  // An idle log holds no memory that it does not need.
+  // Frees the recycled buffer of an idle log.
   void drop_spare() { spare_ = AlignedBuffer(); }
 
  private:
@@ -67,7 +67,7 @@ class SegmentWriter {
   AlignedBuffer spare_;
 };
 
-// One flush of a SegmentedLog: a list of steps that is made on the lane and run on any thread.
+// One flush of a SegmentedLog: a list of steps, built on the reactor thread and run on any thread.
 class LogFlush final : public FlushJob {
  public:
   LogFlush(Directory& directory, std::shared_ptr<ManifestFile> manifest)
@@ -76,7 +76,7 @@ class LogFlush final : public FlushJob {
   void write(BlockWrite write) { steps_.emplace_back(std::move(write)); }
   void sync(std::shared_ptr<File> file) { steps_.emplace_back(SyncFile{std::move(file)}); }
   void sync_directory() { steps_.emplace_back(SyncDirectory{}); }
-  // If the removal fails, the next start removes the file as debris.
+  // If the removal fails, the file is removed as an orphan at the next startup.
   void remove(SegmentPtr segment) { steps_.emplace_back(RemoveFile{std::move(segment)}); }
   void edit(std::function<void(Manifest&)> change) { steps_.emplace_back(std::move(change)); }
 
@@ -107,7 +107,7 @@ class LogFlush final : public FlushJob {
   Directory& directory_;
   std::shared_ptr<ManifestFile> manifest_;
   std::vector<Step> steps_;
-  // Those before it are done.
+  // The first step that has not completed.
   std::size_t next_ = 0;
 };
 

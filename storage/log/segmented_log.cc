@@ -33,19 +33,19 @@ namespace lignum::storage {
 
 namespace {
 
-// Filling a spare with zeros goes in pieces of this.
+// Chunk size for zero-filling a spare segment.
 constexpr std::size_t kZeroBytes = std::size_t{1} << 20;
-// What one entry adds to the footer, at most (a new shard and a new term).
+// Maximum footer growth per entry (a new shard and a new term).
 constexpr std::size_t kFooterBytesPerEntry = 80;
-// What an entry takes beside header and payload, at most.
+// Maximum overhead of an entry beyond its header and payload.
 constexpr std::size_t kEntryOverhead = kFooterBytesPerEntry + kEnvelopeBytes + kFrameAlignment;
-// Larger ones have no part in the reserve.
+// Larger entries may not use the segment reserve.
 constexpr std::size_t kSmallEntryBytes = kSegmentReserve / 8;
-// Flushes that the average of their size looks back on.
+// Window of the moving average of flush sizes.
 constexpr std::size_t kFlushAverage = 16;
 
-// Fills a new file, around the page cache: pages of zeros would push out what readers want, and the
-// kernel would have to drop them again under every direct write of the log.
+// Zero-fills a new file, bypassing the page cache: the zeros would evict data that readers need,
+// and the kernel would have to invalidate them at every direct write of the log.
 Result<void> fill_with_zeros(Directory& directory, const std::string& name, std::size_t bytes) {
   TRY_ASSIGN(file, directory.open(name, OpenMode::kWriteDirect));
   const AlignedBuffer zeros(std::min(bytes, kZeroBytes));
@@ -55,8 +55,7 @@ Result<void> fill_with_zeros(Directory& directory, const std::string& name, std:
   return file->sync();
 }
 
-// A new file that is made when it is first written to. Where that fails it is tried again by the
-// next call.
+// A file that is created on its first write. If creation fails, the next call retries it.
 class LateFile final : public File {
  public:
   LateFile(Directory& directory, std::string name)
@@ -130,7 +129,7 @@ Result<void> SegmentedLog::create(Directory& directory, const SegmentedLogOption
   TRY(file->write_at(0, header.bytes()));
   TRY(file->sync());
   TRY(directory.sync());
-  // Last: with it the log exists.
+  // Create the manifest last, because it makes the log exist.
   TRY_ASSIGN(manifest, ManifestFile::create(directory, {.group = options.group,
                                                         .incarnation = options.incarnation,
                                                         .truncation = 0,
@@ -187,7 +186,7 @@ void SegmentedLog::append_one(const Entry& entry) {
   CHECK(entry.header.previous_chain == contents_.position.chain);
   CHECK(entry.header.term >= contents_.position.id.term);
   const std::size_t frame = frame_bytes(kEntryHeaderBytes, entry.payload.size());
-  // Ordinary entries leave the reserve to those that must not fail.
+  // Ordinary entries leave the reserve for entries that must not fail.
   const bool small = frame <= kSmallEntryBytes;
   const bool has_headroom = active_space(kSegmentReserve) >= frame + kFooterBytesPerEntry;
   const bool early =
@@ -239,15 +238,15 @@ SegmentRecord SegmentedLog::seal_active(std::uint64_t frames_end) {
 }
 
 SpareSegments::Spare SegmentedLog::unprepared_segment() {
-  // Only what the node itself must write comes here while no segment could be prepared: it lives
-  // on the space that preparations leave free.
+  // Reached only by the node's own mandatory writes when no segment could be preallocated. They use
+  // the space that preallocation leaves free.
   SpareSegments::Spare made{.id = spares_.take_id(), .bytes = files_.options.segment_bytes_min};
   made.writer = std::make_shared<LateFile>(files_.directory, segment_file_name(made.id));
   staged_->write({.file = made.writer,
                   .position = 0,
                   .buffer = AlignedBuffer(made.bytes),
                   .bytes = made.bytes});
-  // Before the manifest lists it.
+  // The file must be durable before the manifest lists it.
   staged_->sync(made.writer);
   staged_->sync_directory();
   return made;

@@ -1,37 +1,39 @@
 #pragma once
 
-// The log of one group in a directory of its own.
+// The on-disk implementation of Log: one directory of segments per group.
 //
 //     manifest               the live segments, in order (manifest.h)
 //     <segment id>.seg       a segment (frame_codec.h)
-//     <segment id>.find      its finder, if it has one (idle_jobs.h)
-//     manifest.new, other    debris: what a crash left half made; removed at boot
+//     <segment id>.find      its search index, if any (idle_jobs.h)
+//     manifest.new, other    orphan files left by a crash; removed at startup
 //
-// The life of a segment. It is *prepared* in the background (segment_preallocator.h), so that later
-// writes only overwrite blocks, which makes their flush two to three times cheaper. The log *rolls*
-// into it: in one flush, in this order, the old segment gets its last frames and its footer and is
-// synced, the manifest is replaced, the new segment gets its header block and first frames and is
-// synced. From then on it is *active*. Sealed by the next roll, it is read through its footer. When
-// nothing in it is needed any more the *cleaner* takes it out of the manifest and deletes it; when
-// less than half is, a copy with skip frames takes its place.
+// Segment lifecycle. A segment is preallocated in the background (segment_preallocator.h), so that
+// later writes only overwrite blocks, which makes flushing two to three times cheaper. The log
+// *rolls* to it in one flush, in this order: the old segment's last frames and footer are written
+// and synced, the manifest is replaced, and the new segment's header block and first frames are
+// written and synced. The segment is then *active*. After the next roll *seals* it, it is read
+// through its footer. When none of its data is live, the *cleaner* removes it from the manifest and
+// deletes it; when less than half is, a copy with skip frames replaces it.
 //
-// Truncation overwrites nothing either: in one flush the manifest cuts the segment in which the log
-// ends from now on, forgets those behind it, and lists a new active one; then their files go.
+// Truncation overwrites nothing either. In one flush, the manifest records the new end of the
+// segment that contains the truncation point, drops the later segments and lists a new active one;
+// then the dropped files are deleted.
 //
-// A snapshot replaces the log's end: staged segments (staged_log.h) are written and synced
-// unlisted, then one edit of the manifest lists them and a new active segment in place of what was
-// there.
+// A snapshot replaces the end of the log: staged segments (staged_log.h) are written and synced
+// while unlisted, then one manifest edit substitutes them and a new active segment for the old
+// ones.
 //
-// What each crash leaves: a prepared file that the manifest does not list is debris. A listed
-// active segment without a valid header block was rolled into and never flushed. A footer without
-// its manifest entry is garbage behind the last frame.
+// After a crash, a preallocated file that the manifest does not list is an orphan. A listed active
+// segment without a valid header block was rolled to but never flushed. A footer without its
+// manifest entry is garbage after the last frame.
 //
-// Recovery scans the active segment only. A bad region at P is a torn tail, cut with a report, only
-// if no frame or marker behind it says that anything beyond P was flushed when it was written, and
-// none lies further away than the largest flush, and nothing outside the log proves more to have
-// been flushed (LogEvidence); otherwise it is damage, and the log does not open.
+// Recovery scans only the active segment. A bad region at position P is treated as a torn tail, and
+// truncated with a report, only if no later frame or sync marker records a flush beyond P, none
+// lies further away than the largest possible flush, and nothing outside the log proves that more
+// was flushed (LogEvidence). Otherwise it is corruption, and the log does not open.
 //
-// See storage/log/log.h for threads and promises. Deviations: docs/design/0002-segmented-log.md.
+// See storage/log/log.h for threading and guarantees, and docs/design/0002-segmented-log.md for
+// deviations.
 
 #include <cstddef>
 #include <cstdint>
@@ -61,47 +63,48 @@
 
 namespace lignum::storage {
 
-// What something outside the log proves to have been flushed: recovery cuts nothing at or below it.
+// External proof of how much of the log was flushed. Recovery never truncates at or below `index`.
 struct LogEvidence {
   Index index;
   // A noun phrase for messages, such as "the checkpoint".
   std::string source;
-  // The same place in full, where it is known: what repair may restore up to (log_repair.h).
+  // The full log position of `index`, if known. A repair may restore up to it (log_repair.h).
   std::optional<LogPosition> position = std::nullopt;
-  // How far the log was durable when it was last open in this process; not all of it is committed.
-  // A repair that finds less asks how far the log reaches.
+  // How far the log was durable when it was last open in this process; not all of that is
+  // committed. A repair that finds fewer entries requests the end of the log from its peers.
   Index flushed{};
 };
 
-// What recovery cut off: never acknowledged, as far as the bytes can tell.
+// The bytes that recovery truncated. As far as the log can show, they were never acknowledged.
 struct TornTail {
   std::string file;
   std::uint64_t position = 0;
   std::uint64_t bytes = 0;  // up to the last byte that is not zero
-  Index index;              // of the first entry that is gone
+  Index index;              // of the first discarded entry
 };
 
 struct RecoveryReport {
   std::optional<TornTail> torn;
-  // One sentence each: a damaged manifest copy that was rewritten, debris that was removed.
+  // One sentence each, such as a corrupt manifest copy that was rewritten or an orphan file that
+  // was removed.
   std::vector<std::string> warnings;
   std::uint64_t scanned_bytes = 0;
 };
 
-// Writes the log. Its other tasks have classes of their own: LogContents finds entries,
-// SpareSegments prepares segments, IdleJobs makes them small and searchable, and LogCleaner frees
-// them.
+// Implements the write path and delegates the rest: LogContents locates entries, SpareSegments
+// preallocates segments, IdleJobs indexes and compresses them, and LogCleaner frees them.
 class SegmentedLog final : public Log {
  public:
-  // Makes an empty log, durably, in an empty directory.
+  // Durably creates an empty log in an empty directory.
   static Result<void> create(Directory& directory, const SegmentedLogOptions& options);
 
   struct Opened {
     std::unique_ptr<SegmentedLog> log;
     RecoveryReport report;
   };
-  // Recovers the log, which must reach `evidence`. kCorrupt names file and byte: no segment was
-  // changed and the group must not be served. `directory` outlives the log. Blocks; boot only.
+  // Recovers the log, which must reach `evidence`. kCorrupt names the file and byte; in that case
+  // no segment was changed and the group must not be served. `directory` must outlive the log.
+  // Blocks; call only at startup.
   static Result<Opened> open(Directory& directory, const SegmentedLogOptions& options,
                              const LogEvidence& evidence = {});
   // Writing.
@@ -126,7 +129,7 @@ class SegmentedLog final : public Log {
   [[nodiscard]] std::unique_ptr<FlushJob> take_restore(std::unique_ptr<StagedLog> stage) override;
   void complete_restore(std::unique_ptr<FlushJob> job) override;
 
-  // Preparing.
+  // Preallocation.
   [[nodiscard]] const std::optional<Error>& prepare_error() const override {
     return spares_.error();
   }
@@ -194,7 +197,7 @@ class SegmentedLog final : public Log {
   }
   [[nodiscard]] std::size_t starts_known() const { return cleaner_.starts_known(); }
 
-  // Finders and packing.
+  // Search indexing and compression.
   [[nodiscard]] std::unique_ptr<IdleJob> take_idle(Index applied) override {
     return idle_.take_idle(applied);
   }
@@ -209,20 +212,21 @@ class SegmentedLog final : public Log {
                std::unique_ptr<ManifestFile> manifest);
 
   [[nodiscard]] SpareSegments::Demand demand() const;
-  // One that the next flush makes, where none could be prepared.
+  // Returns a segment that the next flush creates, for when none could be preallocated.
   [[nodiscard]] SpareSegments::Spare unprepared_segment();
-  // Bytes that entries may still take in the active segment, `reserve` left aside.
+  // Bytes still available for entries in the active segment, excluding `reserve`.
   [[nodiscard]] std::size_t active_space(std::size_t reserve) const;
   [[nodiscard]] bool fits(std::size_t frame) const;
   void append_one(const Entry& entry);
   [[nodiscard]] Envelope envelope(FrameKind kind) const;
-  // Stages the sealing of the active segment as it stands and the switch to the spare.
+  // Stages sealing the active segment and switching to the spare.
   void roll();
-  // Its two halves: the footer of the active segment, whose frames end at `frames_end`; and the
-  // manifest, after `change`, then the header of the segment that goes on.
+  // The two halves of roll(). seal_active() stages the footer of the active segment, whose frames
+  // end at `frames_end`. begin_segment() stages the manifest edit, including `change`, and then the
+  // header of the next segment.
   [[nodiscard]] SegmentRecord seal_active(std::uint64_t frames_end);
   void begin_segment(std::function<void(Manifest&)> change);
-  // Makes a new, empty segment the one that is written to.
+  // Makes a new, empty segment the active one.
   void activate(const SegmentRecord& record, SpareSegments::Spare files);
 
   const LogFiles files_;
@@ -232,16 +236,16 @@ class SegmentedLog final : public Log {
   IdleJobs idle_;
 
   std::unique_ptr<SegmentWriter> writer_;
-  // Frames and footer of the active segment fit in here without growing the file.
+  // Bytes available for the active segment's frames and footer without growing the file.
   std::size_t capacity_ = 0;
-  // Of the active segment: known flushed, and end of the newest marker.
+  // Positions in the active segment: the end of the flushed bytes, and of the latest sync marker.
   std::uint64_t flushed_end_ = kFramesStart;
   std::uint64_t sync_marker_end_ = 0;
   std::uint64_t truncation_ = 0;
   // Staged operations that come before the writer's own bytes, in order.
   std::unique_ptr<LogFlush> staged_;
   std::size_t flushes_in_flight_ = 0;
-  // Of late: a moving average.
+  // Moving average of recent flush sizes.
   std::size_t flush_bytes_ = 0;
 };
 

@@ -127,7 +127,7 @@ Result<LogPosition> position_before(const Segment& source, const SegmentIndex& i
   const auto own = first_not_below(index, header.index);
   if (own == index.entries().end() || own->index != header.index) {
     return fail(Errc::kCorrupt,
-                fmt::format("{}: entry {} stands in it, and its footer does not tell of it",
+                fmt::format("{}: entry {} is in the segment but missing from its footer",
                             source.path(), header.index.value()));
   }
   const bool entry = own != index.entries().begin() && std::prev(own)->index == wanted;
@@ -146,7 +146,7 @@ Result<LogPosition> position_before(const Segment& source, const SegmentIndex& i
   if (found && frame && group_of(*frame) == source.owner().group && found->id.index == wanted &&
       found->chain == header.previous_chain)
     return *found;
-  return fail(Errc::kCorrupt, fmt::format("{}: byte {}: the frame there fails its checksum",
+  return fail(Errc::kCorrupt, fmt::format("{}: byte {}: the frame fails its checksum",
                                           source.path(), position));
 }
 
@@ -170,7 +170,7 @@ Result<std::vector<RetainedItem>> read_retained_items(const RetainedSource& sour
   for (std::size_t i = 0; i < entries.size(); ++i) {
     if (entries[i].header.index != items.at().next()) {
       return fail(Errc::kCorrupt,
-                  fmt::format("{}: byte {}: entry {} stands there, not entry {}",
+                  fmt::format("{}: byte {}: found entry {}, expected entry {}",
                               source.active->path(), source.found[i].position,
                               entries[i].header.index.value(), items.at().next().value()));
     }

@@ -1,8 +1,7 @@
 #pragma once
 
-// Reading of a log from which the cleaner has removed entries: the remaining entries, and the marks
-// that stand for the removed ones. Reads segments on any thread. Used by SegmentedLog and its
-// cleaner.
+// Reads a log from which the cleaner has removed entries, returning the retained entries and the
+// holes between them. May run on any thread. Used by SegmentedLog and its cleaner.
 
 #include <cstddef>
 #include <memory>
@@ -25,16 +24,16 @@ namespace lignum::storage {
 [[nodiscard]] Result<LogPosition> position_before(const Segment& source, const SegmentIndex& index,
                                                   const EntryHeader& header);
 
-// The segments of a log, collected on the lane for a read on another thread: the sealed segments,
-// and the wanted frames of the active one.
+// The segments of a log, captured on the reactor thread for a read on another thread: the sealed
+// segments, and the requested frames of the active one.
 struct RetainedSource {
   std::vector<SegmentPtr> sealed;  // in log order
   SegmentPtr active;
   LogPosition active_before;
   std::vector<Location>
       found;  // for read_retained: consecutive entries after active_before or `after`
-  // For find_position: marks that may match an entry of the active segment, and where that entry
-  // is.
+  // For find_position: log positions that may match an entry of the active segment, each with the
+  // location of that entry.
   std::vector<std::pair<LogPosition, Location>> candidates;
   std::shared_ptr<FooterCache> footers;
 };

@@ -62,7 +62,7 @@ Result<void> StagedLog::put(const RetainedItem& item, std::vector<std::byte>& fr
     const LogPosition& to = *item.skip_to;
     if (to.id.index <= log_position_.id.index || to.id.term < log_position_.id.term ||
         to.append_time < log_position_.append_time) {
-      return refuse(to.id.index, "ends a hole that leads backwards");
+      return refuse(to.id.index, "ends a hole that goes backwards");
     }
     encode_skip(envelope(FrameKind::kSkip, position),
                 {.group = deps_.incarnation,
@@ -80,7 +80,7 @@ Result<void> StagedLog::put(const RetainedItem& item, std::vector<std::byte>& fr
   if (header.group != deps_.incarnation || header.index != log_position_.id.index.next() ||
       header.term < log_position_.id.term || header.append_time <= log_position_.append_time ||
       header.previous_chain != log_position_.chain) {
-    return refuse(header.index, "does not continue the chain of those before it");
+    return refuse(header.index, "does not continue the hash chain");
   }
   if (header.payload_bytes != item.entry.payload.size() ||
       !payload_intact(header, item.entry.payload.bytes())) {
@@ -98,8 +98,7 @@ Result<void> StagedLog::open_segment() {
   TRY_ASSIGN(free, deps_.directory.free_bytes());
   if (free < deps_.segment_bytes + kFreeBytesMin) {
     return fail(Errc::kNoSpace,
-                fmt::format("{}: {} bytes are free; a segment of a snapshot, of {}, "
-                            "must leave {}",
+                fmt::format("{}: not enough disk space to stage a snapshot: {} bytes are free, the segment needs {} and {} must stay free",
                             deps_.directory.path(), free, deps_.segment_bytes, kFreeBytesMin));
   }
   record_ = {.id = *number_, .before = log_position_};

@@ -1,15 +1,16 @@
 #pragma once
 
-// A staged log: segments that are written beside the live ones and later replace the end of the
-// log. The manifest does not list them, so they are debris until the switch (Log::take_restore).
+// A staged log: segments that are written alongside the live ones and later replace the end of the
+// log. The manifest does not list them, so they are orphan files until the switch
+// (Log::take_restore).
 //
 //     the log      | kept up to after() | replaced at the switch ...  |
-//     the stage                         | segment | segment | ... -> mark()
+//     the stage                         | segment | segment | ... -> position()
 //
-// Each item is checked before it is written: it must continue the group chain, the payload must
-// match its checksum, and terms and append times must not decrease. Created by Log::begin_stage and
-// extended on the lane. add(), finish() and discard() write to disk and may run on any thread, one
-// at a time.
+// Each item is validated before it is written: it must continue the group's hash chain, the payload
+// must match its checksum, and terms and append times must not decrease. Created by
+// Log::begin_stage and extended on the reactor thread. add(), finish() and discard() write to disk
+// and may run on any thread, one at a time.
 
 #include <cstddef>
 #include <cstdint>
@@ -55,12 +56,12 @@ class StagedLog {
   void close_segment() { closed_ = true; }
   void assign_segment(SegmentId number) { number_ = number; }
 
-  // Writes items that follow mark(). kCorrupt if they do not continue it; kNoSpace or kIo. After a
-  // failure only discard() may be called.
+  // Writes items that follow position(). Errors: kCorrupt if they do not continue it, kNoSpace,
+  // kIo. After a failure only discard() may be called.
   [[nodiscard]] Result<void> add(std::span<const RetainedItem> items);
   // Makes all segments durable. Nothing may be added afterwards.
   [[nodiscard]] Result<void> finish();
-  // Removes the files. If that fails, the next start removes them as debris.
+  // Removes the files. If that fails, they are removed as orphans at the next startup.
   void discard();
 
   // After finish(): the segments in log order.

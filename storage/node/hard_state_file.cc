@@ -56,7 +56,7 @@ std::string corruption_at(std::uint64_t position, GroupId group,
       std::ranges::find(refused, position, &UnreadableBlock::position) != refused.end();
   return "bytes " + std::to_string(position) + " to " + std::to_string(position + kBlockBytes - 1) +
          " (group " + std::to_string(group.value()) + ") " +
-         (unread ? "cannot be read" : "are damaged");
+         (unread ? "cannot be read" : "are corrupt");
 }
 
 // Writes the empty blocks of the groups [from, to). Does not sync.
@@ -96,7 +96,7 @@ Result<void> write_headers(File& file, std::uint32_t groups) {
 Result<std::unique_ptr<HardStateFile>> HardStateFile::create(Directory& directory) {
   TRY_ASSIGN(present, directory.exists(kHardStateFileName));
   if (present) {
-    return fail(Errc::kAlreadyExists, directory.path() + ": has a hard state file already");
+    return fail(Errc::kAlreadyExists, directory.path() + ": already has a hard state file");
   }
   TRY_ASSIGN(leftover, directory.exists(kHardStateTemporaryName));
   if (leftover) {
@@ -187,7 +187,7 @@ Result<HardStateFile::GoodHeaders> HardStateFile::read_header() {
   if (!best && !refused.empty()) return std::unexpected(refused.front().error);
   if (!best) {
     return fail(Errc::kCorrupt,
-                path_ + ": both copies of the header (bytes 0 to 8191) are damaged");
+                path_ + ": both copies of the header (bytes 0 to 8191) are corrupt");
   }
   if (best->version != kHardStateFormatVersion) {
     return fail(Errc::kUnsupported, path_ + ": format version " + std::to_string(best->version) +
@@ -196,7 +196,7 @@ Result<HardStateFile::GoodHeaders> HardStateFile::read_header() {
   }
   if (best->groups > kHardStateGroupsMax) {
     return fail(Errc::kCorrupt, path_ + ": the header names " + std::to_string(best->groups) +
-                                    " groups, more than there can be");
+                                    " groups, which exceeds the maximum");
   }
   if (!refused.empty()) TRY(check_groups_proven(best->groups, refused.front().error));
   capacity_ = best->groups;
@@ -214,7 +214,7 @@ Result<void> HardStateFile::check_groups_proven(std::uint32_t groups, const Erro
 
 Result<HardStateFile::GroupRecord> HardStateFile::read_group(GroupId group) const {
   AlignedBuffer buffer(kHardStateGroupBytes);
-  // If the file was cut short, the missing blocks read as zeros, which have no valid checksum.
+  // If the file was truncated, the missing blocks read as zeros, which have no valid checksum.
   const auto begin = hard_state_position(group, 0, 0);
   TRY_ASSIGN(refused, read_readable_blocks(*file_, begin, buffer.span()));
   GroupRecord record;
@@ -319,7 +319,7 @@ Result<void> HardStateFile::make_space(GroupId group) {
   const MutexLock lock(mutex_);
   flushing_ = false;
   changed_.notify_all();
-  // No header counts the blocks that found no space.
+  // No header counts the blocks that could not be written.
   if (!grown && grown.error().code() != Errc::kNoSpace) failure_ = grown.error();
   return grown;
 }
@@ -327,7 +327,7 @@ Result<void> HardStateFile::make_space(GroupId group) {
 Result<HardStateFile::Loaded> HardStateFile::loaded_of(GroupId group, const GroupRecord& record) {
   if (!record.lost && !record.hidden) return record.loaded;
   std::string message = "the hard state of group " + std::to_string(group.value()) +
-                        (record.hidden ? " may stand in what the disk does not read" : " is lost");
+                        (record.hidden ? " may be in unreadable blocks" : " is lost");
   for (const std::string& corruption : record.loaded.corruption) {
     message += "; " + corruption;
   }

@@ -1,14 +1,14 @@
 #pragma once
 
-// Term and vote of every group of a node, in one file (rules B9).
+// Stores the term and vote of every group of a node in one file (invariant B9).
 //
 //   block 0, 1     header, two copies: how many groups the file holds
 //   then a group:  slot 0 copy 0 | slot 0 copy 1 | slot 1 copy 0 | slot 1 copy 1   (4 KiB each)
 //
-// Every block has a CRC-32C of its own. The n-th state of a group is written to both copies of slot
-// n mod 2 and acknowledged after both are flushed. The previous state stays intact in the other
-// slot. So a crash can damage only the slot that is being written, and one bad block never loses a
-// state:
+// Every block has its own CRC-32C. The n-th state of a group is written to both copies of slot n
+// mod 2 and acknowledged after both are flushed. The previous state stays intact in the other slot.
+// A crash can therefore corrupt only the slot that is being written, and one bad block never loses
+// a state:
 //
 //   one slot           other slot          result
 //   a copy is good     a copy is good      the highest good state
@@ -16,19 +16,18 @@
 //   both copies bad    a copy bad          kCorrupt: no torn write does this; the replica rejoins
 //                                          as a new incarnation
 //
-// A block that the disk cannot read is not treated as bad, because a later read may succeed. If
-// each slot has a good copy, the unreadable block is not needed: a state is acknowledged only after
-// both copies are flushed. If a slot has no good copy and any block of the group is unreadable, the
-// newest state may be in that block. Then the result is kIo, and no block of the group is written.
+// An unreadable block is not treated as bad, because a later read may succeed. If each slot has a
+// good copy, the unreadable block is not needed: a state is acknowledged only after both copies are
+// flushed. If a slot has no good copy and any block of the group is unreadable, the newest state
+// may be in that block. Then the result is kIo, and no block of the group is written.
 //
 // open() repairs bad and stale copies. It rewrites the newest slot first and the other slot
 // afterwards, so the table above also holds after a crash during the repair. It also rewrites good
 // copies of the newest state: after a failed sync they may exist only in the page cache.
 //
-// Owned by the node's storage. store() may be called for different groups from different threads at
-// the same time (concurrent calls share one flush), but for one group by one thread at a time.
-// load() may be called from any thread. A failed write is never retried: after one, every later
-// store() fails with the same error.
+// Owned by the node's storage. store() may be called concurrently for different groups (concurrent
+// calls share one flush), but for one group by one thread at a time. load() may be called from any
+// thread. A failed write is never retried: every later store() fails with the same error.
 
 #include <array>
 #include <cstddef>
@@ -51,7 +50,7 @@ namespace lignum::storage {
 inline constexpr const char* kHardStateFileName = "hard-state";
 // Name of the file while it is being created.
 inline constexpr const char* kHardStateTemporaryName = "hard-state.tmp";
-// Number of groups that a new file has room for. The file grows by the same number.
+// Capacity of a new file, in groups. The file grows in steps of this size.
 inline constexpr std::uint32_t kHardStateGroupStep = 64;
 inline constexpr std::uint32_t kHardStateGroupsMax = 65536;
 
@@ -73,9 +72,9 @@ class HardStateFile {
   // killed process may have left unsynced bytes in the page cache).
   //
   // kNotFound: the file is missing, and no group of this node may vote under its old incarnation.
-  // kCorrupt: both headers are bad. kIo: the disk cannot read one header, and the other does not
-  // prove how many groups there are. kUnsupported: the file has another format version. If the file
-  // was cut short, the groups behind the cut count as damaged.
+  // kCorrupt: both headers are bad. kIo: one header is unreadable, and the other does not prove how
+  // many groups there are. kUnsupported: the file has another format version. If the file was
+  // truncated, the groups past its end count as corrupt.
   [[nodiscard]] static Result<std::unique_ptr<HardStateFile>> open(Directory& directory);
 
   // Returns what open() and load() would return for one group. Reads only that group and changes
@@ -88,7 +87,7 @@ class HardStateFile {
       std::uint64_t position = 0;
       std::optional<GroupId> group;  // empty: a header
     };
-    // Number of groups that the file has room for.
+    // Capacity of the file, in groups.
     std::uint32_t groups = 0;
     std::vector<BadBlock> bad;
     // Groups whose last store() was interrupted by a crash, and groups whose state is lost.

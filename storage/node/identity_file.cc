@@ -128,8 +128,7 @@ Result<std::optional<IdentityRead>> read_identity(Directory& directory) {
   if (!first && !second) {
     return fail(Errc::kCorrupt,
                 path +
-                    ": both copies are damaged; this node's identity is lost: move the "
-                    "directory away and let the node join as a new one");
+                    ": both copies are corrupt, so this node's identity is lost; move the directory away and join the cluster as a new node");
   }
   if (first && second && *first != *second) {
     return fail(Errc::kCorrupt, path + ": its two copies name different nodes");
@@ -151,7 +150,7 @@ Result<std::optional<NodeIdentity>> load_identity(Directory& directory) {
   TRY_ASSIGN(read, read_identity(directory));
   if (!read) return std::nullopt;
   const bool whole = read->good[0] && read->good[1];
-  // Extra bytes at the end are damage too.
+  // Trailing bytes also count as corruption.
   if (!whole || read->file_bytes != kIdentityCopies * kBlockBytes) {
     // One copy is enough to start with. If the disk is full, the next start repairs the file.
     const auto healed = write_whole(directory, read->identity);
@@ -163,7 +162,7 @@ Result<std::optional<NodeIdentity>> load_identity(Directory& directory) {
 Result<void> store_identity(Directory& directory, const NodeIdentity& identity) {
   TRY_ASSIGN(present, directory.exists(kIdentityFileName));
   if (present) {
-    return fail(Errc::kAlreadyExists, directory.path() + ": has an identity already");
+    return fail(Errc::kAlreadyExists, directory.path() + ": already has an identity");
   }
   return write_whole(directory, identity);
 }

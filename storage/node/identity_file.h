@@ -30,11 +30,11 @@ inline constexpr const char* kIdentityTemporaryName = "identity.tmp";
 // not name their node, and footers, markers and skips did not name their group.
 inline constexpr std::uint32_t kDataFormatVersion = 5;
 inline constexpr std::uint32_t kDataFormatVersionMembers = 6;
-// A running node raises its version to this when all nodes understand the newest commands, because
-// an older build would take them for damage. To be raised with net::kCommandVersion. 7: users;
-// 9: consumer groups; 10: moves of shards; 11: topic settings.
+// A running node raises its version to this once all nodes understand the newest commands, because
+// an older build would treat them as corruption. Raise it together with net::kCommandVersion. 7:
+// users; 9: consumer groups; 10: shard moves; 11: topic settings.
 inline constexpr std::uint32_t kDataFormatVersionCommands = 11;
-// A node raises its version to this before it packs its first segment.
+// A node raises its version to this before it compresses its first segment.
 inline constexpr std::uint32_t kDataFormatVersionCompressed = 8;
 // This build reads all versions from kDataFormatVersion to this one.
 inline constexpr std::uint32_t kDataFormatVersionNewest =

@@ -81,8 +81,8 @@ Error error_of(const leveldb::Status& status, const std::string& path) {
   if (status.IsIOError() && view.contains("No space left")) {
     return Error(Errc::kNoSpace, path + ": " + text);
   }
-  // A missing file that the database refers to, or an empty one (which cannot be mapped), is damage
-  // and not a disk error. LevelDB does not keep errno, so check the text.
+  // A missing file that the database refers to, or an empty one (which cannot be mapped), is
+  // corruption and not a disk error. LevelDB does not keep errno, so check the text.
   if (status.IsIOError() && !view.contains("No such file") && !view.contains("Invalid argument")) {
     return Error(Errc::kIo, path + ": " + text);
   }
@@ -127,7 +127,8 @@ Result<std::unique_ptr<LevelDbStateStore>> LevelDbStateStore::open(const std::st
 
 Result<std::unique_ptr<LevelDbStateStore>> LevelDbStateStore::open(const std::string& path,
                                                                    leveldb::Env& environment) {
-  // Starts the thread of the environment. Later nobody could catch that there is none to be had.
+  // Start the environment's background thread now, because a later failure to create it could not
+  // be caught.
   environment.Schedule([](void*) {}, nullptr);
   std::unique_ptr<LevelDbStateStore> store(new LevelDbStateStore(path, environment));
   TRY_ASSIGN(digest, store->open_database());
@@ -157,7 +158,7 @@ Result<void> LevelDbStateStore::reopen() {
   if (found != digest_ && found != attempted_) {
     database_.reset();
     return fail(Errc::kCorrupt,
-                path_ + ": the state database lost writes when it was opened again");
+                path_ + ": the state database lost writes when it was reopened");
   }
   digest_ = found;
   return {};
@@ -184,8 +185,7 @@ Result<StateDigest> LevelDbStateStore::verify() {
   }
   if (status.ok() ? stored != encode(digest) : digest.pairs != 0) {
     return fail(Errc::kCorrupt, path_ +
-                                    ": the pairs of the state database are not those that "
-                                    "were written");
+                                    ": the contents of the state database do not match its digest");
   }
   return digest;
 }
@@ -289,14 +289,14 @@ Result<void> check_leveldb(Directory& directory, std::uint64_t bytes_max) {
     current = current || name == "CURRENT";
     TRY(copy_file(directory, name, *memory, bytes_max));
   }
-  if (!current) return fail(Errc::kCorrupt, "the state database has lost its file CURRENT");
+  if (!current) return fail(Errc::kCorrupt, "the state database is missing its CURRENT file");
   const auto opened = LevelDbStateStore::open(std::string(kPath), *memory);
   if (opened) return {};
   // The copy is in memory, so an error can only come from its content.
   std::string_view reason = opened.error().message();
   const std::string prefix = std::string(kPath) + ": ";
   if (reason.starts_with(prefix)) reason.remove_prefix(prefix.size());
-  return fail(Errc::kCorrupt, fmt::format("the state database does not open: {}", reason));
+  return fail(Errc::kCorrupt, fmt::format("cannot open the state database: {}", reason));
 }
 
 }  // namespace lignum::storage

@@ -21,7 +21,7 @@ class Env;
 namespace lignum::storage {
 
 // A digest over all pairs, stored in the database itself. LevelDB's checksums do not detect a
-// missing file or a missing end of a file, so some damage makes LevelDB silently forget writes.
+// missing or truncated file, so such corruption would otherwise lose writes silently.
 struct StateDigest {
   std::uint64_t pairs = 0;
   std::uint64_t low = 0;
@@ -29,25 +29,26 @@ struct StateDigest {
   friend bool operator==(const StateDigest&, const StateDigest&) = default;
 };
 
-// Owned by the node's storage; used by one thread at a time. LevelDB starts a thread of its own, so
+// Owned by the node's storage; used by one thread at a time. LevelDB starts its own thread, so
 // simulations use MemoryStateStore.
 //
 // The database is opened with paranoid checks, read with verified checksums and written with sync.
 // open() compares all pairs with the digest, so scan() returns the state exactly as some write()
-// left it. That is the last write(), unless the file system lost or damaged the end of a file.
-// Therefore the caller compares the applied mark with its log, and rebuilds the state from an image
-// if the log begins later.
+// left it. That is the last write(), unless the file system lost or corrupted the end of a file.
+// The caller therefore compares the applied position with its log, and rebuilds the state from a
+// snapshot file if the log begins later.
 //
 // The database is never the only copy: after kCorrupt the caller closes it, calls destroy() and
-// rebuilds it from image and log.
+// rebuilds it from the snapshot file and the log.
 //
 // After a failed write or compaction, LevelDB refuses all later writes, even when a full disk has
-// space again. So a failed write closes the database, and the next call opens it again. That call
-// fails with kCorrupt if the state is neither the one before nor the one after the failed write.
+// space again. A failed write therefore closes the database, and the next call reopens it. That
+// call fails with kCorrupt if the state is neither the one before nor the one after the failed
+// write.
 class LevelDbStateStore final : public StateStore {
  public:
   // Opens or creates the database in the directory `path`, whose parent must exist, and reads all
-  // of it. kCorrupt if it is damaged, kLocked if another process has it open, kIo otherwise.
+  // of it. Errors: kCorrupt, kLocked if another process has it open, otherwise kIo.
   [[nodiscard]] static Result<std::unique_ptr<LevelDbStateStore>> open(const std::string& path);
   // The same in another LevelDB environment, which must outlive the store.
   [[nodiscard]] static Result<std::unique_ptr<LevelDbStateStore>> open(const std::string& path,
@@ -85,8 +86,8 @@ class LevelDbStateStore final : public StateStore {
 inline constexpr std::uint64_t kDatabaseCheckedMax = std::uint64_t{1} << 30;
 
 // Copies the database in `directory` into memory and opens the copy as a server would: with
-// paranoid checks, reading every pair and comparing the digest. kCorrupt if it is damaged;
-// kTooLarge if it is larger than `bytes_max`; kIo.
+// paranoid checks, reading every pair and comparing the digest. Errors: kCorrupt, kTooLarge if it
+// exceeds `bytes_max`, kIo.
 [[nodiscard]] Result<void> check_leveldb(Directory& directory,
                                          std::uint64_t bytes_max = kDatabaseCheckedMax);
 

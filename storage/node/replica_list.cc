@@ -22,7 +22,7 @@ namespace lignum::storage {
 
 namespace {
 
-// Far more than kHardStateGroupsMax replicas take.
+// Far larger than a list of kHardStateGroupsMax replicas.
 constexpr std::uint64_t kBytesMax = std::uint64_t{64} << 20;
 
 template <class T>
@@ -32,7 +32,7 @@ void append(std::vector<std::byte>& bytes, T value) {
   store_le<T>(bytes, at, value);
 }
 
-// Reads numbers one after the other. Behind the end they are 0.
+// Reads numbers sequentially. Reads past the end return 0.
 class Numbers {
  public:
   explicit Numbers(Bytes bytes) : rest_(bytes) {}
@@ -47,7 +47,7 @@ class Numbers {
     rest_ = rest_.subspan(sizeof(T));
     return value;
   }
-  // Everything was read, and nothing is left.
+  // True if all bytes were consumed and no read passed the end.
   [[nodiscard]] bool ended() const { return whole_ && rest_.empty(); }
   [[nodiscard]] bool whole() const { return whole_; }
 
@@ -94,9 +94,7 @@ Result<std::optional<std::vector<LocalReplica>>> load_replica_list(Directory& ro
   }
   if (!corrupt) return std::nullopt;
   return fail(Errc::kCorrupt,
-              fmt::format("{}/{}: the list of this node's replicas is damaged, and so is its copy; "
-                          "nothing was changed. Restore the file from a copy, or remove the node "
-                          "and join with an empty directory",
+              fmt::format("{}/{}: the list of this node's replicas is corrupt, and so is its copy; nothing was changed. Restore the file from a copy, or remove the node and join with an empty directory",
                           root.path(), kReplicasFileName));
 }
 

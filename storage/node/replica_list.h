@@ -1,11 +1,11 @@
 #pragma once
 
-// The list of the replicas that a node has, in the file `replicas`, with a copy in `replicas.copy`.
+// The list of a node's replicas, stored in the file `replicas` with a copy in `replicas.copy`.
 //
-// It is written once replicas have come or gone since the data directory was made. Before that a
-// node has the groups 0 to n. A replica is listed from the moment when it may vote: so a listed
-// group without a directory has lost its data, and the directory of a group that is not listed is
-// what remains of one that was being made or removed. Called by one thread at a time.
+// The list is first written when a replica is added or removed; until then the node hosts groups 0
+// to n. A replica is listed as soon as it may vote. A listed group without a directory has
+// therefore lost its data, and the directory of an unlisted group is left over from an interrupted
+// creation or removal. Called by one thread at a time.
 
 #include <optional>
 #include <span>
@@ -19,18 +19,18 @@ namespace lignum::storage {
 
 struct LocalReplica {
   GroupId group;
-  // Differs from that of the node if the replica was made later: a group that leaves a node and
-  // returns gets a new replica, because the old one's votes and records are gone.
+  // Differs from the node's incarnation if the replica was created later. A group that leaves a
+  // node and returns gets a new replica, because the old one's votes and records are gone.
   NodeIncarnation incarnation;
   // The voters that the group began with, sorted.
   std::vector<ReplicaId> first_members;
   friend bool operator==(const LocalReplica&, const LocalReplica&) = default;
 };
 
-// Returns nothing if there is no list. kCorrupt: it is damaged; the message says what to do.
+// Returns nullopt if there is no list, or kCorrupt with instructions for the operator.
 [[nodiscard]] Result<std::optional<std::vector<LocalReplica>>> load_replica_list(Directory& root);
 
-// Replaces the list durably, and then its copy, which is used if the list is damaged or missing.
+// Durably replaces the list and then its copy, which is used if the list is corrupt or missing.
 [[nodiscard]] Result<void> store_replica_list(Directory& root,
                                               std::span<const LocalReplica> replicas);
 

@@ -60,8 +60,8 @@ std::array<std::byte, kHeaderBytes> encode_header(const SnapshotFileInfo& info) 
   return header;
 }
 
-// The CRC also covers the image, the position and the length, so a chunk is not accepted in another
-// place.
+// The CRC also covers the file header, the position and the length, so a misplaced chunk is
+// rejected.
 std::uint32_t chunk_crc(std::uint32_t snapshot_file_crc, std::uint64_t position, Bytes chunk) {
   std::array<std::byte, 16> prefix{};
   store_le<std::uint64_t>(prefix, 0, position);
@@ -86,7 +86,7 @@ Result<void> remove_old_snapshot_files(Directory& directory) {
   return directory.sync();
 }
 
-// Reads an image from front to back and verifies every byte before it is used.
+// Reads a snapshot file sequentially and verifies every byte before it is used.
 class SnapshotFileReader {
  public:
   SnapshotFileReader(std::unique_ptr<File> file, std::string path)
@@ -100,7 +100,7 @@ class SnapshotFileReader {
       return corrupt(0, "the header");
     }
     if (load_le<std::uint32_t>(header, 4) != kVersion) {
-      return fail(Errc::kUnsupported, path_ + ": image version " +
+      return fail(Errc::kUnsupported, path_ + ": snapshot file version " +
                                           std::to_string(load_le<std::uint32_t>(header, 4)) +
                                           ", this build reads version " + std::to_string(kVersion));
     }
@@ -115,13 +115,12 @@ class SnapshotFileReader {
                             .append_time = load_le<std::int64_t>(header, 56)};
   }
 
-  // Returns the next verified chunk. Returns an empty one at the end of the image, which is
-  // verified too.
+  // Returns the next verified chunk, or an empty one after verifying the end of the file.
   Result<Bytes> next_chunk() {
     std::array<std::byte, kChunkHeadBytes> head{};
     TRY_ASSIGN(head_bytes, file_->read_at(position_, head));
     if (head_bytes < kChunkHeadBytes) {
-      return corrupt(position_, "the image ends early");
+      return corrupt(position_, "the truncated end of the file");
     }
     const auto length = load_le<std::uint32_t>(head, 0);
     const bool end = length == 0;
@@ -158,7 +157,7 @@ class SnapshotFileReader {
       const auto key = cursor.read_bytes(key_bytes.value_or(0));
       const auto value = cursor.read_bytes(value_bytes.value_or(0));
       if (!value_bytes || !key || !value) {
-        return corrupt(position_, "a pair of a chunk that ends");
+        return corrupt(position_, "a key/value pair in the chunk that ends");
       }
       ++pairs_;
       TRY(visit(text_of(*key), text_of(*value)));
@@ -176,7 +175,7 @@ class SnapshotFileReader {
   }
   [[nodiscard]] std::unexpected<Error> corrupt(std::uint64_t position,
                                                std::string_view what) const {
-    return fail(Errc::kCorrupt, fmt::format("{}: {} at byte {} is damaged", path_, what, position));
+    return fail(Errc::kCorrupt, fmt::format("{}: {} at byte {} is corrupt", path_, what, position));
   }
 
   std::unique_ptr<File> file_;
@@ -220,7 +219,7 @@ Result<void> SnapshotFileWriter::add(std::string_view key, std::string_view valu
   CHECK(pairs_ == 0 || key > last_key_);
   const std::size_t bytes = kPairHeadBytes + key.size() + value.size();
   if (bytes > kSnapshotFileChunkMax) {
-    return fail(Errc::kTooLarge, fmt::format("a state pair of {} bytes is over the limit of {}",
+    return fail(Errc::kTooLarge, fmt::format("a key/value pair of {} bytes exceeds the limit of {}",
                                              bytes, kSnapshotFileChunkMax));
   }
   if (chunk_.size() + bytes > kSnapshotFileChunkMax) {

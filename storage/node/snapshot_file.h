@@ -1,14 +1,14 @@
 #pragma once
 
-// An image: the state of one group's state machine after one applied entry, in one file.
+// Snapshot files, each of which holds a group's state machine as of one applied entry.
 //
 //   image-<index>   header | chunk | chunk | ... | end
 //   chunk           length, CRC-32C, then key/value pairs (a pair is never split)
 //   end             a chunk of length 0 with the number of pairs
 //
-// An image is written under a temporary name, synced and renamed, and the directory is synced. So
-// it is either complete or missing. The newest kSnapshotFilesRetained images are kept.
-// docs/log_format.md describes the bytes.
+// A snapshot file is written under a temporary name, synced and renamed, and the directory is
+// synced, so it is either complete or missing. The newest kSnapshotFilesRetained files are
+// retained. docs/log_format.md describes the format.
 
 #include <cstddef>
 #include <cstdint>
@@ -32,7 +32,7 @@ inline constexpr const char* kSnapshotFileTemporaryName = "image.tmp";
 inline constexpr std::size_t kSnapshotFileChunkBytes = std::size_t{64} << 10;
 inline constexpr std::size_t kSnapshotFileChunkMax = std::size_t{16} << 20;
 
-// The group and log position that an image belongs to.
+// The group and log position of a snapshot file.
 struct SnapshotFileInfo {
   GroupId group;
   GroupIncarnation incarnation;
@@ -43,9 +43,9 @@ struct SnapshotFileInfo {
   friend bool operator==(const SnapshotFileInfo&, const SnapshotFileInfo&) = default;
 };
 
-// Writes one image. May be used on any thread, one at a time. If it is destroyed before finish()
-// succeeds, it removes the unfinished file to free the disk space. After a crash, the next create()
-// replaces that file.
+// Writes one snapshot file. May be used on any thread, one at a time. If it is destroyed before
+// finish() succeeds, it removes the unfinished file to free the disk space. After a crash, the next
+// create() replaces that file.
 class SnapshotFileWriter {
  public:
   ~SnapshotFileWriter();
@@ -56,10 +56,10 @@ class SnapshotFileWriter {
   [[nodiscard]] static Result<std::unique_ptr<SnapshotFileWriter>> create(
       Directory& directory, const SnapshotFileInfo& info);
   // Adds a pair. Keys must be added in ascending order (CHECKed). kTooLarge if the pair exceeds
-  // kSnapshotFileChunkMax. After kIo or kNoSpace, destroy the writer; no image was created.
+  // kSnapshotFileChunkMax. After kIo or kNoSpace, destroy the writer; no snapshot file was created.
   [[nodiscard]] Result<void> add(std::string_view key, std::string_view value);
-  // Makes the image durable under its name and then removes all images except the newest
-  // kSnapshotFilesRetained. If only the removal fails, its error is returned, but the image is
+  // Makes the file durable under its final name, then removes all snapshot files except the newest
+  // kSnapshotFilesRetained. If only the removal fails, its error is returned, but the file is
   // durable.
   [[nodiscard]] Result<void> finish();
 
@@ -82,22 +82,22 @@ class SnapshotFileWriter {
   bool named_ = false;
 };
 
-// Returns the name of the image that contains the entries up to `index`.
+// Returns the name of the snapshot file that covers the entries up to `index`.
 [[nodiscard]] std::string snapshot_file_name(Index index);
 
 // Returns the index in a name that list_snapshot_files() returned.
 [[nodiscard]] Index snapshot_file_index(std::string_view name);
 
-// Returns the names of the images in `directory`, newest first.
+// Returns the names of the snapshot files in `directory`, newest first.
 [[nodiscard]] Result<std::vector<std::string>> list_snapshot_files(const Directory& directory);
 
 using SnapshotFileVisitor =
     std::function<Result<void>(std::string_view key, std::string_view value)>;
 
-// Verifies an image and calls `visit` for every pair in key order. The views are valid only during
-// the call. Each chunk is verified before its pairs are visited, so after a failure some pairs have
-// already been visited, and the caller must discard them. kCorrupt names file and byte; errors of
-// `visit` are returned.
+// Verifies a snapshot file and calls `visit` for every pair in key order. The views are valid only
+// during the call. Chunks are verified one at a time, so after a failure some pairs may already
+// have been visited, and the caller must discard them. kCorrupt names the file and byte; errors
+// from `visit` are returned.
 [[nodiscard]] Result<SnapshotFileInfo> read_snapshot_file(Directory& directory,
                                                           std::string_view name,
                                                           const SnapshotFileVisitor& visit);
@@ -106,13 +106,13 @@ using SnapshotFileVisitor =
 struct SnapshotFileCheck {
   SnapshotFileInfo info;
   std::uint64_t file_bytes = 0;
-  // Number of bytes from the start of the file that are intact. `damage` describes the problem
-  // after them; it is empty if the whole file is intact.
+  // Length of the intact prefix of the file. `corruption` describes the problem after it, and is
+  // empty if the entire file is intact.
   std::uint64_t good_bytes = 0;
   std::string corruption;
 };
-// Reads the whole image. Damage is reported in the result, not as an error. kUnsupported for
-// another version; kIo.
+// Reads the entire snapshot file. Corruption is reported in the result, not as an error. Errors:
+// kUnsupported for another version, kIo.
 [[nodiscard]] Result<SnapshotFileCheck> check_snapshot_file(Directory& directory,
                                                             std::string_view name);
 

@@ -22,12 +22,12 @@ namespace lignum::storage {
 
 namespace {
 
-// True for errors that do not show whether the image is intact.
+// True for errors that do not show whether the snapshot file is intact.
 bool is_inconclusive(const Error& error) {
   return error.code() == Errc::kIo || error.code() == Errc::kTooManyFiles;
 }
 
-// Rewrites the staged image in place. If a sync failed or never happened, the image may exist only
+// Rewrites the staged snapshot file in place. If a sync failed or never happened, it may exist only
 // in the page cache. Writing in place needs no space, and a crash leaves the same bytes.
 Result<void> write_again(Directory& directory) {
   TRY_ASSIGN(file, directory.open(kSnapshotFilePartName, OpenMode::kReadWrite));

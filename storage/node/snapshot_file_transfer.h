@@ -1,13 +1,13 @@
 #pragma once
 
-// Transfer of an image from one replica's directory to another's. The bytes are copied unchanged.
+// Copies a snapshot file, byte for byte, from one replica's directory to another's.
 //
-//   image.part      the image while it is being received. It is debris until the log has been
+//   image.part      the file while it is being received. It is an orphan until the log has been
 //                   switched to the snapshot that it belongs to (Log::take_restore)
 //   image-<index>   its name afterwards
 //
-// If the node crashes between the switch and the rename, the next start renames the file. The
-// functions block. They may run on any thread, but only one at a time for each directory.
+// If the node crashes between the switch and the rename, the file is renamed at the next startup.
+// The functions block. They may run on any thread, but only one at a time for each directory.
 
 #include <cstddef>
 #include <cstdint>
@@ -33,19 +33,19 @@ using PairVisit = std::function<Result<void>(std::string_view key, std::string_v
 // read.
 using EntryLookup = std::function<Result<std::optional<LogId>>(Index)>;
 
-// A verified image. The open file stays readable when a newer image replaces it.
+// A verified snapshot file. It stays readable after a newer one replaces it.
 class SnapshotFileSource {
  public:
-  // Opens the newest intact image of this incarnation and passes its pairs to `visit`. Returns null
-  // if there is none; fails with kIo. `begin` is called before each image that is tried: the caller
-  // must then discard the pairs of a damaged image before it.
+  // Opens the newest intact snapshot file of this incarnation and passes its pairs to `visit`.
+  // Returns null if there is none; fails with kIo. `begin` is called before each file is tried, so
+  // that the caller can discard the pairs of a previous, corrupt file.
   [[nodiscard]] static Result<std::unique_ptr<SnapshotFileSource>> open_newest(
       Directory& directory, GroupIncarnation incarnation, const std::function<void()>& begin,
       const PairVisit& visit);
 
   [[nodiscard]] const SnapshotFileInfo& info() const { return info_; }
   [[nodiscard]] std::uint64_t bytes() const { return bytes_; }
-  // Returns up to `bytes_max` bytes from position `from`, fewer at the end of the image.
+  // Returns up to `bytes_max` bytes from position `from`, fewer at the end of the file.
   [[nodiscard]] Result<std::vector<std::byte>> read(std::uint64_t from,
                                                     std::size_t bytes_max) const;
 
@@ -58,7 +58,7 @@ class SnapshotFileSource {
   std::uint64_t bytes_ = 0;
 };
 
-// The image that is being received.
+// A snapshot file that is being received.
 class StagedSnapshotFile {
  public:
   // Creates the file and replaces an earlier one.
@@ -76,16 +76,16 @@ class StagedSnapshotFile {
   std::uint64_t bytes_ = 0;
 };
 
-// Reads the staged image again, after finish() has verified it.
+// Rereads the staged snapshot file after finish() has verified it.
 [[nodiscard]] Result<SnapshotFileInfo> read_staged_snapshot_file(Directory& directory,
                                                                  const PairVisit& visit);
-// Called after the log has been switched. Durably renames the staged image to the image of `index`
-// and removes all other images.
+// Durably renames the staged file to the snapshot file for `index` and removes all other snapshot
+// files. Called after the log has been switched.
 [[nodiscard]] Result<void> install_staged_snapshot_file(Directory& directory, Index index);
-// Called at start: finishes or removes an interrupted transfer. If the image is intact and `id_at`
-// finds its entry in the log, it becomes a regular image, and its index is returned. It is
-// rewritten first, because it may never have been synced. Otherwise it is removed. After an error
-// the file stays for the next start.
+// Completes or discards an interrupted transfer at startup. If the staged file is intact and
+// `id_at` finds its entry in the log, it becomes a regular snapshot file and its index is returned.
+// It is rewritten first, because it may never have been synced. Otherwise it is removed. After an
+// error the file is left for the next startup.
 [[nodiscard]] Result<std::optional<Index>> settle_staged_snapshot_file(Directory& directory,
                                                                        GroupIncarnation incarnation,
                                                                        const EntryLookup& id_at);

@@ -1,10 +1,10 @@
 #pragma once
 
-// An ordered key/value store with atomic, durable batches, for the checkpoints of state machines.
+// An ordered key/value store with atomic, durable batches, used for state machine checkpoints.
 //
 // Implemented by LevelDB in production (leveldb_state_store.h) and by an ordered map in
 // simulations. It is never the only copy of the state: after kCorrupt from any call, drop it and
-// rebuild the state from image and log. Called by one thread at a time.
+// rebuild the state from the snapshot file and the log. Called by one thread at a time.
 
 #include <functional>
 #include <map>

@@ -60,7 +60,7 @@ std::unexpected<Error> file_error(const std::string& path, std::error_code error
               fmt::format("{}: {}", path, error.message()));
 }
 
-// The bytes are durable under a temporary name first, and then under the right one.
+// Writes and syncs a temporary file, then durably renames it.
 Result<void> write_file(const std::string& directory_path, const std::string& name, Bytes bytes) {
   TRY_ASSIGN(directory, open_posix_directory(directory_path));
   const std::string temporary = temporary_name();
@@ -73,8 +73,8 @@ Result<void> write_file(const std::string& directory_path, const std::string& na
   return written;
 }
 
-// What root writes belongs to the owner of the cluster's folder, or else of the store. Otherwise
-// one backup with sudo would lock the node out of its own backups.
+// Files that root writes belong to the owner of the cluster's directory, or else of the store.
+// Otherwise one backup with sudo would lock the node out of its own backups.
 Result<void> write_as_owner(const std::string& root, const ObjectPath& location, Bytes bytes) {
   const std::string directory_path = root + "/" + location.directory_path;
   const std::string cluster =
@@ -122,7 +122,7 @@ Result<StoredObjects> DirectoryStore::list(std::string_view directory_path) {
     if (!is_object(name)) continue;
     const auto object = find(fmt::format("{}/{}", directory_path, name));
     if (object) objects.emplace(name, *object);
-    // Somebody may remove old backups meanwhile.
+    // Another process may be removing old backups concurrently.
     if (!object && object.error().code() != Errc::kNotFound) return std::unexpected(object.error());
   }
   return objects;
@@ -148,17 +148,17 @@ Result<StoredObject> DirectoryStore::find(const std::string& name) {
 }
 
 Result<std::vector<std::byte>> DirectoryStore::get(const std::string& name) {
-  // First, because a missing folder would be created.
+  // Checked first, because a missing directory would be created.
   TRY_ASSIGN(object, find(name));
   if (object.bytes > kObjectBytesMax) {
-    return fail(Errc::kCorrupt, fmt::format("{}/{} is damaged: it is too large", root_, name));
+    return fail(Errc::kCorrupt, fmt::format("{}/{} is corrupt: it is too large", root_, name));
   }
   const ObjectPath location = location_of(name);
   TRY_ASSIGN(directory, open_posix_directory(root_ + "/" + location.directory_path));
   TRY_ASSIGN(file, directory->open(location.file, OpenMode::kRead));
   std::vector<std::byte> bytes(object.bytes);
   const auto read = file->read_at(0, bytes);
-  // A bad sector is damage of this object; the others may be sound.
+  // A bad sector corrupts only this object; the others may be intact.
   if (!read) return fail(Errc::kCorrupt, read.error().message());
   bytes.resize(*read);
   return bytes;
@@ -174,7 +174,7 @@ Result<void> DirectoryStore::put(const std::string& name, Bytes bytes) {
   TRY_ASSIGN(stored, get(name));
   if (std::ranges::equal(stored, bytes)) return {};
   return fail(Errc::kIo,
-              fmt::format("{}/{} has other bytes than were written; check that disk", root_, name));
+              fmt::format("{}/{} differs from the data that was written; check the disk", root_, name));
 }
 
 void DirectoryStore::remove_stale_temp_files(const std::string& directory_path, TimeUs now) {
@@ -205,11 +205,11 @@ Result<TimeUs> DirectoryStore::now() {
                 fmt::format("cannot write to {}{}{}", root_,
                             why.substr(std::min(why.rfind(':'), why.size())),
                             why.contains("Read-only")
-                                ? "; a service of systemd needs ReadWritePaths= for it"
+                                ? "; a systemd service needs ReadWritePaths= for it"
                                 : ""));
   }
   const auto object = find(name);
-  // A directory may allow new files, and no deletions.
+  // A directory may allow creating files but not deleting them.
   static_cast<void>(remove(name));
   if (!object) return std::unexpected(object.error());
   return object->written;

@@ -1,5 +1,7 @@
 #pragma once
 
+// An ObjectStore in a local or network file system.
+
 #include <cstddef>
 #include <set>
 #include <string>
@@ -14,9 +16,8 @@
 
 namespace lignum::storage {
 
-// Backups in a directory, such as a disk of another machine: a file for each object. Files whose
-// names have a dot are not objects. Several machines may write at once. Keeps nothing open, so the
-// disk may be mounted again meanwhile.
+// Stores one file per object. Files whose names contain a dot are not objects. Several machines may
+// write concurrently. No file stays open between calls, so the disk may be remounted.
 class DirectoryStore final : public ObjectStore {
  public:
   // The directory is never created: it may be on a disk that is not mounted. Each method fails with
@@ -29,18 +30,19 @@ class DirectoryStore final : public ObjectStore {
   [[nodiscard]] Result<std::vector<std::byte>> get(const std::string& name) override;
   [[nodiscard]] Result<void> put(const std::string& name, Bytes bytes) override;
   [[nodiscard]] Result<void> remove(const std::string& name) override;
-  // The date that a new file gets: on a network disk that is the clock of its server.
+  // Returns the modification time of a new file. On a network file system this is the server's
+  // clock.
   [[nodiscard]] Result<TimeUs> now() override;
 
  private:
   [[nodiscard]] Result<void> check_root() const;
-  // The names in a folder, also those with a dot.
+  // Lists a directory, including names with a dot.
   [[nodiscard]] Result<std::vector<std::string>> names_in(std::string_view directory_path) const;
   // Removes the temporary files of writers that were killed long ago.
   void remove_stale_temp_files(const std::string& directory_path, TimeUs now);
 
   const std::string root_;
-  // Folders that have no leftovers.
+  // Directories from which stale temporary files were already removed.
   std::set<std::string> tidy_;
 };
 

@@ -1,5 +1,7 @@
 #pragma once
 
+// The interface to the storage that holds backups, such as a directory or an S3 bucket.
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -15,11 +17,11 @@
 
 namespace lignum::storage {
 
-// No object of a backup is larger. The list of a group reaches this with some 25 TB.
+// Maximum size of a backup object. A group's bundle list reaches it at about 25 TB of records.
 inline constexpr std::uint64_t kObjectBytesMax = std::uint64_t{1} << 30;
 
-// An unfinished backup that has written nothing for so long counts as dead. Objects that no backup
-// names are kept as long: they may belong to one that is being made.
+// An unfinished backup that has written nothing for this long is considered abandoned. Unreferenced
+// objects are retained for the same time, because they may belong to a backup in progress.
 inline constexpr TimeUs kUnfinishedExpiryUs = TimeUs{3} * 24 * 3600 * 1'000'000;
 
 struct StoredObject {
@@ -41,27 +43,25 @@ struct StorePolicy {
   std::vector<std::string> warnings{};
 };
 
-// Where backups are kept: objects with names like "folder/name", of letters, digits, '-' and '/'.
-// An object is either complete or not there. Used by one thread; every method blocks. After an
-// error of put() or remove() the change may or may not have happened.
+// Objects have names like "directory/name", made of letters, digits, '-' and '/'. Writes are
+// atomic. Not thread-safe; every method blocks. If put() or remove() fails, the change may or may
+// not have been applied.
 class ObjectStore {
  public:
   virtual ~ObjectStore() = default;
-  // Returns the objects whose names begin with `folder` and "/", by the rest of the name. Objects
-  // in folders within it are left out. A missing folder is empty. The newest objects may be
-  // missing.
+  // Returns the objects directly in `directory`, keyed by the rest of the name. A missing directory
+  // is empty. Recently written objects may be missing.
   [[nodiscard]] virtual Result<StoredObjects> list(std::string_view directory) = 0;
-  // Returns the names of the folders at the top.
+  // Returns the names of the top-level directories.
   [[nodiscard]] virtual Result<std::vector<std::string>> directories() = 0;
-  // These two know also the newest objects. kNotFound if there is no such object.
+  // Unlike list(), these two always see recent writes. kNotFound if there is no such object.
   [[nodiscard]] virtual Result<StoredObject> find(const std::string& name) = 0;
   [[nodiscard]] virtual Result<std::vector<std::byte>> get(const std::string& name) = 0;
-  // Replaces an object of that name. When this returns, the object is durable, and it was checked
-  // that the store has these bytes.
+  // Creates or replaces an object. On success, the object is durable and its content was verified.
   [[nodiscard]] virtual Result<void> put(const std::string& name, Bytes bytes) = 0;
   // Removing a missing object succeeds.
   [[nodiscard]] virtual Result<void> remove(const std::string& name) = 0;
-  // Reads the clock that dates the objects. Needs the right to write.
+  // Reads the clock that timestamps the objects. Requires write permission.
   [[nodiscard]] virtual Result<TimeUs> now() = 0;
 
   // The defaults of the following methods describe a store without locks and versions. See
@@ -74,7 +74,7 @@ class ObjectStore {
   [[nodiscard]] virtual Result<void> lock(const std::string& /*name*/, TimeUs /*until*/) {
     return {};
   }
-  // From now on list() and folders() also return deleted objects of which a version remains, each
+  // From now on list() and directories() also return deleted objects of which a version remains, each
   // with the size of its oldest version, and get_old_version() works. Only for callers that do not
   // write. After an error the store works as before.
   [[nodiscard]] virtual Result<void> include_old_versions() { return {}; }

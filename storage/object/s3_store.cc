@@ -41,11 +41,11 @@ namespace {
 
 using Xml = boost::property_tree::ptree;
 
-// The pauses between them double: together 25 s.
+// With exponential backoff, the delays total 25 s.
 constexpr int kRequestAttempts = 9;
 constexpr std::chrono::milliseconds kFirstPause{100};
 constexpr long kConnectSeconds = 10;
-// A connection that carries nothing for so long is given up.
+// A connection that transfers nothing for this long is abandoned.
 constexpr long kStalledSeconds = 60;
 // Amazon refuses requests that were signed more than 15 minutes from its own time.
 constexpr std::chrono::minutes kClockOffMax{14};
@@ -73,7 +73,7 @@ std::string as_base64(std::string_view bytes) {
   return text;
 }
 
-// As the signature wants it: libcurl 7.88 signs a query as it is written.
+// Percent-encodes as the signature requires; libcurl 7.88 signs a query string verbatim.
 std::string escaped(std::string_view value) {
   std::string text;
   for (const char c : value) {
@@ -85,7 +85,7 @@ std::string escaped(std::string_view value) {
   return text;
 }
 
-// Empty if the bytes are no XML.
+// Empty if the bytes are not XML.
 Xml parse_xml(Bytes bytes) {
   std::istringstream in(std::string(reinterpret_cast<const char*>(bytes.data()), bytes.size()));
   Xml tree;
@@ -128,7 +128,7 @@ struct S3Request {
 struct S3Reply {
   long status = 0;
   std::vector<std::byte> body;
-  // Of an error.
+  // The S3 error code.
   std::string code;
   std::string message;
 };
@@ -255,12 +255,12 @@ class S3Store final : public ObjectStore {
   void set_connection_options();
   // One attempt. kUnavailable if there is no reply.
   [[nodiscard]] Result<S3Reply> exchange(const S3Request& request);
-  // Of the last reply. Empty if it has none.
+  // Returns a header of the last reply, or an empty string.
   [[nodiscard]] std::string header(const char* name) const;
   [[nodiscard]] Error explain(const S3Request& request, const S3Reply& reply) const;
   // Repeats the request while that may help. Returns the body of a successful reply.
   [[nodiscard]] Result<std::vector<std::byte>> send(const S3Request& request);
-  // Calls `visit` with each element of the pages that list a folder.
+  // Calls `visit` with each element of the pages that list a directory.
   [[nodiscard]] Result<void> walk(
       const S3Listing& listing, const std::string& prefix,
       const std::function<Result<void>(const std::string&, const Xml&)>& visit);
@@ -275,7 +275,7 @@ class S3Store final : public ObjectStore {
   const std::atomic<bool>& stop_;
   // One handle for all requests, which keeps the connection.
   std::unique_ptr<CURL, void (*)(CURL*)> curl_{nullptr, curl_easy_cleanup};
-  // A request has got a reply.
+  // At least one request has received a reply.
   bool reached_ = false;
   bool old_versions_ = false;
   // What replies to writes have shown: the object got a version id, or a date of expiry.
@@ -369,17 +369,17 @@ Result<S3Reply> S3Store::exchange(const S3Request& request) {
   if (stop_) return fail(Errc::kCancelled, "interrupted");
   const std::string why = details[0] != 0 ? details.data() : curl_easy_strerror(ended);
   if (ended == CURLE_WRITE_ERROR) {
-    return fail(Errc::kCorrupt, location(request.name) + " is damaged: it is too large");
+    return fail(Errc::kCorrupt, location(request.name) + " is corrupt: it is too large");
   }
   if (ended == CURLE_PEER_FAILED_VERIFICATION || ended == CURLE_SSL_CACERT_BADFILE) {
     return fail(Errc::kPermissionDenied,
-                fmt::format("{}: {}. Name the file with its authority in AWS_CA_BUNDLE",
+                fmt::format("{}: {}. Set AWS_CA_BUNDLE to the file with its CA certificate",
                             bucket_url(), why));
   }
   return fail(Errc::kUnavailable,
               fmt::format("{} cannot be reached: {}{}", bucket_url(), why,
                           options_.endpoint.empty()
-                              ? ". For other stores than Amazon's, set AWS_ENDPOINT_URL"
+                              ? ". For stores other than Amazon S3, set AWS_ENDPOINT_URL"
                               : ""));
 }
 
@@ -392,7 +392,7 @@ std::string S3Store::header(const char* name) const {
 Error S3Store::explain(const S3Request& request, const S3Reply& reply) const {
   const std::string what = location(request.name);
   if (reply.code == "NoSuchBucket") {
-    // In the middle of a backup this is no missing object, but a failure of the store.
+    // During a backup this is a failure of the store, not a missing object.
     return {request.name.empty() ? Errc::kNotFound : Errc::kIo,
             fmt::format("there is no bucket at {}; create it first", bucket_url())};
   }
@@ -427,7 +427,7 @@ Error S3Store::explain(const S3Request& request, const S3Reply& reply) const {
 }
 
 Result<std::vector<std::byte>> S3Store::send(const S3Request& request) {
-  // A wrong address is reported soon.
+  // Fewer attempts at first, so that a wrong address is reported quickly.
   constexpr int kFirstAttempts = 4;
   std::chrono::milliseconds pause = kFirstPause;
   for (int attempt = 1;; ++attempt, pause *= 2) {
@@ -462,7 +462,7 @@ Result<void> S3Store::walk(
     for (const auto& [kind, element] : *page) TRY(visit(kind, element));
     if (page->get("IsTruncated", "") != "true") return {};
     const std::string last = std::exchange(query, listing.query(prefix, *page));
-    // A part of the list must not pass for all of it.
+    // A partial listing must not be mistaken for a complete one.
     if (query == last || query == first) return std::unexpected(not_understood());
   }
 }
@@ -533,10 +533,10 @@ Result<void> S3Store::put(const std::string& name, Bytes bytes) {
   versioned_ = versioned_ || (!version.empty() && version != "null");
   expires_ = expires_ || !header("x-amz-expiration").empty();
   if (header("ETag").contains(as_hex(md5))) return {};
-  // With some kinds of encryption the tag is not the MD5.
+  // With some kinds of encryption the ETag is not the MD5.
   TRY_ASSIGN(stored, get(name));
   if (std::ranges::equal(stored, bytes)) return {};
-  return fail(Errc::kIo, location(name) + " has other bytes than were written");
+  return fail(Errc::kIo, location(name) + " differs from the data that was written");
 }
 
 Result<void> S3Store::remove(const std::string& name) {
@@ -630,8 +630,7 @@ Result<void> S3Store::include_old_versions() {
   // Other errors mean that the store has no versions.
   if (body || body.error().code() == Errc::kProtocol || body.error().code() == Errc::kIo) return {};
   return fail(body.error().code(),
-              fmt::format("deleted backups cannot be looked for: {}. In a bucket with versioning "
-                          "the key needs s3:ListBucketVersions and s3:GetObjectVersion",
+              fmt::format("cannot search for deleted backups: {}. In a bucket with versioning the key needs s3:ListBucketVersions and s3:GetObjectVersion",
                           body.error().message()));
 }
 

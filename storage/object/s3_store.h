@@ -1,5 +1,7 @@
 #pragma once
 
+// An ObjectStore in Amazon S3 or an S3-compatible server.
+
 #include <atomic>
 #include <memory>
 #include <string>
@@ -18,9 +20,9 @@ struct S3Options {
   std::string region;
   std::string key_id;
   std::string secret;
-  // Of temporary credentials. May be empty.
+  // For temporary credentials. May be empty.
   std::string session_token;
-  // A PEM file with the authorities to trust. Empty: those of the system.
+  // A PEM file with the trusted CA certificates. Empty: the system's trust store.
   std::string authorities;
 };
 

@@ -60,7 +60,7 @@ Result<Variables> read_variables(const std::string& path) {
   }
   if ((status.permissions() & fs::perms::others_read) != fs::perms::none) {
     return fail(Errc::kPermissionDenied,
-                fmt::format("everybody can read the keys in {0}; run: chmod 600 {0}", path));
+                fmt::format("the credentials in {0} are world-readable; run: chmod 600 {0}", path));
   }
   Variables variables;
   std::string whole;
@@ -70,7 +70,7 @@ Result<Variables> read_variables(const std::string& path) {
     if (line.starts_with("export ")) line.remove_prefix(line.find(' '));
     const std::size_t equals = line.find('=');
     if (equals == std::string_view::npos) {
-      return fail(Errc::kInvalidArgument, fmt::format("{}:{}: write NAME=VALUE", path, number));
+      return fail(Errc::kInvalidArgument, fmt::format("{}:{}: expected NAME=VALUE", path, number));
     }
     std::string_view value = trimmed(line.substr(equals + 1));
     if (value.size() >= 2 && value.front() == value.back() &&
@@ -82,7 +82,7 @@ Result<Variables> read_variables(const std::string& path) {
   return variables;
 }
 
-// Where the store is. The environment wins over the file.
+// Sets the endpoint and region. The environment takes precedence over the file.
 Result<void> add_server(S3Options& options, Variables& file) {
   const auto first_of = [&file](std::initializer_list<const char*> names) -> std::string {
     for (const char* const name : names) {
@@ -98,7 +98,7 @@ Result<void> add_server(S3Options& options, Variables& file) {
   if (options.region.empty()) options.region = "us-east-1";
   if (!has_only(options.region, "-_")) {
     return fail(Errc::kInvalidArgument,
-                fmt::format("AWS_REGION: '{}' is no region, such as eu-central-1", options.region));
+                fmt::format("AWS_REGION: '{}' is not a region such as eu-central-1", options.region));
   }
   options.endpoint = first_of({"AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"});
   while (options.endpoint.ends_with('/')) options.endpoint.pop_back();
@@ -117,7 +117,7 @@ Result<void> add_access(S3Options& options) {
   auto read = read_variables(path);
   if (!read && !has_key) return std::unexpected(read.error());
   Variables file = std::move(read).value_or(Variables());
-  // The three parts of the credentials come from one place.
+  // All three parts of the credentials come from the same source.
   const auto secret = [&](const char* name) {
     return has_key ? from_environment(name) : file[name];
   };
@@ -143,8 +143,7 @@ Result<S3Options> parse_s3_url(std::string_view url) {
   if (slash == 0 || !has_only(url, "-_./") || path.contains("//") || path.contains("/./") ||
       path.contains("/../")) {
     return fail(Errc::kInvalidArgument,
-                "write s3://BUCKET/PATH with letters, digits, '-', '_' and '.' only. The keys and "
-                "the server belong into the variables AWS_*");
+                "expected s3://BUCKET/PATH with only letters, digits, '-', '_' and '.'. Set credentials and the endpoint in the AWS_* variables");
   }
   S3Options options;
   options.bucket = url.substr(0, slash);
@@ -161,7 +160,7 @@ Result<void> check_store_url(const std::string& url) {
   }
   if (!url.empty() && (url.starts_with(kFileScheme) || !url.contains("://"))) return {};
   return fail(Errc::kInvalidArgument,
-              "backups are in a directory, such as /mnt/backup, or in s3://BUCKET/PATH");
+              "expected a directory, such as /mnt/backup, or s3://BUCKET/PATH");
 }
 
 Result<std::unique_ptr<ObjectStore>> open_store(const std::string& url,

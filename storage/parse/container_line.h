@@ -1,11 +1,11 @@
 #pragma once
 
-// Recognises the lines and the names of the log files that container runtimes write.
+// Parses the lines and file names of container runtime logs.
 //
 //     2026-12-19T10:00:00.123456789Z stdout F text                    containerd, CRI-O, Podman
 //     {"log":"text\n","stream":"stdout","time":"2026-12-19T10:..."}   Docker
 //
-// Both cut a line of the program after 16 KiB. Pure; may be called from any thread.
+// Both formats split lines after 16 KiB. Pure and thread-safe.
 
 #include <optional>
 #include <string>
@@ -20,7 +20,7 @@ struct ContainerPrefix {
   // When the runtime got the line.
   TimeUs time = 0;
   bool from_stderr = false;
-  // Labels and the tag, if Docker is told to write them: a JSON object. Otherwise empty.
+  // Labels and the tag as a JSON object, if Docker is configured to write them. Otherwise empty.
   std::string attributes;
 };
 
@@ -31,7 +31,7 @@ struct ContainerLine {
   // The next line of the same output continues this one.
   bool is_cut = false;
 };
-// Empty for all other lines.
+// Returns nothing if the line has neither format.
 [[nodiscard]] std::optional<ContainerLine> read_container_line(std::string_view line);
 
 // Where a container runs in Kubernetes.

@@ -24,12 +24,12 @@ namespace lignum::storage {
 
 namespace {
 
-// Names that loggers use, the best first.
+// Names that loggers use, in order of preference.
 constexpr std::array<std::string_view, 15> kMessages = {
     "message",  "msg",  "MESSAGE",         "Message",     "short_message",
     "@message", "@m",   "RenderedMessage", "textPayload", "log",
     "body",     "Body", "event",           "@mt",         "MessageTemplate"};
-// A number in one of the first three is of OpenTelemetry.
+// A number in one of the first three uses the OpenTelemetry scale.
 constexpr std::array<std::string_view, 23> kLevels = {"severityNumber",
                                                       "SeverityNumber",
                                                       "severity_number",
@@ -58,7 +58,7 @@ constexpr std::array<std::string_view, 14> kTimes = {
     "@t",           "Timestamp",           "eventTime",  "event_time",
     "timeUnixNano", "time_unix_nano",      "asctime",    "timeMillis",
     "datetime",     "__REALTIME_TIMESTAMP"};
-// Names that often mean something else, so that another value is nothing odd.
+// Names that often mean something else, so an unrecognized value causes no warning.
 constexpr std::array<std::string_view, 2> kVagueLevels = {"log", "s"};
 constexpr std::array<std::string_view, 5> kVagueTimes = {"instant", "date", "t", "created",
                                                          "observedTimeUnixNano"};
@@ -66,7 +66,7 @@ constexpr std::array<std::string_view, 5> kVagueTimes = {"instant", "date", "t",
 using Role = MemberRole;
 struct Usual {
   Role role = Role::kMessage;
-  // 0 is the best.
+  // Lower is preferred.
   std::size_t rank = 0;
   bool vague = false;
 };
@@ -175,7 +175,7 @@ class RoleResolver {
       if (member.name != "log") roles_.level_member = candidate.member;
       break;
     }
-    // Serilog leaves out the level of information.
+    // Serilog omits the level Information.
     if (!roles_.level && !roles_.mapping_warning && has("@t") && (has("@m") || has("@mt"))) {
       roles_.level = Level::kInfo;
     }
@@ -188,7 +188,7 @@ class RoleResolver {
 
   static bool is_message(const JsonMember& member) {
     if (member.written == "null") return false;
-    // Elasticsearch's schema has an object "log", events of others are objects, too.
+    // In the Elastic Common Schema "log" is an object, and elsewhere "event" may be one.
     return member.is_text() || (member.name != "log" && member.name != "event");
   }
 
@@ -235,7 +235,7 @@ class RoleResolver {
     return std::nullopt;
   }
 
-  // Which logger counts like this. None if several may.
+  // Infers the scale of a numeric level. Empty if it is ambiguous.
   [[nodiscard]] std::optional<LevelScale> scale_of(const JsonMember& member, int number) const {
     if (options_.scale) return options_.scale;
     const auto* const named = std::ranges::find(kLevels, member.name);

@@ -1,9 +1,9 @@
 #pragma once
 
-// Finds out which members of a record from another program are its message, level and time.
+// Determines which members of a third-party log record are its message, level and time.
 //
-// Pure. The members come from a JSON object or from a line of name=value pairs. Loggers use some
-// twenty names for each; all of them are known here, and the caller can name others.
+// Pure. The members come from a JSON object or from a line of name=value pairs. The roughly twenty
+// common names for each role are built in, and the caller can specify others.
 
 #include <cstddef>
 #include <cstdint>
@@ -20,26 +20,26 @@
 namespace lignum::storage {
 
 enum class MemberRole : std::uint8_t { kMessage, kLevel, kTime, kNone };
-// What a member of this name usually is.
+// Returns the conventional role of a member with this name.
 [[nodiscard]] MemberRole role_of(std::string_view name);
 
 struct FieldMappingOptions {
-  // Looked for before the usual names.
+  // These names take precedence over the conventional ones.
   std::optional<std::string> message;
   std::optional<std::string> level;
   std::optional<std::string> time;
-  // Of levels that are numbers. None: what the other members of the record show.
+  // The scale of numeric levels. Empty: inferred from the other members of the record.
   std::optional<LevelScale> scale;
   // Completes dates without a year.
   TimeUs now = 0;
 };
 
-// A member that should be the level or the time, but is neither.
+// A member that should hold the level or the time, but could not be interpreted.
 struct MappingWarning {
   enum class Kind : std::uint8_t {
     kLevel,
     kTime,
-    // A number that means another level to each logger.
+    // A numeric level whose scale is ambiguous.
     kScale,
   };
   Kind kind = Kind::kLevel;

@@ -67,7 +67,7 @@ Result<json::object> parse_object(std::string_view text, JsonRules rules) {
 
 Result<void> check_names_once(std::string_view json) {
   constexpr std::size_t kShownBytesMax = 256;
-  // Of the objects that are open, the innermost last.
+  // The member names of each open object, innermost last.
   std::vector<std::set<std::string>> names;
   for (std::size_t at = 0; at < json.size(); ++at) {
     if (json[at] == '{') names.emplace_back();
@@ -76,7 +76,7 @@ Result<void> check_names_once(std::string_view json) {
     const std::string_view quoted = leading_string(json.substr(at));
     at += quoted.size() - 1;
     const std::size_t next = json.find_first_not_of(" \t\r\n", at + 1);
-    // A string with a colon behind it is a name.
+    // A string followed by a colon is a name.
     if (next == std::string_view::npos || json[next] != ':') continue;
     std::string name = characters_of(quoted);
     if (names.back().insert(name).second) continue;

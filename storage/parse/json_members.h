@@ -1,7 +1,7 @@
 #pragma once
 
-// The members of a JSON object as they are written. A parsed object keeps only one of several
-// members with the same name, and its numbers lose digits.
+// Scans the members of a JSON object verbatim. A DOM parser would keep only one of several members
+// with the same name, and would round numbers.
 
 #include <boost/json/object.hpp>
 #include <string>
@@ -29,7 +29,7 @@ struct JsonRules {
 // kInvalidArgument if `text` is not a JSON object; the message says why.
 [[nodiscard]] Result<boost::json::object> parse_object(std::string_view text, JsonRules rules);
 
-// kInvalidArgument names a member that an object has twice, at any depth. `json` must be valid.
+// Returns kInvalidArgument naming a duplicate member, at any depth. `json` must be valid.
 [[nodiscard]] Result<void> check_names_once(std::string_view json);
 
 // All members in their order, including repeated names. `object` must be a valid JSON object.

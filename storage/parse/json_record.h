@@ -1,7 +1,7 @@
 #pragma once
 
-// A record of another program as Lignum stores it: from a JSON object to message, level, time and
-// fields. Pure. For plain lines see line_parser.h.
+// Converts a third-party JSON log record to a message, level, time and fields. Pure. For plain text
+// lines see line_parser.h.
 
 #include <optional>
 #include <span>
@@ -21,17 +21,17 @@ struct JsonRecordField {
 };
 
 struct JsonRecord {
-  // None: no member has it, and the object as a whole is the value.
+  // Empty if no member is the message; the entire object is then the record's value.
   std::optional<std::string> message;
   std::optional<Level> level;
   std::optional<TimeUs> time;
   // All other members in their order: text as it is, other values as they are written. A name
   // "level" becomes "level_", because records have no such field.
   std::vector<JsonRecordField> fields;
-  // Why it has no level or no time, although a member should be one; the member is a field.
+  // Set if the level or time member could not be interpreted; that member becomes a field.
   std::optional<MappingWarning> mapping_warning;
 };
-// If no member is the level, the beginning of the message is looked at, as read_line() does.
+// If no member is the level, it is parsed from the start of the message, as in read_line().
 [[nodiscard]] JsonRecord read_members(std::span<const JsonMember> members,
                                       const FieldMappingOptions& options);
 

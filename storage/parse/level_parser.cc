@@ -18,7 +18,7 @@ namespace {
 
 using Word = std::pair<std::string_view, Level>;
 
-// In lower case, beside the names of level_from_name().
+// Lowercase names in addition to those of level_from_name().
 constexpr std::array<Word, 35> kWords = {{
     // OpenTelemetry maps the names of java.util.logging like this.
     {"finest", Level::kTrace},
@@ -106,7 +106,7 @@ std::optional<LevelScale> scale_from_name(std::string_view name) {
 }
 
 std::optional<Level> level_from_number(int number, LevelScale scale) {
-  // Loggers have levels of their own between these. They count as the next lower one.
+  // Custom levels between these map to the next lower one.
   constexpr std::array<Level, 6> kPino = {Level::kTrace, Level::kDebug, Level::kInfo,
                                           Level::kWarn,  Level::kError, Level::kFatal};
   constexpr std::array<Level, 6> kPython = {Level::kTrace, Level::kDebug, Level::kInfo,
@@ -145,7 +145,7 @@ std::string_view leading_word(std::string_view text) {
   return text.substr(0, static_cast<std::size_t>(end - text.begin()));
 }
 
-// A level in capitals, as "ERROR" in "ERROR text". Some words would rather begin a sentence.
+// An uppercase level, as "ERROR" in "ERROR text". Excludes words that more likely begin a sentence.
 std::optional<Level> capital_level(std::string_view word) {
   constexpr std::array<std::string_view, 5> kOthers = {"NOTE", "SYSTEM", "CONFIG", "SILLY", "FAIL"};
   const bool capitals =
@@ -197,7 +197,7 @@ bool is_between(std::string_view word, std::string_view rest) {
   return rest.starts_with(" - ");
 }
 
-// What stands at the front of the rest of a line.
+// The next element of a line.
 struct Part {
   std::optional<Level> level = std::nullopt;
   // The letters and digits at its front; none in brackets.
@@ -244,7 +244,7 @@ std::optional<Level> level_after_time(std::string_view rest, bool has_fraction) 
     rest.remove_prefix(std::min(rest.find_first_not_of(kGap), rest.size()));
     const Part next = leading_part(rest);
     if (next.level) return next.level;
-    // Small letters are not enough behind other parts.
+    // After other parts, a lowercase word is not sufficient.
     if (part == 0 && next.word.size() < rest.size() && rest[next.word.size()] == ' ') {
       const bool gap = rest.substr(next.word.size()).starts_with("  ");
       const auto level = has_fraction || gap ? any_level(next.word) : std::nullopt;
@@ -257,7 +257,7 @@ std::optional<Level> level_after_time(std::string_view rest, bool has_fraction) 
 }
 
 std::optional<LeadingLevel> leading_level(std::string_view line) {
-  // They begin a sentence as well.
+  // These words can also begin a sentence.
   constexpr std::array<std::string_view, 8> kOthers = {"FINE",  "FINER", "FINEST", "VERBOSE",
                                                        "ALERT", "PANIC", "EMERG",  "EMERGENCY"};
   const std::size_t begin = std::min(line.find_first_not_of(" \t"), line.size());

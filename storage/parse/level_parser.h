@@ -1,6 +1,6 @@
 #pragma once
 
-// Finds the level of a record: in a word or number, and in a line of text.
+// Parses log levels from names, numbers and lines of text.
 
 #include <cstddef>
 #include <cstdint>
@@ -16,7 +16,7 @@ namespace lignum::storage {
 // E). Nothing for other words.
 [[nodiscard]] std::optional<Level> level_from_word(std::string_view word);
 
-// The same number means another level to each of them.
+// The numeric level scales of common loggers.
 enum class LevelScale : std::uint8_t {
   kPino,    // 10 trace to 60 fatal; also bunyan
   kPython,  // 10 debug to 50 critical
@@ -30,11 +30,12 @@ inline constexpr std::string_view kScaleNames = "pino, python, syslog or otel";
 // Nothing for a number that the scale does not have.
 [[nodiscard]] std::optional<Level> level_from_number(int number, LevelScale scale);
 
-// `rest`: what follows the time of a line. Before the level there may be a thread, a process, the
-// name of a logger and the like, but no words of a sentence:
+// Parses the level in `rest`, the text after a line's timestamp. A thread, process or logger name
+// may precede the level, but prose may not:
 //   [main] INFO  c.e.App - text       - root - WARNING - text       [error] 1234#0: text
 //   [1234] ada@shop ERROR:  text      |core: info: text
-// `has_fraction`: the time has one. Then a logger wrote it, and a level may be in small letters.
+// `has_fraction`: the timestamp has fractional seconds. It then comes from a logger, and the level
+// may be lowercase.
 [[nodiscard]] std::optional<Level> level_after_time(std::string_view rest, bool has_fraction);
 
 struct LeadingLevel {

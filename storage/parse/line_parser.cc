@@ -45,9 +45,9 @@ namespace {
 // Level and time are in the first bytes of a line; only JSON and logfmt are read to their end.
 constexpr std::size_t kHeadBytes = 400;
 
-// A line whose time or level only one kind of program writes like this.
+// A line format whose time or level is specific to one kind of program.
 struct Special {
-  // What such a line may begin with; looked at first, because it is cheap.
+  // The possible first characters; a cheap check before the pattern.
   std::string_view first;
   // With the groups `time` and `level`.
   const char* pattern;
@@ -146,7 +146,7 @@ struct Patterns {
   Pattern program{R"(^ [\w.:-]+ [^\s:\[\]]+(?:\[\d+\])?: )"};
   // Container runtimes: 2026-12-19T10:00:00.123456789Z stderr F text
   Pattern container{R"(^ (?:stdout|stderr) [FP] )"};
-  // What stands between a level and a time after it.
+  // The separator between a level and a following time.
   Pattern after_level{R"(^\s*(?:\[[^\[\]\d][^\[\]]*\])?[\s\[(:,-]*)"};
   std::vector<CompiledSpecial> specials{kSpecials.begin(), kSpecials.end()};
 };

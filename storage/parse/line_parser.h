@@ -1,9 +1,9 @@
 #pragma once
 
-// Recognises the level and the time that a line of a log begins with.
+// Parses the level and timestamp at the start of a log line.
 //
-// Pure; may be called from any thread. Only forms that loggers and servers write are taken: a word
-// such as ERROR in the middle of a sentence is no level. So a line may have neither.
+// Pure and thread-safe. Only formats that loggers and servers write are recognized: a word such as
+// ERROR in the middle of a sentence is not a level. A line may have neither.
 
 #include <cstddef>
 #include <optional>
@@ -16,7 +16,7 @@
 
 namespace lignum::storage {
 
-// `text` without the sequences that set colours and fonts on a terminal (ESC [ ... m). Others stay.
+// Removes ANSI color and style sequences (ESC [ ... m). Other escape sequences are retained.
 [[nodiscard]] std::string without_colors(std::string_view text);
 [[nodiscard]] inline bool may_have_colors(std::string_view text) {
   return text.find("\x1b[") != std::string_view::npos;
@@ -27,8 +27,8 @@ struct LineInfo {
   std::optional<TimeUs> time;
 };
 
-// `line` may have several lines; the first one counts. It may also be a JSON object, or name=value
-// pairs (logfmt), which `options` are for.
+// Only the first line of a multiline `line` is parsed. It may also be a JSON object or name=value
+// pairs (logfmt), to which `options` apply.
 [[nodiscard]] LineInfo read_line(std::string_view line, const FieldMappingOptions& options);
 
 // An upper bound for the temporary memory that is needed to parse a line as JSON or logfmt, here or

@@ -85,7 +85,7 @@ bool has_one_of(std::string_view pattern, std::span<const std::string_view> sign
   return std::ranges::any_of(signs, [&](std::string_view sign) { return pattern.contains(sign); });
 }
 
-// True if a match may depend on what is before or after it. Some patterns only seem to.
+// True if a match may depend on the surrounding text. False positives are possible.
 bool looks_around(std::string_view pattern) {
   constexpr auto kAnchors = std::to_array<std::string_view>({"^", "$", "\\b", "\\B", "\\A", "\\z"});
   // The byte after a value may complete a character that is cut off at the end of the value. These
@@ -131,7 +131,7 @@ Condition Condition::equals(std::string_view text) {
   Condition condition;
   Glob parts = split_at_stars(text);
   condition.needles_ = needles_of(parts);
-  // The same piece has to be in a InlinePair with this value, which is normalized.
+  // The same literal must occur in an InlinePair with this value, which is normalized.
   if (normalized(text, Case::kExact) == text) condition.literal_ = longest_literal(text);
   if (parts.size() > 1) {
     condition.what_ = std::move(parts);

@@ -24,7 +24,7 @@ class RE2;
 
 namespace lignum::query {
 
-// For the program and the states of one pattern. RE2 stays linear when it runs out of it.
+// Memory limit for the program and states of one pattern. RE2 stays linear when it reaches it.
 inline constexpr std::size_t kPatternBytesMax = std::size_t{1} << 19;
 
 // ASCII letters, digits and '_'.
@@ -37,15 +37,15 @@ struct Number {
   std::string_view digits = {};
 };
 
-// Reads a decimal number that is the whole text. Returns false for other text. The digits of the
-// number are a part of `text`.
+// Parses all of `text` as a decimal number. Returns false for other text. The digits of the result
+// point into `text`.
 [[nodiscard]] bool read_number(std::string_view text, Number& number);
 
 // One end of a range.
 struct NumberBound {
   double rounded = 0;
   std::string digits = {};
-  // The number itself is outside of the range.
+  // The bound is exclusive.
   bool excluded = false;
 };
 
@@ -57,34 +57,34 @@ struct NumberRange {
   [[nodiscard]] bool contains(const Number& number) const;
 };
 
-// What one value must be: anything, a text, a number in a range, or a match of a pattern.
+// A predicate on one value: any value, a text, a numeric range, or a pattern.
 
 // Immutable; copies share the compiled pattern. May be used by several threads.
 class Condition {
  public:
-  // Every value is right.
+  // Matches every value.
   Condition() = default;
-  // The whole value. A '*' stands for any text.
+  // Compares the whole value. A '*' matches any text.
   [[nodiscard]] static Condition equals(std::string_view text);
-  // Values that are no numbers are outside of every range.
+  // Non-numeric values are outside every range.
   [[nodiscard]] static Condition within(NumberRange range);
   // The phrase is somewhere in the value.
   [[nodiscard]] static Condition contains(Phrase phrase);
-  // An RE2 pattern that matches somewhere, with smart case; without metacharacters it is a Phrase.
-  // kInvalidArgument says what is wrong with it.
+  // An unanchored RE2 pattern with smart case; without metacharacters it becomes a Phrase.
+  // kInvalidArgument describes an invalid pattern.
   [[nodiscard]] static Result<Condition> pattern(std::string_view pattern);
   // The pair is somewhere in the value.
   [[nodiscard]] static Condition contains(InlinePair pair);
 
   [[nodiscard]] bool holds(std::string_view value) const;
-  // False if the condition holds for no part of `text`. May be true without a reason.
+  // False if the condition holds for no part of `text`. False positives are possible.
   [[nodiscard]] bool may_hold_in(std::string_view text) const;
-  // Words of every value for which it holds. May be empty.
+  // Tokens that every matching value contains. May be empty.
   [[nodiscard]] const std::vector<TokenHash>& needles() const { return needles_; }
-  // A part of every such value, in lower case, unless the value has a backslash or
+  // A lowercase substring of every matching value, unless the value has a backslash or
   // may_hide_literals() is true for it. Empty if none is known.
   [[nodiscard]] const std::string& literal() const { return literal_; }
-  // True if every value is right.
+  // True if every value matches.
   [[nodiscard]] bool is_anything() const { return std::holds_alternative<std::monostate>(what_); }
   // Null unless the condition is within().
   [[nodiscard]] const NumberRange* range() const { return std::get_if<NumberRange>(&what_); }
@@ -125,13 +125,13 @@ struct Node {
   std::vector<Node> children = {};
   std::uint32_t levels = 0;  // level_bit() of each
   std::string name = {};
-  // What is looked for, as it is written.
+  // The search term as written in the query.
   std::string value = {};
   Condition condition = {};
-  // Of a field: decides for a record that has no value with this name. Its text may have both, as
-  // in "GET /cart?id=7".
+  // For kField: the fallback for a record that has no value with this name. Its text may contain
+  // the pair, as in "GET /cart?id=7".
   std::optional<InlinePair> written = {};
-  // Compares a whole value: several of one field mean either.
+  // Compares a whole value. Several such comparisons of one field are combined with OR.
   bool equality = false;
 };
 

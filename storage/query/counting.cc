@@ -20,7 +20,7 @@ namespace lignum::query {
 
 namespace {
 
-// So 900 different numbers remain between two powers of ten, and none is off by more than 0.5 %.
+// Leaves 900 distinct values per power of ten, with an error of at most 0.5%.
 double to_three_digits(double number) {
   constexpr double kTiny = 1e-300;
   constexpr double kHuge = 1e300;
@@ -37,7 +37,7 @@ double to_three_digits(double number) {
 }  // namespace
 
 TimeUs interval_start(TimeMs time, const CountBy& by) {
-  // Leaves room for two intervals below.
+  // Leaves a margin of two intervals below.
   constexpr TimeUs kMax = std::numeric_limits<TimeUs>::max() / 4;
   const TimeUs length = std::clamp<TimeUs>(by.interval, 1, kMax);
   const TimeUs moment = std::clamp<TimeMs>(time, -kMax / 1000, kMax / 1000) * 1000;

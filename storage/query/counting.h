@@ -1,7 +1,6 @@
 #pragma once
 
-// Counting records: the group that each one belongs to, and what is known of the numbers in a
-// group. Nodes and clients count with the same functions.
+// Groups and counts records, and aggregates numeric fields. Shared by nodes and clients.
 
 #include <cstddef>
 #include <cstdint>
@@ -18,25 +17,23 @@ namespace lignum::query {
 // Limit for Counts::other_fields.
 inline constexpr std::size_t kOtherFieldsMax = 100;
 
-// Returns the start of the interval of `by` that the time is in. Times that do not fit become the
-// nearest one that does.
+// Returns the start of the interval of `by` that contains the time. Out-of-range times are clamped.
 [[nodiscard]] TimeUs interval_start(TimeMs time, const CountBy& by);
-// All severity numbers with one name are counted together, under this one.
+// Returns the canonical level under which all severity numbers with the same name are counted.
 [[nodiscard]] std::optional<Level> counted_level(std::optional<Level> level);
 [[nodiscard]] RecordGroup group_of(const CountBy& by, const ReadRecord& record);
 
-// Returns the value as a number, if all of it is one.
+// Parses the entire value as a number.
 [[nodiscard]] std::optional<double> number_in(std::string_view value);
-// The number that `by` asks for, if the record has it.
+// Returns the numeric field that `by` aggregates, if the record has it.
 [[nodiscard]] std::optional<double> number_of(const CountBy& by, const ReadRecord& record);
 // Adds a number `times` times.
 void add_number(Numbers& numbers, double number, std::uint64_t times);
 void add_numbers(Numbers& numbers, const Numbers& more);
-// Returns the smallest number that `percent` of all do not exceed, rounded to three digits. There
-// has to be a number.
+// Returns the nearest-rank percentile, rounded to three digits. `numbers` must not be empty.
 [[nodiscard]] double percentile(const Numbers& numbers, unsigned percent);
 
-// For a record without the field that is counted by: it has a field with this name.
+// Notes a field name of a record that lacks the grouping field.
 void note_other_field(std::string_view name, Counts& counts);
 
 // Returns what one record adds to the counts.

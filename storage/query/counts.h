@@ -15,7 +15,7 @@
 
 namespace lignum {
 
-// Which records to count together: those that agree in everything that is set here.
+// The grouping of a count. Records that agree in everything set here are counted together.
 struct CountBy {
   // Event times in the same interval of this length. 0: all times.
   TimeUs interval = 0;
@@ -23,13 +23,13 @@ struct CountBy {
   // The value of a field, named as in a query (docs/query.md). Empty: all values.
   std::string field;
   std::string second_field = {};
-  // Also sum up the numbers in this field (Counts::numbers). Empty: only count.
+  // Also aggregate the numbers in this field (Counts::numbers). Empty: only count.
   std::string of = {};
   // One of the intervals begins at this time.
   TimeUs origin = 0;
 };
 
-// What the records of a group have in common. Only what CountBy asks for is set.
+// The key of a group of records. Only the members that CountBy selects are set.
 struct RecordGroup {
   TimeUs time = 0;  // the start of the interval
   // Records without a level, or without the field, have a group of their own.

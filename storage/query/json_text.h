@@ -22,7 +22,7 @@ inline constexpr std::size_t kJsonDepthMax = 32;
 // The search index stores its words, so a change requires a new storage::search_index_version().
 [[nodiscard]] std::optional<std::string> with_strings_unescaped(std::string_view text);
 
-// False if no number in `json` has more digits than a double holds. May be true without a reason.
+// False if no number in `json` has more digits than a double holds. False positives are possible.
 [[nodiscard]] bool may_have_long_number(std::string_view json);
 
 // Returns `json` with strings in place of numbers that the parser would round, and of objects and

@@ -149,8 +149,7 @@ Result<Text> QueryLexer::right_side(std::size_t begin) {
   if (next_is('(')) {
     return refuse(
         at_,
-        "a value comes here; alternatives are written (host:web1 OR host:web2), and text with "
-        "parentheses in it needs quotes around it");
+        "expected a value; write alternatives as (host:web1 OR host:web2), and quote text that contains parentheses");
   }
   if (is_quote(text_[at_])) return in_quotes();
   std::size_t end = at_;
@@ -169,8 +168,8 @@ Result<Text> QueryLexer::bare(std::size_t end) {
       .begin = begin, .characters = std::string(text_.substr(begin, end - begin)), .bare = true};
 }
 
-// A backslash keeps the quote, or another backslash, from having a meaning. Before any other
-// character it stands for itself, because patterns have many.
+// A backslash escapes the quote or another backslash. Before any other character it is literal,
+// because patterns contain many backslashes.
 Result<Text> QueryLexer::in_quotes() {
   const std::size_t begin = at_;
   const char quote = text_[at_++];

@@ -1,5 +1,7 @@
 #pragma once
 
+// The lexer of the query language (docs/query.md).
+
 #include <cstddef>
 #include <cstdint>
 #include <expected>
@@ -30,14 +32,14 @@ struct Comparator {
   bool spaced = false;
 };
 
-// A piece of the query: bare, or what was between quotes.
+// A token of the query: a bare word, or the contents of a quoted string.
 struct Text {
   std::size_t begin = 0;
   std::string characters = {};
   bool bare = false;
 };
 
-// Splits a query into words, texts and operators, from left to right. Places are byte positions.
+// Splits a query into words, strings and operators, from left to right. Positions are in bytes.
 class QueryLexer {
  public:
   explicit QueryLexer(std::string_view text) : text_(text) {}

@@ -1,10 +1,9 @@
 #pragma once
 
-// Bounds the time that a node spends on a caller's query without looking up.
+// Bounds the time that a node spends on a caller's query without checking for cancellation.
 //
 // A node evaluates queries of callers that it does not trust, and one record can take minutes. So
-// the matcher reports its work to the MatchGuard of its thread, which regularly asks its owner
-// whether to go on. Once the guard has failed, all matching on that thread returns at once with an
+// the matcher reports its work to the MatchGuard of its thread, which regularly checks with its owner whether to continue. Once the guard has failed, all matching on that thread returns at once with an
 // arbitrary result, and the owner must discard what was computed under the guard.
 //
 // A thread without a guard, as in logctl, is never interrupted.
@@ -25,7 +24,7 @@ namespace lignum::query {
 // Guards the thread that creates it, until that thread destroys it. Guards do not nest (CHECKed).
 class MatchGuard {
  public:
-  // Work is counted in bytes that are looked at. The check runs after this much: a few
+  // Work is counted in bytes examined. The check runs after this much, which takes a few
   // milliseconds.
   static constexpr std::uint64_t kWorkPerCheck = std::uint64_t{1} << 22;
   // A match of RE2 cannot be interrupted. At worst it takes one step for each instruction of the
@@ -57,7 +56,7 @@ class MatchGuard {
   std::uint64_t check_at_ = kWorkPerCheck;
 };
 
-// Reports that about `bytes` will be looked at. Returns false if the caller should stop instead.
+// Reports that about `bytes` will be examined. Returns false if the caller should stop instead.
 [[nodiscard]] bool may_continue(std::uint64_t bytes);
 
 enum class RegexScope : std::uint8_t { kAnywhere, kWholeText };

@@ -39,7 +39,7 @@ std::string_view characters(Bytes bytes) {
   return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
 }
 
-// A colour may begin in the middle of a word.
+// A color may begin in the middle of a word.
 bool holds_text(const Condition& condition, std::string_view text) {
   if (condition.holds(text)) return true;
   return text.contains('\x1b') && condition.holds(storage::without_colors(text));
@@ -58,7 +58,7 @@ std::string_view path_below(std::string_view path, std::string_view name) {
   return below ? path.substr(name.size() + 1) : std::string_view();
 }
 
-// Judges a value. Called for one after the other until it returns true.
+// A predicate on values. Called for each value in turn until it returns true.
 using ValueMatcher = std::function<bool(std::string_view value)>;
 
 std::string text_of(const json::value& value) {
@@ -119,7 +119,7 @@ void visit_members(const json::object& members, std::string& path, const ValueVi
   }
 }
 
-// Evaluates one record. Parses each JSON text in it once, and only if a name asks for it.
+// Evaluates one record. Parses each JSON text in it lazily, and at most once.
 class Evaluation {
  public:
   explicit Evaluation(const ReadRecord& record) : record_(record) {}
@@ -157,7 +157,7 @@ class Evaluation {
     return false;
   }
 
-  // True if the judge says so for one of the values that `name` stands for.
+  // True if `matcher` accepts one of the values that `name` refers to.
   bool any_value(std::string_view name, const ValueMatcher& matcher) {
     if (name == kLineName) return matcher(characters(record_.value));
     if (name.starts_with(kLabelPrefix)) return label_holds(record_, name, matcher);
@@ -205,7 +205,7 @@ class Evaluation {
   }
 
   // A condition decodes one level of escapes. That is not enough for a member whose value has
-  // escapes or colours itself, such as a JSON line within a JSON string.
+  // escapes or colors itself, such as a JSON line within a JSON string.
   bool holds_in_escaped_value(const Condition& condition) {
     const auto has_second_level = [](std::string_view text) {
       const std::optional<std::string> decoded = with_strings_unescaped(text);
@@ -240,7 +240,7 @@ class Evaluation {
     });
   }
 
-  // True if the judge says so for the message, or for the value of a field.
+  // True if the predicate holds for the message or for the value of a field.
   template <class Holds>
   bool any_text(const Holds& holds) {
     return holds(characters(record_.value)) ||
@@ -258,7 +258,7 @@ class Evaluation {
     return !value.is_null() && holds_below(value, path, matcher);
   }
 
-  // Null if it is no JSON.
+  // Null if the text is not JSON.
   const json::value& parsed(std::string_view text) {
     for (const Parsed& known : parsed_) {
       if (known.text.data() == text.data()) return known.value;

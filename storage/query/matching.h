@@ -1,6 +1,6 @@
 #pragma once
 
-// Applies a query to records: which ones match, and which values a name stands for.
+// Evaluates a query against records, and resolves field names to values.
 
 #include <cstddef>
 #include <functional>
@@ -13,15 +13,15 @@
 
 namespace lignum::query {
 
-// True if the record matches. Takes time in proportion to the record's size and the query's.
+// True if the record matches. Takes time proportional to the sizes of the record and the query.
 //
-// A name such as user.id stands for the fields of that name, for the member `id` in a field `user`
-// that has JSON text, and for the same member of a value that is a JSON object, or its logfmt pairs
-// of that name. The elements of a JSON array count each for itself. `msg` and `message` are the
-// value of the record, and `key` is its key. If there are several, one has to match.
+// A name such as user.id refers to the fields of that name, to the member `id` of a field `user`
+// that contains JSON, and to the same member of a value that is a JSON object, or to its logfmt
+// pairs of that name. The elements of a JSON array are matched individually. `msg` and `message`
+// refer to the record's value, and `key` to its key. If a name has several values, one must match.
 //
-// A text is looked for in the value of the record, and in the value of each field. A phrase
-// is found in every string that a name other than `key` stands for, however it is escaped.
+// Free text is searched in the record's value and in the value of each field. A phrase is found in
+// every string that a name other than `key` refers to, however it is escaped.
 [[nodiscard]] bool matches(const Node& node, const ReadRecord& record);
 
 // An estimate of the temporary memory that the functions of this file need for the record.

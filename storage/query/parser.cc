@@ -61,14 +61,14 @@ class Parser {
 
   Result<Node> run() {
     if (size_ > Query::kBytesMax) {
-      return fail(Errc::kInvalidArgument, fmt::format("a query has at most {} bytes, this one {}",
+      return fail(Errc::kInvalidArgument, fmt::format("a query may have at most {} bytes, but this one has {}",
                                                       Query::kBytesMax, size_));
     }
     in_.skip_space();
     if (in_.at_end()) return Node();
     TRY_ASSIGN(root, any_of());
     if (in_.at_end()) return root;
-    return in_.refuse(in_.position(), "this ')' closes nothing; to look for it write \")\"");
+    return in_.refuse(in_.position(), "unmatched ')'; to search for it write \")\"");
   }
 
  private:
@@ -108,8 +108,7 @@ class Parser {
     const std::size_t begin = in_.position();
     if (in_.next_is_word({"not"})) {
       return in_.refuse(begin,
-                        "write NOT to exclude something, or quotes to look for the word, as in "
-                        "\"not found\"");
+                        "write NOT to exclude something, or use quotes to search for the word, as in \"not found\"");
     }
     bool excludes = in_.take_word({"NOT"});
     const bool is_dash = in_.next_is('-');
@@ -121,8 +120,7 @@ class Parser {
       }
       if (in_.next_is_space() || in_.next_is('-') || in_.next_is('!')) {
         return in_.refuse(begin,
-                          "one '-' directly before a word excludes it, as in -debug; to look "
-                          "for a '-' write \"-\"");
+                          "one '-' directly before a word excludes it, as in -debug; to search for a '-' write \"-\"");
       }
     }
     TRY_ASSIGN(node, term());
@@ -142,7 +140,7 @@ class Parser {
     }
     TRY_ASSIGN(inner, any_of());
     if (in_.at_end()) {
-      return in_.refuse(begin, "this '(' is not closed; to look for it write \"(\"");
+      return in_.refuse(begin, "this '(' is not closed; to search for it write \"(\"");
     }
     in_.take(')');
     --depth_;
@@ -207,7 +205,7 @@ class Parser {
     return joined(Node::Kind::kAll, std::move(parts));
   }
 
-  // {"user":{"id":7}} asks for user.id.
+  // {"user":{"id":7}} queries user.id.
   Result<Node> members_of(const std::string& name, std::size_t begin) {
     const std::size_t outer = prefix_.size();
     prefix_ += name + '.';
@@ -221,15 +219,13 @@ class Parser {
     in_.take('|');
     const bool is_filter = in_.next_is('=') || in_.next_is('~');
     return in_.refuse(
-        begin, is_filter ? "there are no pipes; write only the text, as in \"connection refused\", "
-                           "or ~\"time.?out\" for a pattern"
-                         : "there are no pipes; 'logctl count' counts, members of JSON are found "
-                           "like user.id:7, and to look for a '|' write \"|\"");
+        begin, is_filter ? "pipes are not supported; write only the text, as in \"connection refused\", or ~\"time.?out\" for a pattern"
+                         : "pipes are not supported; use 'logctl count' to count, user.id:7 to match JSON members, and \"|\" to search for a '|'");
   }
 
-  // ---------------------------------------------------------------- meanings
+  // ---------------------------------------------------------------- semantics
 
-  // A comparison in prose, such as "error: timeout", is also looked for as the text that it is.
+  // A comparison in prose, such as "error: timeout", is also searched for as literal text.
   Result<Node> with_field(const Text& name, const Comparator& comparator, const Text& right) {
     TRY_ASSIGN(node, field_condition(comparator.meaning, right));
     node.name = prefix_ + name.characters;
@@ -419,7 +415,7 @@ class Parser {
     return node;
   }
 
-  // Adds the place to the error of a pattern, and counts it.
+  // Adds the position to a pattern's error, and counts the pattern toward the limit.
   Result<Condition> placed(const Text& text, Result<Condition> condition) {
     if (!condition) {
       return in_.refuse(text.begin,

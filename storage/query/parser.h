@@ -1,5 +1,7 @@
 #pragma once
 
+// The parser of the query language (docs/query.md).
+
 #include <string_view>
 
 #include "raft/base/error.h"
@@ -7,8 +9,8 @@
 
 namespace lignum::query {
 
-// Parses a query within the limits of Query. An empty one matches everything. kInvalidArgument
-// names the place, and shows how to write what may be meant.
+// Parses a query within the limits of Query. An empty query matches everything. kInvalidArgument
+// gives the position of the error and suggests a correction.
 [[nodiscard]] Result<Node> parse(std::string_view text);
 
 }  // namespace lignum::query

@@ -150,7 +150,7 @@ std::optional<Span> Phrase::find(std::string_view text, std::size_t from) const 
     if (const auto last = find_rest(text, {.begin = end, .end = space})) {
       return Span{.begin = at, .end = *last};
     }
-    // A later start before the same space would leave even less room.
+    // A later start before the same space would leave even less text to match.
     at = space;
   }
   return std::nullopt;

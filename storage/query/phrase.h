@@ -1,8 +1,8 @@
 #pragma once
 
-// Literal text that a query looks for, compared by the Unicode rules of unicode.h.
+// Literal search terms, compared by the Unicode rules of unicode.h.
 //
-// is_in() also looks at with_strings_unescaped() of the text; find_all() does not.
+// is_in() also searches with_strings_unescaped() of the text; find_all() does not.
 
 #include <cstddef>
 #include <cstdint>
@@ -29,14 +29,14 @@ class Phrase {
   };
   Phrase(std::string_view text, Kind kind);
 
-  // True if nothing but wildcards and invisible characters is left to look for.
+  // True if the phrase consists only of wildcards and invisible characters.
   [[nodiscard]] bool empty() const { return parts_.empty(); }
   [[nodiscard]] bool is_in(std::string_view text) const;
   // Returns the matches in ascending order, as positions in `text`.
   [[nodiscard]] std::vector<Span> find_all(std::string_view text) const;
-  // Words of every text with a match. May be empty.
+  // Tokens that every matching text contains. May be empty.
   [[nodiscard]] const std::vector<TokenHash>& needles() const { return needles_; }
-  // The longest_literal() of what is looked for.
+  // The longest_literal() of the phrase.
   [[nodiscard]] std::string literal() const;
 
  private:
@@ -46,7 +46,7 @@ class Phrase {
   [[nodiscard]] std::optional<std::size_t> find_rest(std::string_view text, Span within) const;
 
   Case letters_;
-  // Normalized and not empty. A wildcard stands between each two.
+  // Normalized and not empty. Consecutive parts are separated by a wildcard.
   std::vector<std::string> parts_;
   // No boundary is required there.
   bool open_start_ = false;
@@ -70,7 +70,7 @@ class InlinePair {
   [[nodiscard]] std::vector<Span> find_all(std::string_view text) const;
   // True if the extent is kWhole and `token` is the value with the punctuation of prose: 7, or '7'.
   [[nodiscard]] bool is_punctuated_value(std::string_view token) const;
-  // Words of every text that has the pair.
+  // Tokens that every text with the pair contains.
   [[nodiscard]] const std::vector<TokenHash>& needles() const { return needles_; }
   // The longest_literal() of the value.
   [[nodiscard]] std::string literal() const { return longest_literal(value_); }

@@ -21,7 +21,7 @@ std::string_view as_text(Bytes bytes) {
   return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
 }
 
-// A word is not stored as it reads if it has a colour in it, an escape of JSON, or a character that
+// A word is not stored verbatim if it contains a color sequence, a JSON escape, or a character that
 // normalization changes.
 bool may_hide_tokens(std::string_view text) {
   return text.contains('\x1b') || text.contains('\\') || may_hide_literals(text);
@@ -65,7 +65,7 @@ bool Prefilter::may_match(const Node& node, std::string_view some) {
       return node.condition.may_hold_in(some) || some.contains("\x1b[");
     case Node::Kind::kField:
       if (node.name == kLineName && !node.written) return node.condition.may_hold_in(some);
-      // A pair that is written in the text has the same value, and so the same piece.
+      // An inline pair in the text has the same value, and therefore the same literal.
       return may_be_a_number(literal) || has_literal(literal, some);
     case Node::Kind::kNot:
     case Node::Kind::kLevels:

@@ -1,5 +1,7 @@
 #pragma once
 
+// A fast test that rejects non-matching records without decoding them.
+
 #include <string>
 #include <string_view>
 
@@ -8,17 +10,17 @@
 
 namespace lignum::query {
 
-// Rules records out by their bytes as they are stored, which is much faster than to decode and
-// match them. It looks for a piece of each word, in any case, and for patterns.
+// Searches the encoded bytes of records for a substring of each word, ignoring case, and for
+// patterns. This is much faster than decoding and matching.
 //
-// Used by one thread. The tree and the records outlive it.
+// Not thread-safe. The tree and the records must outlive it.
 class Prefilter {
  public:
   // `records` are the bytes of all records of a batch, uncompressed.
   Prefilter(const Node& root, Bytes records);
 
-  // False if no record matches that lies within `some`, which is a part of `records`. Sometimes
-  // true without a reason.
+  // False if no record within `some`, which is a part of `records`, matches. False positives are
+  // possible.
   [[nodiscard]] bool may_match(Bytes some);
 
  private:
@@ -27,7 +29,7 @@ class Prefilter {
 
   const Node& root_;
   const std::string_view records_;
-  // records_ in lower case, once it is needed; and whether they have a byte that may hide a piece.
+  // records_ in lowercase, computed lazily, and whether they have a byte that may hide a literal.
   std::string lowercase_;
   bool needs_decoding_ = false;
 };

@@ -1,6 +1,6 @@
 #pragma once
 
-// The query language: which records somebody wants to see. docs/query.md describes it.
+// The query language: selects records by text, fields, level and time. See docs/query.md.
 //
 //     const auto query = query::Query::parse("level:>=warn host:web1 -debug");
 //     if (query->matches(record)) ...
@@ -22,7 +22,7 @@
 
 namespace lignum::query {
 
-// Knows words (tokenizer.h) that no record of a batch has.
+// An approximate set of the tokens (tokenizer.h) in a batch, without false negatives.
 class TokenFilter {
  public:
   virtual ~TokenFilter() = default;
@@ -30,27 +30,27 @@ class TokenFilter {
   [[nodiscard]] bool may_have_all(const std::vector<TokenHash>& tokens) const;
 };
 
-// What is known of all records of a batch.
+// Summary of all records in a batch.
 struct BatchTraits {
   // Event times.
   TimeMs earliest = 0;
   TimeMs latest = 0;
   // level_bit() of each level that occurs.
   std::uint32_t levels = 0;
-  // Null if nothing is known of its words.
+  // Null if the tokens are unknown.
   const TokenFilter* tokens = nullptr;
 };
-// The records of a batch that match.
+// How many records of a batch match.
 enum class MatchExtent : std::uint8_t { kNone, kUnknown, kAll };
-// The records that do not.
+// Returns the extent of the records that do not match.
 [[nodiscard]] inline MatchExtent opposite(MatchExtent share) {
   if (share == MatchExtent::kUnknown) return share;
   return share == MatchExtent::kAll ? MatchExtent::kNone : MatchExtent::kAll;
 }
-// Says what is certain of a part of a query without looking at the records.
+// Evaluates a query node against the summary of a batch, without reading the records.
 [[nodiscard]] MatchExtent match_extent_of(const Node& node, const BatchTraits& batch);
 
-// A field that a query names, with what it is compared with.
+// A field that a query names, and the value that it is compared with.
 struct QueriedField {
   std::string name;
   std::string value;
@@ -60,17 +60,16 @@ struct QueriedField {
   bool equality = false;
 };
 
-// Immutable; copies share the tree. May be used by several threads.
+// A parsed query. Immutable and thread-safe; copies share the tree.
 class Query {
  public:
   static constexpr std::size_t kBytesMax = std::size_t{16} << 10;
-  // Parentheses in parentheses.
+  // Maximum nesting of parentheses.
   static constexpr std::size_t kDepthMax = 32;
   // Words, phrases and patterns; each may need up to 1 MiB while it runs.
   static constexpr std::size_t kPatternsMax = 64;
 
-  // kInvalidArgument if any part is not understood. The message names the place and shows how to
-  // write it.
+  // kInvalidArgument on a syntax error. The message gives the position and suggests a correction.
   [[nodiscard]] static Result<Query> parse(std::string_view text);
   // An upper bound for the memory of parse() and of its result, including the states that its
   // regular expressions cache while they run.
@@ -86,7 +85,7 @@ class Query {
   [[nodiscard]] std::uint32_t levels() const { return levels_; }
   // True if all records with levels() match.
   [[nodiscard]] bool filters_only_levels() const { return only_levels_; }
-  // Says what is certain without looking at the records.
+  // Evaluates the query against the summary of a batch, without reading the records.
   [[nodiscard]] MatchExtent match_extent_of(const BatchTraits& batch) const;
   // The fields by name, without those that no record needs to have: -user:*. A text that is a time
   // counts as the field _time.

@@ -20,7 +20,7 @@ namespace {
 // Each costs a search one read for every segment.
 constexpr std::size_t kNeedlesMax = 12;
 
-// For each ASCII byte of a word its small form; 0 for other bytes.
+// Maps each ASCII word character to lowercase, and other bytes to 0.
 constexpr std::array<std::uint8_t, 256> kLowercase = [] {
   std::array<std::uint8_t, 256> lowercase{};
   for (const char c : std::string_view("abcdefghijklmnopqrstuvwxyz0123456789_")) {
@@ -35,8 +35,8 @@ std::uint8_t lowercase_of(char c) { return kLowercase[static_cast<std::uint8_t>(
 bool is_digit_byte(char c) { return c >= '0' && c <= '9'; }
 bool is_high(char c) { return static_cast<std::uint8_t>(c) > 0x7F; }
 
-// FNV-1a, which needs no copy in lower case; then the last step of SplitMix64, because finders use
-// all bits.
+// FNV-1a, which needs no lowercase copy, followed by the SplitMix64 finalizer, because the search
+// index uses all bits.
 class TokenHasher {
  public:
   explicit TokenHasher(std::vector<TokenHash>& tokens) : tokens_(tokens) {}
@@ -111,7 +111,7 @@ void split_all_forms(std::string_view text, std::vector<TokenHash>& tokens) {
 
 void add_tokens(std::string_view text, std::vector<TokenHash>& tokens) {
   split_all_forms(text, tokens);
-  // A colour may begin in the middle of a word.
+  // A color may begin in the middle of a word.
   if (text.contains('\x1b')) split_all_forms(storage::without_colors(text), tokens);
 }
 
@@ -119,7 +119,7 @@ std::vector<TokenHash> needles_of(std::span<const std::string> parts) {
   const auto may_join = [](char c) { return lowercase_of(c) != 0 || is_high(c); };
   std::vector<TokenHash> needles;
   for (std::size_t i = 0; i < parts.size(); ++i) {
-    // What touches a wildcard may be a part of a word.
+    // Text adjacent to a wildcard may be only part of a word.
     std::string_view part = parts[i];
     while (i > 0 && !part.empty() && may_join(part.front())) part.remove_prefix(1);
     while (i + 1 < parts.size() && !part.empty() && may_join(part.back())) part.remove_suffix(1);

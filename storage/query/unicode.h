@@ -68,8 +68,8 @@ enum class CharacterClass : std::uint8_t {
 // Returns the longest run of ASCII word characters and common Han characters in `text`, in lower
 // case. May be empty.
 [[nodiscard]] std::string longest_literal(std::string_view text);
-// False if every piece of the normalized forms of `text` is in `text` itself, apart from ASCII
-// case. True, for example, if it has a full-width digit or an invisible character.
+// False if every literal in the normalized forms of `text` also occurs in `text` itself, ignoring
+// ASCII case. True, for example, if it has a full-width digit or an invisible character.
 [[nodiscard]] bool may_hide_literals(std::string_view text);
 
 }  // namespace lignum::query

@@ -27,13 +27,13 @@ namespace lignum::storage {
 
 namespace {
 
-// No part of a finder that was written here is larger.
+// SearchIndexWriter never produces a larger part.
 constexpr std::uint64_t kPartBytesMax = std::uint64_t{256} << 20;
 constexpr std::uint64_t kSearchIndexRecordsMax = std::uint64_t{1} << 27;
 
 std::uint64_t next_number(RecordCursor& in) { return static_cast<std::uint64_t>(in.varint()); }
 
-// Times may be as far apart as they like: differences wrap around.
+// Differences wrap around, so times may be arbitrarily far apart.
 TimeMs next_time(RecordCursor& in, TimeMs before) {
   return static_cast<TimeMs>(static_cast<std::uint64_t>(before) + next_number(in));
 }
@@ -76,7 +76,7 @@ Bytes directory_entry(Bytes directory, ShardKey shard) {
 }  // namespace
 
 TokenPosition position_of_token(std::uint64_t token, std::uint64_t pages) {
-  // The rows take 63 bits of the word, so the page is chosen by another mixture of them.
+  // The rows use 63 bits of the token, so the page is chosen by rehashing it.
   constexpr std::uint64_t kOdd = 0x9E3779B97F4A7C15;
   TokenPosition location{.page = ((token * kOdd) >> 32U) % pages};
   for (std::uint16_t& row : location.rows) {

@@ -1,14 +1,13 @@
 #pragma once
 
-// A finder: what a search can know about a run of entries without reading them.
+// The search index: a summary of a range of log entries that lets a search avoid reading them.
 //
-// It has the words of each block of entries, the event times of each batch and record, and for each
-// shard a column for every name with few values. It knows nothing of queries: words are numbers,
-// and names and values are bytes (server/search/index_filter.h gives them their meaning).
+// It holds the tokens of each block of entries, the event times of each batch and record, and, per
+// shard, a column for every low-cardinality name. It is independent of the query language: tokens
+// are hashes, and names and values are bytes (server/search/index_filter.h interprets them).
 //
-// A finder is never the only copy of anything. Each part has a checksum, and a part that fails it
-// answers "unknown". docs/log_format.md describes the bytes, docs/design/0020-search.md the
-// reasons.
+// A search index is derived data. Each part has a checksum, and a part that fails it yields
+// "unknown". See docs/log_format.md for the format and docs/design/0020-search.md for the design.
 
 #include <array>
 #include <cstddef>
@@ -34,17 +33,17 @@ inline constexpr std::uint32_t kSearchIndexMagic = 0x444E464C;  // "LFND"
 // Magic u32, search_index_version() u32, key 16 bytes, size of the directory u32.
 inline constexpr std::size_t kSearchIndexHeadBytes = 28;
 
-// The words are a Bloom filter for each block, stored so that a search reads one page for a word:
-// a page has kSearchIndexPageRows rows, and a row has one bit for each block.
+// Tokens are stored as one Bloom filter per block, bit-sliced so that a search reads one page per
+// token: a page has kSearchIndexPageRows rows, and a row has one bit for each block.
 inline constexpr std::size_t kSearchIndexPageRows = 512;
 struct TokenPosition {
   std::uint64_t page = 0;
   std::array<std::uint16_t, 7> rows{};
 };
-// `word` is a hash; `pages` is not 0.
+// `token` is a hash; `pages` must not be 0.
 [[nodiscard]] TokenPosition position_of_token(std::uint64_t token, std::uint64_t pages);
 
-// The checksum of a part. It also depends on the finder's key and on the part's place.
+// The checksum of a part. It also covers the search index's key and the part's position.
 [[nodiscard]] std::uint32_t search_index_checksum(const Hash128& key, std::uint64_t position,
                                                   Bytes part);
 
@@ -52,7 +51,7 @@ struct TokenPosition {
 struct SearchIndexColumn {
   // The record has no value with this name.
   static constexpr std::uint16_t kMissing = 0;
-  // It has one that is not listed, or several.
+  // The record has an unlisted value, or several values.
   static constexpr std::uint16_t kUnlisted = 1;
   // The code of values[0].
   static constexpr std::uint16_t kFirst = 2;
@@ -62,11 +61,11 @@ struct SearchIndexColumn {
   std::vector<std::uint16_t> codes;
 };
 
-// A batch that the builder has seen.
+// An indexed batch.
 struct SearchIndexBatch {
   Offset base;
   std::uint32_t count = 0;
-  // The place of its first record in the columns and times of its shard.
+  // The position of its first record in the columns and times of its shard.
   std::uint32_t first_record = 0;
   std::uint32_t block = 0;
   // Event times.
@@ -74,11 +73,11 @@ struct SearchIndexBatch {
   TimeMs latest = 0;
 };
 
-// All batches of a shard in a finder.
+// Summary of all batches of one shard in a search index.
 struct SearchIndexSummary {
   Offset first;
   Offset end;
-  // The builder has seen every record from `first` to `end`.
+  // Every record from `first` to `end` is indexed.
   bool whole = true;
   TimeUs last_append = 0;
   TimeMs earliest = 0;
@@ -86,21 +85,22 @@ struct SearchIndexSummary {
   std::uint32_t levels = 0;
 };
 
-// Reads what a finder has about one shard, each part when it is first asked for. Results stay valid
-// as long as this object. Used by one thread.
+// Reads one shard's part of a search index, loading each part on first use. Results stay valid as
+// long as this object. Not thread-safe.
 class SearchIndex {
  public:
   using Source = std::variant<Payload, std::unique_ptr<File>>;
-  // `key` names the entries that the finder has to describe.
+  // `key` identifies the entries that the search index must describe.
   SearchIndex(Source source, const Hash128& key, ShardKey shard);
 
-  // Empty if it has nothing of the shard, is damaged, or describes other entries. Then nothing else
-  // may be asked.
+  // Empty if the search index does not cover the shard, is corrupt, or describes other entries. In
+  // that case the lookup methods must not be called.
   [[nodiscard]] const std::optional<SearchIndexSummary>& summary() const { return summary_; }
   [[nodiscard]] std::uint32_t blocks() const { return blocks_; }
-  // False if no record of the block has the word; rarely true by mistake. blocks(): of any block.
+  // False if no record of the block has the token; false positives are rare. Pass blocks() as
+  // `block` to test all blocks.
   [[nodiscard]] bool may_contain(std::uint32_t block, std::uint64_t token);
-  // Ascending. Nothing is known of batches that are not listed.
+  // In ascending order. Batches that are not listed are not indexed.
   [[nodiscard]] std::span<const SearchIndexBatch> batches();
   // Null if unknown. Call batches() first.
   [[nodiscard]] const SearchIndexColumn* column(std::string_view name);
@@ -109,7 +109,7 @@ class SearchIndex {
 
   // A part has failed its checksum or could not be read.
   [[nodiscard]] bool corrupt() const { return corrupt_; }
-  // Bytes that were read and unpacked so far.
+  // Bytes read and decompressed so far.
   [[nodiscard]] std::size_t work() const { return work_; }
 
  private:
@@ -121,9 +121,9 @@ class SearchIndex {
   [[nodiscard]] static Part part_at(RecordCursor& in);
 
   void read_directory(ShardKey shard);
-  // Fewer bytes at the end of the finder, and none after an error.
+  // Returns fewer bytes at the end of the search index, and none after an error.
   [[nodiscard]] Payload read(std::uint64_t position, std::size_t bytes);
-  // Both return nothing if the part is damaged.
+  // Both return nothing if the part is corrupt.
   [[nodiscard]] std::optional<Payload> checked(std::uint64_t position, std::size_t bytes);
   [[nodiscard]] std::optional<std::vector<std::byte>> decompressed(const Part& part);
   [[nodiscard]] std::optional<SearchIndexColumn> read_column(const Part& part);
@@ -138,7 +138,7 @@ class SearchIndex {
   std::uint64_t pages_ = 0;
   std::optional<SearchIndexSummary> summary_;
   Part shard_part_;
-  // For each word, a bit for each block.
+  // For each token, one bit per block.
   std::map<std::uint64_t, std::vector<std::byte>> tokens_;
 
   std::optional<std::vector<SearchIndexBatch>> batches_;

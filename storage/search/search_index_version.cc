@@ -11,7 +11,7 @@
 namespace lignum::storage {
 
 std::uint32_t search_index_version() {
-  // To be raised when the bytes change, or what counts as a word or a value.
+  // Increment when the format changes, or the definition of a token or value.
   constexpr std::uint32_t kFormat = 3;
   const std::string_view unicode = utf8proc_unicode_version();
   return crc32c(std::as_bytes(std::span(unicode))) << 16U | kFormat;

@@ -1,14 +1,15 @@
 #pragma once
 
-// The version in the head of a finder. A finder with another version is ignored and built again.
+// The version in a search index's header. A search index with another version is ignored and
+// rebuilt.
 
 #include <cstdint>
 
 namespace lignum::storage {
 
-// The format's version in the low 16 bits, and in the high ones a checksum of the Unicode version.
-// The words of a finder depend on that, and it changes with the utf8proc library, without a new
-// build. Any thread.
+// Returns the format version in the low 16 bits and a checksum of the Unicode version in the high
+// bits. Tokens depend on the Unicode version, which can change with the utf8proc library without a
+// rebuild of Lignum. Thread-safe.
 [[nodiscard]] std::uint32_t search_index_version();
 
 }  // namespace lignum::storage

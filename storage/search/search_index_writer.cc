@@ -25,9 +25,9 @@ namespace {
 
 using Buffer = std::vector<std::byte>;
 
-// With 7 rows for a word this gives about one false hit in a thousand blocks.
+// With 7 rows per token this gives about one false positive in a thousand blocks.
 constexpr std::uint64_t kBitsPerToken = 16;
-// What a listed value takes in memory beside its bytes.
+// Memory overhead of a listed value.
 constexpr std::size_t kListedBytes = 80;
 
 void put_number(Buffer& out, std::uint64_t number) {
@@ -64,7 +64,7 @@ class SearchIndexWriter::PartBuilder {
     bytes_.resize(bytes_.size() + sizeof checksum);
     store_le<std::uint32_t>(bytes_, bytes_.size() - sizeof checksum, checksum);
   }
-  // Compresses the part, and writes to `list` where it is.
+  // Compresses the part, and appends its position to `list`.
   Result<void> add_compressed(Bytes part, Buffer& list) {
     TRY_ASSIGN(stored, compress_fast(part));
     put_number(list, bytes_.size());
@@ -129,7 +129,7 @@ void SearchIndexWriter::begin_record(TimeMs event_time) {
 
 void SearchIndexWriter::remember(std::uint64_t token) {
   const std::size_t mask = table_.size() - 1;
-  // The word 0 cannot be in the table, so it is listed each time.
+  // Token 0 cannot be stored in the table, so it is listed each time.
   for (std::size_t at = token & mask; token != 0; at = (at + 1) & mask) {
     if (table_[at] == token) return;
     if (table_[at] != 0) continue;
@@ -220,7 +220,7 @@ void SearchIndexWriter::add_value(std::string_view name, std::string_view value)
 }
 
 std::uint64_t SearchIndexWriter::write_pages(PartBuilder& parts) const {
-  // The size suits the block that the average word is in. Fuller ones have more false hits.
+  // Sized for the block that the average token is in. Fuller blocks have more false positives.
   std::uint64_t tokens = 1;
   std::uint64_t squares = 0;
   for (const auto& block : blocks_) {

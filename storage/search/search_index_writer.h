@@ -1,5 +1,7 @@
 #pragma once
 
+// Builds and encodes a search index (search_index.h).
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -19,26 +21,26 @@ namespace lignum::storage {
 
 class SearchIndexWriter;
 
-// Tells the writer about each record of a batch. Returns false if the batch cannot be decoded.
+// Passes each record of a batch to the writer. Returns false if the batch cannot be decoded.
 using DescribeBatch = std::function<bool(const Entry& batch, SearchIndexWriter& writer)>;
 
-// Builds a finder (search_index.h) from batches in the order of the log. Used by one thread.
+// Accepts batches in log order. Not thread-safe.
 //
-// Memory is bounded: batches that come after `memory_max` bytes were gathered are not described,
-// and searches read them.
+// Memory is bounded: once `memory_max` bytes are in use, further batches are not indexed, and
+// searches have to read them.
 class SearchIndexWriter {
  public:
-  // A block ends after the batch with which it has so many different words, or bytes.
+  // A block ends after the batch with which it reaches this many distinct tokens, or bytes.
   static constexpr std::size_t kBlockTokens = 8192;
   static constexpr std::size_t kBlockBytesMax = std::size_t{1} << 20;
-  // A column lists no values if it has more than these; or than kNumbersMax, if all are numbers.
+  // A column lists no values if it has more than kValuesMax, or kNumbersMax if all are numeric.
   static constexpr std::size_t kValuesMax = 1'000;
   static constexpr std::size_t kNumbersMax = 10'000;
   // Longer values are not listed.
   static constexpr std::size_t kValueBytesMax = 1024;
-  // Columns of one shard.
+  // Maximum number of columns per shard.
   static constexpr std::size_t kColumnsMax = 128;
-  // A shard with fewer records gets no columns and times: to read them is as fast.
+  // A shard with fewer records gets no columns or times, because reading the records is as fast.
   static constexpr std::size_t kRecordsMin = 64;
   // Enough for a segment of ordinary records, also if their batches are compressed to a quarter.
   static constexpr std::size_t kMemoryBytes = std::size_t{64} << 20;
@@ -46,12 +48,12 @@ class SearchIndexWriter {
   explicit SearchIndexWriter(std::size_t memory_max = kMemoryBytes) : memory_max_(memory_max) {}
 
   void add(const Entry& batch, const DescribeBatch& describe);
-  // Returns the bytes of the finder. Called once. kInternal if the compression library fails.
+  // Returns the encoded search index. Called once. kInternal if the compression library fails.
   [[nodiscard]] Result<std::vector<std::byte>> encode(const Hash128& key);
 
-  // For DescribeBatch. The words and values that follow belong to this record.
+  // For DescribeBatch. The tokens and values that follow belong to this record.
   void begin_record(TimeMs event_time);
-  // Hashes of words.
+  // `tokens` are hashes.
   void add_tokens(std::span<const std::uint64_t> tokens);
   void add_value(std::string_view name, std::string_view value);
 
@@ -76,7 +78,7 @@ class SearchIndexWriter {
     std::vector<TimeMs> times;
     Columns columns;
     bool all_names = true;
-    // The columns of the last record, in its order. The next one most often has the same.
+    // The columns of the previous record, in order. The next record usually has the same ones.
     std::vector<Columns::iterator> recent;
   };
   class PartBuilder;
@@ -91,13 +93,13 @@ class SearchIndexWriter {
 
   const std::size_t memory_max_;
   std::map<ShardKey, Shard> shards_;
-  // Of the batch that is being described, and the number of values that its current record has.
+  // The shard of the batch being indexed, and the number of values in its current record.
   Shard* shard_ = nullptr;
   std::size_t values_ = 0;
-  // The different words of each block that has ended, and of the current one.
+  // The distinct tokens of each finished block, and of the current one.
   std::vector<std::vector<std::uint64_t>> blocks_;
   std::vector<std::uint64_t> tokens_;
-  // tokens_ as a hash table with open addressing. 0 is a free place.
+  // tokens_ as an open-addressing hash table. 0 marks an empty slot.
   std::vector<std::uint64_t> table_ = std::vector<std::uint64_t>(4 * kBlockTokens);
   std::size_t block_bytes_ = 0;
   std::size_t memory_ = 0;

@@ -1,6 +1,6 @@
 #pragma once
 
-// Finds the known word for a misspelt one.
+// Spelling suggestions for error messages.
 
 #include <optional>
 #include <string>

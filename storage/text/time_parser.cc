@@ -79,7 +79,8 @@ constexpr std::array<ZoneName, 25> kZones = {{{"UTC", 0},
                                               {"AEDT", 660},
                                               {"NZST", 720},
                                               {"NZDT", 780},
-                                              // China or Chicago, India or Israel, London or Dhaka.
+                                              // Ambiguous: China or Chicago, India or Israel,
+                                              // London or Dhaka.
                                               {"CST", std::nullopt},
                                               {"IST", std::nullopt},
                                               {"BST", std::nullopt}}};
@@ -312,8 +313,8 @@ std::optional<TimeUs> moment_in(const ParsedTime& written, int year) {
   if (written.offset) {
     seconds -= std::int64_t{*written.offset} * 60;
   } else {
-    // The offset of a moment near by, and then that of the moment itself. mktime() would look for a
-    // new time zone each time.
+    // Uses the offset of a nearby time, then that of the time itself. mktime() would reload the
+    // time zone on each call.
     const std::tm near = local_time(seconds);
     const std::tm local = local_time(seconds - near.tm_gmtoff);
     const auto* const zone = std::ranges::find(kZones, written.zone, &ZoneName::first);

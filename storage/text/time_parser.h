@@ -11,7 +11,7 @@
 
 namespace lignum::storage {
 
-// A date, and mostly a time of day, as they are written.
+// The fields of a parsed date and optional time of day.
 struct ParsedTime {
   std::optional<int> year;
   int month = 0;  // from 1
@@ -25,27 +25,27 @@ struct ParsedTime {
   // An abbreviation such as CET, if there is no offset. Points into the text.
   std::string_view zone;
   bool has_time_of_day = false;
-  // Bytes of the text that it takes.
+  // Number of bytes consumed.
   std::size_t length = 0;
 };
 
-// The date and time at the front of `text`, in any common format: RFC 3339 and its relatives,
-// syslog, ctime, Apache, Java, Redis and others. Formats in which day and month could be confused
-// (01/02/2026) are not taken.
+// Parses the date and time at the start of `text`, in any common format: RFC 3339 and its variants,
+// syslog, ctime, Apache, Java, Redis and others. Formats in which day and month are ambiguous
+// (01/02/2026) are not accepted.
 [[nodiscard]] std::optional<ParsedTime> leading_time(std::string_view text);
-// The same in one format. Its letters are those of kFormats in time_parser.cc.
+// Parses one specific format. See kFormats in time_parser.cc for the format letters.
 [[nodiscard]] std::optional<ParsedTime> leading_time(std::string_view text,
                                                      std::string_view format);
 
-// The moment that is meant. Without a year it is the last such moment before `now`, or up to a day
-// after it. Nothing if the calendar does not have the date, or if nobody can know the zone.
+// Converts to a timestamp. Without a year, returns the latest such time up to one day after `now`.
+// Returns nothing if the date does not exist or the zone is unknown.
 [[nodiscard]] std::optional<TimeUs> moment_of(const ParsedTime& written, TimeUs now);
 
-// A number of seconds, milliseconds, microseconds or nanoseconds since 1970: its size tells which.
-// Nothing for smaller numbers than those of 1973, which may as well be durations.
+// Parses seconds, milliseconds, microseconds or nanoseconds since 1970, inferring the unit from the
+// magnitude. Returns nothing for values before 1973, which could be durations.
 [[nodiscard]] std::optional<TimeUs> unix_time(std::string_view number);
 
-// The moment that the whole of `text` means: a date with a time of day, or a number as above.
+// Parses all of `text` as a date with a time of day, or as in unix_time().
 [[nodiscard]] std::optional<TimeUs> read_time(std::string_view text, TimeUs now);
 
 }  // namespace lignum::storage

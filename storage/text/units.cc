@@ -35,7 +35,7 @@ constexpr double kYear10000 = 253'402'300'800;
 
 // Holds every whole number of 64 bits exactly.
 using Exact = long double;
-// Formats and protocol keep numbers with a sign.
+// The disk formats and the protocol store signed numbers.
 constexpr std::int64_t kNumberMax = std::numeric_limits<std::int64_t>::max();
 
 struct Number {
@@ -141,7 +141,7 @@ std::optional<TimeUs> time_ago(std::string_view text, TimeUs now) {
   }
   const auto ago = sum_of_units(text, Spaces::kAllowed);
   if (!ago || *ago > 9e18) return std::nullopt;
-  // Longer ago than there are times is from the beginning.
+  // Times before 1970 are clamped to 0.
   return std::max<TimeUs>(0, now - std::llround(*ago));
 }
 
@@ -153,8 +153,8 @@ std::optional<TimeUs> moment_in(const TimeZone& zone, storage::ParsedTime writte
   return clock ? std::optional(zone.first_moment_of(*clock)) : std::nullopt;
 }
 
-// The moment that `text` names as a whole: a date, mostly with a time of day. kInvalidArgument for
-// a date that the calendar does not have. Nothing if it has another form.
+// Parses all of `text` as a date with an optional time of day. kInvalidArgument for a date that
+// does not exist. Returns nothing if the text has another form.
 std::optional<Result<TimeUs>> calendar_time(std::string_view text, TimeUs now,
                                             const TimeZone& zone) {
   const auto written = storage::leading_time(text);
@@ -266,7 +266,7 @@ Result<std::chrono::milliseconds> parse_period(std::string_view text) {
 }
 
 Result<std::chrono::milliseconds> parse_wait(std::string_view text) {
-  // What waits adds it to a clock, some in nanoseconds.
+  // Callers add a timeout to a clock, some in nanoseconds, which must not overflow.
   constexpr std::chrono::days kWaitMax{36500};
   TRY_ASSIGN(duration, parse_duration(text));
   if (duration.count() == 0) {
@@ -370,7 +370,7 @@ std::string human_bytes(std::uint64_t bytes) {
 
 std::string human_duration(std::chrono::milliseconds duration) {
   std::int64_t left = duration.count();
-  if (left < 0) return "for ever";
+  if (left < 0) return "forever";
   if (left == 0) return "0s";
   std::string text;
   int parts = 0;

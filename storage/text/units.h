@@ -14,20 +14,20 @@ namespace lignum {
 
 // "4096", "64KiB", "1MiB", "2GiB" (binary) or "1kB", "5MB" (decimal). Below 2^63.
 [[nodiscard]] Result<std::uint64_t> parse_size(std::string_view text);
-// The same for how much to keep. A number below 1 MiB needs a unit: "50" is mostly meant as 50GiB,
-// and a limit of 50 bytes deletes nearly everything.
+// Like parse_size(), for retention limits. A number below 1 MiB needs a unit: "50" usually means
+// 50GiB, and a limit of 50 bytes would delete nearly everything.
 [[nodiscard]] Result<std::uint64_t> parse_size_limit(std::string_view text);
-// Bytes in a second, as "10MiB/s" or "10MiB".
+// Bytes per second, as "10MiB/s" or "10MiB".
 [[nodiscard]] Result<std::uint64_t> parse_rate(std::string_view text);
 
 // Like in Go: "300ms", "1.5s", "5m", "2h30m", "7d", "2w". A number without a unit is refused.
 [[nodiscard]] Result<std::chrono::microseconds> parse_duration(std::string_view text);
 
-// The same for how long to keep something: in whole milliseconds, up to 2^63 - 1. Spaces
-// are allowed.
+// Like parse_duration(), for retention periods: whole milliseconds, up to 2^63 - 1. Spaces are
+// allowed.
 [[nodiscard]] Result<std::chrono::milliseconds> parse_period(std::string_view text);
 
-// A duration to wait. kInvalidArgument for 0 and above 36500d.
+// A timeout. kInvalidArgument for 0 and above 36500d.
 [[nodiscard]] Result<std::chrono::milliseconds> parse_wait(std::string_view text);
 
 // A date and time as in storage/text/time_parser.h, with the year, so that it does not depend on
@@ -43,7 +43,7 @@ namespace lignum {
 //   now, today, yesterday
 // Dates that do not exist (2026-02-30) are refused.
 [[nodiscard]] Result<TimeUs> parse_time(std::string_view text, TimeUs now);
-// True for 10:00 and the like, which parse_time() takes as a time of today, even of tonight.
+// True for 10:00 and the like, which parse_time() interprets as today, even if in the future.
 [[nodiscard]] bool is_time_of_day(std::string_view text);
 
 enum class Zone : std::uint8_t { kLocal, kUtc };
@@ -64,9 +64,9 @@ enum class Zone : std::uint8_t { kLocal, kUtc };
 [[nodiscard]] std::string human_bytes(std::uint64_t bytes);
 // "7d", "2h30m", "350ms".
 [[nodiscard]] std::string human_duration(std::chrono::milliseconds duration);
-// How far two clocks are apart: "1h". Above a minute nobody knows it to the millisecond.
+// Formats a clock offset: "1h". Offsets above a minute are rounded.
 [[nodiscard]] std::string clock_difference(std::chrono::microseconds ahead);
-// How far a clock is off: "1h ahead of", "1s200ms behind".
+// Formats a clock offset with its direction: "1h ahead of", "1s200ms behind".
 [[nodiscard]] std::string clock_distance(std::chrono::microseconds ahead);
 
 }  // namespace lignum

@@ -50,7 +50,7 @@ std::string visible(std::string_view text) {
   while (!text.empty()) {
     const std::size_t length = character_bytes(text);
     const auto lead = static_cast<unsigned char>(text[0]);
-    // C0 and C1 controls can steer a terminal.
+    // C0 and C1 control characters can manipulate a terminal.
     const bool control =
         (lead < 0x20 && lead != '\t') || lead == 0x7F ||
         (length == 2 && lead == 0xC2 && static_cast<unsigned char>(text[1]) < 0xA0);

@@ -1,5 +1,7 @@
 #pragma once
 
+// UTF-8 validation, truncation and escaping.
+
 #include <algorithm>
 #include <cstddef>
 #include <string>
@@ -7,7 +9,7 @@
 
 namespace lignum {
 
-// Programs on Windows begin text files with it.
+// Windows programs often write this at the start of text files.
 inline constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
 
 // The largest number of bytes, at most `bytes_max`, after which `text` can be cut without splitting

@@ -32,14 +32,13 @@ namespace lignum::storage {
 
 namespace {
 
-// The part of the offline checker that checks the node's own files: its identity, and its terms and
-// votes.
+// Verification of the node's own files: its identity and its hard state.
 
 constexpr const char* kVotesLost =
-    "logd refuses to start: without its votes none of its groups may vote as who it was";
+    "logd refuses to start: without the recorded votes, its replicas cannot safely vote again";
 constexpr const char* kUnread =
-    "logd refuses to start while that is so: the file may be whole, leave it there";
-constexpr const char* kHealed = "the next start writes it anew from a good copy";
+    "logd refuses to start while the file is unreadable; it may be intact, so do not remove it";
+constexpr const char* kHealed = "the next start rewrites it from an intact copy";
 
 // Adjacent bad blocks with the same finding.
 struct BadRun {
@@ -95,7 +94,7 @@ class HardStateVerifier {
   [[nodiscard]] BadRun classify(const HardStateFile::Examined::BadBlock& bad) const {
     BadRun run{.begin = bad.position, .end = bad.position + kBlockBytes};
     if (!bad.group) {
-      run.what = "one of two headers does not check";
+      run.what = "one of two headers is corrupt";
       run.meaning = kHealed;
       return run;
     }
@@ -103,25 +102,25 @@ class HardStateVerifier {
       return std::ranges::find(groups, *bad.group) != groups.end();
     };
     if (bad.group->value() >= groups_) {
-      run.what = "a place for groups that there are not yet does not check";
+      run.what = "a block reserved for future groups is corrupt";
       run.meaning = is(examined_.hidden)
-                        ? "no vote is touched"
-                        : "no vote is touched; the next start mends it, or a new group does";
+                        ? "no vote is affected"
+                        : "no vote is affected; the next start or a new group repairs it";
     } else if (is(examined_.hidden)) {
       run.kind = FindingKind::kUnchecked;
-      run.what = fmt::format("the newest vote of group {} may stand where the disk does not read",
+      run.what = fmt::format("the newest vote of group {} may be in unreadable blocks",
                              bad.group->value());
-      run.meaning = "the group is halted while that is so: it may have voted";
+      run.meaning = "the group is halted while they are unreadable, because the replica may have voted";
     } else if (is(examined_.lost)) {
       run.what = fmt::format("term and vote of group {} are lost", bad.group->value());
-      run.meaning = "the group is halted at the next start: it must not vote as who it was";
+      run.meaning = "the group is halted at the next start, because the replica cannot safely vote again";
     } else if (is(examined_.torn)) {
       run.kind = FindingKind::kTorn;
-      run.what = fmt::format("a vote of group {} that was cut short", bad.group->value());
-      run.meaning = "never given; the next start goes back to the one before it";
+      run.what = fmt::format("torn write of a vote of group {}", bad.group->value());
+      run.meaning = "the vote was never sent; the next start reverts to the previous one";
     } else {
       run.what =
-          fmt::format("a copy of group {}'s term and vote does not check", bad.group->value());
+          fmt::format("a copy of group {}'s term and vote is corrupt", bad.group->value());
       run.meaning = kHealed;
     }
     return run;
@@ -145,7 +144,7 @@ Result<std::optional<NodeIdentity>> verify_identity(ByteAccounting& accounting, 
   }
   const std::optional<IdentityRead> whole = read.value_or(std::nullopt);
   if (!whole) {
-    accounting.corruption(0, bytes->size(), "both copies are damaged, or name different nodes",
+    accounting.corruption(0, bytes->size(), "both copies are corrupt, or name different nodes",
                           "logd refuses to start: restore the file from a copy");
     accounting.use_until(bytes->size(), ByteUse::kCorrupt);
     accounting.end_file();
@@ -154,7 +153,7 @@ Result<std::optional<NodeIdentity>> verify_identity(ByteAccounting& accounting, 
   for (std::size_t copy = 0; copy < kIdentityCopies; ++copy) {
     const bool good = whole->good.at(copy);
     if (!good) {
-      accounting.corruption(copy * kBlockBytes, kBlockBytes, "one of two copies does not check",
+      accounting.corruption(copy * kBlockBytes, kBlockBytes, "one of two copies is corrupt",
                             kHealed);
     }
     accounting.use_until(std::min<std::uint64_t>((copy + 1) * kBlockBytes, bytes->size()),
@@ -162,7 +161,7 @@ Result<std::optional<NodeIdentity>> verify_identity(ByteAccounting& accounting, 
   }
   if (accounting.position() < bytes->size()) {
     accounting.corruption(accounting.position(), bytes->size() - accounting.position(),
-                          "bytes that nobody wrote here", kHealed);
+                          "unexpected trailing bytes", kHealed);
     accounting.use_until(bytes->size(), ByteUse::kCorrupt);
   }
   accounting.end_file();
@@ -192,14 +191,14 @@ Result<void> verify_hard_state(ByteAccounting& accounting, Directory& root, std:
     end_unchecked(accounting, bytes->size(), examined.error(), kUnread);
     return {};
   }
-  accounting.corruption(0, kHardStateHeaderCopies * kBlockBytes, "both headers are damaged",
+  accounting.corruption(0, kHardStateHeaderCopies * kBlockBytes, "both headers are corrupt",
                         kVotesLost);
   accounting.use_until(bytes->size(), ByteUse::kCorrupt);
   accounting.end_file();
   return {};
 }
 
-constexpr const char* kUnknownName = "logd does not know this name and leaves it alone";
+constexpr const char* kUnknownName = "unknown file; logd ignores it";
 // Files that LevelDB writes but never reads.
 constexpr std::array<std::string_view, 3> kDatabaseNotes = {"LOCK", "LOG", "LOG.old"};
 
@@ -256,12 +255,12 @@ class DirectoryVerifier {
     if (has(kBootstrapFileName)) {
       accounting_.find({.kind = FindingKind::kLeftover,
                         .path = kBootstrapFileName,
-                        .what = "the directory was being made",
-                        .meaning = "no record can be in it; the next start makes it anew"});
+                        .what = "creation of the directory was interrupted",
+                        .meaning = "it contains no records; the next start recreates it"});
       return false;
     }
     if (!has(kHardStateFileName) && !has(kGroupsDirectoryName)) {
-      return fail(Errc::kNotFound, root_.path() + ": this is no data directory of logd");
+      return fail(Errc::kNotFound, root_.path() + ": not a logd data directory");
     }
     accounting_.find({.kind = FindingKind::kCorruption,
                       .path = kIdentityFileName,
@@ -298,14 +297,14 @@ class DirectoryVerifier {
     return {};
   }
 
-  // The directories of all groups are there that should be.
+  // Returns true if every expected group directory exists.
   Result<bool> has_all_groups() {
     const auto listed = load_replica_list(root_);
     if (!listed) {
       if (listed.error().code() != Errc::kCorrupt) return std::unexpected(listed.error());
       accounting_.find({.kind = FindingKind::kCorruption,
                         .path = kReplicasFileName,
-                        .what = "it is damaged",
+                        .what = "it is corrupt",
                         .meaning = "logd refuses to start: restore the file from a copy"});
     }
     const auto replicas = listed.value_or(std::nullopt);
@@ -315,7 +314,7 @@ class DirectoryVerifier {
     });
   }
 
-  // Finds images of groups whose log directory is missing.
+  // Finds snapshot files of groups whose log directory is missing.
   Result<void> verify_other_snapshot_files() {
     if (snapshot_files_directory_ == nullptr) return {};
     TRY_ASSIGN(names, snapshot_files_directory_->list());
@@ -330,7 +329,7 @@ class DirectoryVerifier {
       if (std::ranges::find(groups_, *number) != groups_.end()) continue;
       accounting_.find({.kind = FindingKind::kCorruption,
                         .path = kGroupsDirectoryName + ("/" + name),
-                        .what = "the directory of a group is missing, and its images are there",
+                        .what = "the directory of a group is missing, but its snapshot files exist",
                         .meaning = "its records are not here: restore the directory from a copy"});
       TRY_ASSIGN(snapshot_files, snapshot_files_directory_->open_directory(name));
       TRY(verify_snapshot_files(accounting_, snapshot_files.get(), path,
@@ -372,8 +371,7 @@ class DirectoryVerifier {
                         .path = kStateDirectoryName,
                         .what = checked.error().message(),
                         .meaning =
-                            "no record is in it: a damaged one is dropped at the next start and "
-                            "rebuilt from images and logs"});
+                            "it contains no records: if corrupt, it is dropped at the next start and rebuilt from snapshot files and logs"});
     }
     TRY_ASSIGN(names, state->list());
     for (const std::string& name : names) {

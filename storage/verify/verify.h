@@ -1,12 +1,12 @@
 #pragma once
 
-// The offline checker of a data directory, used by `logctl verify DIR`. It reads every file and
+// Offline verification of a data directory, used by `logctl verify DIR`. It reads every file and
 // changes nothing.
 //
-// It checks the files that the server would open (identity, terms and votes, and the manifest,
-// segments and images of every group) with the server's own decoders and rules. For each damaged
-// range it reports the position and the consequence for the next start. The LevelDB database is
-// only checked as a whole. Uses one thread and holds one file in memory at a time.
+// It checks the files that the server would open (identity, hard state, and the manifest, segments
+// and snapshot files of every group) with the server's own decoders and rules. For each corrupt
+// range it reports the position and the consequence for the next startup. The LevelDB database is
+// checked only as a unit. Uses one thread and holds one file in memory at a time.
 
 #include <functional>
 
@@ -19,12 +19,12 @@ namespace lignum::storage {
 struct VerifierOptions {
   // Set to false only if no server can have the directory open. Taking the lock creates its file.
   bool take_lock = true;
-  // Checks the directory of the state database without changing it. kCorrupt means damaged; any
-  // other error means that it could not be checked. If not set, the database is not checked.
+  // Checks the directory of the state database without changing it. Any error other than kCorrupt
+  // means that it could not be checked. If not set, the database is not checked.
   std::function<Result<void>(Directory& state)> check_database;
 };
 
-// Checks the directory and reports the results to `visitor`. Damage is a finding, not an error.
+// Checks the directory and reports the results to `visitor`. Corruption is a finding, not an error.
 // kLocked if a server uses the directory; kNotFound if it is not a data directory; kUnsupported if
 // it has another format version; kIo if a directory cannot be read.
 [[nodiscard]] Result<VerifyTotals> verify_data_directory(Directory& root,

@@ -48,11 +48,11 @@ class ManifestVerifier {
     const auto read = read_manifest(directory_);
     if (!read && read.error().code() != Errc::kCorrupt) {
       end_unchecked(accounting_, bytes->size(), read.error(),
-                    "the group is halted while that is so: the list may be whole, leave it there");
+                    "the group is halted while the manifest is unreadable; it may be intact, so do not remove it");
       return std::nullopt;
     }
     if (!read) {
-      accounting_.corruption(0, bytes->size(), "neither copy of the list of segments checks",
+      accounting_.corruption(0, bytes->size(), "both copies of the manifest are corrupt",
                              kGroupHalts);
       accounting_.use_until(bytes->size(), ByteUse::kCorrupt);
       accounting_.end_file();
@@ -81,8 +81,8 @@ class ManifestVerifier {
     if (read.good.size() == 1) {
       const std::uint64_t begin = read.good.front().position == 0 ? copy : 0;
       const std::uint64_t end = begin == 0 ? read.good.front().position : 2 * copy;
-      accounting_.corruption(begin, end - begin, "one of two copies does not check",
-                             "the next start writes it anew from the other one");
+      accounting_.corruption(begin, end - begin, "one of two copies is corrupt",
+                             "the next start rewrites it from the other copy");
     }
     for (const ManifestRead::Copy& good : read.good) {
       if (good.position < accounting_.position()) continue;
@@ -98,7 +98,7 @@ class ManifestVerifier {
   }
   void zeros(std::uint64_t end, ByteUse use, Bytes file) {
     accounting_.zeros_until(std::min<std::uint64_t>(end, file.size()), use, file,
-                            "the list is whole; the disk changed bytes that nobody reads");
+                            "the manifest is intact; only unused bytes changed");
   }
 
   ByteAccounting& accounting_;
@@ -194,7 +194,7 @@ class GroupLogVerifier {
       list_file(accounting_, directory_, name, path_ + "/" + name, ByteUse::kSearchIndex, "");
     } else {
       list_file(accounting_, directory_, name, path_ + "/" + name, ByteUse::kUnused,
-                "logd does not know this name and leaves it alone");
+                "unknown file; logd ignores it");
     }
   }
 
@@ -206,7 +206,7 @@ class GroupLogVerifier {
       accounting_.find({.kind = FindingKind::kUnchecked,
                         .path = path,
                         .what = "not checked",
-                        .meaning = "nothing tells what it holds without the list of segments"});
+                        .meaning = "its contents cannot be verified without the manifest"});
       const auto file = directory_.open(name, OpenMode::kRead);
       accounting_.use_until(file ? (*file)->size().value_or(0) : 0, ByteUse::kUnused);
       accounting_.end_file();
@@ -219,11 +219,11 @@ class GroupLogVerifier {
   VerifiedGroup& group_;
 };
 
-// Checks one image. Returns its index if it is intact.
+// Checks one snapshot file. Returns its index if it is intact.
 std::optional<Index> verify_snapshot_file(ByteAccounting& accounting, Directory& directory,
                                           const std::string& name, const std::string& path,
                                           const VerifiedGroup& group) {
-  constexpr const char* kMeaning = "the next start uses the other image, or state/, and the log";
+  constexpr const char* kMeaning = "the next start uses the other snapshot file, or state/, and the log";
   accounting.begin(path);
   accounting.totals().snapshot_files += 1;
   const auto check = check_snapshot_file(directory, name);
@@ -240,7 +240,7 @@ std::optional<Index> verify_snapshot_file(ByteAccounting& accounting, Directory&
   if (corruption.empty() &&
       (check->info.group != group.group ||
        (group.incarnation_known && check->info.incarnation != group.incarnation))) {
-    corruption = "it is the image of another group";
+    corruption = "the snapshot file belongs to another group";
   }
   accounting.use_until(check->good_bytes, ByteUse::kSnapshotFile);
   if (!corruption.empty()) {
@@ -252,7 +252,7 @@ std::optional<Index> verify_snapshot_file(ByteAccounting& accounting, Directory&
   return corruption.empty() ? std::optional(check->info.applied.index) : std::nullopt;
 }
 
-// Checks all images and returns the last entry that an intact one contains.
+// Checks all snapshot files and returns the last entry that an intact one covers.
 Result<Index> newest_snapshot_file(ByteAccounting& accounting, Directory& directory,
                                    const std::string& path, const VerifiedGroup& group,
                                    const std::optional<VerifiedLog>& log) {
@@ -278,12 +278,12 @@ Result<Index> newest_snapshot_file(ByteAccounting& accounting, Directory& direct
       }
       newest = std::max(newest, part->info.applied.index);
       list_leftover(accounting, directory, name, whole,
-                    fmt::format("the image of a snapshot up to entry {}, without its name yet",
+                    fmt::format("a received snapshot file up to entry {}, not yet installed",
                                 part->info.applied.index.value()),
-                    "the next start gives it one if the log has that entry: do not remove it");
+                    "the next start installs it if the log has that entry: do not remove it");
     } else {
       list_file(accounting, directory, name, whole, ByteUse::kUnused,
-                "logd does not know this name and leaves it alone");
+                "unknown file; logd ignores it");
     }
   }
   return newest;
@@ -310,15 +310,14 @@ Result<void> verify_snapshot_files(ByteAccounting& accounting, Directory* direct
     accounting.find(
         {.kind = FindingKind::kCorruption,
          .path = path,
-         .what = fmt::format("the log begins after entry {}, and no whole image reaches it",
+         .what = fmt::format("the log begins after entry {}, and no intact snapshot file reaches it",
                              log->before.value()),
-         .meaning = "the group opens only while state/ is whole: do not remove that"});
+         .meaning = "the group can open only while state/ is intact: do not remove it"});
   }
   if (newest > log->last) {
     accounting.find({.kind = FindingKind::kCorruption,
                      .path = path,
-                     .what = fmt::format("an image holds entry {}, and the log ends with entry {}: "
-                                         "entries are missing, or older files were put back",
+                     .what = fmt::format("a snapshot file covers entry {}, but the log ends with entry {}: entries are missing, or older files were restored",
                                          newest.value(), log->last.value()),
                      .meaning = kGroupHalts});
   }

@@ -1,6 +1,6 @@
 #pragma once
 
-// The part of the offline checker that checks one group: its log and its images.
+// Offline verification of one group's log and snapshot files.
 
 #include <optional>
 #include <string>
@@ -28,8 +28,9 @@ struct VerifiedLog {
                                                                   const std::string& path,
                                                                   VerifiedGroup& group);
 
-// Checks the group's images. `directory` is null if there is no directory for them. `log` is the
-// result of verify_group_log(); if it is set, an image must reach the beginning of the log.
+// Checks the group's snapshot files. `directory` is null if their directory does not exist. `log`
+// is the result of verify_group_log(); if it is set, a snapshot file must reach the beginning of
+// the log.
 [[nodiscard]] Result<void> verify_snapshot_files(ByteAccounting& accounting, Directory* directory,
                                                  const std::string& path,
                                                  const VerifiedGroup& group,

@@ -32,15 +32,15 @@ std::string_view byte_use_name(ByteUse use) {
     case ByteUse::kEntries:
       return "entries";
     case ByteUse::kSyncMarkers:
-      return "marker";
+      return "sync marker";
     case ByteUse::kSkips:
       return "skip";
     case ByteUse::kCutOff:
-      return "cut-off entries";
+      return "truncated entries";
     case ByteUse::kCompressed:
-      return "packed segment";
+      return "compressed segment";
     case ByteUse::kSearchIndex:
-      return "finder";
+      return "search index";
     case ByteUse::kFooter:
       return "footer";
     case ByteUse::kManifest:
@@ -50,7 +50,7 @@ std::string_view byte_use_name(ByteUse use) {
     case ByteUse::kIdentity:
       return "identity copy";
     case ByteUse::kSnapshotFile:
-      return "image";
+      return "snapshot";
     case ByteUse::kDatabase:
       return "database";
     case ByteUse::kPadding:
@@ -60,7 +60,7 @@ std::string_view byte_use_name(ByteUse use) {
     case ByteUse::kTorn:
       return "unused: torn write";
     case ByteUse::kCorrupt:
-      return "DAMAGED";
+      return "CORRUPT";
     case ByteUse::kUnused:
       return "unused: not read";
   }
@@ -72,7 +72,7 @@ bool is_never_read(ByteUse use) { return use == ByteUse::kTorn || use == ByteUse
 std::string_view finding_kind_name(FindingKind kind) {
   switch (kind) {
     case FindingKind::kCorruption:
-      return "damage";
+      return "corruption";
     case FindingKind::kTorn:
       return "torn";
     case FindingKind::kLeftover:
@@ -118,13 +118,13 @@ void ByteAccounting::zeros_until(std::uint64_t end, ByteUse use, Bytes file,
   for (std::uint64_t bad = next_bad(position_); position_ < end; bad = next_bad(position_)) {
     use_until(bad, use);
     if (bad == end) return;
-    // Damaged bytes may include zeros, so combine ranges that are close together into one finding.
+    // Corrupt bytes may include zeros, so merge nearby ranges into one finding.
     std::uint64_t bad_end = bad + 1;
     for (std::uint64_t next = next_bad(bad_end); next < end && next - bad_end < kNearBytes;
          next = next_bad(bad_end)) {
       bad_end = next + 1;
     }
-    corruption(bad, bad_end - bad, "written as zeros, and not zero any more", std::string(meaning));
+    corruption(bad, bad_end - bad, "expected zeros, found other bytes", std::string(meaning));
     use_until(bad_end, ByteUse::kCorrupt);
   }
 }
@@ -166,8 +166,8 @@ void read_around(ByteAccounting& accounting, const File& file, std::uint64_t beg
   std::string reason;
   const auto report_range = [&](std::uint64_t end) {
     if (bad_bytes == 0) return;
-    accounting.corruption(end - bad_bytes, bad_bytes, "the disk does not read it: " + reason,
-                          "a failing disk: copy the directory away before anything else");
+    accounting.corruption(end - bad_bytes, bad_bytes, "read error: " + reason,
+                          "the disk is failing: copy the directory elsewhere first");
     bad_bytes = 0;
   };
   for (std::size_t at = 0; at < out.size(); at += kBlockBytes) {
@@ -191,13 +191,13 @@ std::optional<std::vector<std::byte>> begin_file(ByteAccounting& accounting, Dir
   accounting.begin(path);
   const auto opened = open_sized(directory, name);
   if (!opened) {
-    accounting.corruption(0, 0, "it cannot be opened: " + opened.error().message(),
-                          "look at its permissions, and at the disk");
+    accounting.corruption(0, 0, "cannot open the file: " + opened.error().message(),
+                          "check its permissions and the disk");
     accounting.end_file();
     return std::nullopt;
   }
   if (opened->bytes > kVerifiedFileMax) {
-    accounting.corruption(0, opened->bytes, "it is larger than any file that is written here",
+    accounting.corruption(0, opened->bytes, "the file is larger than any that logd writes",
                           "it was not read");
     accounting.use_until(opened->bytes, ByteUse::kCorrupt);
     accounting.end_file();
@@ -234,7 +234,7 @@ void list_file(ByteAccounting& accounting, Directory& directory, std::string_vie
                      .path = path,
                      .byte = 0,
                      .bytes = bytes,
-                     .what = "not a part of the log",
+                     .what = "not part of the log",
                      .meaning = std::string(meaning)});
   }
   accounting.use_until(bytes, use);

@@ -1,6 +1,6 @@
 #pragma once
 
-// The results of the offline checker: what every byte is used for, and which bytes are damaged.
+// The results of offline verification: what every byte is used for, and which bytes are corrupt.
 
 #include <array>
 #include <cstddef>
@@ -21,21 +21,21 @@ namespace lignum::storage {
 enum class ByteUse : std::uint8_t {
   kHeader,        // the header block of a segment, or of the hard state file
   kEntries,       // entry frames, back to back
-  kSyncMarkers,   // marker frames
+  kSyncMarkers,   // sync marker frames
   kSkips,         // skip frames
   kCutOff,        // frames that a truncation removed from the log
-  kCompressed,    // a packed segment, with all of the above in it
-  kSearchIndex,   // not checked here: a search checks what it reads, and has a bad one built again
+  kCompressed,    // a compressed segment, which contains all of the above
+  kSearchIndex,   // not checked here: a search verifies what it reads and triggers a rebuild
   kFooter,        // the footer of a sealed segment
   kManifest,      // a copy of the manifest
   kHardState,     // copies of the groups' terms and votes
   kIdentity,      // a copy of the node's identity
-  kSnapshotFile,  // the image of a snapshot
+  kSnapshotFile,  // a snapshot file
   kDatabase,      // LevelDB, only checked as a whole
   kPadding,       // zeros between the ranges above; checked to be zeros
   kZeroTail,      // zeros up to the end of the file, for later writes; checked to be zeros
   kTorn,          // a write that a crash interrupted; the next start removes it
-  kCorrupt,       // should be one of the above, but is damaged
+  kCorrupt,       // should be one of the above, but is corrupt
   kUnused,        // files that the server does not read
 };
 inline constexpr std::size_t kByteUses = 18;
@@ -59,7 +59,7 @@ enum class FindingKind : std::uint8_t {
   kLeftover,    // a file of unfinished work; the next start removes it
   kUnchecked,   // could not be checked
 };
-// "damage", "torn", "leftover", "unchecked".
+// Returns "corruption", "torn", "leftover" or "unchecked".
 [[nodiscard]] std::string_view finding_kind_name(FindingKind kind);
 
 struct Finding {
@@ -106,7 +106,7 @@ class VerifyVisitor {
   virtual void on_finding(const Finding& finding) = 0;
 };
 
-// Builds the byte map of one file after the other, and counts.
+// Builds the byte map of each file in turn, and accumulates the totals.
 class ByteAccounting {
  public:
   explicit ByteAccounting(VerifyVisitor& visitor) : visitor_(visitor) {}
@@ -125,7 +125,7 @@ class ByteAccounting {
   [[nodiscard]] const std::string& path() const { return path_; }
 
   void find(const Finding& finding);
-  // Reports damage in the current file.
+  // Reports corruption in the current file.
   void corruption(std::uint64_t byte, std::uint64_t bytes, std::string what, std::string meaning) {
     find({.kind = FindingKind::kCorruption,
           .path = path_,
@@ -147,9 +147,9 @@ class ByteAccounting {
 // No file of a log is larger than this. Larger files are not read.
 inline constexpr std::size_t kVerifiedFileMax = std::size_t{512} << 20;
 
-// Starts `path` in the ledger and reads the existing file `name`. Blocks that the disk cannot read
-// are reported and returned as zeros. If the file cannot be read at all, reports that, ends the
-// file in the ledger and returns nothing.
+// Begins `path` in `accounting` and reads the existing file `name`. Unreadable blocks are reported
+// and returned as zeros. If the file cannot be read at all, reports that, ends the file in
+// `accounting` and returns nullopt.
 [[nodiscard]] std::optional<std::vector<std::byte>> begin_file(ByteAccounting& accounting,
                                                                Directory& directory,
                                                                std::string_view name,
@@ -169,7 +169,7 @@ void list_file(ByteAccounting& accounting, Directory& directory, std::string_vie
 // `meaning`.
 void list_leftover(ByteAccounting& accounting, Directory& directory, std::string_view name,
                    const std::string& path,
-                   std::string_view what = "unfinished work, not a part of the log",
+                   std::string_view what = "left over from an interrupted operation; not part of the log",
                    std::string_view meaning = "the next start removes or replaces it");
 
 }  // namespace lignum::storage

@@ -27,9 +27,9 @@ namespace lignum::storage {
 
 namespace {
 
-// Walks the frames of one segment from front to back and checks every checksum, chain value and
-// record batch. Continues after a damaged frame. One object for each walk; it keeps references to
-// its arguments.
+// Walks the frames of one segment in order and checks every checksum, hash chain value and record
+// batch. Continues after a corrupt frame. Use one object per walk; it keeps references to its
+// arguments.
 class FrameCheck {
  public:
   struct Segment {
@@ -38,12 +38,12 @@ class FrameCheck {
     // The whole file.
     Bytes file;
   };
-  // The ledger must be at the first frame.
+  // `accounting` must be positioned at the first frame.
   FrameCheck(ByteAccounting& accounting, const Segment& segment)
       : accounting_(accounting), segment_(segment), log_position_(segment.record.before) {}
 
-  // Checks frames from the ledger's position up to `to`, or up to the end of a frame that crosses
-  // `to`. A frame that crosses `limit` is invalid. `meaning` is added to each finding.
+  // Checks frames from the current accounting position up to `to`, or up to the end of a frame that
+  // crosses `to`. A frame that crosses `limit` is invalid. `meaning` is added to each finding.
   void run(std::uint64_t to, std::uint64_t limit, const std::string& meaning);
 
   // The position in the log after the frames. In a truncated segment: after the last entry that was
@@ -51,7 +51,7 @@ class FrameCheck {
   [[nodiscard]] const LogPosition& position() const {
     return retained_ ? *retained_ : log_position_;
   }
-  // True if all frames were sound.
+  // True if all frames were intact.
   [[nodiscard]] bool whole() const { return whole_; }
   // The entries that were found, without those that a truncation removed.
   [[nodiscard]] const SegmentIndex& index() const { return index_; }
@@ -78,7 +78,7 @@ class FrameCheck {
   std::optional<LogPosition> retained_;
   SegmentIndex index_;
   bool whole_ = true;
-  // The previous frame was damaged, so the next one cannot be compared with the chain.
+  // The previous frame was corrupt, so the next one cannot be checked against the chain.
   bool gap_ = false;
 };
 
@@ -89,7 +89,7 @@ std::string batch_error(const EntryHeader& header, Bytes payload) {
   if (const auto crc = check_batch_crc(payload, *batch); !crc) return crc.error().message();
   if (base_offset_of(payload) != header.base_offset ||
       batch->record_count != static_cast<std::int64_t>(header.record_count)) {
-    return "it holds other offsets than its entry says";
+    return "its offsets do not match the entry header";
   }
   return "";
 }
@@ -124,7 +124,7 @@ void FrameCheck::run(std::uint64_t to, std::uint64_t limit, const std::string& m
 void FrameCheck::take_garbage(std::uint64_t to) {
   const std::uint64_t begin = accounting_.position();
   const std::uint64_t end = frames().next(begin, to);
-  corruption(end - begin, fmt::format("no frame checks here; entry {} should follow",
+  corruption(end - begin, fmt::format("no valid frame; expected entry {}",
                                       log_position_.id.index.next().value()));
   accounting_.use_until(end, ByteUse::kCorrupt);
   whole_ = false;
@@ -148,7 +148,7 @@ ByteUse FrameCheck::check_entry(const FoundFrame& found, const EntryHeader& head
   if (error.empty() && header.kind == EntryKind::kBatch) {
     const std::string of_batch = batch_error(header, found.payload);
     if (!of_batch.empty())
-      error = entry_name(header) + ": its record batch is damaged: " + of_batch;
+      error = entry_name(header) + ": its record batch is corrupt: " + of_batch;
   }
   if (error.empty()) return retained_ ? ByteUse::kCutOff : ByteUse::kEntries;
   corruption(found.frame.bytes, std::move(error));
@@ -157,7 +157,7 @@ ByteUse FrameCheck::check_entry(const FoundFrame& found, const EntryHeader& head
 
 std::string FrameCheck::broken_link(const FoundFrame& found) const {
   if (group_of(found.frame) != segment_.incarnation) {
-    return fmt::format("entry {} is one of another group", found.first.value());
+    return fmt::format("entry {} belongs to another group", found.first.value());
   }
   if (gap_ ? found.first > log_position_.id.index : found.follows(log_position_)) return "";
   return fmt::format("entry {} does not continue the log after entry {}", found.first.value(),
@@ -170,12 +170,12 @@ ByteUse FrameCheck::check_other(const FoundFrame& found) {
   if (!found.after) {
     if (follows) return retained_ ? ByteUse::kCutOff : ByteUse::kSyncMarkers;
     corruption(found.frame.bytes,
-               fmt::format("a marker that tells of entry {} stands after entry {}",
+               fmt::format("a sync marker for entry {} follows entry {}",
                            found.first.value() - 1, log_position_.id.index.value()));
   } else {
     if (follows && segment_.record.holes) return ByteUse::kSkips;
     corruption(found.frame.bytes,
-               fmt::format("a skip of entries {} to {} stands after entry {}", found.first.value(),
+               fmt::format("a skip frame for entries {} to {} follows entry {}", found.first.value(),
                            found.after->id.index.value(), log_position_.id.index.value()));
   }
   return ByteUse::kCorrupt;
@@ -192,15 +192,14 @@ void FrameCheck::use_frame(const Frame& frame, std::uint64_t content, ByteUse us
     accounting_.use_until(end, use);
   } else {
     accounting_.zeros_until(end, ByteUse::kPadding, segment_.file,
-                            "no record is touched; the disk changed bytes that nobody reads");
+                            "no record is affected; only unused bytes changed");
   }
 }
 
 constexpr const char* kGroupHalts = "the group is halted at the next start; nothing is changed";
 constexpr const char* kReadsFail =
-    "reads fail at these records and name this place, the first halts the group; the rest is "
-    "served";
-constexpr const char* kNeverRead = "no record is touched; the disk changed bytes that nobody reads";
+    "reads of these records fail and report this position, and the first such read halts the group; other records are served";
+constexpr const char* kNeverRead = "no record is affected; only unused bytes changed";
 
 // Checks the header block. `unreadable` is the consequence to report if its checksum is wrong.
 void check_header(ByteAccounting& accounting, const VerifiedGroup& group,
@@ -213,7 +212,7 @@ void check_header(ByteAccounting& accounting, const VerifiedGroup& group,
                            .node = group.node.value_or(found)};
   const bool right = header && *header == ours;
   if (!header) {
-    accounting.corruption(0, kBlockBytes, "the header block does not check", unreadable);
+    accounting.corruption(0, kBlockBytes, "the header block is corrupt", unreadable);
   } else if (!right) {
     accounting.corruption(
         0, kBlockBytes,
@@ -231,7 +230,7 @@ bool check_length(ByteAccounting& accounting, const SegmentRecord& record, Bytes
   const std::uint64_t wanted = std::max<std::uint64_t>(record.file_bytes, kFramesStart);
   if (file.size() < wanted) {
     accounting.corruption(file.size(), 0,
-                          fmt::format("the file ends here; it was {} bytes long", wanted),
+                          fmt::format("unexpected end of file; expected {} bytes", wanted),
                           kGroupHalts);
   }
   if (file.size() >= kFramesStart) return true;
@@ -253,21 +252,21 @@ void check_footer(ByteAccounting& accounting, const VerifiedGroup& group,
     index->truncate_after(record.after.id.index);
     if (!std::ranges::equal(walk.index().encode(group.incarnation, record.id),
                             index->encode(group.incarnation, record.id))) {
-      error = "the footer tells of other entries than the segment holds";
+      error = "the footer does not match the entries in the segment";
     }
   }
   if (!error.empty()) accounting.corruption(begin, end - begin, error, kGroupHalts);
   accounting.use_until(end, error.empty() ? ByteUse::kFooter : ByteUse::kCorrupt);
 }
 
-// Passes the findings in an unpacked segment on. Its map is not that of any file.
+// Forwards the findings in a decompressed segment. Its byte map describes no on-disk file.
 class DecompressedFindings final : public VerifyVisitor {
  public:
   explicit DecompressedFindings(ByteAccounting& accounting) : accounting_(accounting) {}
   void on_file(const std::string& /*path*/, const std::vector<ByteRange>& /*map*/) override {}
   void on_finding(const Finding& finding) override {
     Finding decompressed = finding;
-    decompressed.what = "once it is unpacked: " + finding.what;
+    decompressed.what = "after decompression: " + finding.what;
     accounting_.find(decompressed);
   }
 
@@ -284,15 +283,15 @@ void verify_compressed_segment(ByteAccounting& accounting, const VerifiedGroup& 
   const auto corrupt = read ? file.check() : std::unexpected(read.error());
   if (!corrupt) {
     accounting.corruption(0, file.stored_bytes(),
-                          "the disk does not read it: " + corrupt.error().message(),
-                          "a failing disk: copy the directory away before anything else");
+                          "read error: " + corrupt.error().message(),
+                          "the disk is failing: copy the directory elsewhere first");
     accounting.use_until(file.stored_bytes(), ByteUse::kCorrupt);
     return accounting.end_file();
   }
   for (const CompressedFile::Range& range : *corrupt) {
     accounting.corruption(range.position, range.bytes,
-                          "a part of the packed segment fails its checksum",
-                          "records are touched only if other findings in this file say so");
+                          "part of the compressed segment fails its checksum",
+                          "records are affected only if other findings for this file say so");
     accounting.use_until(std::min(range.position, file.stored_bytes()), ByteUse::kCompressed);
     accounting.use_until(std::min(range.position + range.bytes, file.stored_bytes()),
                          ByteUse::kCorrupt);
@@ -310,7 +309,7 @@ void verify_compressed_segment(ByteAccounting& accounting, const VerifiedGroup& 
 LogPosition verify_sealed_segment(ByteAccounting& accounting, const VerifiedGroup& group,
                                   const SegmentRecord& record, Bytes file) {
   if (!check_length(accounting, record, file)) return record.after;
-  check_header(accounting, group, record, file, "no record is touched: nothing is read from it");
+  check_header(accounting, group, record, file, "no record is affected: the header is not needed for reads");
   const std::uint64_t frames_end =
       std::clamp<std::uint64_t>(record.frames_end, kFramesStart, file.size());
   const FrameCheck::Segment segment{
@@ -340,19 +339,19 @@ LogPosition verify_active_segment(ByteAccounting& accounting, const VerifiedGrou
   const TailScan scan = scan_tail(file, record, group.incarnation);
   const bool blank = content_end(file.first(kBlockBytes), 0) == 0;
   if (blank && scan.corruption.empty() && scan.flushed == kFramesStart) {
-    // The log rolled into this segment, and a crash came before the first flush.
+    // The log rolled to this segment and crashed before the first flush.
     if (content_end(file, 0) != 0) {
       accounting.find({.kind = FindingKind::kTorn,
                        .path = accounting.path(),
                        .byte = 0,
                        .bytes = kBlockBytes,
-                       .what = "the header block was not written any more",
-                       .meaning = "the next start writes it; no record is touched"});
+                       .what = "the header block was never written",
+                       .meaning = "the next start writes it; no record is affected"});
     }
     accounting.use_until(kFramesStart, ByteUse::kZeroTail);
   } else {
     check_header(accounting, group, record, file,
-                 "the next start writes it anew; no record is touched");
+                 "the next start rewrites it; no record is affected");
   }
   const FrameCheck::Segment segment{
       .record = record, .incarnation = group.incarnation, .file = file};
@@ -364,13 +363,13 @@ LogPosition verify_active_segment(ByteAccounting& accounting, const VerifiedGrou
          .path = accounting.path(),
          .byte = scan.end,
          .bytes = scan.content_end - scan.end,
-         .what = fmt::format("a write that was cut short, of entry {} and what came after",
+         .what = fmt::format("torn write of entry {} and later entries",
                              scan.position.id.index.next().value()),
-         .meaning = "never acknowledged, as far as the bytes tell; the next start cuts it"});
+         .meaning = "never acknowledged, as far as the log shows; the next start truncates it"});
     accounting.use_until(scan.content_end, ByteUse::kTorn);
   } else if (!scan.corruption.empty()) {
     walk.run(scan.content_end, file.size(),
-             fmt::format("no torn write, for {}: {}", scan.corruption, kGroupHalts));
+             fmt::format("not a torn write, because {}: {}", scan.corruption, kGroupHalts));
   }
   accounting.zeros_until(file.size(), ByteUse::kZeroTail, file, kNeverRead);
   return walk.position();

@@ -1,6 +1,6 @@
 #pragma once
 
-// The part of the offline checker that checks one segment of a group's log.
+// Offline verification of one segment of a group's log.
 
 #include <optional>
 
@@ -21,9 +21,9 @@ struct VerifiedGroup {
   std::optional<NodeIncarnation> node = std::nullopt;
 };
 
-// Check a segment that `record` lists. `file` is the content of the whole file, which the ledger
-// has just started; the ledger is then at its end. They return the position in the log after the
-// segment.
+// These check the segment that `record` describes, and return the log position after it. `file` is
+// the entire content of the file that `accounting` has just begun; afterwards `accounting` is at
+// its end.
 [[nodiscard]] LogPosition verify_sealed_segment(ByteAccounting& accounting,
                                                 const VerifiedGroup& group,
                                                 const SegmentRecord& record, Bytes file);
@@ -31,8 +31,8 @@ struct VerifiedGroup {
                                                 const VerifiedGroup& group,
                                                 const SegmentRecord& record, Bytes file);
 
-// Checks a packed segment: its own checksums, and then the segment in it. Ends the file in the
-// ledger.
+// Checks the checksums of a compressed segment, and then the segment that it contains. Ends the
+// file in `accounting`.
 void verify_compressed_segment(ByteAccounting& accounting, const VerifiedGroup& group,
                                const SegmentRecord& record, const CompressedFile& file);
 

@@ -141,7 +141,7 @@ class Lignum(Server):
         finders = sum(path.with_suffix(".find").stat().st_size for path in sealed)
         packed = sum(path.stat().st_size for path in sealed)
         groups = self.groups()
-        saved = sum(group["log_bytes"] + group["finder_bytes"] - group["disk_bytes"] for group in groups)
+        saved = sum(group["log_bytes"] + group["search_index_bytes"] - group["disk_bytes"] for group in groups)
         return packed, finders, min(1, (packed + saved) / sum(group["live_bytes"] for group in groups))
 
 

@@ -66,7 +66,7 @@ void expect_replies(const Node& node) {
 }
 
 TEST(CompressingNode, AnswersTheSameAndKeepsOlderBuildsOutOnceItHasPacked) {
-  Node node({.flags = {"--pack=false", "--finders=false"}});
+  Node node({.flags = {"--compress-segments=false", "--search-index=false"}});
   ASSERT_TRUE(node.start()) << node.errors();
   fill(node);
   expect_replies(node);
@@ -88,7 +88,7 @@ TEST(CompressingNode, AnswersTheSameAndKeepsOlderBuildsOutOnceItHasPacked) {
 TEST(CompressingNode, ADamagedPackedSegmentIsRepairedFromNodesThatDoNotPack) {
   Node packer({.flags = {"--groups", "1"}});
   ASSERT_TRUE(packer.start()) << packer.errors();
-  const Node::Options others{.flags = {"--join", packer.endpoint(), "--pack=false"}};
+  const Node::Options others{.flags = {"--join", packer.endpoint(), "--compress-segments=false"}};
   Node second(others);
   Node third(others);
   ASSERT_TRUE(second.start() && third.start());

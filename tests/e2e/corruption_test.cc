@@ -69,7 +69,7 @@ fs::path corrupt_record(const fs::path& data, int number) {
 
 TEST(Corruption, WhatIsWholeIsServedAndTheRestNamed) {
   // In a packed segment hurt() would not find the records.
-  Node node({.flags = {"--pack=false"}});
+  Node node({.flags = {"--compress-segments=false"}});
   ASSERT_TRUE(node.start()) << node.errors();
   ASSERT_NO_FATAL_FAILURE(fill(node));
   ASSERT_TRUE(node.terminate().has_value());

@@ -196,13 +196,13 @@ class Policies:
         bundle = self.objects("backups", "aging")[-1]
         AmazonProxy.rules = rule("<Prefix>ag</Prefix>", move.format("GLACIER"))
         AmazonProxy.archived = {f"/{bundle}"}
-        self.backup("ls", url, 7, "damaged", "archive storage class")
+        self.backup("ls", url, 7, "corrupt", "archive storage class")
         self.backup("verify", url, 7, "restore-object")
         self.restore(url, 7, "restore-object", more=["--dry-run"])
         self.create(url, "moves objects to an archive storage class")
         self.restore(url, 0, f"restored {self.records:,} records")
         AmazonProxy.rules, AmazonProxy.archived = rule("", expire), set()
         self.s3("DELETE", self.objects("backups", "aging")[-1])
-        self.backup("ls", url, 7, "damaged", "is missing")
+        self.backup("ls", url, 7, "corrupt", "is missing")
         self.create(url, "deletes objects by age")
         self.restore(url, 0, f"restored {self.records:,} records")

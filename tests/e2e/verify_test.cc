@@ -65,7 +65,7 @@ class Verify : public testing::Test {
   }
 
   // The tests know where records lie in a segment that is not packed.
-  Node node_{{.flags = {"--pack=false"}}};
+  Node node_{{.flags = {"--compress-segments=false"}}};
 };
 
 void flip(const fs::path& file, std::size_t byte) {
@@ -79,7 +79,7 @@ TEST_F(Verify, ADirectoryOfAStoppedNodeIsWhole) {
   const auto result = verify();
   EXPECT_EQ(result.exit_code, 0) << result.out << result.err;
   EXPECT_THAT(result.out, IsEmpty());
-  EXPECT_THAT(result.err, HasSubstr("whole"));
+  EXPECT_THAT(result.err, HasSubstr("no corruption found"));
   EXPECT_THAT(result.err, HasSubstr("with 20000 records"));
 }
 
@@ -98,8 +98,8 @@ TEST_F(Verify, AFlippedByteIsNamedAndNothingIsChanged) {
   const auto result = verify();
   EXPECT_EQ(result.exit_code, kLocalTrouble) << result.err;
   const std::string name = fs::relative(corrupted, node_.data()).string();
-  EXPECT_THAT(result.out, HasSubstr("damage    " + name + " byte "));
-  EXPECT_THAT(result.err, HasSubstr("DAMAGED, in 1 place"));
+  EXPECT_THAT(result.out, HasSubstr("corruption " + name + " byte "));
+  EXPECT_THAT(result.err, HasSubstr("CORRUPTION found in 1 location"));
   EXPECT_EQ(contents(), before);
 }
 
@@ -109,7 +109,7 @@ TEST_F(Verify, ADamagedDatabaseIsNamed) {
   const auto before = contents();
   const auto result = verify();
   EXPECT_EQ(result.exit_code, kLocalTrouble);
-  EXPECT_THAT(result.out, HasSubstr("damage    state: the state database does not open"));
+  EXPECT_THAT(result.out, HasSubstr("corruption state: the state database does not open"));
   EXPECT_EQ(contents(), before);
 }
 
@@ -123,7 +123,7 @@ TEST_F(Verify, TheMapTellsWhatBytesAreFor) {
   EXPECT_THAT(text.out, HasSubstr(" % of all but the zero tails"));
   const auto json = verify({"--map", "-o", "json"});
   EXPECT_THAT(json.out, HasSubstr(R"("map":[{"byte":0,"bytes":4096,"use":"header"})"));
-  EXPECT_THAT(json.out, HasSubstr(R"("whole":true)"));
+  EXPECT_THAT(json.out, HasSubstr(R"("intact":true)"));
   EXPECT_THAT(json.out, HasSubstr(R"("records":20000)"));
   EXPECT_THAT(json.out, testing::ContainsRegex(R"("unused_percent":[0-9]+[.][0-9]+[}])"));
 }

@@ -1,6 +1,6 @@
 #pragma once
 
-// Small record batches for tests of the server floor.
+// Builds small record batches for server tests.
 
 #include <cstddef>
 #include <cstdint>

@@ -1,6 +1,6 @@
 #pragma once
 
-// The fixture of tests over whole nodes that share one data group.
+// Fixture for tests on several simulated nodes that share one data group.
 
 #include <algorithm>
 #include <cstddef>
@@ -31,7 +31,7 @@ class ClusterTest : public ::testing::Test {
  protected:
   explicit ClusterTest(std::size_t nodes = 3)
       : cluster(nodes, {.segment_bytes_min = 64 << 10, .segment_bytes_max = 256 << 10}) {}
-  // Everything up, a leader in each group, and a stream whose shards are open.
+  // Starts all nodes, waits for leaders, and creates a stream with open shards.
   void serve() {
     ASSERT_TRUE(cluster.start_all());
     ASSERT_TRUE(elect());
@@ -48,7 +48,7 @@ class ClusterTest : public ::testing::Test {
   static std::string message_of(const std::optional<ServiceReply>& answer) {
     return answer ? answer->response.failure().message() : "no answer";
   }
-  // Retries as a client would, until a leader took it.
+  // Retries like a client until a leader accepts the append.
   bool append(std::uint32_t records, std::uint32_t shard = 0) {
     for (int i = 0; i < 200; ++i) {
       const auto leader = cluster.leader(kData);
@@ -75,7 +75,8 @@ class ClusterTest : public ::testing::Test {
       if (from == answer->response.read().watermark()) return bytes;
     }
   }
-  // All that are up have applied the same, in the catalogue too: without it they answer no reads.
+  // Waits until all running nodes have applied the same entries. This includes the metadata group,
+  // which reads depend on.
   bool settle() {
     return cluster.wait([&] { return agree_on(kMetaGroup) && agree_on(kData); });
   }

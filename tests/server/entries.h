@@ -1,6 +1,6 @@
 #pragma once
 
-// Committed entries for tests of the state machines, and a state machine's pairs as a map.
+// Builds committed entries for state machine tests, and converts a state machine's pairs to a map.
 
 #include <bit>
 #include <cstddef>
@@ -25,7 +25,7 @@
 
 namespace lignum::server::testing {
 
-// The header of a batch without its records: all that a state machine looks at. So a test can have
+// Returns a batch header without records. State machines read only the header, so a test can use
 // batches of a billion records.
 inline std::vector<std::byte> bare_batch(std::uint32_t records,
                                          const std::optional<ProducerInfo>& producer) {
@@ -79,7 +79,7 @@ inline LogId at(std::uint64_t index, std::uint64_t term = 1) {
 
 using Pairs = std::map<std::string, std::string, std::less<>>;
 
-// CHECKs that pairs come in key order, as images are written.
+// CHECKs that the pairs are in key order, as snapshot files require.
 inline Pairs pairs_of(const StateMachine& machine) {
   Pairs pairs;
   machine.for_each([&pairs](std::string_view key, std::string_view value) {
@@ -89,7 +89,7 @@ inline Pairs pairs_of(const StateMachine& machine) {
   return pairs;
 }
 
-// Some bits of it another, or some bytes more or less.
+// Flips a bit of `bytes` or changes its length.
 inline void corruption(std::string& bytes, Random& random) {
   if (bytes.empty() || random.chance(1, 4)) {
     bytes.resize(random.below(bytes.size() + 4));

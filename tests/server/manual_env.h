@@ -1,12 +1,11 @@
 #pragma once
 
-// Ports whose threads, timers and clocks are a queue that the test runs by hand.
+// An Env whose threads, timers and clocks are driven manually by the test.
 //
-// One world stands for one process: every group has its own ManualEnv in it. Nothing happens
-// until the test says so: run() works off tasks, pool work and completions until nothing is left;
-// advance() moves both clocks and rings timers on the way. Flushes of different groups run in an
-// order drawn from a seed. A test may hold flushes back (hold_flushes) to look at what a node says
-// while nothing is durable yet, the preparing thread (hold_preparations) and readers (hold_reads).
+// A ManualWorld represents one process, in which every group has its own ManualEnv. run() executes
+// tasks, pool work and completions until none remain; advance() moves both clocks and fires due
+// timers. Flushes of different groups run in a seeded random order. A test can suspend flushes
+// (hold_flushes), preallocation (hold_preparations) and reads (hold_reads).
 
 #include <algorithm>
 #include <cstddef>
@@ -37,28 +36,28 @@ class ManualWorld {
 
   [[nodiscard]] std::unique_ptr<ManualEnv> make_env();
 
-  // Runs until nothing is ready. Timers do not ring.
+  // Runs until nothing is ready. Timers do not fire.
   void run();
-  // Moves time forward, ringing timers as they fall due.
+  // Advances time, firing timers as they become due.
   void advance(std::int64_t microseconds);
 
-  // Where messages to other nodes go; lost without one.
+  // Sets the sink for messages to other nodes. Without one they are dropped.
   void on_send(std::function<void(net::PeerMessage)> send) { send_ = std::move(send); }
   // True when run() would do something.
   [[nodiscard]] bool busy() const {
     return !dead && (!tasks_.empty() || (!flushes_.empty() && !flushes_held_) ||
                      next_other() != others_.end());
   }
-  // When the next timer rings.
+  // Returns when the next timer fires.
   [[nodiscard]] std::optional<std::int64_t> next_wake() const;
 
   void hold_flushes(bool held) { flushes_held_ = held; }
   [[nodiscard]] std::size_t flushes_waiting() const { return flushes_.size(); }
   void hold_preparations(bool held) { slow(Pool::kPrepare, held ? kForEver : 0); }
   void hold_reads(bool held) { slow(Pool::kRead, held ? kForEver : 0); }
-  // Each piece of work of that pool takes so long, those that wait already included.
+  // Sets the duration of each job of `pool`, including queued jobs.
   void slow(Pool pool, std::int64_t microseconds) { takes_us_[pool] = microseconds; }
-  // There are too many already.
+  // Simulates a full read queue.
   void refuse_reads(bool refused) { reads_refused_ = refused; }
   [[nodiscard]] std::size_t preparations_waiting() const {
     return static_cast<std::size_t>(std::ranges::count(others_, Pool::kPrepare, &Job::pool));
@@ -80,7 +79,7 @@ class ManualWorld {
     WorkDone done;
   };
   void run_job(Job job);
-  // Of the work that is no flush: what runs next, in the order of submission.
+  // Returns the next runnable job other than a flush, in submission order.
   [[nodiscard]] std::deque<Job>::const_iterator next_other() const {
     return std::ranges::find_if(others_, [this](const Job& each) {
       const auto takes = takes_us_.find(each.pool);
@@ -192,7 +191,7 @@ inline void ManualWorld::advance(std::int64_t microseconds) {
   const std::int64_t end = now.monotonic_us + microseconds;
   run();
   while (!dead) {
-    // The earliest; of several at one time the first.
+    // Pick the earliest timer, and the first one on a tie.
     ManualEnv* next = nullptr;
     std::int64_t until = end;
     for (ManualEnv* each : env_) {

@@ -1,9 +1,9 @@
 #pragma once
 
-// A storage::Log in memory: exact about staging, flushing and durability, silent about bytes.
+// An in-memory storage::Log that models staging, flushing and durability, but not the file format.
 //
-// The contents live in a MemoryDisk, which survives the log object: a test drops the log and opens
-// another one on the same disk to restart. What was staged and not flushed is gone then.
+// The contents live in a MemoryDisk, which outlives the log. To simulate a restart, a test opens
+// another log on the same disk; unflushed entries are lost.
 
 #include <algorithm>
 #include <cstddef>
@@ -41,7 +41,7 @@ class MemoryLog final : public storage::Log {
 
   storage::SpaceStatus free_space_now = storage::SpaceStatus::kReady;
   storage::SpaceStatus housekeeping_now = storage::SpaceStatus::kReady;
-  // Reads by shard do not find it any more, as if an index had lost it.
+  // An entry that shard reads skip, as if an index had lost it.
   std::optional<Index> lost;
 
   [[nodiscard]] Index first_index() const override { return Index(1); }

@@ -1,6 +1,6 @@
 #pragma once
 
-// A whole node whose logs are in memory, for tests from wire request to answer.
+// Fixture with a simulated node and in-memory logs, for tests from wire request to reply.
 
 #include <gtest/gtest.h>
 

@@ -1,6 +1,6 @@
 #pragma once
 
-// What tests of moves share: inner clients for the nodes of a SimCluster, and their requests.
+// Helpers for shard move tests: internal clients for the nodes of a SimCluster, and requests.
 
 #include <cstddef>
 #include <cstdint>
@@ -25,8 +25,8 @@
 
 namespace lignum::server::testing {
 
-// Brings each request of a node to the leader of its group, once. All nodes that have asked must
-// stay up while it lives.
+// Delivers each internal request once to the leader of its group. Nodes that have sent requests
+// must stay up for the lifetime of this object.
 class InternalClients {
  public:
   explicit InternalClients(SimCluster& cluster) : cluster_(cluster) {
@@ -48,7 +48,7 @@ class InternalClients {
       cluster_.advance(kStepUs);
     }
   }
-  // The answer, within the deadline of the request.
+  // Sends a request and waits for the reply, up to the request's deadline.
   ServiceReply call(std::size_t node, wire::Request request, std::vector<std::byte> payload = {}) {
     if (request.deadline_ms() == 0) request.set_deadline_ms(5000);
     const Pending pending = cluster_.node(node).send(std::move(request), std::move(payload));
@@ -114,7 +114,7 @@ inline wire::Request move_request(const std::string& stream, std::uint32_t shard
   return request;
 }
 
-// Tells the catalogue the addresses and versions of the nodes, as their connections would.
+// Registers the nodes' addresses and versions in the metadata, as their connections would.
 inline void greet(SimCluster& cluster, std::uint32_t version = net::kCommandVersion) {
   for (std::size_t to = 0; to < cluster.size(); ++to) {
     if (!cluster.up(to)) continue;

@@ -1,12 +1,11 @@
 #pragma once
 
-// Several whole nodes in one hand-run world: the real hosts, groups, services and codec, over
-// simulated disks and a network that the test holds in its hand.
+// A cluster of simulated nodes: real hosts, groups, services and codec, over simulated disks and a
+// network that the test controls.
 //
-// Every message between nodes is encoded, kept in a queue, and decoded again when it is delivered.
-// A link may be cut in one direction; what is sent over it is lost. Time is the same for all: run()
-// works off what is ready, step() moves to the next timer. A node may be stopped, killed (what was
-// not synced is lost) and started again.
+// Every peer message is encoded, queued, and decoded on delivery. A link can be cut in one
+// direction, which drops its messages. All nodes share one clock: run() executes ready work, and
+// advance() fires timers. A node can be stopped, killed (losing unsynced data) and restarted.
 
 #include <algorithm>
 #include <cstddef>
@@ -66,7 +65,7 @@ class SimCluster {
     nodes_[i] = std::make_unique<SimNode>(cells_[i], alike_ ? 1 : 7 * ++starts_ + i);
     nodes_[i]->world.now.monotonic_us = now_;
     nodes_[i]->world.now.wall_us = kEpochUs + now_;
-    // Most tests are not about rights.
+    // Most tests are not about permissions.
     nodes_[i]->has_token = true;
     nodes_[i]->world.on_send([this](const net::PeerMessage& message) { enqueue(message); });
     return nodes_[i]->start();
@@ -99,14 +98,14 @@ class SimCluster {
   }
   void heal() { cut_.clear(); }
 
-  // What happens to messages, of a thousand: one may be lost, sent twice, or overtaken.
+  // The probabilities, per thousand, that a message is dropped, duplicated or reordered.
   struct NetworkFaults {
     std::uint64_t lost = 0;
     std::uint64_t doubled = 0;
     std::uint64_t late = 0;
   };
   void set_link_conditions(const NetworkFaults& link_conditions) { weather_ = link_conditions; }
-  // Sees every message when it is delivered, and may change it; false loses it.
+  // `look` sees and may modify every message on delivery. Returning false drops the message.
   void on_deliver(std::function<bool(net::PeerMessage&)> look) { look_ = std::move(look); }
 
   // Nodes that start from now on are given the same seed.
@@ -115,7 +114,7 @@ class SimCluster {
   // A node whose disk fails is dead until it is killed and started again.
   void expect_deaths(bool expected) { deaths_expected_ = expected; }
 
-  // Everything that is ready on every node, messages included.
+  // Runs all ready work on every node, including message delivery.
   void run() {
     for (bool busy = true; busy;) {
       busy = false;
@@ -144,7 +143,7 @@ class SimCluster {
       if (now_ >= end && next >= end) return;
     }
   }
-  // Until `done()`, or for a minute at most; says which.
+  // Advances time until `done()` or for at most a minute. Returns `done()`.
   template <class Done>
   bool wait(Done done) {
     for (int i = 0; i < 6000; ++i) {
@@ -181,7 +180,7 @@ class SimCluster {
     return status;
   }
 
-  // An answer, or none after a minute.
+  // Returns the reply, or nullopt after a minute.
   std::optional<ServiceReply> call(std::size_t i, wire::Request request,
                                    std::vector<std::byte> payload = {}) {
     if (request.deadline_ms() == 0) request.set_deadline_ms(60'000);
@@ -190,8 +189,8 @@ class SimCluster {
     return std::move(*pending);
   }
 
-  // The id of the stream that `request` makes, once the catalogue and `group` have leaders; none
-  // after a minute.
+  // Waits for leaders of the metadata group and of `group`, then creates the stream. Returns its
+  // ID, or nullopt after a minute.
   std::optional<std::uint64_t> make_stream(const wire::Request& request, GroupId group) {
     std::optional<std::uint64_t> stream;
     wait([&] {
@@ -216,7 +215,7 @@ class SimCluster {
     }
     return end;
   }
-  // Brings every node to the present. False: one died that should not have.
+  // Advances every node to the current time. Returns false if one died unexpectedly.
   bool advance_nodes() {
     for (auto& each : nodes_) {
       if (each == nullptr) continue;

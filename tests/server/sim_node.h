@@ -1,11 +1,10 @@
 #pragma once
 
-// A whole node without threads, sockets or a clock: the real host, groups and services over a
-// simulated disk and a hand-run world.
+// A simulated node: the real host, groups and services over a simulated disk and a ManualWorld.
 //
-// `Cell` is what survives a restart: the disk and the state store. SimNode is one life of the
-// process. call() puts a request through dispatch() as the RPC server would, and returns the
-// answer once the world has come to rest (nothing when it is still open, as a parked read is).
+// `Cell` holds what survives a restart: the disk and the state store. SimNode is one run of the
+// process. call() passes a request to dispatch() like the RPC server, and returns the reply once
+// the world is idle, or nullopt if the request is still pending, like a parked read.
 
 #include <fmt/format.h>
 
@@ -67,7 +66,7 @@ struct Cell {
   std::uint64_t snapshot_bytes_per_second = TransferRateLimiter::kBytesPerSecond;
   std::size_t producer_sessions_max = ProducerTable::kSessionsMax;
   ScrubRate scrub;
-  // Of the disk, for when it is full (storage/io/disk_reserve.h); 0: none.
+  // Disk space reserved for a full disk (storage/io/disk_reserve.h); 0 for none.
   std::uint64_t reserve_bytes = 0;
   AccessPolicy access;
   // See GroupHostDeps.
@@ -75,17 +74,17 @@ struct Cell {
   std::int64_t clock_proof_us = ConfirmedClock::kProofUs;
   std::int64_t replace_after_us = 600'000'000;
   ReplicaId self{.node = NodeId(1), .incarnation = NodeIncarnation(5)};
-  // Of a cluster of several nodes, this one among them.
+  // The members of a multi-node cluster, including this node.
   std::vector<ReplicaId> members;
   TimeUs wall_us = 1'700'000'000'000'000;
 };
 
-// An answer that may come later.
+// A reply that may arrive later.
 using Pending = std::shared_ptr<std::optional<ServiceReply>>;
 
 class SimNode {
  public:
-  // `place` is what the node calls its data directory.
+  // `place` is the data directory name that the node reports.
   explicit SimNode(Cell& cell, std::uint64_t seed = 1, std::string place = "sim")
       : world(seed),
         root_(cell.reserve_bytes == 0
@@ -138,7 +137,7 @@ class SimNode {
         .info = info(),
         .address_of = [](NodeId node) { return "sim:" + std::to_string(node.value()); },
         .access = access_});
-    // It may serve later: when its catalogue has been repaired.
+    // The node may start serving later, after its metadata is repaired.
     auto serving = std::make_shared<bool>(false);
     host_->start([serving] { *serving = true; });
     world.run();
@@ -149,7 +148,7 @@ class SimNode {
     world.run();
     return *stopped;
   }
-  // True when it has stopped, which may take others, and time.
+  // Begins stopping. The flag becomes true once stopped, which may need time and other nodes.
   std::shared_ptr<bool> begin_stop() {
     auto stopped = std::make_shared<bool>(false);
     host_->stop([stopped] { *stopped = true; });

@@ -198,10 +198,10 @@ void Audit::check_remaining() {
   for (const Copy& copy : all) {
     const auto& [node, extent] = copy;
     const auto leads = leading.find(extent.group);
-    // Of a group that leads, only who has everything can be compared.
+    // In a group with a leader, only fully caught-up replicas can be compared.
     if (leads != leading.end() && reached.at(&copy) != leads->second) continue;
     const auto values = read_replica_shard(node->disk(), node->plan().segments, extent);
-    // Damage that nobody has met yet.
+    // Corruption that has not been detected yet.
     if (!values) continue;
     workload_.history()
         .shard(extent.shard)

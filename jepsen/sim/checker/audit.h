@@ -1,5 +1,7 @@
 #pragma once
 
+// The final check of a simulated run.
+
 #include <cstdint>
 #include <map>
 #include <utility>
@@ -17,25 +19,26 @@
 
 namespace lignum::jepsen {
 
-// The final check of a run: compares what clients and replicas saw with the logs on the simulated
-// disks. The log of each replica is read separately.
+// Compares what clients and replicas saw with the logs on the simulated disks. Each replica's log
+// is read separately.
 //
-// If all damage was within what the cluster promises to survive, every node must serve every group,
-// and the whole history must be correct. If there was more damage, groups may have halted for good.
-// Their shards are checked only for contradictions (log_check.h); the shards of groups with a
-// leader are checked in full.
+// If all corruption was within the cluster's fault tolerance, every node must serve every group and
+// the entire history must be correct. Otherwise groups may have halted permanently. Their shards
+// are checked only for contradictions (log_check.h); the shards of groups with a leader are checked
+// in full.
 //
 // Cuts the power of every node. Deterministic.
 class Audit {
  public:
-  // All arguments must outlive this object. `damaged`: files at rest were damaged. For images only
-  // the nodes with snapshot_files_corrupted() count.
+  // All arguments must outlive this object. `corrupt` means that files were corrupted at rest.
+  // Corrupt snapshot files are tolerated only on nodes with snapshot_files_corrupted().
   Audit(World& world, Workload& workload, std::vector<SimNode*> nodes, bool corrupt)
       : world_(world), workload_(workload), nodes_(std::move(nodes)), corrupt_(corrupt) {}
 
   // Checks a cluster in which every node serves.
   void check_all();
-  // Checks what is left after too much damage. Counts the shards without a leader.
+  // Checks what remains after corruption beyond the fault tolerance. Counts the shards without a
+  // leader.
   void check_remaining();
 
  private:
@@ -47,8 +50,8 @@ class Audit {
   // By section and node: the first offset, and the records from there on.
   using Sections =
       std::map<std::uint32_t, std::map<HostNumber, std::pair<Offset, std::vector<Value>>>>;
-  // One log for each node that has a part of the shard. Other nodes lend it the sections that it
-  // lacks.
+  // Adds one log per node that holds part of the shard. Sections that a node lacks are filled in
+  // from other nodes.
   void add_logs(ShardKey shard, const Sections& sections);
   [[nodiscard]] std::vector<ShardKey> shards() const;
   // The copies in all groups that are not halted.
@@ -59,7 +62,7 @@ class Audit {
   // All replicas have applied the same entries, so they must have the same state, including
   // producers.
   void compare_states();
-  // Every image on a node must be sound, or its check must report the damage.
+  // Every snapshot file must be intact, or its verification must report the corruption.
   void check_snapshot_files() const;
   void validate_snapshot_file(const SimNode& node,
                               const Result<storage::SnapshotFileCheck>& check) const;

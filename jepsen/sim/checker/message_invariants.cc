@@ -16,7 +16,7 @@
 #include "raft/output.h"
 #include "server/replica/replica.h"
 
-// What a node promises to others when a message leaves it.
+// The invariants that must hold when a node sends a Raft message.
 
 namespace lignum::jepsen {
 
@@ -53,7 +53,7 @@ void SafetyChecks::check_vote(SimNode& node, GroupId group, const Ballot& ballot
   ++counts_.vote_probes;
   const auto crashed_disk = node.disk().crash(counts_.vote_probes, kNothingUnsynced);
   const auto state = durable_hard_state(*crashed_disk, group);
-  // Both copies of the vote may have been damaged since it was flushed.
+  // Both copies of the vote may have been corrupted since it was flushed.
   if (losses_expected_) return;
   if (!state) {
     violation(node, group, "voted, and its disk has lost its vote: " + state.error().describe());
@@ -64,7 +64,7 @@ void SafetyChecks::check_vote(SimNode& node, GroupId group, const Ballot& ballot
   }
 }
 
-// A process that has just started stands by what earlier ones have voted.
+// A restarted process must honor the votes of its predecessors.
 void SafetyChecks::check_votes_kept(const SimNode& node, const server::Replica& replica) {
   if (losses_expected_) return;
   const ReplicaId self = replica.core().self();
@@ -78,21 +78,21 @@ void SafetyChecks::check_votes_kept(const SimNode& node, const server::Replica& 
             fmt::format("forgot that it voted for {} in term {}", show(vote), cast.second.value()));
 }
 
-// Whoever gets a vote has everything that the voter has (thesis 3.6.1), flushed or not: of what is
-// on its way to the disk the leader may hear yet.
+// The candidate's log must be at least as up to date as the voter's (thesis 3.6.1), including
+// unflushed entries, which the voter may still acknowledge to a leader.
 void SafetyChecks::check_electable(SimNode& node, GroupId group, Term term,
                                    const ReplicaId& candidate) {
   const server::Replica* const found = find_replica(node, group);
   const auto& candidacies = groups_[group].candidacies;
   const auto asked = candidacies.find({candidate, term});
   if (found == nullptr || asked == candidacies.end()) return;
-  // A vote leaves when it is flushed: the leader of that term, or of a later one, may have written
-  // to it meanwhile, also entries of earlier terms.
+  // A vote is sent only after its flush. Meanwhile the leader of that or a later term may have
+  // appended to the voter's log, including entries of earlier terms.
   const LogId last = found->core().last();
   const bool led = last.term >= term || found->core().leader();
   if (found->core().term() != term || led || asked->second >= last) return;
   violation(node, group,
-            fmt::format("voted for {}, whose log ends in {}, before its own, which ends in {}",
+            fmt::format("voted for {}, whose log ends in {}, although its own log is newer and ends in {}",
                         show(candidate), show(asked->second), show(last)));
 }
 
@@ -100,7 +100,7 @@ void SafetyChecks::check_ack(SimNode& node, GroupId group, const raft::AppendEnt
   const server::Replica* const found = find_replica(node, group);
   if (found == nullptr) return;
   const server::Replica& replica = *found;
-  // A later leader may have replaced meanwhile what an earlier one is told.
+  // A later leader may already have replaced the entries acknowledged to an earlier one.
   if (replica.core().term() != reply.term) return;
   const auto term = replica.core().term_at(reply.match);
   if (!term) return;

@@ -50,14 +50,14 @@ bool CommittedLog::had(LogId entry, Term term) const {
 bool CommittedLog::excludes(LogId entry) const {
   const auto after = entries_.upper_bound(entry.index);
   if (after == entries_.begin()) return false;
-  // Of all known entries up to there, this one has the highest term.
+  // This entry has the highest term of all known entries up to that index.
   const auto& [index, known] = *std::prev(after);
   return index == entry.index ? known.term != entry.term : known.term > entry.term;
 }
 
 namespace {
 
-// Appends the entry's values from `next` on, and moves it.
+// Appends the entry's values starting at `next`, and advances `next`.
 Result<void> take_entry(const Entry& entry, const ShardExtent& extent, Offset& next,
                         std::vector<Value>& values) {
   TRY_ASSIGN(reader, BatchReader::open(entry.payload.bytes()));
@@ -68,7 +68,7 @@ Result<void> take_entry(const Entry& entry, const ShardExtent& extent, Offset& n
     if (record->offset != next) {
       return fail(
           Errc::kCorrupt,
-          fmt::format("shard {}/{}: offset {} follows where {} should", extent.shard.stream.value(),
+          fmt::format("shard {}/{}: found offset {} instead of {}", extent.shard.stream.value(),
                       extent.shard.shard.value(), record->offset.value(), next.value()));
     }
     values.push_back(record->value ? value_of(*record->value) : Value::unreadable());
@@ -76,7 +76,7 @@ Result<void> take_entry(const Entry& entry, const ShardExtent& extent, Offset& n
   }
 }
 
-// A group's log, and the directories that it lies in.
+// A group's log and the directories that contain it.
 struct OfflineLog {
   std::unique_ptr<storage::Directory> groups;
   std::unique_ptr<storage::Directory> directory;
@@ -147,7 +147,7 @@ Result<std::vector<Value>> read_replica_shard(SimDisk& disk,
     for (const Entry& entry : entries) TRY(take_entry(entry, extent, next, values));
     if (next == before) break;
   }
-  // The last batch may reach beyond what was asked for only where the log does.
+  // The last batch may extend beyond the requested range only if the log does.
   if (next != extent.next) {
     return fail(Errc::kCorrupt,
                 fmt::format("shard {}/{}: the log on disk ends at offset {}, {} were applied",

@@ -1,6 +1,6 @@
 #pragma once
 
-// Logs as the checks see them: what was committed, and what a replica holds.
+// Log access for the checkers: what a group has committed, and what a replica has on disk.
 
 #include <cstdint>
 #include <map>
@@ -21,8 +21,8 @@ namespace lignum::jepsen {
 // Owned by SafetyChecks.
 class CommittedLog {
  public:
-  // Notes an entry that a replica applied while it was in the term `by`. Returns false if another
-  // entry is known at its index; term_at() then says which.
+  // Records an entry that a replica applied while in term `by`. Returns false if a different entry
+  // is known at that index; term_at() returns its term.
   [[nodiscard]] bool note(LogId entry, Term by);
   [[nodiscard]] std::optional<Term> term_at(Index index) const;
   // The last known entry; index 0 if there is none.
@@ -40,7 +40,7 @@ class CommittedLog {
     // The term of the first replica that applied it. It was committed in this term or earlier.
     Term by;
   };
-  // Lacks those that no replica was seen to apply.
+  // Omits entries that no replica was seen to apply.
   std::map<Index, Entry> entries_;
 };
 

@@ -29,13 +29,13 @@ namespace lignum::jepsen {
 
 namespace {
 
-// One in so many of the moments at which something was applied, or acknowledged, opens disks; more
-// of them in the beginning, for most of what can go wrong does so early.
+// Disks are probed once per this many applies or acknowledgements, and more often at first, because
+// most bugs show early.
 constexpr std::uint64_t kProbeOneIn = 512;
 constexpr std::uint64_t kEarlyProbeOneIn = 16;
 constexpr std::uint64_t kEarlyProbes = 40;
 
-// Counted here, not by raft/quorum.h: that is part of what is judged.
+// Counted here rather than with raft/quorum.h, which is itself under test.
 template <class Holds>
 bool by_majority(const std::vector<ReplicaId>& voters, const Holds& holds) {
   return 2 * static_cast<std::size_t>(std::ranges::count_if(voters, holds)) > voters.size();
@@ -47,8 +47,8 @@ bool by_quorum(const raft::Membership& members, const Holds& holds) {
          (!members.joint() || by_majority(members.outgoing, holds));
 }
 
-// What is committed was so under the members in force at its own index or at a later one: a few
-// hold it, for one, that a recovery from a lost quorum made the only members for a while.
+// An entry was committed under the configuration at its own index or a later one. For example,
+// recovery from a lost quorum temporarily reduces the group to a few members.
 template <class Holds>
 bool held_since(const raft::Core& core, Index from, const Holds& holds) {
   for (Index index = from; index <= core.last().index; index = index.next()) {
@@ -103,7 +103,8 @@ void SafetyChecks::violation(const SimNode& node, GroupId group, const std::stri
 }
 
 void SafetyChecks::observe(SimNode& node) {
-  // Also while its catalogue is being repaired: its other groups vote and lead meanwhile.
+  // Also while the cluster metadata is being repaired, because the node's other groups vote and
+  // lead meanwhile.
   if (node.state() == SimNode::State::kDown) return;
   for (const auto& [replica, seen] : watched(node).replicas) {
     observe_replica(node, *replica, *seen);
@@ -116,7 +117,7 @@ void SafetyChecks::observe_replica(SimNode& node, const server::Replica& replica
   if (corruption_expected_ && replica.log_corrupt()) return;
   const Index applied = replica.applied().index;
   observe_peers(node, replica, seen);
-  // Most of what runs on a node moves none of this.
+  // Most events change none of this.
   if (same_process(node, replica, seen) && seen.term == core.term() &&
       seen.commit == core.commit() && seen.applied == applied && seen.last == core.last() &&
       seen.role == core.role() && seen.written == replica.log().last() &&
@@ -151,14 +152,14 @@ void SafetyChecks::observe_replica(SimNode& node, const server::Replica& replica
           .promised_in = seen.promised_in};
 }
 
-// By what was committed there or before it, or by the leader that it follows, as far as that one
-// can be asked.
+// Decided by what was committed at or before that index, or by the replica's leader if it is
+// available.
 bool SafetyChecks::overruled(const server::Replica& replica, const Seen& seen) {
   const LogId promised = seen.promised;
   if (groups_[replica.group()].committed.excludes(promised)) return true;
   auto leader = replica.core().leader();
   if (!leader) {
-    // Its process may have ended since: whoever led last, as far as it knows of terms.
+    // The leader's process may have exited, so use the last leader up to the replica's term.
     const auto& leaders = groups_[replica.group()].leaders;
     const auto later = leaders.upper_bound(replica.core().term());
     if (later == leaders.begin() || std::prev(later)->first <= seen.promised_in) return false;
@@ -182,7 +183,7 @@ void SafetyChecks::observe_state(SimNode& node, const server::Replica& replica, 
   const GroupId group = replica.group();
   const raft::Core& core = replica.core();
   const Index applied = replica.applied().index;
-  if (core.corrupt()) violation(node, group, "is damaged");
+  if (core.corrupt()) violation(node, group, "is corrupt");
   if (applied > core.commit()) violation(node, group, "applied what is not committed");
   if (applied > core.durable()) violation(node, group, "applied what it has not flushed");
   if (same_process(node, replica, seen)) {
@@ -194,12 +195,12 @@ void SafetyChecks::observe_state(SimNode& node, const server::Replica& replica, 
   }
   observe_acked(node, replica, seen);
   const Index durable = core.durable();
-  // None also where the index of its segment cannot be read just now.
+  // Also empty if the segment's index is temporarily unreadable.
   const auto there = replica.log().id_at(durable);
   if (durable > core.base().index &&
       (durable > replica.log().last().index || (there && there->term != core.term_at(durable)))) {
     violation(node, group,
-              fmt::format("calls entry {} durable, which its log does not hold", durable.value()));
+              fmt::format("reports entry {} as durable, but its log does not hold it", durable.value()));
   }
 }
 
@@ -208,7 +209,7 @@ void SafetyChecks::observe_acked(SimNode& node, const server::Replica& replica, 
   const raft::Core& core = replica.core();
   const Index applied = replica.applied().index;
   const auto kept = core.term_at(seen.promised.index);
-  // By index: the entries of a later leader may be fewer.
+  // Compare by index: a later leader's log may be shorter.
   const bool replaced =
       core.last().index < seen.promised.index || (kept && *kept != seen.promised.term);
   const bool permanent = replaced && acked_is_committed(group, seen);
@@ -216,8 +217,8 @@ void SafetyChecks::observe_acked(SimNode& node, const server::Replica& replica, 
   const bool excluded = replaced && groups_[group].committed.excludes(seen.promised);
   const bool outdated = replaced && core.term() > seen.promised_in && overruled(replica, seen);
   if (!permanent && (excluded || outdated)) {
-    // A later leader replaces what was never committed: perhaps by entries of an earlier term, one
-    // at a time; and a crash may come between the end of the old ones and the new ones.
+    // A later leader may replace uncommitted entries, possibly one at a time with entries of an
+    // earlier term, and a crash may occur between the truncation and the new entries.
     seen.promised = {.term = core.term_at(applied).value_or(Term()), .index = applied};
     seen.promised_in = core.term();
   } else if (core.last() < seen.promised || permanent) {
@@ -225,7 +226,7 @@ void SafetyChecks::observe_acked(SimNode& node, const server::Replica& replica, 
               fmt::format("its log ends in {}, and it has acknowledged {}", show(core.last()),
                           show(seen.promised)));
   }
-  // A leader acknowledges nothing to others, and one that is alone nothing at all.
+  // Checked separately, because a leader, or the only member of a group, sends no acknowledgements.
   if (!losses_expected_ && core.last().index < seen.applied) {
     violation(node, group,
               fmt::format("its log ends in {}, and it had applied entry {}", show(core.last()),
@@ -285,7 +286,7 @@ void SafetyChecks::observe_old_leader(SimNode& node, const server::Replica& repl
     });
   };
   if (held(committed, core.commit())) return;
-  // What is left of joint members decides as soon as those have committed their own entry.
+  // The configuration that follows a joint one takes over once the joint entry is committed.
   Index joint = std::max(seen.commit, core.base().index);
   while (joint < core.commit() && !core.membership_at(joint).joint()) joint = joint.next();
   const bool decided = joint <= seen.commit || held(core.membership_at(joint), joint);
@@ -318,7 +319,8 @@ void SafetyChecks::observe_new_leader(SimNode& node, const server::Replica& repl
   const raft::Core& core = replica.core();
   const CommittedLog& committed = groups_[replica.group()].committed;
   const Index newest = committed.last();
-  // One that was paused may win an old election late: what later leaders committed is not its own.
+  // A paused candidate may win an old election late, and need not have what later leaders
+  // committed.
   const bool newest_leader = groups_[replica.group()].leaders.rbegin()->first == core.term();
   if (newest_leader && newest > core.base().index &&
       core.term_at(newest) != committed.term_at(newest)) {
@@ -331,7 +333,7 @@ void SafetyChecks::observe_new_leader(SimNode& node, const server::Replica& repl
     const auto crashed_disk = crashed_disk_of(voter, counts_.vote_probes);
     if (!crashed_disk) return false;
     const auto state = durable_hard_state(*crashed_disk, replica.group());
-    // Whoever has gone on to a later term may have voted.
+    // A member that has moved on to a later term may have voted.
     return state && (state->term > core.term() ||
                      (state->term == core.term() && state->vote == core.self()));
   };
@@ -354,7 +356,7 @@ void SafetyChecks::observe_log(SimNode& node, const server::Replica& replica, co
   const auto [known, first] = chains.try_emplace(last, replica.log().last_chain());
   if (!first && known->second != replica.log().last_chain()) {
     violation(node, replica.group(),
-              fmt::format("its log up to {} is another than that of another replica", show(last)));
+              fmt::format("its log up to {} differs from that of another replica", show(last)));
   }
   if (replica.core().last() != last) return;
   const auto [members, fresh] =
@@ -362,7 +364,7 @@ void SafetyChecks::observe_log(SimNode& node, const server::Replica& replica, co
   if (!fresh && members->second != replica.core().membership()) {
     violation(
         node, replica.group(),
-        fmt::format("with a log up to {} its members are others than those of another replica",
+        fmt::format("with a log up to {} its members differ from those of another replica",
                     show(last)));
   }
 }
@@ -371,7 +373,7 @@ void SafetyChecks::take_committed(SimNode& node, const server::Replica& replica,
                                   Index to) {
   CommittedLog& committed = groups_[replica.group()].committed;
   for (Index index = from; index <= to; index = index.next()) {
-    // What lies before the log's first entry was looked at when it was applied.
+    // Entries before the start of the log were checked when they were applied.
     const std::optional<Term> term = replica.core().term_at(index);
     if (!term) continue;
     const LogId entry{.term = *term, .index = index};

@@ -1,5 +1,7 @@
 #pragma once
 
+// The Raft and replica invariants that the simulator checks continuously.
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -26,49 +28,49 @@
 
 namespace lignum::jepsen {
 
-// Checks the safety promises of Raft and of the replicas after every step of a simulated run.
+// Checks the safety invariants after every step of a simulated run.
 //
-// Compares what the replicas report with what the simulated disks contain, and trusts only the
-// disks. Incremental: a check looks only at what has changed since the last one. A breach is
-// reported to the World and ends the run. Owned by a Run.
+// Compares what the replicas report with the contents of the simulated disks, and trusts only the
+// disks. Each check examines only what changed since the previous one. A violation is reported to
+// the World and ends the run. Owned by a Run.
 //
-//   - Each term of a group has at most one leader. The leader has every committed entry, and the
-//     disks of a majority of its voters contain their votes for it. It only appends, and commits by
-//     counting followers only entries of its own term (thesis 3.6.2). What it knows its followers
-//     to have never shrinks.
-//   - Within one life, a replica's term, commit index and applied index never decrease; applied <=
-//     commit, and applied <= what it has flushed.
-//   - A leader's commit index is what the majorities of its members have, counted again here. A
-//     joint membership ends when it is committed, and not before (thesis 4.3).
-//   - Log matching: logs that end in the same (term, index) have the same chain, so the same
-//     earlier entries, and the same members. All replicas have the same chain of committed entries.
-//   - A vote or a candidacy is on the sender's disk when it is sent, and is the only one of its
-//     term. So is everything that an append reply promises, and it matches the leader's log. What a
-//     replica has applied is on its disk, and committed entries are on a majority of disks. To
-//     check this, a disk is sometimes copied as a power cut would leave it, without anything that
-//     was not synced, and opened.
-//   - A replica still has what it has acknowledged and applied, even after a restart. Its log
-//     contains everything that it reports as durable.
-//   - Replicas that have applied the same entries have the same state (state_checks.h).
-//   - A node speaks only for its own member. All facts are stored by member: if a node loses its
-//     disk, the old member counts with what that disk contained, as if it had stopped for good, and
-//     the new member starts with nothing.
+// - Each term of a group has at most one leader. The leader has every committed entry, and a
+//   majority of its voters have their votes for it on disk. It only appends, and commits by
+//   counting replicas only entries of its own term (thesis 3.6.2). Its match index for a follower
+//   never decreases.
+// - Within one process lifetime, a replica's term, commit index and applied index never decrease;
+//   applied <= commit, and applied <= flushed.
+// - A leader's commit index is held by a quorum, which is recounted here. A joint configuration is
+//   left only after it is committed (thesis 4.3).
+// - Log Matching: logs that end in the same (term, index) have the same hash chain, hence the same
+//   earlier entries, and the same members. All replicas have the same chain of committed entries.
+// - A vote or candidacy is on the sender's disk when it is sent, and is the only one in its term.
+//   Everything that an append reply acknowledges is on disk and matches the leader's log. Applied
+//   entries are on the replica's disk, and committed entries are on a majority of disks. To check
+//   this, a disk is occasionally copied without its unsynced changes, as after a power cut, and
+//   opened.
+// - A replica retains what it has acknowledged and applied, even across restarts. Its log contains
+//   everything that it reports as durable.
+// - Replicas that have applied the same entries have the same state (state_checks.h).
+// - A node sends messages only as its own member. All state is tracked per member: if a node loses
+//   its disk, the old member counts as permanently stopped with the contents of that disk, and the
+//   new member starts empty.
 class SafetyChecks {
  public:
   explicit SafetyChecks(World& world);
 
   // Sets the nodes of the cluster. They must outlive this object.
   void watch(std::vector<SimNode*> nodes);
-  // Disks will be damaged at rest: a replica may be halted until it is repaired, and the contents
-  // of a disk prove nothing. `beyond`: terms and votes may be lost, too.
+  // Declares that disks will be corrupted at rest: a replica may halt until it is repaired, and
+  // disk contents prove nothing. With `beyond`, terms and votes may be lost too.
   void expect_corruption(bool beyond) {
     corruption_expected_ = true;
     replicas_last_ = false;
     losses_expected_ = beyond;
   }
-  // The nodes make and delete replicas while they run.
+  // Declares that running nodes will create and delete replicas.
   void expect_moves() { replicas_last_ = false; }
-  // Called after everything that ran on the node.
+  // Called after every event on the node.
   void observe(SimNode& node);
   // Called when the node sends a message.
   void on_send(SimNode& node, const net::PeerMessage& message);
@@ -89,7 +91,7 @@ class SafetyChecks {
   // The state of a replica at the last check.
   struct Seen {
     std::uint64_t life = 0;
-    // After the repair of a log there is a new replica in the same life.
+    // A log repair creates a new replica within the same process.
     const server::Replica* replica = nullptr;
     Term term;
     Index commit;
@@ -104,8 +106,8 @@ class SafetyChecks {
     bool joint = false;
     // For a leader: what its followers have.
     std::vector<raft::PeerStatus> peers{};
-    // The highest log position that it has promised to have, and the term of the leader that got
-    // this promise.
+    // The highest log position that the replica has acknowledged, and the term of the leader that
+    // received the acknowledgement.
     LogId promised;
     Term promised_in;
   };
@@ -131,10 +133,10 @@ class SafetyChecks {
   [[nodiscard]] const server::Replica* find_replica(SimNode& node, GroupId group);
   void observe_replica(SimNode& node, const server::Replica& replica, Seen& seen);
   void observe_role(SimNode& node, const server::Replica& replica, const Seen& seen);
-  // Checks a single replica and its changes, independent of its role.
+  // True if a later leader may legitimately have replaced what the replica acknowledged.
   [[nodiscard]] bool overruled(const server::Replica& replica, const Seen& seen);
-  // True if everything that the replica has promised was already committed. Then every later leader
-  // has it, and none replaces it.
+  // True if everything that the replica has acknowledged is already committed, so that every later
+  // leader has it and none may replace it.
   [[nodiscard]] bool acked_is_committed(GroupId group, const Seen& seen);
   void observe_state(SimNode& node, const server::Replica& replica, Seen& seen);
   // Checks that its log has everything that it acknowledged, unless a later leader replaced it.
@@ -159,7 +161,7 @@ class SafetyChecks {
     return seen.life == node.lives() && seen.replica == &replica;
   }
   [[nodiscard]] bool probe_is_due(std::uint64_t probes);
-  // Who voted, and when.
+  // A voter and a term.
   using Ballot = std::pair<ReplicaId, Term>;
   void check_vote(SimNode& node, GroupId group, const Ballot& ballot, const ReplicaId& vote);
   void check_votes_kept(const SimNode& node, const server::Replica& replica);
@@ -179,7 +181,7 @@ class SafetyChecks {
   Counts counts_;
   bool corruption_expected_ = false;
   bool losses_expected_ = false;
-  // A node has the same replicas as long as it runs.
+  // True if a node's set of replicas is fixed while it runs.
   bool replicas_last_ = true;
 };
 

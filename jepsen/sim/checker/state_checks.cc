@@ -25,7 +25,7 @@ namespace lignum::jepsen {
 
 namespace {
 
-// Sessions are compared after one in so many entries.
+// Producer state is compared once per this many entries.
 constexpr std::uint64_t kSessionsOneIn = 8;
 
 // A hash over numbers, one after the other.
@@ -50,7 +50,7 @@ class Digest {
   std::uint64_t hash_ = 1;
 };
 
-// Does not use the encoding of checkpoints and images, because that may lack a field.
+// Does not use the encoding of checkpoints and snapshot files, because that might omit a field.
 std::uint64_t digest_shards(const server::ShardState& state) {
   Digest digest;
   for (const auto& [key, shard] : state.shards()) {

@@ -1,5 +1,7 @@
 #pragma once
 
+// Checks that the replicated state machines are deterministic.
+
 #include <cstdint>
 #include <map>
 #include <optional>
@@ -11,11 +13,11 @@
 
 namespace lignum::jepsen {
 
-// Checks that replicas which have applied the same entries serve the same: shards, producers,
-// catalogue and closed time. It must not matter whether a replica applied every entry, started from
-// a checkpoint, or installed a snapshot.
+// Checks that replicas that have applied the same entries have the same shards, producer state,
+// cluster metadata and closed time, whether they applied every entry, started from a checkpoint or
+// installed a snapshot.
 //
-// After each change, compares a replica with the first one that had applied the same entry. Part of
+// After each change, compares a replica with the first one that applied the same entry. Part of
 // SafetyChecks.
 class StateChecks {
  public:
@@ -31,7 +33,7 @@ class StateChecks {
     Term term;
     TimeUs closed = 0;
     std::uint64_t state = 0;
-    // Over the sessions of producers. There are many, so only for some entries.
+    // Hash of the producer state. Expensive, so computed only for some entries.
     std::optional<std::uint64_t> sessions{};
   };
   [[nodiscard]] static std::optional<Known> capture(SimNode& node, const server::Replica& replica);

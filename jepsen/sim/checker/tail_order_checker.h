@@ -1,5 +1,7 @@
 #pragma once
 
+// Checks and records what the tails of a simulated run deliver.
+
 #include <compare>
 #include <cstddef>
 #include <cstdint>
@@ -28,7 +30,7 @@ struct ReaderPositions {
   struct ShardPosition {
     // The offset after the last delivered record; none before the first one.
     std::optional<Offset> next;
-    // What every tail since then has wanted.
+    // The filter that all tails since that record have in common.
     Wanted passing;
   };
   // Every shard that it reads.
@@ -40,14 +42,14 @@ struct ReaderPositions {
 };
 
 // Adds the events of one tail to the history, so that the final check can find missed records.
-// Checks two things at once: the order of merged records, and that each record is unchanged.
+// Checks immediately that merged records are in order and that each record is unchanged.
 //
-// Owned by the user of the tail. If another tail continues from its cursor, ReaderPositions carries
-// the position of each shard over to the next witness.
+// Owned by the user of the tail. If another tail resumes from its cursor, ReaderPositions carries
+// the position in each shard over to the next checker.
 class TailOrderChecker {
  public:
-  // For a tail that continues from `places` and may deliver only `wanted`. The workload outlives
-  // the witness.
+  // Checks a tail that resumes from `positions` and may deliver only `wanted`. The workload must
+  // outlive the checker.
   TailOrderChecker(Workload& workload, ReaderPositions positions, const Wanted& wanted);
 
   // The tail was opened at the end of the log: it wants what is appended from now on.
@@ -66,7 +68,7 @@ class TailOrderChecker {
   // Moves the tail forward to `offset`.
   void go_to(ShardKey shard, ShardPosition& position, Offset offset);
   void record_event(ShardKey shard, Tail tail);
-  // Null, and a breach, if the tail does not read this shard.
+  // Reports a violation and returns null if the tail does not read this shard.
   [[nodiscard]] ShardPosition* position_of(ShardKey shard);
   [[nodiscard]] Wanted asked(Wanted passing) const;
   void violation(const std::string& what);

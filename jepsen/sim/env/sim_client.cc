@@ -321,7 +321,7 @@ void SimClient::on_stream_bytes(StreamNumber stream, std::vector<std::byte> byte
       const Bytes header = message->header;
       if (header.size() > INT_MAX ||
           !response.ParseFromArray(header.data(), static_cast<int>(header.size()))) {
-        return lose(stream, Error(Errc::kProtocol, "the node sent a header that is none"));
+        return lose(stream, Error(Errc::kProtocol, "the node sent an invalid header"));
       }
       core_.on_message(found->second.connection, found->second.generation, std::move(response),
                        std::move(message->payload), world_.now());

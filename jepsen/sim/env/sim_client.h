@@ -1,5 +1,7 @@
 #pragma once
 
+// The client library running on the simulated network.
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -51,8 +53,8 @@ class SimTail {
  public:
   SimTail(std::uint64_t the_number, net::TailReader::Options options, TailRoute the_route)
       : number(the_number), route(the_route), reader(std::move(options)) {}
-  // Unique for this client. So a late reply to an earlier tail is not taken for one to this tail,
-  // even if it has the same address in memory.
+  // Unique within the client, so that a late reply to an earlier tail is not mistaken for a reply
+  // to this one, even if the memory address is reused.
   const std::uint64_t number;
   const TailRoute route;
   net::TailReader reader;

@@ -15,8 +15,8 @@ namespace {
 
 void apply(SimNames& names, const SimDirectory::Change& change) {
   if (!change.from.empty()) {
-    // By entry, not by name: a removal or rename that outlives the loss of an earlier rename must
-    // not hit an older file of the same name.
+    // Match by entry, not by name: a removal or rename that survives the loss of an earlier rename
+    // must not affect an older file of the same name.
     std::erase_if(names, [&](const auto& name) { return name.second == change.entry; });
   }
   if (!change.to.empty()) {

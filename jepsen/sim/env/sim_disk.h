@@ -1,5 +1,7 @@
 #pragma once
 
+// An in-memory file system with crash simulation and fault injection.
+
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -88,7 +90,7 @@ struct SimDiskOptions {
 // A SimDisk is a tree of directories and files. Each has two states: what a process sees now, and
 // what would be there after a crash. Writes, size changes, creations, renames and removals are
 // pending until the right sync. crash() makes the disk that a power cut would leave, from a seed
-// and a choice of what survives. The original is not changed, so one run gives many crash images.
+// and a choice of what survives. The original is not changed, so one run gives many crash states.
 //
 //   SimDisk disk;
 //   disk.crash_at(17);                          // the 17th mutating call and all later ones fail
@@ -150,9 +152,9 @@ class SimDisk {
   void set_files_max(std::size_t files);
   [[nodiscard]] std::size_t open_files() const;
 
-  // Damage that no process notices. It is durable at once and not counted in operations(). Paths
-  // start at the root, for example "groups/1/segment-3". The file must exist (CHECKed). For a
-  // directory, erase() also removes everything below it.
+  // These functions corrupt files silently. The change is immediately durable and is not counted in
+  // operations(). Paths are relative to the root, for example "groups/1/segment-3". The file must
+  // exist (CHECKed). erase() removes a directory recursively.
   void flip(std::string_view path, std::uint64_t byte, std::uint8_t mask);
   void truncate(std::string_view path, std::uint64_t bytes);
   void erase(std::string_view path);

@@ -1,4 +1,4 @@
-// The names of a SimDisk: files and directories as storage/io/file.h hands them out.
+// The File and Directory handles (storage/io/file.h) of a SimDisk.
 
 #include <cstddef>
 #include <cstdint>
@@ -74,7 +74,7 @@ class SimDirectoryLock final : public storage::DirectoryLock {
   ~SimDirectoryLock() override { world_->unlock(*directory_); }
   SimDirectoryLock(const SimDirectoryLock&) = delete;
   SimDirectoryLock& operator=(const SimDirectoryLock&) = delete;
-  // There is no lock file that could go.
+  // There is no lock file that could be removed.
   [[nodiscard]] Result<void> check() const override { return {}; }
 
  private:

@@ -60,7 +60,7 @@ std::optional<Error> SimDisk::World::match_fault(const Attempt& call) {
         fault.span == FaultSpan::kOnce ? waiting.seen == fault.nth : waiting.seen >= fault.nth;
     if (due) {
       ++faults_injected_;
-      // A sync fails with nothing else (storage/io/file.h).
+      // A sync never fails with any other code (storage/io/file.h).
       const bool sync = call.op == DiskOp::kSync || call.op == DiskOp::kSyncDirectory;
       return Error(sync ? Errc::kIo : fault.error, call.call().describe() + ": injected fault");
     }

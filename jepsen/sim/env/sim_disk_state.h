@@ -1,5 +1,7 @@
 #pragma once
 
+// The internal state of SimDisk. Included only by its implementation files.
+
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -55,7 +57,7 @@ class SimDisk::World : public std::enable_shared_from_this<SimDisk::World> {
   Result<bool> exists(const DirectoryRef& ref, std::string_view name) EXCLUDES(mutex_);
   Result<std::vector<std::string>> list(const DirectoryRef& ref) EXCLUDES(mutex_);
   Result<void> sync_directory(const DirectoryRef& ref) EXCLUDES(mutex_);
-  // `parent` is the handle of `place`. It remembers a failed sync.
+  // `parent` is the handle of `ref`. It remembers a failed sync.
   Result<std::unique_ptr<storage::Directory>> open_directory(const DirectoryRef& ref,
                                                              std::string_view name,
                                                              storage::Directory& parent)
@@ -113,7 +115,7 @@ class SimDisk::World : public std::enable_shared_from_this<SimDisk::World> {
   Result<void> refuse_if_dead(const std::string& path) REQUIRES(mutex_);
   [[nodiscard]] std::uint64_t used() const REQUIRES(mutex_);
   [[nodiscard]] std::uint64_t left() const REQUIRES(mutex_);
-  // Returns how many of the `wanted` bytes the disk has room for.
+  // Returns how many of the `wanted` bytes fit on the disk.
   [[nodiscard]] std::uint64_t space_for(std::uint64_t wanted) REQUIRES(mutex_);
   // Returns the directory of the last component of `path`; CHECKs that it exists.
   SimDirectory& parent_of(std::string_view path) REQUIRES(mutex_);

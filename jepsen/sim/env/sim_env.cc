@@ -91,7 +91,7 @@ void SimThreadPools::run(Queue& queue, Job job) {
               });
   pump(queue);
   if (queue.pool == Pool::kFlush) {
-    // A worker is free: whose turn it is was decided by who asked first in the order of lines.
+    // A worker is free. Waiting lines are served in line order.
     for (auto& [line, waiting] : flushes_) pump(waiting);
   }
 }
@@ -117,7 +117,7 @@ void SimEnv::post(server::Task task) { node_.later(0, std::move(task)); }
 void SimEnv::run(server::Pool pool, server::Work work, server::WorkDone done) {
   if (node_.pools().submit(pool, line_, work, done)) return;
   node_.later(0, [refused = std::move(done)]() mutable {
-    refused(fail(Errc::kOverloaded, "too much work waits for the disk"));
+    refused(fail(Errc::kOverloaded, "the disk work queue is full"));
   });
 }
 
@@ -133,7 +133,7 @@ void SimEnv::wake_at(std::int64_t monotonic_us) {
 }
 
 void SimEnv::ring(SimNode& node, const std::shared_ptr<Timer>& timer, std::int64_t armed_for) {
-  // One that was overtaken by an earlier.
+  // This event was superseded by an earlier deadline.
   if (!timer->armed || timer->armed_for != armed_for) return;
   timer->armed = false;
   const std::optional<std::int64_t> due = timer->due;

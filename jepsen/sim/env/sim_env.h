@@ -1,6 +1,6 @@
 #pragma once
 
-// The ports of a simulated node, and its pools.
+// The simulated implementation of server::Env, and the thread pools behind it.
 
 #include <array>
 #include <cstddef>
@@ -24,24 +24,25 @@ namespace lignum::jepsen {
 struct DiskLatency {
   Moment least = 20;
   Moment most = 300;
-  // With this rate (per million) a piece takes up to `stall` longer.
+  // At this rate (per million), a job takes up to `stall` longer.
   std::uint32_t stall_rate = 0;
   Moment stall = 200'000;
   std::uint32_t flush_workers = 8;
-  // Rate (per million) at which kRead and kBackground refuse work although there is room.
+  // Rate (per million) at which kRead and kBackground reject work although their queues are not
+  // full.
   std::uint32_t refuse_rate = 0;
 };
 
-// The simulated thread pools of a node. Work runs later, in any order that the pools allow.
+// The simulated thread pools of a node. Jobs run later, in any order that the real pools allow.
 //
-// Owned by one life of a SimNode. Follows server/base/env.h: work for kFlush of one line (the
-// ports of one group) runs one piece at a time, in order, and none after a failed one. Lines run in
-// parallel on a few workers. The background and the preparing thread run their work in order, the
-// readers do not. Every piece takes some time before and after it uses the disk, so a crash can
-// happen before it, during it (SimDisk::crash_at), or before its result is reported.
+// Owned by one life of a SimNode. Follows server/base/env.h: the kFlush jobs of one line (the Env
+// of one group) run one at a time, in order, and none runs after a failure. Lines run in parallel
+// on a few workers. The background and preparation pools run jobs in order; the read pool does not.
+// Every job takes time before and after it uses the disk, so a crash can happen before it, during
+// it (SimDisk::crash_at), or before its result is reported.
 class SimThreadPools {
  public:
-  // Limit for the waiting pieces of one pool. Further ones are refused, except for flushes.
+  // Limit on the queued jobs of one pool. Further jobs are rejected, except for flushes.
   static constexpr std::size_t kWaitingMax = 1024;
 
   // The functions of the node that the pools use.
@@ -91,13 +92,14 @@ class SimThreadPools {
 
 class SimNode;
 
-// The Ports of a group on a simulated node.
+// The Env of a group on a simulated node.
 //
-// One for each group in one life of a node, and one for its start; owned by the group host. Tasks
-// and timers become events of the world's queue, disk work goes to the node's SimThreadPools.
+// There is one per group in each life of a node, and one for startup; the group host owns them.
+// Tasks and timers become events in the world's queue, and disk work goes to the node's
+// SimThreadPools.
 class SimEnv final : public server::Env {
  public:
-  // `line` is the number of these ports within one life. The node must outlive them.
+  // `line` numbers this Env within one life. The node must outlive it.
   SimEnv(SimNode& node, std::uint32_t line);
   ~SimEnv() override;
   SimEnv(const SimEnv&) = delete;
@@ -113,7 +115,7 @@ class SimEnv final : public server::Env {
   void report(server::Severity severity, std::string text) override;
 
  private:
-  // Shared with its events, which may run after the ports are destroyed.
+  // Shared with its events, which may run after the Env is destroyed.
   struct Timer {
     std::function<void()> callback;
     std::optional<std::int64_t> due;

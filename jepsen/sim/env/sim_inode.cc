@@ -165,7 +165,7 @@ void SimInode::apply(PagedBytes& target, const Change& change) const {
   }
 }
 
-// A sector written anew and synced is good, whatever became of an abandoned write to it.
+// A sector that is rewritten and synced is intact, regardless of an abandoned write to it.
 void SimInode::supersede(std::size_t newer) {
   const Change& synced = pending_[newer];
   for (std::size_t i = 0; i < newer; ++i) {
@@ -221,7 +221,7 @@ PagedBytes SimInode::crashed(CrashRandom& dice, Survival data, bool tear) const 
   PagedBytes result = durable_;
   const std::uint64_t percent = dice.draw_percent();
   const std::uint64_t last_write = last_pending_write();
-  bool sizes_survive = true;  // a prefix of the size changes: their order is a journal's
+  bool sizes_survive = true;  // size changes are journaled, so a prefix survives
   for (const Change& change : pending_) {
     if (change.resized) {
       sizes_survive = sizes_survive && data != Survival::kNone &&

@@ -93,7 +93,7 @@ class SimInode {
   std::size_t read(std::uint64_t position, std::span<std::byte> out) const {
     return now_.read(position, out);
   }
-  // `call` is the number of the write, which tells a crash which one was the last.
+  // `call` numbers the write, so that a crash can identify the last one.
   void write(std::uint64_t position, Bytes data, std::uint64_t call);
   void resize(std::uint64_t bytes);
   void sync();
@@ -106,7 +106,7 @@ class SimInode {
   [[nodiscard]] PagedBytes crashed(CrashRandom& dice, Survival data, bool tear) const;
   [[nodiscard]] const PagedBytes& current() const { return now_; }
 
-  // Sets both states, for damage or a new disk.
+  // Sets both the visible and the durable contents, for corruption or a new disk.
   void put(const PagedBytes& bytes);
   void flip(std::uint64_t byte, std::uint8_t mask);
 

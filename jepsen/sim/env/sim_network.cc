@@ -205,7 +205,7 @@ void SimNetwork::arrive(StreamNumber number, std::size_t end, Item item) {
     deliver(stream, number, end, std::move(item));
     return;
   }
-  // Nobody there. The machine, where it is up, says so.
+  // No process is listening. If the machine is up, it refuses the connection.
   const bool answers = host.user != nullptr || host.death == Death::kReset;
   if (answers && item.kind == ItemKind::kBytes && stream.to.at(1 - end).open) {
     enqueue(number, 1 - end, {.kind = ItemKind::kClose, .bytes = {}});
@@ -261,7 +261,7 @@ void SimNetwork::break_stream(StreamNumber number) {
     direction.held.clear();
     direction.held_bytes = 0;
     if (!direction.open) continue;
-    // What is on its way still comes.
+    // Bytes already in flight are still delivered.
     pass(number, end, {.kind = ItemKind::kClose, .bytes = {}});
   }
   forget_if_closed(number);
@@ -271,7 +271,7 @@ void SimNetwork::forget_if_closed(StreamNumber number) {
   const auto found = streams_.find(number);
   if (found == streams_.end()) return;
   const Stream& stream = found->second;
-  // One that never stood has no end that listens.
+  // A stream that was never established has no accepting end.
   if (!stream.to[0].open && !stream.to[1].open) streams_.erase(found);
 }
 

@@ -21,7 +21,7 @@ using Moment = net::Moment;
 struct LinkConditions {
   Moment delay_min = 50;
   Moment delay_max = 500;
-  // With this rate something takes `tail` longer.
+  // At this rate (per million), a delivery takes `tail` longer.
   std::uint32_t tail_rate = 0;
   Moment tail = 50'000;
   // Messages are lost. Bytes in a stream arrive late, because TCP sends them again.
@@ -81,7 +81,7 @@ enum class Death : std::uint8_t {
 // with faults.
 //
 // Hosts are numbered: nodes first, then clients. Every ordered pair of hosts has a Link. A stream
-// never loses or reorders bytes, but they may arrive late, in other pieces or with a flipped bit,
+// never loses or reorders bytes, but they may arrive late, in other chunks or with a flipped bit,
 // or the stream may break. While a link is blocked, its bytes wait, and after some time the stream
 // breaks. A message between nodes may be lost, duplicated, delayed, reordered, repeated much later,
 // or have a flipped bit. When a host dies, its streams end: the other end learns that at once or,
@@ -109,7 +109,7 @@ class SimNetwork {
   StreamNumber connect(HostNumber from, HostNumber to);
   // Sends bytes from the end at `host`. Does nothing if that end is closed.
   void send(HostNumber host, StreamNumber stream, std::vector<std::byte> bytes);
-  // Closes the end at `host`. The other end is told after it has received everything that was sent.
+  // Closes the end at `host`. The other end is notified after it has received all pending bytes.
   void close(HostNumber host, StreamNumber stream);
 
   // Sends one message to another host; it may be lost. `kind` is the type of the message
@@ -159,7 +159,7 @@ class SimNetwork {
   void accept(StreamNumber number, Stream& stream);
   // Sends the held items if the link is free again.
   void retry(StreamNumber number, std::size_t end);
-  // Closes the stream and tells both ends.
+  // Closes the stream and notifies both ends.
   void break_stream(StreamNumber number);
   void forget_if_closed(StreamNumber number);
 

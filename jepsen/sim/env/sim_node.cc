@@ -62,7 +62,7 @@ constexpr Moment kBootMax = 30'000;
 constexpr Moment kStopMax = 10'000'000;
 // Small, so that it is used up now and then.
 constexpr std::uint64_t kReserveBytes = std::uint64_t{256} << 10;
-// Per million of the messages that nothing can bring to where they go.
+// Of every million undeliverable messages, this many are reported to the sender.
 constexpr std::uint32_t kUnreachableRate = 200'000;
 constexpr Moment kUnreachableMax = 50'000;
 // Incarnations are numbered by disk, then by node.
@@ -70,7 +70,7 @@ constexpr std::uint64_t kNodesMax = 1000;
 constexpr std::string_view kAddressStart = "node-";
 constexpr std::string_view kAddressEnd = ":7400";
 
-// Each alternative of a message, and each of those of consensus, has a number of its own.
+// Each message type, including each Raft message type, has its own number.
 std::size_t kind_of(const net::PeerMessage& message) {
   const auto* const raft = std::get_if<raft::Message>(&message.body);
   return raft == nullptr ? 1000 + message.body.index() : raft->body.index();
@@ -97,7 +97,7 @@ ReplicaId replica_of(HostNumber node, std::size_t disks_lost) {
   return {.node = NodeId(node + 1), .incarnation = NodeIncarnation(kNodesMax * (disk + 1) + node)};
 }
 
-// One run of the process. Members are unmade from the last to the first.
+// One process lifetime. Members are destroyed in reverse order.
 struct SimNode::Life {
   std::unique_ptr<storage::Directory> root;
   std::unique_ptr<storage::StateStore> store;
@@ -125,7 +125,7 @@ SimNode::SimNode(World& world, SimNetwork& network, HostNumber number, const Nod
   if (number >= plan.members) return;
   bootstrap_ = {.groups = plan.data_groups, .cluster = {}, .incarnation = {}, .members = {}};
   bootstrap_->cluster.bytes[0] = std::byte{7};
-  // Every log begins with these; who comes later is taken in by an entry.
+  // Every log starts with these members; later ones are added by configuration entries.
   for (HostNumber node = 0; plan.members > 1 && node < plan.members; ++node) {
     bootstrap_->members.push_back(replica_of(node));
   }
@@ -227,7 +227,7 @@ void SimNode::boot() {
     if (opened.error().code() == Errc::kIo && disk_->faults_injected() > 0) return disk_failed(why);
     end_process(Death::kReset);
     disk_->restart();
-    // On a new disk that is full there is no room for a directory: whoever runs it tries again.
+    // A new disk that is full has no space for the directory, so the start is retried.
     const Errc want = opened.error().code();
     if (want == Errc::kTooManyFiles || (!made_ && want == Errc::kNoSpace)) {
       return watcher_.on_down(*this);
@@ -258,7 +258,7 @@ void SimNode::boot() {
                              .address_of = address_of,
                              .access = {.reachable = true, .insecure = true},
                              .budgets = budgets});
-  // A node whose catalogue has to be repaired talks to the others before it serves anybody.
+  // A node whose cluster metadata needs repair talks to its peers before it serves clients.
   if (opened->repairing > 0) network_.join(number_, *this);
   life.host->start([this] { serve(); });
 }
@@ -299,10 +299,10 @@ bool SimNode::lost_a_group() {
 }
 
 void SimNode::settle() {
-  // A group that halts over a read that failed serves again after a start, as the runbook says.
+  // A group that halts after a failed read serves again after a restart, as the runbook says.
   if (disk_->crashed() || death_ || lost_a_group()) {
-    // After a failed write the page cache shows what may never reach the disk, so the runbook has
-    // the machine started anew (docs/operating/disk-failure.md).
+    // After a failed write the page cache may hold data that never reaches the disk, so the runbook
+    // calls for a reboot (docs/operating/disk-failure.md).
     const bool tears = random_.chance(1, 4);
     power_cut({.data = random_.chance(1, 3) ? Survival::kNone : Survival::kRandom,
                .names = random_.chance(1, 3) ? Survival::kNone : Survival::kRandom,
@@ -402,7 +402,7 @@ void SimNode::stop() {
   world_.note(TraceKind::kCrash, number_, 2, boot_count_);
   life_->server->drain();
   life_->host->stop([this] { stopped_ = true; });
-  // The process does not wait for ever.
+  // The process does not wait forever.
   later(kStopMax, [this] { stopped_ = true; });
 }
 
@@ -436,10 +436,10 @@ void SimNode::send(const net::PeerMessage& message) {
     const Bytes bytes = payload.bytes();
     encoded.head.insert(encoded.head.end(), bytes.begin(), bytes.end());
   }
-  // To the node, whoever it is by now.
+  // Addressed to the node, whatever its current identity.
   const bool sent = network_.send_message(number_, world_.hosts.at(message.to().node),
                                           std::move(encoded.head), kind_of(message));
-  // As where a connection breaks: now and then, and a while later.
+  // Like a broken connection, this is reported only sometimes, and after a delay.
   if (sent || !draw_chance(random_, kUnreachableRate)) return;
   later(draw_between(random_, 0, kUnreachableMax), [this, to = message.to()] {
     if (host() != nullptr) host()->unreachable(to.node);
@@ -458,7 +458,7 @@ void SimNode::on_message(std::vector<std::byte> bytes) {
       rest = rest.subspan(count);
       received = reader.next();
     }
-    // What fails its checksum ends the connection between nodes, and with it the message.
+    // A checksum failure closes the peer connection, which drops the message.
     if (!received || !*received || !reader.at_boundary()) {
       reader = net::MessageReader(net::kPeerLimits);
       return;
@@ -472,7 +472,7 @@ void SimNode::disk_failed(std::string text) {
   for (const Errc shortage : {Errc::kTooManyFiles, Errc::kNoSpace}) {
     if (!text.contains(errc_name(shortage))) continue;
     world_.violate(Verdict::kSafety,
-                   fmt::format("node {} takes a shortage for a failed disk: {}", number_, text));
+                   fmt::format("node {} mistakes resource exhaustion for a failed disk: {}", number_, text));
   }
   if (!death_) death_ = std::move(text);
 }

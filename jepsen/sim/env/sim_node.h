@@ -1,5 +1,7 @@
 #pragma once
 
+// A complete Lignum node running inside the simulator.
+
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -55,11 +57,11 @@ struct NodePlan {
   std::size_t snapshot_chunk_bytes = net::kSnapshotChunkBytes;
   std::uint64_t snapshot_bytes_per_second = server::TransferRateLimiter::kBytesPerSecond;
   server::ScrubRate scrub;
-  // See Placer.
+  // See ReplicaAllocator.
   std::int64_t replace_after_us = 600'000'000;
   // See ConfirmedClock::kProofUs.
   std::int64_t clock_proof_us = server::ConfirmedClock::kProofUs;
-  // Limit for the producer sessions of a shard.
+  // Limit on the producers whose state a shard remembers.
   std::size_t producer_sessions_max = server::ProducerTable::kSessionsMax;
   // Limit for the requests of one connection without a reply.
   std::size_t outstanding_max = 4096;
@@ -85,28 +87,29 @@ class NodeObserver {
   virtual void on_refused(SimNode& node, const std::string& why) = 0;
   // The node starts and must first repair `groups` of its logs from other nodes.
   virtual void on_repairing(SimNode& node, std::size_t groups) = 0;
-  // The node starts without an identity. It goes on when join() is called.
+  // The node starts without an identity. It continues when join() is called.
   virtual void on_joining(SimNode& node) = 0;
 };
 
-// A complete node in a simulated world: the real host, groups, logs and services, over a simulated
-// disk, clock, network and thread pools.
+// A node in a simulated world: the real host, groups, logs and services, on a simulated disk,
+// clock, network and thread pools.
 //
 //      start            serving                     power cut, kill, disk_failed, stop
 //   kDown --> kBooting ---------> kServing --------------------------------------------> kDown
 //                 \------------------------------------------------------------------------^
 //
-// Owned by a Run. A node has several lives; each one corresponds to a process. A life ends with a
-// crash, and its timers, tasks and disk work are dropped. The disk stays, as the crash left it, and
-// so does the state store, whose writes are durable at once, like synced writes of LevelDB. While a
-// node is paused, everything waits until it resumes.
+// Owned by a Run. Each process that runs on the node is called a life. When a life ends, its
+// timers, tasks and disk work are dropped. The disk remains as the crash left it, and so does the
+// state store, whose writes are immediately durable, like synced LevelDB writes. While a node is
+// paused, its events wait until it resumes.
 //
-// A node that loses its disk becomes another member, because it has forgotten what it promised.
+// A node that loses its disk becomes a new member, because it has forgotten its votes and
+// acknowledgements.
 class SimNode final : public StreamHandler {
  public:
   enum class State : std::uint8_t { kDown, kBooting, kServing };
-  // The identity of a node after its disk is lost. kAnotherNode: the one that it gets when it
-  // joins. kSameMember is a mistake, for tests of the checks.
+  // The identity of a node after it loses its disk. With kAnotherNode it is assigned one when it
+  // joins. kSameMember is deliberately unsafe, for testing the checkers.
   enum class RejoinMode : std::uint8_t { kAnotherMember, kAnotherNode, kSameMember };
 
   // All references must outlive the node. `number` is also its host number in the network.
@@ -119,7 +122,7 @@ class SimNode final : public StreamHandler {
   [[nodiscard]] HostNumber number() const { return number_; }
   // Its current identity. Its replicas have the same one, except for those that came later.
   [[nodiscard]] ReplicaId self() const { return self_; }
-  // False: it has to join first, and only its incarnation is known.
+  // If false, the node must join first, and only its incarnation is known.
   [[nodiscard]] bool has_identity() const { return bootstrap_.has_value(); }
   // The replica is, or was, on the present disk of this node.
   [[nodiscard]] bool has(const ReplicaId& replica) const { return belongs(replica, self_); }
@@ -128,34 +131,34 @@ class SimNode final : public StreamHandler {
   [[nodiscard]] bool paused() const { return paused_; }
   // Null while the node is down.
   [[nodiscard]] server::GroupHost* host();
-  // For requests that take no connection. Precondition: it serves.
+  // For requests that bypass the network. The node must be serving.
   [[nodiscard]] const server::ServiceContext& services() const;
   [[nodiscard]] SimDisk& disk() { return *disk_; }
   [[nodiscard]] const SimDisk& disk() const { return *disk_; }
   // Returns the disk of a current or former member of this node; for a former one, as it was when
   // it was lost. Null for other members.
   [[nodiscard]] const SimDisk* disk_of(const ReplicaId& member) const;
-  // Returns the newest entry of a group's log that a checkpoint or an image proves to have been
-  // flushed.
+  // Returns the newest entry of a group's log that a checkpoint or snapshot file proves to have
+  // been flushed.
   [[nodiscard]] Index proven(GroupId group);
   [[nodiscard]] std::uint64_t lives() const { return boot_count_; }
 
-  // Records that images on its disk were damaged.
+  // Records that snapshot files on the disk were corrupted.
   void note_snapshot_files_corrupted() { snapshot_files_corrupted_ = true; }
   [[nodiscard]] bool snapshot_files_corrupted() const { return snapshot_files_corrupted_; }
   // Its disk has a data directory.
   [[nodiscard]] bool has_data() const { return made_; }
-  // The open work of one group: "group 1: 3 reads parked". Empty if there is none, or if the node
-  // does not serve.
+  // Describes the pending work of one group, such as "group 1: 3 reads parked". Empty if there is
+  // none, or if the node is not serving.
   [[nodiscard]] std::string pending_counts();
   // For work on the data directory while the node is down.
   [[nodiscard]] storage::StateStore& store() { return *store_; }
 
-  // Lets its later lives ask other nodes.
+  // Sets the client that later lives use for requests to other nodes.
   void set_internal_client(server::Router::InternalClient client) {
     internal_client_ = std::move(client);
   }
-  // The cluster has taken it in.
+  // Called when the cluster has admitted the node.
   void join(const server::JoinOutcome& joined);
   // Actions on the node. start() is for a node that is down, power_cut() and wipe() for any node,
   // the others for a node that is not down.
@@ -177,10 +180,10 @@ class SimNode final : public StreamHandler {
   };
   [[nodiscard]] Copy copy() const;
   void put_back(const Copy& copy);
-  // Deletes the state store, as if LevelDB were damaged at the next start.
+  // Deletes the state store, as if LevelDB were found corrupt at the next start.
   void lose_state_store() { *store_ = storage::MemoryStateStore(); }
 
-  // Used by its ports and its server.
+  // The following are used by SimEnv and SimServer.
   [[nodiscard]] server::Now clocks() const { return clock_.read(world_.now()); }
   [[nodiscard]] Moment delay_until(std::int64_t monotonic_us) const {
     return clock_.delay_until(monotonic_us, world_.now());
@@ -204,7 +207,7 @@ class SimNode final : public StreamHandler {
   void serve();
   // Runs an action of this life now, or when the node resumes.
   void run(EventQueue::Action action);
-  // Called after everything that ran on the node. Ends the life if the node has died.
+  // Called after every event on the node. Ends the life if the node has died.
   void settle();
   // A disk error has halted one of its groups.
   [[nodiscard]] bool lost_a_group();
@@ -222,7 +225,7 @@ class SimNode final : public StreamHandler {
   NodeObserver& watcher_;
   Random random_;
   ReplicaId self_;
-  // What its data directory is made of.
+  // The options with which the data directory is created.
   std::optional<server::BootstrapOptions> bootstrap_;
   std::unique_ptr<SimDisk> disk_;
   bool made_ = false;
@@ -244,7 +247,7 @@ class SimNode final : public StreamHandler {
   bool stopped_ = false;
 };
 
-// Returns the identity of a node as a member after it has lost this many disks.
+// Returns the member identity of a node after it has lost `disks_lost` disks.
 [[nodiscard]] ReplicaId replica_of(HostNumber node, std::size_t disks_lost = 0);
 
 // Converts a node to its host:port, and back. Empty for other addresses.

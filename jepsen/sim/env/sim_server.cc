@@ -123,7 +123,7 @@ void SimServer::pump(StreamNumber stream) {
 void SimServer::pump_later(StreamNumber stream) {
   const auto found = connections_.find(stream);
   if (found == connections_.end() || std::exchange(found->second->pump_posted, true)) return;
-  // After what else this event has to say.
+  // Runs after the current event has produced all its output.
   node_.later(0, [this, stream, weak = std::weak_ptr(found->second)] {
     if (const ConnectionPtr still = weak.lock()) {
       still->pump_posted = false;

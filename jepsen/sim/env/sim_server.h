@@ -1,5 +1,7 @@
 #pragma once
 
+// The RPC server of a simulated node.
+
 #include <cstddef>
 #include <cstdint>
 #include <map>

@@ -41,7 +41,7 @@ bool EventQueue::step() {
   heap_.pop_back();
   now_ = due.when;
   ++steps_;
-  // Out of its slot first: it may ask for further events.
+  // Move the action out of its slot first, because it may schedule further events.
   Action action = std::exchange(slots_[due.slot], nullptr);
   free_slots_.push_back(due.slot);
   action();

@@ -1,7 +1,7 @@
 #pragma once
 
-// What everything in a simulation shares: virtual time and its events, the trace, and the clocks of
-// the machines.
+// The core of the deterministic simulator: virtual time, the event queue, the trace and the node
+// clocks.
 
 #include <cstddef>
 #include <cstdint>
@@ -74,7 +74,7 @@ enum class TraceKind : std::uint8_t {
   kServing,  // a node starts to serve
   kCrash,    // power loss, kill or shutdown
   kPause,    // a node is paused or resumed
-  kDisk,     // a piece of disk work ran
+  kDisk,     // a disk job ran
   kPacket,   // bytes arrived at an end of a stream, or a message at a node
   kStream,   // a stream was opened or has ended
   kFault,    // a fault begins or ends
@@ -83,7 +83,7 @@ enum class TraceKind : std::uint8_t {
   kRole,     // a replica changed its role
   kReport,   // a message for a node's operator
   kPhase,    // the run enters its next phase
-  kBuggify,  // a rare path was taken on purpose
+  kBuggify,  // a buggify point fired
   kSend,     // a node sends a Raft message to another one
 };
 
@@ -125,14 +125,14 @@ class Trace {
 // simulator itself is detected by its parent process.
 enum class Verdict : std::uint8_t {
   kClean = 0,
-  kSafety = 3,    // a promise was broken
+  kSafety = 3,    // a safety invariant was violated
   kLiveness = 4,  // everything was healed, but the cluster did not recover in time
   kCrash = 5,     // a CHECK or a signal
 };
 
 [[nodiscard]] std::string_view verdict_name(Verdict verdict);
 
-// A broken promise, which ends the run.
+// A violated invariant, which ends the run.
 struct InvariantViolation {
   Verdict verdict = Verdict::kSafety;
   Moment at = 0;
@@ -147,7 +147,7 @@ struct InvariantViolation {
 // stream does not change the others.
 class World {
  public:
-  // `story` gets the trace as text. Null: no text.
+  // `trace_output` receives the trace as text. May be null.
   World(std::uint64_t seed, std::FILE* trace_output) : trace(trace_output), seed_(seed) {}
 
   EventQueue queue;
@@ -162,7 +162,7 @@ class World {
   // Returns an independent stream of random numbers. Equal names give equal streams.
   [[nodiscard]] Random stream(std::string_view name) const { return Random(seed_, name); }
 
-  // Ends the run with a breach. Only the first one counts, because later ones may be its
+  // Ends the run with a violation. Only the first one is kept, because later ones may be its
   // consequences.
   void violate(Verdict verdict, std::string what);
   [[nodiscard]] const std::optional<InvariantViolation>& violation() const { return violation_; }

@@ -18,9 +18,9 @@ namespace lignum::jepsen {
 
 namespace {
 
-// Their rates come from streams of their own: what an older seed draws stays what it was.
+// These points draw their rates from separate streams, so that existing seeds are unchanged.
 constexpr std::array kYounger = {Buggify::kStorageSmallStateFile, Buggify::kStorageSmallChunk};
-// The same, and asked for so seldom in a run that they have to say yes more often.
+// Likewise, but reached so rarely that they need higher rates.
 constexpr std::array kLowRatePoints = {Buggify::kRaftForceSnapshot,
                                        Buggify::kServerFreshSnapshotFile};
 

@@ -1,5 +1,7 @@
 #pragma once
 
+// Decides which buggify points (raft/base/buggify.h) fire in a simulated run.
+
 #include <array>
 #include <cstdint>
 #include <map>
@@ -19,11 +21,10 @@ using BuggifyRates = std::array<std::uint32_t, kBuggifyPoints.size()>;
 // Newer points use a stream with their name, so that the runs of older seeds do not change.
 [[nodiscard]] BuggifyRates draw_buggify_rates(Random& random, std::uint64_t seed);
 
-// Decides in a simulated run which of the rare paths in raft/base/buggify.h are taken.
+// The BuggifyDecider of its thread for as long as it exists.
 //
-// While it exists, it is the decider of its thread. Each point has its own stream of random numbers
-// and its own rate from the plan; most rates are 0. Every rare path that is taken is in the trace.
-// Owned by a Run.
+// Each point has its own random stream and its own rate from the plan; most rates are 0. Every
+// firing is recorded in the trace. Owned by a Run.
 class BuggifyPlan final : public BuggifyDecider {
  public:
   BuggifyPlan(World& world, const BuggifyRates& rates);
@@ -32,7 +33,7 @@ class BuggifyPlan final : public BuggifyDecider {
   BuggifyPlan& operator=(const BuggifyPlan&) = delete;
 
   [[nodiscard]] bool decide(Buggify point) override;
-  // Takes no more rare paths.
+  // Disables all points.
   void end() { ended_ = true; }
   // Returns how often each point has fired, by name, without those that never did.
   [[nodiscard]] std::map<std::string_view, std::uint64_t> fired() const;

@@ -58,7 +58,7 @@ void ClockSkewNemesis::stop_all() {
   for (SimNode* node : nodes_) {
     if (node->state() != SimNode::State::kDown) node->kill();
   }
-  // Those that are wrong are wrong in another way afterwards.
+  // Skewed clocks have a different skew afterwards.
   for (std::size_t i = 0; i < plan_.always; ++i) nodes_[i]->clock().jump_wall(draw_distance());
   world_.queue.after(plan_.down_for, [this] {
     for (SimNode* node : nodes_) {

@@ -1,5 +1,7 @@
 #pragma once
 
+// The nemesis that skews wall clocks.
+
 #include <vector>
 
 #include "jepsen/sim/env/sim_node.h"
@@ -20,13 +22,12 @@ struct ClockSkewPlan {
   Moment down_for = 0;
 };
 
-// Sets the wall clocks of simulated nodes wrong, by a second to ten years, forwards or backwards.
+// Skews the wall clocks of simulated nodes by one second to ten years, in either direction.
 //
-// Most clocks become right again before they may be trusted (server/replica/clocks.h). If
-// the voters do not change, a minority of the nodes may have clocks that are always wrong. In some
-// runs all nodes are down for a while, so that nobody counts confirmed time. Owned by a Run. Used
-// only in runs without other clock faults (run_plan.cc), so that the true age of each record is
-// known.
+// Most clocks are corrected before they would be trusted (server/replica/clocks.h). If the voters
+// do not change, a minority of the nodes may be skewed permanently. In some runs all nodes are down
+// for a while, so that no node counts confirmed time. Owned by a Run. Used only in runs without
+// other clock faults (run_plan.cc), so that the true age of each record is known.
 class ClockSkewNemesis {
  public:
   // The nodes must outlive this object.
@@ -34,7 +35,7 @@ class ClockSkewNemesis {
   // Called before the nodes start.
   void apply_permanent_skew();
   void begin();
-  // Starts no further errors. Clocks that are wrong now still become right.
+  // Injects no further skew. Temporarily skewed clocks are still corrected.
   void end() { injecting_ = false; }
 
  private:

@@ -43,7 +43,7 @@ constexpr CrashModel kNothingUnsynced{.data = Survival::kNone, .names = Survival
 constexpr int kTries = 8;
 constexpr std::size_t kAnyBytes = std::size_t{64} << 20;
 
-// The directory of a group's log, and what it hangs on.
+// The directory of a group's log, and its parents.
 struct LogLocation {
   std::unique_ptr<storage::Directory> root;
   std::unique_ptr<storage::Directory> groups;
@@ -71,7 +71,7 @@ std::string log_path(GroupId group, const std::string& name) {
                      name);
 }
 
-// Nothing depends on them, so any of them may be damaged.
+// Nothing depends on these files, so any of them may be corrupted.
 void corrupt_search_indexes(SimNode& node, Random& random) {
   for (const SimDisk::FileInfo& file : node.disk().files()) {
     if (!file.path.ends_with(storage::kSearchIndexSuffix) || file.bytes == 0) continue;
@@ -79,7 +79,7 @@ void corrupt_search_indexes(SimNode& node, Random& random) {
   }
 }
 
-// Returns nothing unless the segment is packed.
+// Returns nothing unless the segment is compressed.
 std::optional<std::vector<std::byte>> uncompressed_bytes(storage::Directory& directory,
                                                          const std::string& name) {
   const auto file = storage::open_segment(directory, name);
@@ -144,7 +144,7 @@ bool CorruptionInjector::holds(SimNode& node, GroupId group, const CorruptedRang
     const auto items = corruption_map->read_retained(at.id.index, injected.last, kAnyBytes);
     if (!items || items->empty()) return false;
     for (const storage::RetainedItem& item : *items) {
-      // A hole there makes up for one here, not for an entry.
+      // A hole in the other log can replace a hole here, but not an entry.
       if (item.skip_to && item.skip_to->id.index >= injected.entry) return false;
       at = item.skip_to ? *item.skip_to
                         : storage::LogPosition{.id = item.entry.header.id(),
@@ -170,8 +170,8 @@ Index CorruptionInjector::snapshot_index(SimNode& node, GroupId group) {
 bool CorruptionInjector::may_corrupt(const Target& target, const Frame& frame) const {
   if (reach_.unproven || target.record.sealed) return true;
   const bool snapshot_index = frame.index && *frame.index <= target.proven;
-  // Where the last entry goes only a leader can say where the end was: corrupt_log_end() looks
-  // whether one can be elected.
+  // If the last entry is lost, only a leader can report where the log ended. corrupt_log_end()
+  // checks that one can be elected.
   bool end_stays = target.last || reach_.beyond;
   std::uint64_t proven_bytes = 0;
   for (const Frame& later : target.frames) {
@@ -188,7 +188,7 @@ bool CorruptionInjector::may_corrupt(const Target& target, const Frame& frame) c
 
 std::optional<CorruptionInjector::CorruptedRange> CorruptionInjector::injected(
     const Target& target) const {
-  // It may be all that proves an entry which was struck before.
+  // It may be the only proof of an entry that was corrupted earlier.
   const auto covers = [&target](const Frame& torn) {
     return torn.end > target.begin && torn.begin < target.end;
   };
@@ -270,7 +270,7 @@ std::string_view CorruptionInjector::corrupt_log_end(SimNode& node, Random& rand
     target->last = true;
     target->begin = last->begin + (random.chance(1, 2) ? 0 : random.below(last->end - last->begin));
     target->end = target->bytes.size();
-    // Only a leader can say where the end was.
+    // Only a leader can report where the log ended.
     if (!others_elect(node, group) || !allowed(node, *target)) continue;
     std::fill(target->bytes.begin() + static_cast<std::ptrdiff_t>(target->begin),
               target->bytes.end(), std::byte{0});
@@ -287,7 +287,7 @@ std::optional<std::uint64_t> CorruptionInjector::target_before_torn(Target& targ
   const auto torn = std::ranges::find_if(target.torn, [&last](const Frame& frame) {
     return frame.begin >= last->end && frame.flushed > last->begin;
   });
-  // What is sound behind it would say what is missing.
+  // An intact frame after it would reveal what is missing.
   if (torn == target.torn.end() || target.frames.back().begin > torn->begin) return std::nullopt;
   target.last = true;
   target.begin = last->begin;
@@ -337,7 +337,7 @@ std::string_view CorruptionInjector::corrupt_before_torn(SimNode& node, Random& 
   return {};
 }
 
-// Both are kept twice; what is checked by neither copy is not looked at.
+// Both are stored twice; bytes outside both checksums are never read.
 std::string_view CorruptionInjector::corrupt_other_file(SimNode& node, Random& random) const {
   std::vector<std::string> paths;
   for (const SimDisk::FileInfo& file : node.disk().files()) {
@@ -359,7 +359,7 @@ std::optional<CorruptionInjector::Target> CorruptionInjector::draw_target(SimNod
                                                                           GroupId group,
                                                                           Random& random,
                                                                           Part part) const {
-  // A copy, so that nothing of the disk's own faults is used up.
+  // Read from a copy, so that the disk's injected faults are not consumed.
   const auto copy = node.disk().clone();
   const auto location = location_of(*copy, group);
   if (!location) return std::nullopt;
@@ -400,7 +400,7 @@ std::string_view CorruptionInjector::corrupt_segment(SimNode& node, Target& targ
   return "segment lost";
 }
 
-// A bit of the file costs a whole piece of the segment.
+// One flipped bit in the file destroys an entire chunk of the segment.
 std::string_view CorruptionInjector::corrupt_compressed(SimNode& node, Target& target,
                                                         Random& random) const {
   const std::uint64_t byte = random.below(node.disk().contents(target.path).size());
@@ -443,7 +443,7 @@ std::string_view CorruptionInjector::corrupt_blocks(SimNode& node, Target& targe
   if (lost) {
     std::fill(at(target.begin), at(target.end), std::byte{0});
   } else {
-    // What was written here stands elsewhere, or what belongs elsewhere here.
+    // A misdirected write: this data went elsewhere, or other data landed here.
     const std::uint64_t from = random.below(bytes.size() / unit) * unit;
     const std::vector<std::byte> other(at(from), at(from + unit));
     std::ranges::copy(other, at(target.begin));
@@ -462,7 +462,7 @@ bool CorruptionInjector::healed(std::string& where) const {
           location ? storage::CorruptionMap::make(*location->directory, location->options, {})
                    : std::unexpected(location.error());
       if (corruption_map && corruption_map->intact()) continue;
-      where = fmt::format("node {}, group {}: its log is still damaged: {}", node->number(), number,
+      where = fmt::format("node {}, group {}: its log is still corrupt: {}", node->number(), number,
                           corruption_map ? "" : corruption_map.error().describe());
       for (std::size_t i = 0; corruption_map && i < corruption_map->segments().size(); ++i) {
         where += corruption_map->segments()[i].error;

@@ -1,5 +1,7 @@
 #pragma once
 
+// Injects corruption into the logs and snapshot files of simulated nodes.
+
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -18,55 +20,55 @@
 
 namespace lignum::jepsen {
 
-// The names under which World::faults counts damage. The first one is the sum of all damage at
-// rest.
+// The names under which World::faults counts disk faults. The first is the total of all corruption
+// at rest.
 inline constexpr std::string_view kCorruptionAtRest = "damage at rest";
 inline constexpr std::string_view kDiskError = "disk error";
 inline constexpr std::string_view kDiskErrorInRecovery = "disk error in recovery";
 // True if any of these has occurred, so data on a disk may be unreadable.
 [[nodiscard]] bool disk_faults_injected(const World& world);
 
-// Damages the simulated disks at rest: flipped bits, sectors that were never written or have the
-// data of others, missing segments.
+// Corrupts simulated disks at rest: flipped bits, lost and misdirected sector writes, and missing
+// segments.
 //
-// Normally only within what the cluster promises to survive. Before each strike the disks of all
-// other nodes are read, and a place is damaged only if a majority of them have sound copies of the
-// same entries. So committed entries are never lost, and any loss is a bug. Two more kinds of
-// damage are excluded (docs/log_format.md): the end of an active segment without proof that it was
-// flushed, because it looks like a torn write; and a whole active segment, because only a majority
-// without this node could tell where it ended.
+// By default it stays within the cluster's fault tolerance. Before each injection it reads the
+// disks of all other nodes, and corrupts a range only if a majority of them have intact copies of
+// the same entries. Committed entries therefore always survive, and any loss is a bug. Two more
+// cases are excluded (docs/log_format.md): the end of an active segment without proof that it was
+// flushed, which is indistinguishable from a torn write; and an entire active segment, because only
+// a majority without this node could determine where it ended.
 //
-// Images are damaged on one node only, because all others can send it theirs.
+// Snapshot files are corrupted on one node only, which can fetch them from any other.
 //
-// With Reach::beyond every copy may be damaged, including manifests and images. Then groups halt,
-// for good if no node has the missing data, but their replies must still be true.
+// With Reach::beyond any copy may be corrupted, including manifests and snapshot files. Groups may
+// then halt, permanently if no node has the missing data, but their replies must still be correct.
 //
-// Owned by the Faults of a run. Deterministic.
+// Owned by the SimNemesis. Deterministic.
 class CorruptionInjector {
  public:
   struct Reach {
-    // Damage any copy, beyond what the cluster promises to survive.
+    // Corrupt any copy, beyond the cluster's fault tolerance.
     bool beyond = false;
     // Also the end of an active segment.
     bool unproven = false;
-    // Also the images of the last node.
+    // Also the snapshot files of the last node.
     bool snapshot_files = false;
   };
   CorruptionInjector(std::vector<SimNode*> nodes, const Reach& reach)
       : nodes_(std::move(nodes)), reach_(reach) {}
 
-  // Damages the disk of `node` once. The node may be up or down. Returns the kind of damage. Empty:
-  // no suitable place was found.
+  // Corrupts the disk of `node` once. The node may be up or down. Returns the kind of corruption,
+  // or empty if no suitable target was found.
   std::string_view inject(SimNode& node, Random& random);
-  // Damages the last entry of a log, if a checkpoint or an image proves that it was flushed. The
-  // node must not lose its state store afterwards. Returns as strike().
+  // Corrupts the last entry of a log, if a checkpoint or snapshot file proves that it was flushed.
+  // The node must not lose its state store afterwards. Returns as inject() does.
   std::string_view corrupt_log_end(SimNode& node, Random& random) const;
-  // Damages the last entry of a log before a torn write; only the header of the torn write proves
-  // that the entry was flushed. For a node that is down. Returns as strike().
+  // Corrupts the last entry before a torn write, whose header is the only proof that the entry was
+  // flushed. The node must be down. Returns as inject() does.
   std::string_view corrupt_before_torn(SimNode& node, Random& random) const;
 
-  // Returns true if all logs of all nodes are sound on disk. Otherwise `where` gets the first one
-  // that is not.
+  // Returns true if all logs of all nodes are intact on disk. Otherwise `where` names the first
+  // corrupt one.
   [[nodiscard]] bool healed(std::string& where) const;
 
  private:
@@ -87,21 +89,21 @@ class CorruptionInjector {
     // False if only the checksum of the header is right.
     bool intact = true;
   };
-  // A segment, and the range of its bytes to damage.
+  // A segment, and the byte range to corrupt.
   struct Target {
     GroupId group;
     std::string path;
     storage::SegmentRecord record;
-    // Of the segment. If that is packed, the file has others.
+    // The logical bytes of the segment. They differ from the file's if it is compressed.
     std::vector<std::byte> bytes;
     bool compressed = false;
     std::vector<Frame> frames;
-    // Frames of which only the header is sound. They prove what was flushed before them and contain
-    // nothing.
+    // Frames with only an intact header. They carry no data, but prove what was flushed before
+    // them.
     std::vector<Frame> torn{};
     std::uint64_t begin = 0;
     std::uint64_t end = 0;
-    // No entry follows the range; markers after it are damaged, too.
+    // No entry follows the range; sync markers after it are corrupted too.
     bool last = false;
     // Entries up to this one are proven to have been flushed, by data outside the log.
     Index proven{};
@@ -122,8 +124,8 @@ class CorruptionInjector {
   enum class Part : std::uint8_t { kAny, kActive };
   [[nodiscard]] std::optional<Target> draw_target(SimNode& node, GroupId group, Random& random,
                                                   Part part = Part::kAny) const;
-  // Selects the last entry, and the markers between it and a torn write that proves it. Returns the
-  // end of the entry's last checked byte. Empty if there is no such write.
+  // Selects the last entry, and the sync markers between it and a torn write that proves it.
+  // Returns the end of the entry's last checksummed byte, or nullopt if there is no such write.
   [[nodiscard]] static std::optional<std::uint64_t> target_before_torn(Target& target);
   // Turns the last entry into a torn write, if others have it and the entry before it. Returns
   // false if it did nothing.
@@ -139,18 +141,19 @@ class CorruptionInjector {
   // True if the loss of `frame` can be distinguished from a torn write, and the end of the log is
   // known.
   [[nodiscard]] bool may_corrupt(const Target& target, const Frame& frame) const;
-  // Returns the damaged entries. Empty if the damage would look like a torn tail, or if no repair
-  // could restore them.
+  // Returns the affected entries, or nullopt if the corruption would look like a torn tail or could
+  // not be repaired.
   [[nodiscard]] std::optional<CorruptedRange> injected(const Target& target) const;
-  // True if enough other nodes have the target's entries, and the damage does not look like a torn
-  // tail.
+  // True if enough other nodes have the target's entries, and the corruption does not look like a
+  // torn tail.
   [[nodiscard]] bool allowed(SimNode& node, const Target& target) const;
   // True if the node itself knows where its log ended.
   [[nodiscard]] static bool knows_end(SimNode& node, GroupId group);
-  // True if the other nodes can elect a leader, which then tells where the log of `node` ended.
+  // True if the other nodes can elect a leader, which can then report where the log of `node`
+  // ended.
   [[nodiscard]] bool others_elect(const SimNode& node, GroupId group) const;
   [[nodiscard]] bool holds(SimNode& node, GroupId group, const CorruptedRange& injected) const;
-  // The newest entry that an image on the node's disk has applied.
+  // The newest entry covered by a snapshot file on the node's disk.
   [[nodiscard]] static Index snapshot_index(SimNode& node, GroupId group);
 
   const std::vector<SimNode*> nodes_;

@@ -62,7 +62,7 @@ bool DiskLosses::any_missing() const {
     return std::ranges::any_of(each->host()->replicas(), [this](const server::Replica* replica) {
       const raft::Core& core = replica->core();
       const raft::Membership& members = core.membership_at(core.commit());
-      // A voter that is alone gives the vote to two learners at once.
+      // A sole voter promotes two learners at once.
       const auto voters = members.voters.size() == 1 ? members.members() : members.voters;
       return core.role() == raft::Role::kLeader &&
              std::ranges::any_of(voters, [this](const ReplicaId& voter) { return lost(voter); });
@@ -210,7 +210,7 @@ void MembershipChurn::request_invalid_change(Random& random) {
     }
   }
   if (!replica.change_membership(changes)) return;
-  world_.violate(Verdict::kSafety, "a group was given members that it can not have");
+  world_.violate(Verdict::kSafety, "a group accepted an invalid configuration");
 }
 
 void MembershipChurn::transfer(Random& random) {
@@ -220,7 +220,7 @@ void MembershipChurn::transfer(Random& random) {
   const ReplicaId to = nodes_[random.below(nodes_.size())]->self();
   if (!replica.transfer_leadership(to)) return;
   ++world_.faults["leadership handed over"];
-  // Whoever asks again while it is under way asks for the same, or for another.
+  // A repeated request during the transfer names either the same or a different target.
   if (random.chance(1, 2)) (void)replica.transfer_leadership(to);
   if (random.chance(1, 4)) {
     (void)replica.transfer_leadership(nodes_[random.below(nodes_.size())]->self());
@@ -239,7 +239,7 @@ void MembershipChurn::replace_lost(Random& random) {
       changes.push_back(
           {.replica = heir, .role = votes ? raft::MemberRole::kVoter : raft::MemberRole::kLearner});
     }
-    // The second step of those who began as learners; the leader refuses until they have caught up.
+    // Promote the members that started as learners. The leader refuses until they have caught up.
     const bool replaced = changes.empty();
     for (const ReplicaId& learner : members.learners) {
       const bool heir = learner != replica_of(learner.node.value() - 1);
@@ -265,8 +265,8 @@ void MembershipChurn::restore_step() {
       changes.push_back({.replica = member, .role = raft::MemberRole::kNone});
     }
     if (changes.empty() || send_request(*hosted_group.replica, changes)) continue;
-    // Who is new and lacks too much begins as a learner. What must wait for that, or for an earlier
-    // change, is tried again.
+    // A new member that lags too far starts as a learner. Changes that must wait for it, or for an
+    // earlier change, are retried.
     std::erase_if(changes, [&](const auto& change) { return members.contains(change.replica); });
     for (raft::MemberChange& change : changes) change.role = raft::MemberRole::kLearner;
     if (!changes.empty()) (void)send_request(*hosted_group.replica, changes);

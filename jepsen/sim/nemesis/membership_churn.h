@@ -1,6 +1,7 @@
 #pragma once
 
-// Changes of the members of a simulated cluster: nodes that are lost, join and leave.
+// Membership faults in a simulated cluster: lost disks, configuration changes and leadership
+// transfers.
 
 #include <cstdint>
 #include <map>
@@ -17,26 +18,26 @@
 
 namespace lignum::jepsen {
 
-// Keeps track of the members of a simulated cluster that are lost for good, and decides which disks
-// may still be lost.
+// Tracks the permanently lost members of a simulated cluster, and decides which further disks may
+// be lost.
 //
-// If a node loses its disk, it comes back as another member (sim_node.h). For its groups, the old
-// member is a server that has stopped for ever. Raft stays safe however many servers stop, so a
-// lost disk never excuses a broken promise. But with too many losses a group cannot make progress,
-// by design. So there is one rule for losses and for changes of members:
+// A node that loses its disk returns as a new member (sim_node.h). To its groups, the old member is
+// a server that has stopped forever. Raft is safe however many servers stop, so a lost disk never
+// excuses a safety violation. With too many losses, however, a group cannot make progress. Disk
+// losses and membership changes therefore preserve one invariant:
 //
-//     of every set of voters that may still have to decide, more than half are not lost.
+//     in every set of voters that may still have to decide, more than half are not lost.
 //
-// Then every committed entry is on one of the remaining voters, which are a majority themselves.
-// One of those that have the entry can be elected. A message of a lost member that is still in
-// flight does no harm: it was true when it was sent.
+// Then every committed entry is on one of the remaining voters, which form a majority, and one of
+// those that have the entry can be elected. An in-flight message from a lost member is harmless,
+// because it was true when it was sent.
 //
 // The sets that may still decide are the members at the newest commit index that any node knows,
 // because every later leader has them in its log; and the members of every later change that a
 // leader has appended, even if no log contains it any more. (The members after a joint change are
-// one half of it.) Nodes that are only down count as present, because they come back.
+// one half of it.) Nodes that are merely down count as present.
 //
-// Owned by Faults.
+// Owned by the SimNemesis.
 class DiskLosses {
  public:
   // All arguments must outlive this object.
@@ -72,13 +73,13 @@ class DiskLosses {
   std::map<GroupId, std::vector<Change>> changes_;
 };
 
-// Changes the members and the leaders of the groups of a simulated cluster.
+// Changes the members and leaders of the groups in a simulated cluster.
 //
-// Sends its requests to the leaders, as an operator would. restore() adds every removed node again;
-// it catches up from a log that is kept whole. No group is left with a single voter, because that
-// one would begin to clean its log. A lost member is removed from its groups, and the new member on
-// the same node is added, as a voter or first as a learner. Until that is done, no group gets a set
-// of voters of which half are lost (membership_churn.h). Owned by Faults.
+// Sends its requests to the leaders, as an operator would. restore() adds every removed node again,
+// which then catches up from the fully retained log. No group is left with a single voter, because
+// that voter would start cleaning its log. A lost member is removed from its groups, and the new
+// member on the same node is added as a voter or first as a learner. Until then, no group is given
+// a voter set of which half are lost (see DiskLosses). Owned by the SimNemesis.
 class MembershipChurn {
  public:
   // All arguments must outlive this object.
@@ -88,13 +89,13 @@ class MembershipChurn {
   // first is a group that this node leads. Returns the leader of a group whose members change, or
   // null. Does nothing if no group has a leader.
   SimNode* change(Random& random, const SimNode* only = nullptr);
-  // Asks a leader for invalid members: none that votes, or too many.
+  // Requests an invalid configuration: no voters, or too many members.
   void request_invalid_change(Random& random);
   void transfer(Random& random);
   // Does one step in every group with a leader to replace lost members by the new members on their
   // nodes.
   void replace_lost(Random& random);
-  // From now on, works towards groups in which every node votes, and nobody else.
+  // From now on, converges on groups whose voters are exactly the current nodes.
   void restore();
   // Returns a random node that leads a group, or null if no node leads one.
   [[nodiscard]] SimNode* draw_leader(Random& random) const;
@@ -110,7 +111,7 @@ class MembershipChurn {
       const raft::Membership& now, const std::vector<raft::MemberRole>& wanted) const;
   [[nodiscard]] std::vector<ReplicaId> lost_of(const raft::Membership& members) const;
   void restore_step();
-  // Returns false if the leader refuses, or must not be asked.
+  // Returns false if the leader refuses the change or the change is not allowed.
   bool send_request(server::Replica& replica, std::span<const raft::MemberChange> changes);
 
   World& world_;

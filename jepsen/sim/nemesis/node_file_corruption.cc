@@ -34,7 +34,7 @@ namespace {
 
 struct FileOnDisk {
   std::string path;
-  // Of the first of two copies.
+  // Position of the first of the two copies.
   std::uint64_t first = 0;
   std::uint64_t copy = storage::kBlockBytes;
 };
@@ -49,7 +49,7 @@ std::string group_path(GroupId group, std::string_view name) {
                      name);
 }
 
-// Files of logs and images whose paths end so.
+// The log and snapshot files whose paths have this suffix.
 std::vector<std::string> group_files(const SimDisk& disk, std::string_view end) {
   std::vector<std::string> paths;
   for (const SimDisk::FileInfo& file : disk.files()) {
@@ -94,7 +94,7 @@ std::string_view corrupt_identity(SimNode& node, Random& random) {
                      "bit of an identity rotten");
 }
 
-// What stands in one block of terms and votes went to another one, too.
+// One hard state block is also written over another.
 std::string_view misdirect_hard_state(SimDisk& disk, std::uint64_t to, std::uint64_t from) {
   std::vector<std::byte> bytes = disk.contents(storage::kHardStateFileName);
   if (std::max(from, to) + storage::kBlockBytes > bytes.size()) return {};
@@ -104,7 +104,7 @@ std::string_view misdirect_hard_state(SimDisk& disk, std::uint64_t to, std::uint
   return "write of terms and votes misdirected";
 }
 
-// Both copies of a slot are the same, where a crash has not torn them.
+// Both copies of a slot are equal unless a crash has torn them.
 bool copies_agree(Bytes bytes, GroupId group) {
   for (std::size_t slot = 0; slot < storage::kHardStateSlots; ++slot) {
     const std::uint64_t first = storage::hard_state_position(group, slot, 0);
@@ -118,7 +118,7 @@ bool copies_agree(Bytes bytes, GroupId group) {
   return true;
 }
 
-// One copy of the newest state never reached the disk, and there stands, sound, an older one.
+// One copy of the newest state never reached the disk, which still holds an intact older one.
 std::string_view lose_hard_state(SimDisk& disk, GroupId group, std::size_t copy) {
   std::vector<std::byte> bytes = disk.contents(storage::kHardStateFileName);
   const auto in_slot = [&](std::size_t slot) {
@@ -144,7 +144,7 @@ std::string_view corrupt_hard_state(SimNode& node, Random& random) {
   const auto root = copy->root();
   if (!root->exists(storage::kHardStateFileName).value_or(false)) return {};
   const auto examined = storage::HardStateFile::examine(*root);
-  // As a power cut has left it, or something may be on its way.
+  // Only after a power cut; otherwise a write may be in progress.
   const bool at_rest = node.state() == SimNode::State::kDown && disk.operations() == 0;
   if (!at_rest || !examined || !examined->bad.empty()) return {};
   const std::string path = storage::kHardStateFileName;
@@ -154,7 +154,7 @@ std::string_view corrupt_hard_state(SimNode& node, Random& random) {
                        "bit of a header of terms and votes rotten");
   }
   const GroupId group(static_cast<std::uint32_t>(random.below(node.plan().data_groups + 1)));
-  // Or the good one may be struck of what was lost before.
+  // Otherwise the only good copy left by an earlier fault might be corrupted.
   if (!copies_agree(disk.contents(path), group)) return {};
   if (random.chance(1, 4)) {
     return lose_hard_state(disk, group, random.below(storage::kHardStateSlotCopies));
@@ -181,13 +181,13 @@ std::string_view corrupt_manifest(SimNode& node, Random& random) {
   const auto read = storage::read_manifest(**directory);
   if (!read || read->good.size() != 2) return {};
   const std::string path = group_path(group, storage::kManifestName);
-  // What neither copy covers is not looked at.
+  // Bytes outside both copies are never read.
   const storage::ManifestRead::Copy& injected = read->good[random.below(2)];
   return flip_within(disk, path, injected.position, injected.bytes, random,
                      "bit of a manifest rotten");
 }
 
-// The block that names a segment; its frames say so, too.
+// The header block that identifies a segment, as its frames also do.
 std::string_view corrupt_header(SimNode& node, Random& random) {
   const std::vector<std::string> paths = group_files(node.disk(), ".seg");
   if (paths.empty()) return {};
@@ -195,12 +195,12 @@ std::string_view corrupt_header(SimNode& node, Random& random) {
                      random, "bit of a segment's header rotten");
 }
 
-// What an editor or a backup leaves beside images. Nobody has to care.
+// A stray file from an editor or a backup tool next to the snapshot files. It must be ignored.
 std::string_view leave_stray_file(SimNode& node, Random& random) {
   SimDisk& disk = node.disk();
   const std::vector<std::string> snapshot_files = snapshot_files_of(disk);
   if (snapshot_files.empty()) return {};
-  // One character is another one.
+  // Change one character.
   std::string path = snapshot_files[random.below(snapshot_files.size())];
   const std::size_t name = path.rfind('/') + 1;
   path[name + random.below(path.size() - name)] = "~!x"[random.below(3)];
@@ -221,7 +221,7 @@ std::string_view both_copies(SimNode& node, Random& random) {
   const FileOnDisk& file = files[random.below(files.size())];
   if (!exists(disk, file.path)) return {};
   const std::uint64_t bytes = disk.contents(file.path).size();
-  // Of terms and votes the other slot, too.
+  // For hard state, corrupt the other slot too.
   const std::uint64_t copies = 2 + random.below(2);
   for (std::uint64_t at = file.first; at < std::min(file.first + copies * file.copy, bytes);
        at += file.copy) {
@@ -230,9 +230,9 @@ std::string_view both_copies(SimNode& node, Random& random) {
   return "both copies rotten";
 }
 
-// Both kinds of blocks that name a version name it here, and end in their checksum.
+// Both kinds of versioned blocks store the version here and end with their checksum.
 constexpr std::size_t kVersionAt = 4;
-// Of an image, whose header comes first.
+// The layout of the header at the start of a snapshot file.
 constexpr std::size_t kSnapshotFileHeaderBytes = 64;
 constexpr std::size_t kSnapshotFileCrcAt = 12;
 
@@ -241,7 +241,7 @@ void seal_block(std::vector<std::byte>& bytes, std::size_t block) {
   store_le<std::uint32_t>(bytes, block + kCovered, crc32c(Bytes(bytes).subspan(block, kCovered)));
 }
 
-// One file is as a newer build writes it, to which whoever runs the node cannot go back.
+// Makes one file look as if a newer version had written it, as after a downgrade.
 std::string_view another_version(SimNode& node, Random& random) {
   constexpr std::uint32_t kNewer = 1000;
   SimDisk& disk = node.disk();
@@ -268,7 +268,7 @@ std::string_view another_version(SimNode& node, Random& random) {
   return "file of another version";
 }
 
-// Ends before its end, or behind it.
+// Truncates or extends the file.
 std::string_view move_end_of_snapshot_file(SimNode& node, Random& random) {
   constexpr std::size_t kLastBytes = 24;
   SimDisk& disk = node.disk();
@@ -283,7 +283,7 @@ std::string_view move_end_of_snapshot_file(SimNode& node, Random& random) {
   return "end of an image moved";
 }
 
-// A segment without its header could as well be one that was never written to.
+// A segment without a header is indistinguishable from one that was never written.
 std::string_view replace(SimDisk& disk, const std::string& path, const SimDisk& from,
                          const std::string& other) {
   if (!exists(from, other)) return {};
@@ -307,16 +307,16 @@ std::string_view mishap(SimNode& node, const SimNode& other, Random& random) {
       disk.erase(path);
       return "file removed";
     case 1:
-      // Of some not even a block is left.
+      // Sometimes less than one block remains.
       bytes.resize(random.below(random.chance(1, 3) ? std::min<std::size_t>(bytes.size(), 4000) + 1
                                                     : bytes.size() + 1));
       disk.put(path, bytes);
       return "file cut";
     case 2:
-      // That of another group, or another file of the same one.
+      // A file of another group, or another file of the same group.
       return replace(disk, path, disk, paths[random.below(paths.size())]);
     default:
-      // Segments say who wrote them; a list of another node's segments would be believed.
+      // Segments identify their node, but another node's manifest would be accepted.
       if (!path.ends_with(".seg")) return {};
       return replace(disk, path, other.disk(), path);
   }

@@ -1,13 +1,13 @@
 #pragma once
 
-// Damages the files that a node has besides its logs: its identity, its terms and votes, and the
-// lists of its segments.
+// Corrupts a node's files other than its logs: the identity, the hard state (terms and votes) and
+// the manifests.
 //
-// All of them have two copies. One bad copy does no harm, because the next start or change writes
-// it again. Normally no copy is damaged while the other one is bad, and terms and votes only if no
-// write to them is in progress, because a torn write may damage two copies by itself
-// (storage/node/hard_state_file.h). corrupt_beyond_tolerance() ignores these limits, and also makes
-// the mistakes of an operator: removed, truncated or swapped files.
+// Each of these has two copies. One bad copy is harmless, because the next start or update rewrites
+// it. By default a copy is corrupted only while the other is intact, and hard state only while no
+// write to it is in progress, because a torn write alone may corrupt two copies
+// (storage/node/hard_state_file.h). corrupt_beyond_tolerance() ignores these limits and also
+// simulates operator mistakes: removed, truncated or swapped files.
 //
 // Deterministic.
 
@@ -18,13 +18,13 @@
 
 namespace lignum::jepsen {
 
-// Damages one of the files of `node` once. The node may be up or down. Returns the kind of damage.
-// Empty: no suitable file was found.
+// Corrupts one file of `node` once. The node may be up or down. Returns the kind of corruption, or
+// empty if no suitable file was found.
 std::string_view corrupt_node_file(SimNode& node, Random& random);
-// The same, only for files with two copies.
+// Like corrupt_node_file(), but only for files with two copies.
 std::string_view corrupt_mirrored_file(SimNode& node, Random& random);
-// Damage beyond what the cluster promises to survive. `other` is another node. Returns as
-// corrupt_node_file().
+// Injects corruption beyond the cluster's fault tolerance. `other` is any other node. Returns as
+// corrupt_node_file() does.
 std::string_view corrupt_beyond_tolerance(SimNode& node, const SimNode& other, Random& random);
 
 }  // namespace lignum::jepsen

@@ -40,8 +40,8 @@ std::vector<CutLink> cut_alone(PartitionShape shape, HostNumber node, HostNumber
   return cuts;
 }
 
-// Around a ring, a node sees those within a quarter of it on either side: a majority with itself.
-// Where that is everybody, a node is heard by its next one only.
+// Each node sees those within a quarter of the ring on either side, which with itself is a
+// majority. If that covers all nodes, each node can send only to its successor.
 std::vector<CutLink> cut_ring(const std::vector<HostNumber>& order) {
   std::vector<CutLink> cuts;
   const std::size_t count = order.size();

@@ -23,7 +23,7 @@ namespace lignum::jepsen {
 
 namespace {
 
-// Of one step on one node; the last one is left in peace.
+// Attempts of one step on one node. The last attempt is not interrupted.
 constexpr int kAttemptsMax = 4;
 constexpr std::uint64_t kRecoveryCallsMax = 60;
 
@@ -55,7 +55,7 @@ class Recovery {
   }
 
  private:
-  // Does `work` on the node's data directory; again, where power fails in the middle of it.
+  // Runs `work` on the node's data directory, and repeats it if the power fails meanwhile.
   Result<void> work_on(SimNode& node, const Work& work) {
     for (int attempt = 1;; ++attempt) {
       SimDisk& disk = node.disk();
@@ -66,7 +66,7 @@ class Recovery {
       Result<void> done = open_and(node, work);
       const bool died = disk.crashed();
       disk.restart();
-      // Also when all is done: nothing of it may need the page cache.
+      // Sometimes cut the power after success too: the result must not depend on the page cache.
       if (died || random_.chance(1, 2)) node.power_cut({});
       if (!died) return done;
     }

@@ -16,12 +16,12 @@ namespace lignum::jepsen {
 
 namespace {
 
-// What a database wants to open, or to write.
+// The space that a database needs to open or write.
 constexpr std::uint64_t kStoreBytes = std::uint64_t{64} << 10;
 
 }  // namespace
 
-// The disk takes a little more, or nothing.
+// Leaves little or no free space.
 void SimNemesis::disk_full(SimNode& node) {
   ++world_.faults["disk full"];
   node.disk().set_capacity(node.disk().used_bytes() + random_.below(std::uint64_t{256} << 10));
@@ -29,7 +29,7 @@ void SimNemesis::disk_full(SimNode& node) {
                      [&node] { node.disk().set_capacity(SimDiskOptions{}.capacity_bytes); });
 }
 
-// The process opens a few more files, or none.
+// Leaves few or no free descriptors.
 void SimNemesis::fd_exhaustion(SimNode& node) {
   ++world_.faults["descriptors run out"];
   node.disk().set_files_max(random_.below(node.disk().open_files() + 3));
@@ -38,7 +38,7 @@ void SimNemesis::fd_exhaustion(SimNode& node) {
 }
 
 Result<void> ResourceLimitedStore::reserve_space() {
-  if (disk_.free_bytes() < kStoreBytes) return fail(Errc::kNoSpace, "no room for the state store");
+  if (disk_.free_bytes() < kStoreBytes) return fail(Errc::kNoSpace, "no space for the state store");
   opened_ = true;
   return {};
 }

@@ -1,11 +1,10 @@
 #pragma once
 
-// Simulates shortages of a node: a full disk (Faults::disk_full) and missing file descriptors
-// (Faults::fd_exhaustion).
+// Simulates resource exhaustion on a node: a full disk (SimNemesis::disk_full) and no free file
+// descriptors (SimNemesis::fd_exhaustion).
 //
-// A shortage is not a failure of the disk. The node refuses what it cannot do, and continues by
-// itself after the shortage. SimNode::disk_failed() detects a node that takes a shortage for a
-// failed disk.
+// Neither is a disk failure. The node must refuse what it cannot do and resume by itself
+// afterwards. SimNode::disk_failed() detects a node that mistakes exhaustion for a failed disk.
 
 #include <functional>
 #include <memory>
@@ -20,7 +19,7 @@
 
 namespace lignum::jepsen {
 
-// Ends all shortages of the node.
+// Ends all resource faults on the node.
 void end_resource_faults(SimNode& node);
 
 // The state store of one life of a node. Like a database on the node's disk, it cannot be opened or

@@ -33,7 +33,7 @@ constexpr std::size_t kWriters = 3;
 constexpr std::uint32_t kShards = 2;
 constexpr int kRounds = 3;
 constexpr const char* kStream = "rolled-back";
-// What was on its way to or from a node is gone by then.
+// Long enough for all in-flight traffic of a node to drain.
 constexpr Moment kDownFor = 5 * net::kSecond;
 
 NodePlan alone(NodePlan plan) {
@@ -48,7 +48,8 @@ NodePlan alone(NodePlan plan) {
 Rollback::Rollback(World& world, NodePlan plan)
     : world_(world),
       random_(world.stream("rollback")),
-      // The node, the writers, two readers, and whoever reads it all at the end of each round.
+      // The node, the writers, two readers, and the client that reads the entire log after each
+      // round.
       network_(world, 1 + kWriters + 2 + kRounds),
       node_(world, network_, 0, alone(plan), *this) {}
 

@@ -1,5 +1,7 @@
 #pragma once
 
+// The scenario in which a node's data directory is rolled back to an earlier copy.
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -39,7 +41,7 @@ class Rollback final : public NodeObserver {
   Rollback(const Rollback&) = delete;
   Rollback& operator=(const Rollback&) = delete;
 
-  // Runs the scenario to its end or to a breach.
+  // Runs the scenario to its end or to the first violation.
   void play();
 
   void on_settled(SimNode& /*node*/) override {}
@@ -67,7 +69,7 @@ class Rollback final : public NodeObserver {
 
   [[nodiscard]] std::unique_ptr<SimClient> new_client();
   void run_for(Moment span);
-  // Reports a breach if it takes longer than a minute.
+  // Runs until `done`. Reports a violation if that takes longer than a minute.
   bool wait_for(const std::string& what, const std::function<bool()>& done);
   bool stop_node();
   bool start_node();

@@ -32,11 +32,11 @@ namespace lignum::jepsen {
 
 namespace {
 
-// At most.
+// Upper bound on the interval between attempts to replace lost members.
 constexpr Moment kReplaceEvery = 3'000'000;
-// Whoever has not called its disk by then dies all the same.
+// A node that makes no disk call by then loses power anyway.
 constexpr Moment kBlackoutWithin = 20'000;
-// No run is as long.
+// Longer than any run.
 constexpr Moment kForEver = Moment{1} << 50;
 
 }  // namespace
@@ -157,8 +157,8 @@ void SimNemesis::end(std::size_t held) {
 
 void SimNemesis::disable_node(SimNode& node) {
   const raft::Options& raft = node.plan().raft;
-  // Without pre-vote whoever hears nobody deposes every leader, and one that leads goes on for ever
-  // without check-quorum.
+  // Without PreVote, a node that receives nothing deposes every leader; without CheckQuorum, such a
+  // node stays leader forever.
   const std::uint64_t ways = !raft.pre_vote ? 2 : raft.check_quorum ? 4 : 3;
   const std::uint64_t way = random_.below(ways);
   if (way == 0) {
@@ -179,7 +179,7 @@ void SimNemesis::release() {
   if (!held_.empty()) network_.heal();
   for (const HostNumber number : std::exchange(held_, {})) {
     SimNode& node = *nodes_.at(number);
-    // What its disk was doing comes to nothing.
+    // Its disk work in progress is discarded.
     if (node.state() != SimNode::State::kDown) node.power_cut(draw_crash_model());
     node.set_pace({});
     node.clock().set_drift(0, world_.now());
@@ -230,10 +230,10 @@ void SimNemesis::corrupt_log_end(SimNode& node, Random& random) {
 }
 
 void SimNemesis::corrupt_before_torn(SimNode& node) {
-  // Who needs a leader must not be needed for electing one.
+  // A node that needs a leader for repair must not be needed to elect one.
   const bool tolerable = plan_.snapshot_files && plan_.members == 0;
   if (plan_.corruption == 0 || !(plan_.beyond || tolerable)) return;
-  // Beyond what is promised it may be the end of a group: not in every run.
+  // Corruption beyond the fault tolerance may destroy a group, so inject it only in some runs.
   if (!torn_ends_.chance(1, plan_.beyond ? 8 : 2)) return;
   count_corruption(corruption_.corrupt_before_torn(node, torn_ends_));
 }
@@ -268,7 +268,7 @@ void SimNemesis::cut_all_power(SimNode& /*node*/) {
   for (SimNode* node : nodes_) {
     const CrashModel crash_model = draw_crash_model();
     if (node->state() == SimNode::State::kDown) {
-      // Its process had ended, perhaps; now the page cache goes, too.
+      // The process may already have exited; now the page cache is lost too.
       node->power_cut(crash_model);
       continue;
     }
@@ -316,7 +316,7 @@ void SimNemesis::depose(SimNode& /*node*/) {
     cuts.push_back({.from = other, .to = leader->number()});
   }
   for (const CutLink& cut : cuts) network_.link(cut.from, cut.to).cut = true;
-  // A change that will have to be taken back.
+  // A change that will have to be rolled back.
   if (plan_.members > 0 && random_.chance(1, 2)) (void)churn_.change(random_, leader);
   world_.queue.after(draw_span(), [this, cuts, deposed = leader->number()] {
     reconnect(cuts);
@@ -329,7 +329,7 @@ void SimNemesis::change_members(SimNode& /*node*/) {
   SimNode* const leader = churn_.change(random_);
   if (random_.chance(1, 8)) churn_.request_invalid_change(random_);
   if (leader == nullptr || !random_.chance(1, 2)) return;
-  // In the middle of it.
+  // While the change is in progress.
   world_.queue.after(draw_between(random_, 0, 100'000), [this, leader] {
     if (injecting_) cut_power(*leader);
   });
@@ -341,7 +341,7 @@ void SimNemesis::slow_disk(SimNode& node) {
   ++world_.faults["slow disk"];
   DiskLatency pace;
   pace.least = draw_between(random_, 500, 20'000);
-  // Also longer than an election takes.
+  // Sometimes longer than an election.
   pace.most = pace.least + draw_between(random_, 0, random_.chance(1, 3) ? 2'000'000 : 200'000);
   node.set_pace(pace);
   world_.queue.after(draw_span(), [this, &node] {
@@ -376,7 +376,7 @@ void SimNemesis::disk_error(SimNode& node) {
 }
 
 void SimNemesis::corruption(SimNode& node) {
-  // Half of it is found by a start, the rest by whoever reads.
+  // Half of the corruption is found at startup, the rest by reads.
   const bool up = node.state() != SimNode::State::kDown;
   const bool cut = up && random_.chance(1, 2);
   if (cut) node.power_cut(draw_crash_model());
@@ -389,10 +389,10 @@ void SimNemesis::corruption(SimNode& node) {
 
 void SimNemesis::corrupt_files(SimNode& node) {
   const SimNode& other = *nodes_[random_.below(nodes_.size())];
-  // Who needs a leader must not be needed for electing one.
+  // A node that needs a leader for repair must not be needed to elect one.
   const bool all = plan_.snapshot_files && plan_.members == 0;
   const bool end = plan_.corruption > 0 && all && random_.chance(1, 3);
-  // An image that a shutdown leaves proves more than one of a while ago.
+  // The snapshot file written at shutdown proves more than an older one.
   if (end && node.state() == SimNode::State::kServing && !node.paused()) {
     ends_corrupted_.insert(node.number());
     return node.stop();
@@ -490,7 +490,7 @@ void SimNemesis::partition(SimNode& node) {
   world_.queue.after(draw_span(), [this, cuts] { reconnect(cuts); });
 }
 
-// At the end everything is healed at once: what is cut after that is to stay so.
+// All links are healed at once at the end; links cut after that must stay cut.
 void SimNemesis::reconnect(const std::vector<CutLink>& cuts) {
   if (!injecting_) return;
   for (const CutLink& cut : cuts) network_.link(cut.from, cut.to).cut = false;

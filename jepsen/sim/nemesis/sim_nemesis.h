@@ -1,5 +1,7 @@
 #pragma once
 
+// The simulator's fault injector (a nemesis, in Jepsen's terms) and its plan.
+
 #include <compare>
 #include <cstddef>
 #include <cstdint>
@@ -21,14 +23,14 @@
 
 namespace lignum::jepsen {
 
-// The n-th strike of a kind.
+// Identifies the n-th injection of one kind of fault.
 struct InjectionId {
   std::size_t kind = 0;
   std::uint64_t number = 0;
   friend auto operator<=>(const InjectionId&, const InjectionId&) = default;
 };
 
-// A strike that has occurred.
+// An injection that has occurred.
 struct InjectionRecord {
   InjectionId id;
   std::string_view what;
@@ -36,8 +38,8 @@ struct InjectionRecord {
   HostNumber node = 0;
 };
 
-// The mean time between two strikes of each kind on the whole cluster; 0: never. Also their
-// details.
+// For each kind of fault, the mean time between injections across the cluster (0 disables it), and
+// its parameters.
 struct FaultPlan {
   // Nodes.
   Moment power_cut = 0;
@@ -61,17 +63,17 @@ struct FaultPlan {
   std::string_view disk_error_part;
   Moment disk_full = 0;
   Moment fd_exhaustion = 0;  // no descriptor is left (resource_faults.h)
-  // Damage at rest, if a majority of the other nodes have good copies (log_corruption.h).
+  // Corruption at rest, if a majority of the other nodes have intact copies (log_corruption.h).
   Moment corruption = 0;
-  // Damage of the node's files that have two copies, one copy at a time (node_file_corruption.h).
-  // With other damage, also of the ends of logs.
+  // Corruption of a node's mirrored files, one copy at a time (node_file_corruption.h). Together
+  // with `corruption`, also of the ends of logs.
   Moment files = 0;
-  // Also damage images of the last node. Not with nodes that are held down at the end.
+  // Also corrupt the last node's snapshot files. Incompatible with holding nodes down at the end.
   bool snapshot_files = false;
-  // Damage any number of copies. Groups may then be lost, but must never reply wrongly.
+  // Corrupt any number of copies. Groups may then be lost, but must never reply incorrectly.
   bool beyond = false;
-  // Also damage that cannot be distinguished from a torn write, so that entries are lost silently.
-  // For tests of the checks.
+  // Also inject corruption that is indistinguishable from a torn write, so that entries are lost
+  // silently. For testing the checkers.
   bool unproven = false;
   // A whole disk is lost, if the groups can survive it (membership_churn.h). Until the end of the
   // run the new member on that node replaces the lost one. Not with nodes that are held down at the
@@ -81,8 +83,8 @@ struct FaultPlan {
   // groups are recovered on the others (quorum_loss.h). The lost nodes come back with their old
   // data, or stay away, until they are recreated and added as new members.
   Moment quorum = 0;
-  // The cluster itself decides where its replicas lie (placement_workload.h). Not together with
-  // `members`, `wipe`, `quorum` and damage at rest.
+  // The cluster places its own replicas (placement_workload.h). Incompatible with `members`,
+  // `wipe`, `quorum` and corruption at rest.
   Moment placement = 0;
   SimNode::RejoinMode rejoin_mode = SimNode::RejoinMode::kAnotherMember;
   // Clocks.
@@ -99,7 +101,7 @@ struct FaultPlan {
   std::uint32_t lose_state_rate = 0;
   std::uint32_t crash_in_recovery_rate = 0;
   std::uint32_t error_in_recovery_rate = 0;
-  // If set, only these strikes occur.
+  // If set, only these injections occur.
   std::optional<std::set<InjectionId>> only{};
 
   // True if members may change. At the end every node is then made a voter of every group again.
@@ -108,10 +110,10 @@ struct FaultPlan {
 
 // Injects the faults of a simulated run.
 //
-// Each kind of fault strikes repeatedly, at random intervals around its mean; a kind without a mean
-// never does. Time, node and strength of the n-th strike of a kind depend only on the seed, not on
-// other events. So single strikes can be left out while all others stay the same (shrink.h). Only
-// strikes against leaders depend on who leads at that moment.
+// Each enabled kind of fault is injected repeatedly, at random intervals around its mean. The time,
+// node and strength of the n-th injection of a kind depend only on the seed, so individual
+// injections can be omitted without changing the others (shrink.h). Only injections that target
+// leaders depend on the state of the cluster.
 class SimNemesis {
  public:
   // Nodes and network must outlive this object.
@@ -120,8 +122,8 @@ class SimNemesis {
   void begin();
   // With some chance, makes one of the disk calls of the coming start fail.
   void fail_while_starting(SimNode& node);
-  // Ends all faults and starts the nodes that are down, except for `held` random ones. Those stay
-  // out of order in different ways until release().
+  // Ends all faults and starts the nodes that are down, except for `held` random nodes, which stay
+  // disabled in various ways until release().
   void end(std::size_t held);
   void release();
   // Ends the process of a node, which stays down until release().
@@ -129,11 +131,12 @@ class SimNemesis {
     held_.insert(node.number());
     node.kill();
   }
-  // Starts a node that went down again after a while.
+  // Restarts a node that went down, after a delay.
   void restart_later(SimNode& node);
   [[nodiscard]] const std::vector<InjectionRecord>& injected() const { return injected_; }
   [[nodiscard]] PlacementWorkload& placement() { return placement_; }
-  // Returns true if all damage at rest was repaired. Otherwise `where` says what is still damaged.
+  // Returns true if all corruption at rest has been repaired. Otherwise `where` says what is still
+  // corrupt.
   [[nodiscard]] bool healed(std::string& where) const {
     return plan_.corruption == 0 || corruption_.healed(where);
   }
@@ -171,7 +174,7 @@ class SimNemesis {
   void corruption(SimNode& node);
   void corrupt_files(SimNode& node);
   void corrupt_log_end(SimNode& node, Random& random);
-  // For a node that is about to start: worsens the damage that its crash may have left.
+  // Aggravates the torn write that a crash may have left on a node that is about to start.
   void corrupt_before_torn(SimNode& node);
   void count_corruption(std::string_view what);
   void wipe(SimNode& node);
@@ -193,13 +196,13 @@ class SimNemesis {
   MembershipChurn churn_;
   PlacementWorkload placement_;
   CorruptionInjector corruption_;
-  // For the current strike.
+  // For the current injection.
   Random random_;
   Random restarts_;
   Random recoveries_;
   Random replacements_;
   Random torn_ends_;
-  // For the times of the strikes of each kind.
+  // For the injection times of each kind.
   std::vector<Random> schedules_;
   std::vector<InjectionRecord> injected_;
   std::set<HostNumber> held_;

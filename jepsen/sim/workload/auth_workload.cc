@@ -40,7 +40,7 @@ constexpr std::array kRights = {Permission::kRead, Permission::kWrite, Permissio
 constexpr Moment kPauseMost = 100 * net::kMillisecond;
 constexpr std::uint32_t kDeadlineMs = 3000;
 constexpr Moment kChangeWithin = 2 * net::kSecond;
-// One action in so many is a change of the rules.
+// On average one in this many actions changes the rules.
 constexpr std::uint64_t kChangesOneIn = 12;
 
 bool serves(const SimNode& node) {
@@ -97,7 +97,7 @@ AuthWorkload::PendingRequest AuthWorkload::draw_request() {
       pending.tells = true;
       pending.request.mutable_read()->set_stream(id);
       pending.request.mutable_read()->set_bytes_max(1);
-      // At the watermark it waits, and the rules change meanwhile.
+      // A read at the watermark waits, so the rules may change meanwhile.
       if (random_.chance(1, 2))
         pending.request.mutable_read()->set_from_offset(random_.below(2000));
       pending.request.mutable_read()->set_wait_ms(static_cast<std::uint32_t>(random_.below(2000)));
@@ -135,16 +135,14 @@ void AuthWorkload::verify(SimNode& node, const PendingRequest& pending,
       (pending.tells || pending.users == users) && !allows(*users, pending.permission);
   if (!service_reply.response.has_failure() && forbidden) {
     world_.violate(Verdict::kSafety,
-                   fmt::format("a user was served request {}, and node {} knew that it had no "
-                               "right to it",
+                   fmt::format("a user was served request {}, although node {} knew that it lacked permission",
                                static_cast<int>(pending.request.body_case()), node.number()));
   }
   if (!refused || pending.change != change_ || !rules_) return;
   const server::User known{.name = kName, .rules = *rules_, .keys = {}};
   if (!known.may(pending.permission, stream_)) return;
   world_.violate(Verdict::kSafety,
-                 fmt::format("node {} refuses request {} to a user who was given the right before: "
-                             "{}",
+                 fmt::format("node {} refuses request {} although the user had been granted permission: {}",
                              node.number(), static_cast<int>(pending.request.body_case()),
                              service_reply.response.failure().message()));
 }

@@ -1,5 +1,7 @@
 #pragma once
 
+// The workload that checks authorization while permissions change.
+
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -18,15 +20,15 @@
 
 namespace lignum::jepsen {
 
-// A user whose rights change all the time, and an administrator who changes them.
+// Simulates a user and an administrator who keeps changing that user's permissions.
 //
-// The user sends requests about a stream of the workload to any node, which change nothing. Two
-// promises are checked with each reply:
+// The user sends requests without side effects about one of the workload's streams to any node.
+// Each reply is checked against two invariants:
 //
-// - no node serves what the rules forbid that it had applied;
-// - no node refuses what the user was given before the request, however far the node is behind.
+// - no node serves a request that the rules it has applied forbid;
+// - no node refuses a request that was permitted before it was sent, however far the node lags.
 //
-// After all faults, a change has to be in force on every node within a second. Owned by a Run.
+// After the faults end, a change must take effect on every node within one second. Owned by a Run.
 class AuthWorkload {
  public:
   // All arguments must outlive this object.
@@ -36,19 +38,19 @@ class AuthWorkload {
   void begin();
   void end() { running_ = false; }
 
-  // All faults have ended: takes away all rights, and tries again until that is done.
+  // Called after all faults have ended. Revokes all permissions, retrying until it succeeds.
   void settle();
   [[nodiscard]] bool settled() const { return settling_ && rules_.has_value(); }
-  // Every node knows the newest rights.
+  // True if every node knows the latest permissions.
   [[nodiscard]] bool known_everywhere() const;
 
  private:
   struct PendingRequest {
     wire::Request request;
     server::Permission permission = server::Permission::kRead;
-    // The reply tells what is in the stream, so the rules count that hold when it leaves.
+    // The reply reveals stream contents, so the rules in force when it is sent apply.
     bool tells = false;
-    // Of the node, and of the administrator, at the time of the request.
+    // The node's user table and the administrator's change count at the time of the request.
     server::Router::UsersPtr users{};
     std::uint64_t change = 0;
   };
@@ -72,7 +74,7 @@ class AuthWorkload {
   bool settling_ = false;
   // Counts the attempts to change the rules, and their ends.
   std::uint64_t change_ = 0;
-  // What the user may do for certain. Empty while a change is on its way.
+  // The rules known to be in force. Empty while a change is in flight.
   std::optional<std::vector<server::Rule>> rules_;
 };
 

@@ -125,7 +125,7 @@ void BackupWorkload::lose_object() {
   if (random_.chance(1, 2) || object->second.empty()) {
     store_.objects.erase(object);
   } else {
-    // Somebody overwrites it.
+    // Another party overwrites the object.
     object->second.back() ^= std::byte{1};
     store_.written[object->first] = store_.clock + ++touches_;
   }
@@ -138,7 +138,7 @@ MemoryStore::Fault BackupWorkload::draw_fault(MemoryStore::Call call, const std:
   if (!draw_chance(random_, fault_rate_)) return Fault::kNone;
   ++world_.faults["store of backups failed"];
   if (call == MemoryStore::Call::kRemove && random_.chance(1, 2)) return Fault::kRefused;
-  // Only before the backup's last look at the store.
+  // Only before the backup's last check of the store.
   if (call == MemoryStore::Call::kPut && name.contains("/data/") && random_.chance(1, 2)) {
     lose_object();
     return Fault::kNone;

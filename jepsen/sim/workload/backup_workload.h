@@ -1,6 +1,6 @@
 #pragma once
 
-// Backups and restores in a simulation, and the store in memory that they use.
+// The backup and restore workload of the simulator, and the in-memory object store that it uses.
 
 #include <cstddef>
 #include <cstdint>
@@ -30,7 +30,7 @@
 
 namespace lignum::jepsen {
 
-// A store of backups in memory, whose objects, clock and faults a test controls.
+// An in-memory object store whose objects, clock and faults a test controls.
 class MemoryStore final : public storage::ObjectStore {
  public:
   std::map<std::string, std::vector<std::byte>> objects;
@@ -42,7 +42,8 @@ class MemoryStore final : public storage::ObjectStore {
 
   enum class Call : std::uint8_t { kList, kRead, kPut, kRemove };
   enum class Fault : std::uint8_t { kNone, kFails, kReplyIsLost, kRefused };
-  // Called first in each call, with the name of the object or folder. It may use the store.
+  // Called at the start of each call, with the name of the object or directory. It may use the
+  // store.
   std::function<Fault(Call, const std::string&)> fault;
 
   [[nodiscard]] Result<storage::StoredObjects> list(std::string_view repository) override {
@@ -99,26 +100,26 @@ class MemoryStore final : public storage::ObjectStore {
   }
 };
 
-// Makes backups of the cluster while faults strike, deletes old ones, and restores each new one.
+// Takes backups of the cluster during faults, expires old ones, and restores each new one.
 //
-// The store fails, loses replies, repeats old writes, lists late and loses objects. Days pass on
-// its clock between two backups. The power fails during a restore, which then runs again.
+// The store fails, loses replies, replays old writes, lists objects late and loses objects. Days
+// pass on its clock between backups. The power fails during a restore, which is then repeated.
 //
-// A backup has all records up to one moment. So each shard on the restored disk goes into the
-// history as a linearizable read of the whole shard: the final check finds records that are
-// missing, changed, or there twice. Owned by a Run.
+// A backup holds all records up to one point in time, so each restored shard is added to the
+// history as a linearizable read of the entire shard. The final check then finds missing, changed
+// or duplicated records. Owned by a Run.
 class BackupWorkload {
  public:
   // All arguments must outlive this object. `moves`: shards move between groups.
   BackupWorkload(World& world, std::vector<SimNode*> nodes, Workload& workload, bool moves);
 
-  // Makes one backup after the other until `end`, or until a breach. Runs the events of the world.
+  // Takes backups back to back until `end` or a violation. Runs the world's events.
   void make_until(Moment end);
 
  private:
-  // Runs events until `at`. False after a breach.
+  // Runs events until `at`. Returns false after a violation.
   bool wait_until(Moment at);
-  // As a client: tries again, also other nodes.
+  // Sends a request as a client would, retrying on other nodes.
   [[nodiscard]] net::CallResult send_request(const wire::Request& request);
   [[nodiscard]] net::CallResult ask_node(SimNode& node, const wire::Request& request);
   void make_one();
@@ -145,11 +146,11 @@ class BackupWorkload {
   const bool moves_;
   Random random_;
   MemoryStore store_;
-  // Of a million calls of the store.
+  // Faults per million store calls.
   std::uint32_t fault_rate_ = 0;
-  // Counts the writes of others, so that none gives an object a date that it had before.
+  // Counts writes by other parties, so that an object never gets the same timestamp twice.
   TimeUs touches_ = 0;
-  // The times of the backups that must be sound: those made since the store last lost an object.
+  // The times of the backups that must be intact: those taken since the store last lost an object.
   std::set<std::string> intact_;
 };
 

@@ -229,11 +229,11 @@ void ClientWorkload::append_expecting() {
   if (!taken) open_.erase(id);
 }
 
-// More than a record, a batch, or the span of its times may be.
+// Exceeds the limit for a record, a batch, or a batch's time span.
 void ClientWorkload::append_oversized() {
   const ShardTarget target = draw_shard_target();
   const auto refused = [this](const Result<AppendAck>& ack) {
-    if (ack) world_.violate(Verdict::kSafety, "what is over a limit was taken");
+    if (ack) world_.violate(Verdict::kSafety, "an oversized append was accepted");
   };
   Record record;
   record.value.resize(kRecordBytesMax);
@@ -261,7 +261,7 @@ void ClientWorkload::append_invalid() {
   call.deadline = world_.now() + kReadDeadline;
   call.done = [this](const net::CallResult& result) {
     if (result.error || !result.response.has_append()) return;
-    world_.violate(Verdict::kSafety, "a batch that is none was taken");
+    world_.violate(Verdict::kSafety, "an invalid batch was accepted");
   };
   client_->call(std::move(call));
 }
@@ -270,8 +270,8 @@ void ClientWorkload::trim() {
   const ShardTarget target = draw_shard_target();
   const Offset end = ends_[target.key()];
   if (end == Offset()) return;
-  // Now and then all of it, before a tail has seen it; and a lower one right behind, which comes
-  // while the first is on its way.
+  // Occasionally trim everything before a tail has seen it, and send a lower trim while the first
+  // is in flight.
   const Offset before = random_.chance(1, 2) ? end : Offset(random_.below(end.value() + 1));
   trim_to(target, before);
   if (random_.chance(1, 2)) trim_to(target, Offset(before.value() / 2));
@@ -296,7 +296,7 @@ void ClientWorkload::trim_to(ShardTarget target, Offset before) {
   client_->call(std::move(call));
 }
 
-// From here on every read below that start has to be told the same.
+// From now on every read below that start must be reported as trimmed.
 void ClientWorkload::on_trimmed(ShardTarget target, Trimmed requested,
                                 const net::CallResult& result) {
   if (result.error || !result.response.has_trim()) return;

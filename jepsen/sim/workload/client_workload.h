@@ -1,5 +1,7 @@
 #pragma once
 
+// The operations of one simulated user: appends, reads, tails and trims.
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -77,11 +79,11 @@ class ClientWorkload {
   void append_oversized();
   void trim();
   void trim_to(ShardTarget target, Offset before);
-  // `told.first_kept` is the requested offset.
+  // `requested.first_kept` is the requested offset.
   void on_trimmed(ShardTarget target, Trimmed requested, const net::CallResult& result);
   void follow();
   void on_tail_update(SimTail& tail);
-  // Returns a witness for a tail over all streams from the beginning.
+  // Returns a checker for a tail over all streams from the beginning.
   [[nodiscard]] std::unique_ptr<TailOrderChecker> make_order_checker(std::uint32_t labels);
   void probe_shard(ShardTarget target, const std::function<void()>& acked);
 
@@ -109,7 +111,7 @@ class ClientWorkload {
   std::map<ShardKey, Offset> starts_;
   // For the parameters of searches.
   Random searches_;
-  // The witnesses of the tail that it follows and of the one that it reads to the end.
+  // The checkers of the following tail and of the tail that reads to the end.
   std::unique_ptr<TailOrderChecker> following_;
   std::unique_ptr<TailOrderChecker> scanning_;
   // Ends of the acknowledged records when the second tail was opened.

@@ -1,4 +1,4 @@
-// The reading side of a User: linearizable reads and the tail.
+// The read operations of ClientWorkload: linearizable reads and tails.
 
 #include <algorithm>
 #include <array>
@@ -38,8 +38,8 @@ namespace {
 constexpr Moment kReadDeadline = 5 * net::kSecond;
 constexpr std::uint32_t kReadBytes = 16 << 10;
 
-// The values of the records from `from` on; unreadable ones where a batch does not parse, or where
-// offsets are left out.
+// Returns the values of the records starting at `from`; unreadable values if a batch does not parse
+// or offsets are missing.
 std::vector<Value> values_from(const wire::ReadReply& reply, const Payload& payload, Offset from) {
   std::vector<Value> values;
   std::size_t at = 0;
@@ -79,7 +79,7 @@ void ClientWorkload::read() {
   request.set_bytes_max(kReadBytes);
   const bool linearizable = random_.chance(3, 4);
   request.set_linearizable(linearizable);
-  // Whoever is asked answers from what it has applied, or finds who leads.
+  // The node either replies from its applied state or finds the leader.
   if (linearizable || random_.chance(1, 2)) call.shard = target.key();
   call.deadline = world_.now() + kReadDeadline;
   call.done = [this, target, from, linearizable,
@@ -102,8 +102,8 @@ void ClientWorkload::ask_for_time() {
   request.set_stream(target.stream->id.value());
   request.set_shard(target.shard.value());
   request.set_linearizable(random_.chance(1, 2));
-  // Clocks may be anywhere: what is asked for may be older or younger than all there is. Mostly it
-  // is the time of a record, or right beside one.
+  // Clocks may be skewed, so the requested time may be before or after all records. Usually it is a
+  // record's append time, or adjacent to one.
   TimeUs time = SimClock::kEpochUs + draw_between(random_, -world_.now(), 2 * world_.now());
   if (searches_.chance(3, 4)) time = workload_.registry_.draw_time(searches_).value_or(time);
   request.set_at_us(time);
@@ -184,10 +184,10 @@ void ClientWorkload::scan_levels() {
   constexpr std::array<std::string_view, 10> kFilters = {
       "warn",  "3",       "info..error", "1..4",  "debug..info",
       "fatal", "Warning", "crit..panic", "trace", "error..fatal"};
-  // Whoever mistypes a level is told, and not given others.
+  // A mistyped level must be rejected, not treated as another level.
   constexpr std::array<std::string_view, 5> kMistyped = {"loud", "9", "!", "info..loud", ""};
   if (random_.chance(1, 8) && parse_level_filter(kMistyped.at(random_.below(kMistyped.size())))) {
-    return world_.violate(Verdict::kSafety, "a level was taken that there is not");
+    return world_.violate(Verdict::kSafety, "an unknown level was accepted");
   }
   const auto mask = parse_level_filter(kFilters.at(random_.below(kFilters.size())));
   CHECK(mask.has_value());

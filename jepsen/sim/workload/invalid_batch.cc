@@ -40,7 +40,8 @@ constexpr std::size_t kProducerIdAt = 43;
 constexpr std::size_t kProducerEpochAt = 51;
 constexpr std::size_t kBaseSequenceAt = 53;
 constexpr std::size_t kRecordCountAt = 57;
-// Of the first record, whose length and delta of time are below 64: attributes, then offset delta.
+// Positions in the first record, whose length and timestamp delta are below 64: attributes, then
+// offset delta.
 constexpr std::size_t kRecordAttributesAt = kBatchHeaderBytes + 1;
 constexpr std::size_t kOffsetDeltaAt = kBatchHeaderBytes + 3;
 
@@ -90,14 +91,14 @@ void spoil(std::vector<std::byte>& batch, std::uint64_t way, Random& random) {
     case 7:
       return store_be<std::uint32_t>(batch, kRecordCountAt, random.chance(1, 2) ? 0 : 0x80000000U);
     case 8:
-      // Somebody without a sequence; an id that nobody has.
+      // A producer ID without a sequence number, or an invalid ID.
       if (random.chance(1, 2)) {
         store_be<std::uint16_t>(batch, kProducerEpochAt, 0);
         return store_be<std::uint64_t>(batch, kProducerIdAt, 7);
       }
       return store_be<std::uint64_t>(batch, kProducerIdAt, std::uint64_t{0} - 2);
     case 9:
-      // Somebody without an epoch.
+      // A producer ID without an epoch.
       store_be<std::uint32_t>(batch, kBaseSequenceAt, 0);
       return store_be<std::uint64_t>(batch, kProducerIdAt, 7);
     case 10:
@@ -113,7 +114,7 @@ void spoil(std::vector<std::byte>& batch, std::uint64_t way, Random& random) {
 
 constexpr std::uint64_t kWays = 13;
 
-// Another batch of one record, whose bytes are these.
+// Builds a batch of one record with the given bytes.
 std::vector<std::byte> with_records(Bytes records, Codec codec) {
   std::vector<std::byte> batch = valid_batch(Codec::kNone);
   batch.resize(kBatchHeaderBytes);
@@ -122,7 +123,7 @@ std::vector<std::byte> with_records(Bytes records, Codec codec) {
   return batch;
 }
 
-// What a record is written of; the rest of it is sound.
+// The encoded fields of a record; all other fields are valid.
 struct RawRecord {
   std::int64_t timestamp_delta = 0;
   std::optional<Bytes> value{};
@@ -157,12 +158,12 @@ std::vector<std::byte> header_bytes(std::string_view name, std::string_view valu
   return bytes;
 }
 
-// One record that is not what the format says.
+// One malformed record.
 std::vector<std::byte> invalid_record(Random& random) {
   std::vector<std::byte> header = header_bytes("trace", "7");
   switch (random.below(9)) {
     case 2:
-      // A length below that of nothing.
+      // A length of -2; the only valid negative length is -1 (null).
       header[0] = std::byte{3};
       return with_records(encode({.header_count = 1, .headers = header}), Codec::kNone);
     case 0:
@@ -181,7 +182,7 @@ std::vector<std::byte> invalid_record(Random& random) {
       return with_records(encode({.header_count = count}), Codec::kNone);
     }
     case 5: {
-      // The length of its value is more than there is.
+      // The value length exceeds the remaining bytes.
       auto record = encode({});
       record[record.size() - 2] = std::byte{126};
       return with_records(record, Codec::kNone);
@@ -204,7 +205,7 @@ std::vector<std::byte> invalid_record(Random& random) {
   }
 }
 
-// Zeros that take less room than they have.
+// A decompression bomb: zeros that compress to a fraction of their size.
 const std::vector<std::byte>& bomb(Codec codec) {
   static const auto kBombs = [] {
     std::map<Codec, std::vector<std::byte>> bombs;
@@ -212,7 +213,7 @@ const std::vector<std::byte>& bomb(Codec codec) {
     for (const Codec each : {Codec::kGzip, Codec::kSnappy, Codec::kLz4, Codec::kZstd}) {
       auto compressed = compress(each, zeros);
       CHECK(compressed.has_value());
-      // A length is enough, which snappy says first.
+      // The uncompressed length at the start of the Snappy data suffices.
       if (each == Codec::kSnappy) compressed->resize(4);
       bombs.emplace(each, *std::move(compressed));
     }
@@ -221,7 +222,7 @@ const std::vector<std::byte>& bomb(Codec codec) {
   return kBombs.at(codec);
 }
 
-// Records as snappy-java frames them, of which a part is missing.
+// Records in snappy-java framing, with a part missing.
 std::vector<std::byte> invalid_frames(Random& random) {
   constexpr std::array<std::uint8_t, 16> kHead = {0x82, 'S', 'N', 'A', 'P', 'P', 'Y', 0,
                                                   0,    0,   0,   1,   0,   0,   0,   1};
@@ -236,7 +237,7 @@ std::vector<std::byte> invalid_frames(Random& random) {
   return with_records(framed, Codec::kSnappy);
 }
 
-// What is compressed does not come apart, or into no records.
+// The payload does not decompress, or does not contain valid records.
 std::vector<std::byte> invalid_compression(Random& random) {
   constexpr std::array kCodecs = {Codec::kGzip, Codec::kSnappy, Codec::kLz4, Codec::kZstd};
   const Codec codec = kCodecs.at(random.below(kCodecs.size()));
@@ -252,7 +253,7 @@ std::vector<std::byte> invalid_compression(Random& random) {
       batch.insert(batch.end(), 1 + random.below(9), std::byte{0});
       return batch;
     case 3: {
-      // A sound length, and nothing that snappy would write behind it.
+      // A valid length followed by invalid Snappy data.
       const std::array<std::byte, 4> block = {std::byte{8}, std::byte{0xFF}, std::byte{0xFF},
                                               std::byte{0xFF}};
       return with_records(block, Codec::kSnappy);
@@ -286,7 +287,7 @@ std::vector<std::byte> invalid_batch(Random& random) {
       batch = invalid_compression(random);
   }
   sign(batch);
-  // What it says of its own length is another thing.
+  // The declared length is wrong.
   if (batch.size() > kBatchHashedFrom && random.chance(1, 16)) {
     store_be<std::uint32_t>(batch, kLengthAt, random.chance(1, 2) ? 0x80000000U : 1U);
   }

@@ -286,7 +286,7 @@ std::string MoveWorkload::unfinished_in(const net::RoutingTable& table, GroupId 
             : number == newest.number && group == newest.group &&
                   stream->plan(shard.shard) == nullptr;
     if (agrees) continue;
-    return fmt::format("group {} and the catalogue do not agree on section {} of {}/{}",
+    return fmt::format("group {} and the cluster metadata disagree on section {} of {}/{}",
                        group.value(), number, stream->name, shard.shard.value());
   }
   return {};

@@ -1,5 +1,7 @@
 #pragma once
 
+// The workload that moves shards between groups and checks their sections.
+
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -21,18 +23,18 @@
 
 namespace lignum::jepsen {
 
-// The answer of a node as a client gets it.
+// Converts a node's reply to the result that a client would see.
 [[nodiscard]] net::CallResult result_of(const server::ServiceReply& service_reply);
 
-// Stands in for the inner clients of the nodes: brings a request to the node that can serve it, and
-// repeats it like the real client. Requests and replies are lost on links that are cut, and some
-// requests arrive once more, much later. Owned by Moves.
+// Replaces the nodes' internal clients: routes a request to the node that can serve it, and retries
+// like the real client. Requests and replies are lost on cut links, and some requests are delivered
+// again much later. Owned by MoveWorkload.
 class SimInternalClient {
  public:
   // All arguments must outlive this object.
   SimInternalClient(World& world, SimNetwork& network, std::vector<SimNode*> nodes);
 
-  // No request arrives late any more.
+  // Stops the delayed redelivery of requests.
   void stop_duplicating() { repeats_ = false; }
 
  private:
@@ -47,7 +49,7 @@ class SimInternalClient {
 
   void attempt(const PendingCallPtr& pending_call);
   [[nodiscard]] SimNode& choose(const net::Call& call);
-  // Without `reply`, nobody waits for it.
+  // If `reply` is false, the reply is discarded.
   void deliver(const PendingCallPtr& pending_call, SimNode& to, bool reply);
   void on_reply(const PendingCallPtr& pending_call, net::CallResult result);
   static void finish(PendingCall& pending_call, net::CallResult result);
@@ -59,20 +61,22 @@ class SimInternalClient {
   bool repeats_ = true;
 };
 
-// An operator who moves shards between groups all the time, also back, and withdraws some moves.
+// Simulates an operator who continually moves shards between groups, in both directions, and
+// cancels some moves.
 //
-// It checks the sections in every state that a replica has applied: each is in one group, begins
-// where the one before ends, has later times, and is trimmed only after that one. Owned by a Run.
+// Checks the sections in every state that a replica has applied: each section is in exactly one
+// group, begins where its predecessor ends, has later append times, and is trimmed only after its
+// predecessor. Owned by a Run.
 class MoveWorkload {
  public:
   // All arguments must outlive this object. The nodes have not started yet.
   MoveWorkload(World& world, SimNetwork& network, const std::vector<SimNode*>& nodes, Moment every);
 
   void begin();
-  // From now on it only withdraws what is still planned.
+  // Starts no further moves, and cancels those that are still only planned.
   void end();
   void observe(SimNode& node);
-  // Where the catalogue and the groups do not agree yet. Empty: nowhere.
+  // Describes where the cluster metadata and the groups still disagree. Empty if they agree.
   [[nodiscard]] std::string unfinished() const;
 
  private:
@@ -88,7 +92,7 @@ class MoveWorkload {
   };
 
   void act();
-  // As logd does once a second.
+  // Runs the balancer, as logd does once per second.
   void balance();
   void move(SimNode& leader, const net::StreamRoute& stream, ShardNumber shard, GroupId to);
   void note(GroupId group, ShardKey stored, const server::Shard& section);

@@ -100,7 +100,7 @@ void PlacementWorkload::start_later(SimNode& node, Moment wait) {
   });
 }
 
-// As nodes do with each connection that they open.
+// Real nodes announce their address on each connection that they open.
 void PlacementWorkload::greet() {
   const bool zones = world_.seed() % 2 == 0;
   for (SimNode* from : nodes_) {
@@ -168,8 +168,8 @@ bool PlacementWorkload::is_member(GroupId group, const ReplicaId& replica) const
     for (const server::Replica* each : node->host()->replicas()) {
       const raft::Membership& members = each->core().membership();
       if (each->group() != group || !members.is_voter(each->core().self())) continue;
-      // Learners do not count: a leader with an old catalogue may add one that was told to go
-      // before.
+      // Learners do not count: a leader with stale metadata may add one that was already told to
+      // leave.
       if (!members.is_voter(replica)) return false;
       ++asked;
       voters = std::max(voters, members.voters.size());
@@ -236,8 +236,8 @@ void PlacementWorkload::wipe(SimNode& node, Moment wait) {
   const bool known = std::ranges::all_of(
       nodes_, [](const SimNode* each) { return serves(*each) || !each->has_data(); });
   if (!known || !greeted(node) || !losses_.may_lose(node)) return;
-  // A leader may be about to give the vote to this node, because it was well a moment ago. With
-  // another voter missing that would be one too many.
+  // A leader may be about to promote this node, because it was recently healthy. With another voter
+  // missing, that would be one loss too many.
   if (losses_.any_missing()) return;
   ++world_.faults["disk wiped"];
   node.wipe(SimNode::RejoinMode::kAnotherNode);
@@ -249,8 +249,8 @@ void PlacementWorkload::change(SimNode& node, Random& random) {
   const Moment replace_after = node.plan().replace_after_us;
   const Moment wait = draw_between(random, 0, 3 * replace_after);
   if (!serves(node)) return;
-  // A new group needs two of its three first voters to begin. So a run has either new groups or
-  // lost disks: two disks lost at once would be more than the group can bear.
+  // A new group needs two of its three initial voters to start. A run therefore has either new
+  // groups or lost disks, because the group could not survive two simultaneous disk losses.
   const bool loses_disks = world_.seed() % 4 < 2;
   if (way == 0 && loses_disks) return wipe(node, wait);
   if (way == 1) {
@@ -359,7 +359,7 @@ std::string PlacementWorkload::unfinished() const {
   if (!newest) return "no node serves";
   const Placements placements = placements_of(*newest);
   if (!server::place_replicas(placements.nodes, placements.groups).empty()) {
-    return "the catalogue wants replicas where they should not be";
+    return "the cluster metadata assigns replicas to the wrong nodes";
   }
   for (SimNode* node : nodes_) {
     if (std::string left = unfinished_on(*node, *newest); !left.empty()) return left;

@@ -1,5 +1,7 @@
 #pragma once
 
+// The workload that exercises automatic replica placement.
+
 #include <cstddef>
 #include <map>
 #include <memory>
@@ -18,40 +20,39 @@
 
 namespace lignum::jepsen {
 
-// Lets a simulated cluster decide by itself where its replicas lie, while nodes and groups come and
-// go.
+// Lets a simulated cluster place its own replicas while nodes and groups are added and removed.
 //
-// The cluster begins with a few nodes, and the others join while it serves. This class does only
-// what operators and connections do: it sends requests to group 0, starts and stops nodes, and
-// tells the nodes each other's addresses. The rest is up to the product. Churn, which changes the
-// members by hand, is for the other runs. Owned by Faults.
+// The cluster starts with a few nodes, and the others join while it serves. This class only does
+// what operators and connections do: it sends requests to the metadata group, starts and stops
+// nodes, and distributes node addresses. Other runs use MembershipChurn, which changes members
+// explicitly. Owned by the SimNemesis.
 //
-// Twice a second it checks two promises: a group that had three voters never has fewer, and a node
-// deletes a replica only after the group has removed it.
+// Twice per second it checks two invariants: a group that had three voters never has fewer, and a
+// node deletes a replica only after the group has removed it.
 class PlacementWorkload {
  public:
   // All arguments must outlive this object.
   PlacementWorkload(World& world, SimNetwork& network, std::vector<SimNode*> nodes,
                     const DiskLosses& losses);
 
-  // The nodes begin to greet each other, and those without data start one after the other.
+  // Starts the exchange of addresses, and starts the empty nodes one at a time.
   void begin();
-  // Asks for a node without data until the cluster takes it in.
+  // Sends join requests for an empty node until the cluster admits it.
   void join(SimNode& node);
-  // Adds a group, drains a node or ends that, replaces a disk by an empty one, or keeps a node down
-  // until others take its place.
+  // Adds a group, drains or undrains a node, wipes a disk, or keeps a node down until it is
+  // replaced.
   void change(SimNode& node, Random& random);
-  // Returns what is left to do until all replicas lie where the catalogue wants them. Empty:
-  // nothing, and the catalogue wants nothing else.
+  // Describes what remains to be done until all replicas are where the cluster metadata assigns
+  // them. Empty if placement has converged.
   [[nodiscard]] std::string unfinished() const;
-  // True if others have taken the place of the node in all groups, or nobody can.
+  // True if the node has been replaced in all groups, or if no node can replace it.
   [[nodiscard]] bool replaced(const SimNode& node) const;
 
  private:
   using Table = std::shared_ptr<const net::RoutingTable>;
-  // The newest catalogue that a running node has. Null: none runs.
+  // The newest cluster metadata on any running node. Null if no node is running.
   [[nodiscard]] Table table() const;
-  // A node that leads group 0 and can be reached from `from`, or null.
+  // Returns a metadata leader that is reachable from `from`, or null.
   [[nodiscard]] SimNode* leader(const SimNode& from) const;
   void greet();
   void check_voters();
@@ -62,7 +63,7 @@ class PlacementWorkload {
   void start_later(SimNode& node, Moment wait);
   void add_group(SimNode& leader) const;
   [[nodiscard]] static std::string unfinished_on(SimNode& node, const net::RoutingTable& table);
-  // The catalogue knows the node's address.
+  // True if the cluster metadata has the node's address.
   [[nodiscard]] bool greeted(const SimNode& node) const;
   void wipe(SimNode& node, Moment wait);
 

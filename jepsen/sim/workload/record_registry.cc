@@ -21,7 +21,7 @@ namespace lignum::jepsen {
 
 namespace {
 
-// The filling, eight bytes at a time: every codec makes it smaller.
+// Padding, eight bytes at a time, which every codec can compress.
 class Filling {
  public:
   explicit Filling(Value value)

@@ -1,6 +1,6 @@
 #pragma once
 
-// The values that simulated clients write, and the book of all of them.
+// Encodes the values that simulated clients write, and keeps a registry of all appended records.
 
 #include <cstddef>
 #include <cstdint>

@@ -42,7 +42,7 @@ T pick(Random& random, const std::array<T, n>& values) {
   return values.at(random.below(n));
 }
 
-// No fault explains these errors. (A bit that turns over in flight may look like another version.)
+// No fault explains these errors. (A bit flipped in flight may look like a version mismatch.)
 constexpr std::array<Errc, 6> kWrong = {Errc::kInvalidArgument,  Errc::kNotFound,
                                         Errc::kOffsetOutOfRange, Errc::kTrimmed,
                                         Errc::kProtocol,         Errc::kInternal};

@@ -1,5 +1,7 @@
 #pragma once
 
+// The workload that checks tail cursors.
+
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -38,8 +40,8 @@ class ResumingReader {
   // Opens tails from now on, until quiet().
   void begin();
   void quiet();
-  // All faults have ended: reads to the end, from the last cursor and then from the beginning. A
-  // breach if that takes too long.
+  // Called after all faults have ended. Reads to the end, first from the last cursor and then from
+  // the beginning. Reports a violation if that takes too long.
   void settle();
   [[nodiscard]] bool idle() const { return !settle_by_; }
   void finish() { client_.reset(); }
@@ -78,7 +80,7 @@ class ResumingReader {
   // In settle(): the last cursor was read to the end, and everything is read once more.
   bool reads_all_ = false;
 
-  // Empty: the next tail begins a new journey.
+  // If empty, the next tail starts without a cursor.
   std::optional<ResumeState> resume_state_;
   // Of the open tail; null if there is none.
   std::unique_ptr<TailOrderChecker> order_checker_;

@@ -24,11 +24,11 @@ namespace {
 
 constexpr std::string_view kName = "dated";
 constexpr Moment kDeadline = 5 * net::kSecond;
-// After all nodes were down, how long that was is known to within a pause or a late message.
+// The duration of a total outage is known only to within a pause or a delayed message.
 constexpr Moment kSlack = net::kSecond;
-// No clock goes astray as far.
+// No clock is skewed this far.
 constexpr std::int64_t kFarFuture = std::int64_t{50} * 365 * 24 * 3600 * net::kSecond;
-// How long a tail may take to show a record, and retention to notice that it is too old.
+// How long a tail may take to deliver a record, and retention to notice that it has expired.
 constexpr Moment kTailMax = 20 * net::kSecond;
 constexpr Moment kExpiryMax = 20 * net::kSecond;
 
@@ -156,7 +156,7 @@ void RetentionWorkload::settle() {
     for (const auto& [shard, end] : awaited_) {
       if (tailed_[shard] >= end) continue;
       world_.violate(Verdict::kLiveness,
-                     fmt::format("a tail stands still: it is at {} of shard {}, which ends at {}",
+                     fmt::format("a tail is stalled: it is at {} of shard {}, which ends at {}",
                                  tailed_[shard].value(), shard.value(), end.value()));
     }
   });
@@ -177,7 +177,7 @@ void RetentionWorkload::on_tail_update(SimTail& tail) {
     const auto next = tail.reader.next();
     if (!next) {
       tail.closed = true;
-      // As a user would: a damaged node may not have found its shards again in time.
+      // Retry as a user would: a corrupt node may not have recovered its shards in time.
       world_.queue.after(net::kSecond, [this] {
         if (settle_by_) open_tail();
       });
@@ -204,7 +204,7 @@ void RetentionWorkload::watch_settling() {
   if (settle_by_ && world_.now() >= *settle_by_) {
     settle_by_.reset();
     return world_.violate(Verdict::kLiveness,
-                          "retention leaves records that are older than asked for");
+                          "retention leaves records that are older than the limit");
   }
   for (std::uint32_t shard = 0; shard < shards_; ++shard) query_offsets(ShardNumber(shard));
 }

@@ -1,5 +1,7 @@
 #pragma once
 
+// The workload that checks time-based retention under clock skew.
+
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -14,14 +16,14 @@
 
 namespace lignum::jepsen {
 
-// Uses a stream with a retention of a few seconds, while wall clocks are wrong (clock_skew.h).
+// Uses a stream with a retention time of a few seconds while wall clocks are skewed (clock_skew.h).
 //
 // Owned by a Workload; uses the client of its first user. Nothing else uses the stream. It knows
-// when each record was really appended, and checks:
+// the true time of each append, and checks that:
 //
-// - retention never deletes a record too early, and in the end deletes all;
-// - a tail over all shards makes progress, whatever the stamps of the records are;
-// - no reader can make a group use a time for its stamps that no clock has shown.
+// - retention never deletes a record too early, and eventually deletes all;
+// - a tail over all shards makes progress, whatever the records' append times are;
+// - no reader can make a group assign an append time that no clock has shown.
 class RetentionWorkload {
  public:
   // The world must outlive this object. `client` is called again for every step.

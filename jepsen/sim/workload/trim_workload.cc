@@ -31,15 +31,15 @@ namespace lignum::jepsen {
 namespace {
 
 constexpr Moment kDeadline = 5 * net::kSecond;
-// Less than a run waits for what is still open.
+// Shorter than the time that a run waits for pending operations.
 constexpr Moment kSettleMax = 40 * net::kSecond;
 constexpr std::uint32_t kReadBytes = std::uint32_t{1} << 20;
 constexpr std::uint64_t kRecreatedBytesMax = 200;
 constexpr std::size_t kRetainedBytes = 2000;
-// What the log takes for one record in a batch of its own, at most.
+// Upper bound on the log bytes of a single-record batch.
 constexpr std::uint64_t kEntryBytesMax = kRetainedBytes + 256;
 
-// By offset; what does not parse is unreadable.
+// In offset order. Records that do not parse are unreadable.
 std::map<Offset, Value> records_of(const wire::ReadReply& reply, const Payload& payload) {
   std::map<Offset, Value> records;
   std::size_t at = 0;
@@ -203,7 +203,7 @@ void TrimWorkload::remove() {
   removing_ = true;
   net::Call call;
   call.request.mutable_delete_stream()->set_name(name());
-  // Twice could be once too often: the second may meet the next stream of that name.
+  // Do not retry: a second attempt might delete the next stream of that name.
   call.retry = net::Retry::kUnlessStarted;
   this->call(std::move(call),
              [this, id = *id_](const net::CallResult& result) { on_removed(id, result); });
@@ -239,7 +239,7 @@ void TrimWorkload::append() {
 }
 
 void TrimWorkload::on_acked(Value value, const AppendAck& ack) {
-  // The producer may not know yet that the stream was made again.
+  // The producer may not know yet that the stream was recreated.
   if (id_ != ack.stream) return;
   if (ack.offset.value() >= sequence_ - first_) {
     return violation(fmt::format("an append was acknowledged at {}, and there were only {}",
@@ -252,7 +252,7 @@ void TrimWorkload::on_acked(Value value, const AppendAck& ack) {
 
 void TrimWorkload::read(ShardNumber shard) {
   if (!id_) return;
-  // Of what is trimmed all the time, mostly what has to be there still.
+  // In a stream that is continually trimmed, mostly read records that must still exist.
   const auto& acked = acked_[shard];
   const std::uint64_t end = acked.empty() ? 0 : acked.rbegin()->first.value() + 1;
   const std::uint64_t kept = limit_ ? *limit_ / shards_ / kEntryBytesMax : end;
@@ -277,9 +277,9 @@ void TrimWorkload::on_read(ShardNumber shard, Offset from, const net::CallResult
     return verify_records(shard, from, result);
   }
   if (result.error->code() == Errc::kNotFound) {
-    return violation("it is said not to exist, and nobody has deleted it");
+    return violation("the stream is reported as missing, but was never deleted");
   }
-  // It was asked for what had been acknowledged, or for the beginning.
+  // The read started at an acknowledged offset or at the beginning.
   if (result.error->code() == Errc::kOffsetOutOfRange) {
     return violation(fmt::format("shard {} ends before {}", shard.value(), from.value()));
   }
@@ -290,8 +290,8 @@ void TrimWorkload::on_read(ShardNumber shard, Offset from, const net::CallResult
   }
 }
 
-// The last batch that was trimmed exceeded the limit together with all that followed it, and with
-// what the other shards held, on whatever node they are.
+// The last trimmed batch, together with all later batches and the other shards on any node,
+// exceeded the limit.
 void TrimWorkload::verify_bounds(ShardNumber shard, Offset start, Offset next) {
   if (start == Offset()) return;
   std::uint64_t entries = next.value() + 1 - std::min(start, next).value();
@@ -299,7 +299,7 @@ void TrimWorkload::verify_bounds(ShardNumber shard, Offset start, Offset next) {
     if (other != shard && !acked.empty()) entries += acked.rbegin()->first.value() + 2;
   }
   if (limit_ && start <= next && entries * kEntryBytesMax > *limit_) return;
-  violation(fmt::format("shard {} begins at {} and ends at {}: what had to stay is gone",
+  violation(fmt::format("shard {} begins at {} and ends at {}: records within the retention limit were deleted",
                         shard.value(), start.value(), next.value()));
 }
 
@@ -330,7 +330,7 @@ void TrimWorkload::measure() {
   const ShardNumber shard(static_cast<std::uint32_t>(sizes_.size()));
   net::Call call;
   call.request.mutable_describe_stream()->set_name(name());
-  // Or a node whose replica has moved away would be asked for ever.
+  // Otherwise a node whose replica has moved away would be retried forever.
   call.request.mutable_describe_stream()->set_shard(shard.value());
   call.shard = ShardKey{.stream = *id_, .shard = shard};
   this->call(std::move(call),
@@ -358,7 +358,7 @@ void TrimWorkload::on_measured(ShardNumber shard, const net::CallResult& result)
     return world_.violate(Verdict::kLiveness,
                           fmt::format("{}: retention leaves more than {} bytes", name(), *limit_));
   }
-  // Also after replicas and leaders have moved, no more is deleted than has to be.
+  // Even after replicas and leaders have moved, retention deletes no more than necessary.
   if (std::ranges::any_of(sizes, &Size::deleted) && bytes + (2 * kEntryBytesMax) <= *limit_) {
     violation(fmt::format("retention left {} bytes of {}", bytes, *limit_));
   }

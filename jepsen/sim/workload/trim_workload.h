@@ -1,5 +1,7 @@
 #pragma once
 
+// The workload that checks stream deletion and size-based retention.
+
 #include <cstdint>
 #include <functional>
 #include <map>

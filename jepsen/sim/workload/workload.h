@@ -1,5 +1,7 @@
 #pragma once
 
+// The complete client workload of a simulated run, and its plan.
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -89,8 +91,8 @@ class ResumingReader;
 // producer, append conditionally, read linearizably, follow tails, and trim. Owned by a Run.
 class Workload {
  public:
-  // The hosts nodes .. nodes + users - 1 of the network belong to the users, the next ones to the
-  // wanderers.
+  // Network hosts nodes .. nodes + users - 1 belong to the users, and the following ones to the
+  // resuming readers.
   Workload(World& world, SimNetwork& network, HostNumber nodes, const WorkloadPlan& plan);
   ~Workload();
   Workload(const Workload&) = delete;
@@ -109,7 +111,7 @@ class Workload {
   [[nodiscard]] bool idle() const;
   // Ends all open appends as unknown. Called last.
   void finish();
-  // Kills the client process of a user. Called by Faults.
+  // Kills the client process of a user.
   void kill_client(std::uint32_t user);
 
   [[nodiscard]] History& history() { return history_; }

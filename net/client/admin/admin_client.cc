@@ -89,7 +89,7 @@ struct SizeRequest {
 
 std::vector<SizeRequest> size_requests(std::span<StreamDescription> streams) {
   std::vector<SizeRequest> requests;
-  // The request of each group that is being filled.
+  // For each group, the index of the request being filled.
   std::map<GroupId, std::size_t> open;
   for (StreamDescription& stream : streams) {
     for (StreamDescription::Shard& shard : stream.shards) {
@@ -121,7 +121,7 @@ Result<StreamDescription> AdminClient::create_stream(std::string_view name, Stre
   // The server checks the whole name. This check gives a better message.
   if (name.starts_with('-')) {
     return fail(Errc::kInvalidArgument,
-                "a stream name must not begin with '-': a command line takes it for a flag");
+                "a stream name must not begin with '-', because command lines would parse it as a flag");
   }
   wire::Request request;
   wire::CreateStreamRequest& body = *request.mutable_create_stream();
@@ -183,14 +183,13 @@ Result<std::vector<StreamDescription>> AdminClient::list_admitted(
     }
     const wire::ListStreamsReply& page = response.list_streams();
     unconfirmed = unconfirmed || page.unconfirmed();
-    // An empty list could not carry the mark.
+    // An empty list has no entry that could carry the `unconfirmed` flag.
     if (page.unconfirmed() && page.streams().empty()) {
       return fail(Errc::kUnavailable,
-                  "the node knows no stream, but cannot reach a leader of group 0 to confirm that; "
-                  "see 'logctl cluster status'");
+                  "the node has no streams listed, but cannot reach the metadata leader to confirm this; see 'logctl cluster status'");
     }
     for (const wire::StreamInfo& stream : page.streams()) {
-      // The names must ascend, or a faulty server could keep this loop running for ever.
+      // The names must ascend, or a faulty server could keep this loop running forever.
       if (stream.name() <= after) {
         return std::unexpected(unexpected_reply());
       }
@@ -216,7 +215,7 @@ Result<StreamDescription> AdminClient::describe_stream(std::string_view name) {
 }
 
 void AdminClient::measure_streams(std::span<StreamDescription> streams) {
-  // All groups are asked at once, so that several without a node cost one time limit together.
+  // Query all groups concurrently, so that several unavailable groups cost a single timeout.
   std::vector<SizeRequest> requests = size_requests(streams);
   const Retry retry = reaches_other_nodes() ? Retry::kIdempotent : Retry::kNever;
   for (SizeRequest& request : requests) {
@@ -226,8 +225,8 @@ void AdminClient::measure_streams(std::span<StreamDescription> streams) {
   for (SizeRequest& request : requests) {
     for (StreamDescription* const stream : request.finish()) declined.insert(stream);
   }
-  // These have moved shards, or were just created or deleted. A group that does not answer is
-  // waited for only once.
+  // These streams have moved shards, or were just created or deleted. Wait only once for each
+  // unresponsive group.
   std::map<GroupId, Error> silent;
   for (StreamDescription* const stream : declined) {
     std::optional<Error> error;
@@ -255,7 +254,7 @@ Result<StreamDescription> AdminClient::describe_sections(std::string_view name) 
     StreamDescription page = description_of(response.describe_stream());
     page.shards.insert(page.shards.begin(), earlier.begin(), earlier.end());
     if (!response.describe_stream().more()) return page;
-    // The numbers must ascend, or a faulty server could keep this loop running for ever.
+    // The numbers must ascend, or a faulty server could keep this loop running forever.
     if (page.shards.empty() || page.shards.back().number.value() + 1 <= from) {
       return std::unexpected(unexpected_reply());
     }
@@ -265,8 +264,8 @@ Result<StreamDescription> AdminClient::describe_sections(std::string_view name) 
 }
 
 void AdminClient::complete(const wire::Request& request, StreamDescription& stream) {
-  // One node of each group describes all its shards. All are asked at once, so that several groups
-  // without a node cost one time limit together.
+  // One node of each group describes all of its shards. Query them concurrently, so that several
+  // unavailable groups cost a single timeout.
   std::map<GroupId, std::future<CallResult>> requested;
   for (const StreamDescription::Shard& shard : stream.shards) {
     if (is_described(shard) || requested.contains(shard.group)) continue;
@@ -287,7 +286,7 @@ void AdminClient::complete(const wire::Request& request, StreamDescription& stre
         shard = there.shards[number];
       } else if (!shard.unavailable) {
         shard.unavailable = result.error.value_or(
-            Error(Errc::kUnavailable, "the node that was asked has no replica of it; try again"));
+            Error(Errc::kUnavailable, "the queried node has no replica of the shard; try again"));
       }
     }
   }
@@ -300,7 +299,7 @@ Result<Offset> AdminClient::trim(std::string_view stream, ShardNumber shard, Off
   body.set_stream(info.id());
   body.set_shard(shard.value());
   body.set_before_offset(before.value());
-  // Safe to repeat: the first kept offset never decreases.
+  // Safe to retry: the start offset never decreases.
   TRY_ASSIGN(response, send_request(std::move(request),
                                     ShardKey{.stream = StreamId(info.id()), .shard = shard},
                                     Retry::kIdempotent));
@@ -321,7 +320,7 @@ Result<void> AdminClient::delete_stream(std::string_view name) {
   return {};
 }
 
-// The part of AdminClient that manages nodes.
+// ---- Node management.
 
 Result<wire::Response> AdminClient::send_request(wire::Request request,
                                                  std::optional<ShardKey> shard, Retry retry,
@@ -399,7 +398,7 @@ Result<void> AdminClient::undrain_node(NodeId node) {
 Result<std::uint32_t> AdminClient::add_groups(std::uint32_t count) {
   wire::Request request;
   request.mutable_add_groups()->set_count(count);
-  // A repetition would add them twice.
+  // Not safe to retry: it would add the groups twice.
   TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kUnlessStarted));
   if (!response.has_add_groups()) return std::unexpected(unexpected_reply());
   return response.add_groups().groups();
@@ -417,7 +416,7 @@ Result<std::string> AdminClient::set_log_level(std::string_view level) {
 
 namespace {
 
-// The part of AdminClient that manages users.
+// ---- User management.
 
 wire::User encode_user(const User& user) {
   wire::User out;
@@ -475,7 +474,7 @@ Result<std::vector<User>> AdminClient::list_users() {
     TRY_ASSIGN(response, send_request(std::move(request), std::nullopt, Retry::kIdempotent));
     if (!response.has_users()) return std::unexpected(unexpected_reply());
     for (const wire::User& user : response.users().users()) {
-      // The names must ascend, or a faulty server could keep this loop running for ever.
+      // The names must ascend, or a faulty server could keep this loop running forever.
       if (user.name() <= after) return std::unexpected(unexpected_reply());
       after = user.name();
       users.push_back(decode_user(user));
@@ -608,7 +607,7 @@ Result<Balance> AdminClient::balance(std::optional<bool> on) {
 
 namespace {
 
-// Requests for the ends of shards that are on their way together.
+// Maximum number of concurrent requests for shard end offsets.
 constexpr std::size_t kLagsAtOnce = 1024;
 
 Error no_such_consumers(std::string_view name) {
@@ -621,7 +620,7 @@ wire::Request consumers_request(std::string_view name) {
   return request;
 }
 
-// Returns the stream that keeps the consumer groups; nothing if there has never been one.
+// Returns the internal stream that stores consumer groups, or nothing if none was ever created.
 Result<std::optional<wire::StreamInfo>> find_home(AdminClient& client, std::string_view name,
                                                   const wire::FindConsumers& how) {
   wire::Request request = consumers_request(name);
@@ -676,7 +675,7 @@ std::future<CallResult> request_page(AdminClient& client, std::string_view name,
   return client.send_request_async(std::move(request), shard, Retry::kIdempotent, {});
 }
 
-// Adds the consumer groups of one shard, whose first page was asked for.
+// Adds the consumer groups of one shard, whose first page has already been requested.
 Result<void> add_pages(AdminClient& client, ShardKey shard, std::future<CallResult> first,
                        std::vector<ConsumerGroup>& groups) {
   std::string after;
@@ -688,7 +687,7 @@ Result<void> add_pages(AdminClient& client, ShardKey shard, std::future<CallResu
       return std::unexpected(unexpected_reply());
     }
     for (const wire::ConsumerGroupInfo& info : page.groups()) {
-      // The names must ascend, or a faulty server could keep this loop running for ever.
+      // The names must ascend, or a faulty server could keep this loop running forever.
       if (info.name() <= after) return std::unexpected(unexpected_reply());
       after = info.name();
       groups.push_back(consumers_of(info));
@@ -721,7 +720,7 @@ void set_lag(const CallResult& result, ConsumerGroup::Shard& shard) {
 
 using ShardErrors = std::map<std::string, std::optional<Error>>;
 
-// At the first call for a stream the client learns where its shards are.
+// The first call for a stream resolves its shard locations.
 std::optional<Error> shard_error_of(AdminClient& client, const std::string& stream,
                                     ShardErrors& shard_errors) {
   const auto [known, first] = shard_errors.try_emplace(stream);
@@ -730,7 +729,7 @@ std::optional<Error> shard_error_of(AdminClient& client, const std::string& stre
   return known->second;
 }
 
-// Stops asking about a stream after its first failure, because each one takes a whole time limit.
+// Skips a stream after its first failure, because each failure costs a full timeout.
 void add_lags(AdminClient& client, std::vector<ConsumerGroup>& groups) {
   ShardErrors error;
   std::vector<std::pair<ConsumerGroup::Shard*, std::future<CallResult>>> requested;
@@ -803,9 +802,7 @@ Result<ConsumerList> AdminClient::list_consumers(std::string_view name) {
   if (list.missing) {
     if (silent.size() == requested.size()) return std::unexpected(*list.missing);
     list.missing =
-        Error(list.missing->code(), fmt::format("the list is partial: the consumer groups in {} of "
-                                                "{} shards ({}) of their internal stream are "
-                                                "missing: {}",
+        Error(list.missing->code(), fmt::format("the list is partial: cannot read the consumer groups in {} of {} shards ({}) of their internal stream: {}",
                                                 silent.size(), requested.size(),
                                                 fmt::join(silent, ", "), list.missing->message()));
   }

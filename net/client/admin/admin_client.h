@@ -1,5 +1,7 @@
 #pragma once
 
+// The administrative part of the client API, independent of the transport.
+
 #include <cstdint>
 #include <functional>
 #include <future>
@@ -18,8 +20,8 @@
 
 namespace lignum::net {
 
-// The methods of Client that are requests of their own, whoever sends these: streams, nodes and
-// users. They run in the user's threads.
+// Implements the Client methods that manage streams, nodes and users on top of
+// send_request_async(). They run on the caller's thread.
 class AdminClient : public Client {
  public:
   Result<StreamDescription> create_stream(std::string_view name, StreamOptions options) override;
@@ -52,11 +54,12 @@ class AdminClient : public Client {
   Result<void> forget_consumers(std::string_view name) override;
   Result<std::string> set_log_level(std::string_view level) override;
 
-  // Sends the request and blocks until its end. For nodes, which ask what applications do not.
+  // Sends a request and blocks until it completes. Also used by nodes, for requests outside the
+  // public API.
   [[nodiscard]] Result<wire::Response> send_request(wire::Request request,
                                                     std::optional<ShardKey> shard, Retry retry,
                                                     Payload payload = {});
-  // ask() without waiting for the result.
+  // Like send_request(), but does not wait for the result.
   [[nodiscard]] virtual std::future<CallResult> send_request_async(wire::Request request,
                                                                    std::optional<ShardKey> shard,
                                                                    Retry retry,
@@ -65,16 +68,18 @@ class AdminClient : public Client {
   [[nodiscard]] Result<wire::StreamInfo> resolve(std::string_view name);
 
  protected:
-  // list_streams(), which passes each stream to `admit` as it arrives, and fails if that does.
+  // Like list_streams(), but passes each stream to `admit` as it arrives. An error from `admit`
+  // aborts the listing.
   [[nodiscard]] Result<std::vector<StreamDescription>> list_admitted(
       const std::function<Result<void>(const StreamDescription&)>& admit);
 
  private:
-  // False if no other node than the one that is asked can answer (ClientOptions::only_endpoints).
+  // False if requests can only be served by the configured endpoints
+  // (ClientOptions::only_endpoints).
   [[nodiscard]] virtual bool reaches_other_nodes() const = 0;
-  // Asks other nodes for the shards that the description `request` got of one node lacks.
+  // Queries other nodes for the shards that are missing from one node's reply to `request`.
   void complete(const wire::Request& request, StreamDescription& stream);
-  // Changes a user; returns what is known of it then.
+  // Applies a change to a user and returns the user's resulting state.
   [[nodiscard]] Result<wire::UsersReply> change_users(wire::UsersRequest change);
 };
 

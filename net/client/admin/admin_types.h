@@ -1,6 +1,6 @@
 #pragma once
 
-// What the client library (client.h) tells about nodes, shards, users and consumer groups.
+// Types of the admin API (client.h) that describe nodes, shards, users and consumer groups.
 
 #include <chrono>
 #include <cstdint>
@@ -18,42 +18,42 @@ struct NodeGroupStat {
   std::string role;
   Term term;
   Index commit, applied, durable, first, last;
-  // The last entry that has arrived of a snapshot. 0 if none is on its way.
+  // The last entry received of an incoming snapshot. 0 if no transfer is in progress.
   Index received;
-  // The size of the log, and of the entries that are still needed, as if nothing were packed.
+  // Uncompressed size of the log, and of the entries that are still needed.
   std::uint64_t log_bytes = 0, live_bytes = 0;
-  // What the log takes on the disk, and the finders' part of that.
+  // Size of the log on disk, and how much of that is search indexes.
   std::uint64_t disk_bytes = 0, search_index_bytes = 0;
   std::uint32_t segments = 0, shards = 0;
-  // Segments that still have to get a finder, or to be packed.
+  // Segments that are waiting to be indexed or compressed.
   std::uint32_t waiting_segments = 0;
-  // Node ids of the members that vote, and of those that only receive the log.
+  // Node IDs of the voting and non-voting members.
   std::vector<NodeId> voters, learners;
   std::string corruption;
   // Why the group's log cannot grow now. Empty if it can.
   std::string error;
 };
 
-// What a node has last seen in the place of its backups.
+// The state of the backup location as last observed by a node.
 struct NodeBackupStat {
   std::string to;
   std::chrono::milliseconds every{0};
-  // There is a complete backup. `age` counts from its start; without one, from when the node began
-  // to wait for it.
+  // True if a complete backup exists. `age` is measured from its start or, if there is none, from
+  // when the node began waiting for one.
   bool exists = false;
   std::chrono::milliseconds age{0};
-  // What the newest backup lacks, what went wrong last on this node, and how far the backup is that
-  // the node is making. Each may be empty.
+  // What the newest backup is missing, the last backup error on this node, and the progress of the
+  // node's running backup. Each may be empty.
   std::string missing, error, progress;
 };
 
 // The certificate chain that a node presents to HTTPS and Kafka clients.
 struct NodeCertificateStat {
-  // Until its first certificate expires; negative: since then.
+  // Time until the first certificate in the chain expires. Negative after expiry.
   std::chrono::milliseconds remaining{0};
   // False if it has expired or is not valid yet.
   bool valid = false;
-  // What the operator has to do. Empty: nothing.
+  // A problem that needs operator action. Empty if there is none.
   std::string error;
 };
 
@@ -71,7 +71,7 @@ struct NodePoolStat {
   // True if `size` and `used` are bytes.
   bool in_bytes = false;
   std::uint64_t size = 0, used = 0;
-  // Requests that wait now; and totals since the node started.
+  // Requests currently waiting, followed by totals since the node started.
   std::uint64_t waiting = 0, waits = 0, refusals = 0;
   // At most five, largest first.
   std::vector<Account> largest{};
@@ -87,19 +87,19 @@ struct NodeStat {
   bool disk_full = false;
   std::uint64_t resident_bytes = 0;
   std::chrono::microseconds cpu{0};
-  // How far its wall clock is ahead of those of the other nodes; negative: behind. Empty if it
-  // knows none.
+  // How far the node's wall clock is ahead of the other nodes' clocks (negative if behind). Empty
+  // if there is no measurement.
   std::optional<std::chrono::microseconds> clock_ahead;
   std::uint32_t connections = 0;
-  // Those of clients without a login.
+  // Connections from unauthenticated clients.
   std::uint32_t connections_without_login = 0;
-  // It serves everybody.
+  // True if the node serves unauthenticated clients.
   bool insecure = false;
   std::uint64_t appended_records = 0, appended_bytes = 0;
   std::vector<NodeGroupStat> groups;
-  // Empty if the node has no setting backup.to.
+  // Empty if backup.to is not set on the node.
   std::optional<NodeBackupStat> backup{};
-  // Empty while the node has none.
+  // Empty while the node has no certificate.
   std::optional<NodeCertificateStat> certificate{};
   std::vector<NodePoolStat> pools{};
 };
@@ -108,13 +108,13 @@ struct ClusterMember {
   NodeId node;
   // host:port. Empty until the node has reported it.
   std::string address;
-  // What fails together with it. Empty: nothing was set.
+  // The node's failure domain. Empty if not configured.
   std::string zone;
-  // Its replicas are moved to other nodes.
+  // True if the node's replicas are being moved to other nodes.
   bool draining = false;
 };
 
-// A replica that goes from one node to another.
+// The move of a replica from one node to another.
 struct ReplicaMove {
   GroupId group;
   NodeId from;
@@ -124,66 +124,66 @@ struct ReplicaMove {
 struct ShardLoad {
   std::string stream;
   ShardNumber shard;
-  // The group that takes its appends, and the node that leads that one, if any does.
+  // The group that accepts the shard's appends, and that group's leader, if any.
   GroupId group;
   std::optional<NodeId> leader{};
-  // Where its older records are, the oldest first.
+  // The groups that hold the shard's older records, oldest first.
   std::vector<GroupId> older_groups{};
   std::optional<GroupId> planned_group{};
-  // In each of the last ten seconds, on average.
+  // Per-second averages over the last ten seconds.
   std::uint64_t bytes = 0;
   double records = 0, batches = 0;
 };
 
 struct ShardLoads {
-  // The busiest first.
+  // Busiest first.
   std::vector<ShardLoad> shards;
-  // Other shards had appends, too, but fewer than the busiest ones of their groups.
+  // True if less busy shards also had appends but were omitted.
   bool more = false;
-  // One sentence for each node that has not answered. The appends that it took are missing.
+  // One message for each node that did not respond. Its appends are not included.
   std::vector<std::string> missing{};
 };
 
 struct ShardMoved {
-  // False: it was in that group already.
+  // False if the shard was already in the target group.
   bool moved = false;
-  // A move to another group was planned, and is not any more.
+  // True if a pending move to another group was canceled.
   bool withdrawn = false;
-  // The offset from which it continues in that group.
+  // The shard's first offset in the target group.
   Offset first{};
   std::chrono::microseconds paused{0};
 };
 
-// How the cluster spreads its load (docs/operating/balance.md).
+// The status of the balancer (docs/operating/balance.md).
 struct Balance {
   struct Move {
     std::string stream;
     ShardNumber shard;
     GroupId from, to;
     std::string reason;
-    TimeUs time = 0;  // only if it is done
+    TimeUs time = 0;  // set only for completed moves
   };
   struct Group {
     GroupId id;
-    // As of the last measurement, up to ten seconds ago. Silent nodes are missing.
+    // As of the last measurement, up to ten seconds ago. Unresponsive nodes are omitted.
     std::optional<NodeId> leader;
     std::vector<NodeId> nodes;
-    // Bytes in each second, as the balance counts them.
+    // Bytes per second, as computed by the balancer.
     std::uint64_t load = 0;
   };
   bool on = false;
-  // In sentences: what it does or waits for.
+  // Messages that describe what the balancer is doing or waiting for.
   std::vector<std::string> warnings;
-  // The last moves, the oldest first, and those that it would make at the present load.
+  // Recent moves, oldest first, and the moves planned for the current load.
   std::vector<Move> done, next;
-  // It makes them now: it is on, and waits for nothing.
+  // True if the balancer is enabled and not blocked, so it is carrying out `next`.
   bool acts = false;
   std::vector<Group> groups{};
 };
 
-// Allows `right` (read, write, manage or group) on the streams, for `group` on the consumer groups,
-// that `names` describes: one name, or the beginning of names and "*". The right `admin` allows
-// everything and has no names.
+// Grants `permission` (read, write, manage or group) on the streams that match `names` or, for
+// `group`, on the matching consumer groups. `names` is a single name, or a prefix followed by "*".
+// The `admin` permission allows everything and takes no names.
 struct AccessRule {
   std::string permission;
   std::string names;
@@ -193,11 +193,11 @@ struct AccessRule {
 struct User {
   std::string name;
   std::vector<AccessRule> rules;
-  // Bytes per second on each node. 0: no limit.
+  // Quotas in bytes per second on each node. 0 means unlimited.
   std::uint64_t write_rate = 0, read_rate = 0;
   // CPU time for searches on each node, in percent of one core. 0: no limit.
   std::uint32_t search_cpu = 0;
-  // Limit for the shards of the streams that the user has created. Empty: 10,000.
+  // Maximum total shards in the streams that the user has created. Defaults to 10,000.
   std::optional<std::uint32_t> max_shards = {};
   struct Key {
     std::uint32_t number = 0;
@@ -208,26 +208,26 @@ struct User {
   std::vector<Key> keys;
 };
 
-// A key that was just made. Nobody can be shown it again.
+// A newly created key. It cannot be retrieved again.
 struct NewKey {
   std::string key;
-  // The public key of the cluster, which login lines contain. Empty if the cluster has none yet.
+  // The cluster's public key, as used in connection strings. Empty if the cluster has none yet.
   std::string cluster_key;
 };
 
-// Kafka clients that share the shards of streams, and how far they have read (docs/kafka.md). Its
-// texts come from these clients and may contain any bytes.
+// A Kafka consumer group with its members and offsets (docs/kafka.md). The strings come from
+// clients and may contain arbitrary bytes.
 struct ConsumerGroup {
   std::string name;
   // empty, joining, assigning or stable.
   std::string state;
-  // How the members share the shards, such as "range".
+  // The assignment strategy, such as "range".
   std::string protocol;
   // Time of the last commit or rebalance; 0 before the first one.
   TimeUs active = 0;
   struct Member {
     std::string id;
-    // Its settings group.instance.id, which may be empty, and client.id.
+    // The member's group.instance.id (may be empty) and client.id.
     std::string instance, client;
     std::string host;
   };
@@ -240,32 +240,32 @@ struct ConsumerGroup {
     std::optional<Offset> committed{};
     // The id of the member that reads it. May be empty.
     std::string member{};
-    // Why the rest is unknown.
+    // If set, the reason why the following fields are unknown.
     std::optional<Error> unavailable{};
     // The shard has the records [start, next).
     Offset start{}, next{};
-    // The records that are kept and not read yet, and how long ago the oldest one was appended.
+    // The number of retained records not yet consumed, and the age of the oldest one.
     std::uint64_t lag_records = 0;
     TimeUs lag_us = 0;
   };
-  // All shards of the streams that it reads, by stream and number.
+  // All shards of the streams that the group consumes, ordered by stream and number.
   std::vector<Shard> shards{};
 };
 
 // The consumer groups that could be listed.
 struct ConsumerList {
   std::vector<ConsumerGroup> groups{};
-  // Set if the list is partial: which of the shards that keep consumer groups did not answer.
+  // Set if the list is partial. Names the consumer group storage shards that did not respond.
   std::optional<Error> missing{};
 };
 
-// Which offsets of which consumer group to set.
+// Selects the consumer group offsets to reset.
 struct ConsumerSeek {
   std::string name;
   std::string stream;
   // Empty: all shards.
   std::optional<ShardNumber> shard{};
-  // Only return the offsets.
+  // Compute the offsets without committing them.
   bool dry_run = false;
 };
 

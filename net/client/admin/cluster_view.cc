@@ -28,13 +28,13 @@ namespace lignum {
 
 namespace {
 
-// By group: the report to believe.
+// Returns the most authoritative report for each group.
 std::map<GroupId, const NodeGroupStat*> best_reports(const std::vector<NodeView>& nodes) {
   std::map<GroupId, const NodeGroupStat*> best;
   const auto better = [](const NodeGroupStat& a, const NodeGroupStat& b) {
     const bool leads = a.role == "leader";
     const bool led = b.role == "leader";
-    // Two may say that they lead while one of them has not heard of its successor yet.
+    // Two nodes may both claim leadership while the old leader is unaware of its successor.
     if (leads != led) return leads;
     return leads ? a.term > b.term : a.commit > b.commit;
   };
@@ -48,8 +48,8 @@ std::map<GroupId, const NodeGroupStat*> best_reports(const std::vector<NodeView>
   return best;
 }
 
-// Whether the node can vote in the group. A node that has lost its disk answers, and is still among
-// the voters until its new replica has the log.
+// True if the node can vote in the group. A node that has lost its disk responds and is still
+// listed as a voter, but cannot vote until its new replica has the log.
 bool can_vote(const std::vector<NodeView>& nodes, NodeId id, GroupId group) {
   const auto node = std::ranges::find_if(
       nodes, [id](const NodeView& each) { return each.member.node == id && each.stat; });
@@ -60,8 +60,8 @@ bool can_vote(const std::vector<NodeView>& nodes, NodeId id, GroupId group) {
          std::ranges::count(own->voters, id) > 0 && std::ranges::count(own->learners, id) == 0;
 }
 
-// True if the node answers us, but campaigns in a group that has a leader: it does not hear that
-// leader, and would not take part in an election either.
+// True if the node responds to this client but campaigns in a group that has a leader. It is cut
+// off from that leader, and would not take part in an election either.
 bool is_cut_off(const std::vector<NodeView>& nodes, NodeId id, const GroupView& group) {
   if (!group.leader) return false;
   return std::ranges::any_of(nodes, [&](const NodeView& node) {
@@ -116,26 +116,25 @@ std::string quorum_reason(const std::vector<NodeView>& nodes, const GroupView& g
   std::vector<std::string> missing;
   for (const NodeId voter : group.voter_nodes) {
     if (is_cut_off(nodes, voter, group)) {
-      missing.push_back(fmt::format("node {} does not hear the leader", voter.value()));
+      missing.push_back(fmt::format("node {} is cut off from the leader", voter.value()));
     }
     if (can_vote(nodes, voter, group.group)) continue;
     const NodeView* const node = find_node(nodes, voter);
     const char* why = "was removed";
-    if (node != nullptr) why = node->stat ? "has no usable replica" : "does not answer";
+    if (node != nullptr) why = node->stat ? "has no usable replica" : "is not responding";
     missing.push_back(fmt::format("node {} {}", voter.value(), why));
   }
   return fmt::format(
-      "no quorum, because {}; if these replicas are gone for good, see "
-      "docs/operating/lost-quorum.md",
+      "no quorum, because {}; if these replicas are permanently lost, see docs/operating/lost-quorum.md",
       fmt::join(missing, " and "));
 }
 
 // Empty if the learner has caught up.
 std::string learner_reason(const NodeView& node, const NodeGroupStat& leader) {
-  // The nodes are asked one after the other, so a learner may always seem to lag a little.
+  // Nodes are queried sequentially, so a learner can always appear to lag slightly.
   constexpr std::uint64_t kLagMax = 1000;
   const std::uint32_t id = node.member.node.value();
-  if (!node.stat) return fmt::format("waiting for node {}, which does not answer", id);
+  if (!node.stat) return fmt::format("waiting for node {}, which is not responding", id);
   const auto own = std::ranges::find(node.stat->groups, leader.group, &NodeGroupStat::group);
   if (own == node.stat->groups.end())
     return fmt::format("waiting for node {} to create its replica", id);
@@ -153,15 +152,14 @@ std::vector<std::string> group_reasons(const std::vector<NodeView>& nodes, const
   if (!group.has_quorum()) return {quorum_reason(nodes, group)};
   if (!group.leader)
     return {
-        "no leader yet, although a majority answers; if this lasts, check the network between the "
-        "nodes"};
+        "no leader yet, although a majority is responding; if this persists, check the network between the nodes"};
   std::vector<std::string> reasons;
   for (const NodeId voter : group.voter_nodes) {
     if (!is_cut_off(nodes, voter, group)) continue;
     reasons.push_back(fmt::format(
-        "node {} does not hear the leader; check its network and its token", voter.value()));
+        "node {} is cut off from the leader; check its network and its token", voter.value()));
   }
-  // Every node without a vote is a learner of group 0.
+  // Every non-voting node is a learner of the metadata group.
   const bool copies = group.group != kMetaGroup && !group.learner_nodes.empty();
   for (const NodeId learner : copies ? group.learner_nodes : std::vector<NodeId>()) {
     if (const NodeView* const node = find_node(nodes, learner))
@@ -171,7 +169,7 @@ std::vector<std::string> group_reasons(const std::vector<NodeView>& nodes, const
     const NodeView* const node = find_node(nodes, voter);
     if (node != nullptr && !node->member.draining) continue;
     reasons.push_back(
-        fmt::format("node {} {}, but keeps its vote until a node that answers can take over",
+        fmt::format("node {} {}, but keeps its vote until a responding node can take over",
                     voter.value(), node == nullptr ? "was removed" : "is draining"));
   }
   std::erase(reasons, "");
@@ -182,11 +180,10 @@ std::vector<std::string> group_reasons(const std::vector<NodeView>& nodes, const
 std::string node_reason(const NodeView& node) {
   const std::uint32_t id = node.member.node.value();
   if (!node.stat)
-    return fmt::format("node {} does not answer: {}", id, node.stat.error().message());
+    return fmt::format("node {} is not responding: {}", id, node.stat.error().message());
   if (node.stat->disk_full) {
     return fmt::format(
-        "node {}: the disk is full, and the groups that it leads refuse appends; trim or delete "
-        "streams, or make room",
+        "node {}: the disk is full, and the groups that it leads refuse appends; trim or delete streams, or free disk space",
         id);
   }
   for (const NodeGroupStat& group : node.stat->groups) {
@@ -246,7 +243,7 @@ std::string insecure_nodes_warning(const std::vector<NodeView>& nodes) {
   }
   if (open.empty()) return {};
   const bool one = open.size() == 1;
-  return fmt::format("node{} {} serve{} everybody (--insecure); {} connection{} without a login",
+  return fmt::format("node{} {} serve{} unauthenticated clients (--insecure); {} connection{} without a login",
                      one ? "" : "s", fmt::join(open, ", "), one ? "s" : "", connections,
                      connections == 1 ? "" : "s");
 }
@@ -262,14 +259,15 @@ std::size_t groups_held(const NodeView& node) {
 std::size_t groups_left(const std::vector<NodeView>& nodes, const std::vector<GroupView>& groups,
                         NodeId node) {
   std::set<GroupId> left;
-  // Without a leader of group 0, the answers may be out of date.
+  // Without a metadata leader, the reports may be stale.
   if (groups.empty() || !groups.front().leader) left.insert(kMetaGroup);
   for (const GroupView& group : groups) {
     if (std::ranges::count(group.voter_nodes, node) > 0) left.insert(group.group);
   }
   for (const NodeView& view : nodes) {
     if (!view.stat || view.member.node != node) continue;
-    // Its own replicas have to be deleted, too. It keeps that of group 0 as long as it is a member.
+    // The node must also delete its local replicas. It keeps the metadata replica while it is a
+    // member.
     for (const NodeGroupStat& group : view.stat->groups) {
       if (group.group != kMetaGroup) left.insert(group.group);
     }
@@ -294,7 +292,7 @@ const NodeBackupStat* newest_backup(const std::vector<NodeView>& nodes) {
   for (const NodeView& node : nodes) {
     const NodeBackupStat* const backup = backup_of(node);
     if (backup == nullptr) continue;
-    // Without any backup, the node that has waited longest knows most.
+    // If there is no backup, prefer the node that has waited longest.
     const auto rank = [](const NodeBackupStat& it) {
       return std::pair(!it.exists, it.exists ? it.age : -it.age);
     };
@@ -310,8 +308,8 @@ std::vector<std::string> backup_lines(const std::vector<NodeView>& nodes) {
   const std::string age = human_duration(std::chrono::floor<std::chrono::seconds>(newest->age));
   std::vector<std::string> lines = {fmt::format(
       "backup: {}{}", is_overdue(*newest) ? "OVERDUE: " : "",
-      newest->exists ? fmt::format("the newest complete one is {} old, in {}", age, newest->to)
-                     : fmt::format("no complete one yet in {}", newest->to))};
+      newest->exists ? fmt::format("the newest complete backup is {} old, in {}", age, newest->to)
+                     : fmt::format("no complete backup yet in {}", newest->to))};
   std::vector<std::string> missing;
   for (const NodeView& node : nodes) {
     if (!node.stat) continue;
@@ -320,15 +318,15 @@ std::vector<std::string> backup_lines(const std::vector<NodeView>& nodes) {
     };
     const std::optional<NodeBackupStat>& backup = node.stat->backup;
     if (!backup) {
-      add(" has no setting backup.to, so none is made while it leads group 0");
+      add(" has no backup.to setting, so no backups run while it is the metadata leader");
       continue;
     }
     if (!backup->missing.empty()) missing = {"backup: INCOMPLETE: " + backup->missing};
-    if (!backup->progress.empty()) add(" is making one: " + backup->progress);
+    if (!backup->progress.empty()) add(" is running a backup: " + backup->progress);
     if (!backup->error.empty()) {
       add(": " + backup->error);
     } else if (is_overdue(*backup) && !is_overdue(*newest) && newest->exists) {
-      add(fmt::format(" does not see it in {}; all nodes need the same place", backup->to));
+      add(fmt::format(" cannot find that backup in {}; all nodes must use the same backup location", backup->to));
     }
   }
   lines.insert(lines.begin(), missing.begin(), missing.end());
@@ -370,7 +368,7 @@ std::size_t groups_led(const NodeView& node, const std::vector<GroupView>& group
 
 namespace {
 
-// A node that answers at all does so at once.
+// A reachable node replies almost immediately.
 constexpr std::chrono::milliseconds kReplyTimeout{2'000};
 
 ClientOptions options_for(std::vector<std::string> endpoints, const ClientOptions& access) {
@@ -388,7 +386,7 @@ Result<MemberClient> query_member(const ClusterMember& member, ClientOptions opt
   TRY_ASSIGN(client, Client::connect(std::move(options)));
   TRY_ASSIGN(stat, client->stat());
   if (stat.node != member.node) {
-    return fail(Errc::kNotFound, fmt::format("node {} answers there", stat.node.value()));
+    return fail(Errc::kNotFound, fmt::format("its address is in use by node {}", stat.node.value()));
   }
   return MemberClient{.client = std::move(client), .stat = std::move(stat)};
 }
@@ -396,12 +394,12 @@ Result<MemberClient> query_member(const ClusterMember& member, ClientOptions opt
 }  // namespace
 
 Result<MemberClient> connect_to(const ClusterMember& member, const ClientOptions& access) {
-  if (member.address.empty()) return fail(Errc::kUnavailable, "it has not been heard of yet");
+  if (member.address.empty()) return fail(Errc::kUnavailable, "it has not reported an address yet");
   auto direct = query_member(member, options_for({member.address}, access));
   if (direct) return direct;
   ClientOptions relayed = options_for(access.endpoints, access);
   relayed.forward_to = member.address;
-  // Where another node has answered, the address may be that of a tunnel to it.
+  // If a different node responded, the address may be a tunnel to that node.
   if (direct.error().code() != Errc::kNotFound) std::erase(relayed.endpoints, member.address);
   if (relayed.endpoints.empty()) return direct;
   auto forwarded = query_member(member, std::move(relayed));
@@ -441,7 +439,7 @@ namespace {
 json::object json_certificate(const NodeCertificateStat& certificate) {
   return {{"remaining_ms", certificate.remaining.count()},
           {"valid", certificate.valid},
-          {"trouble", certificate.error}};
+          {"error", certificate.error}};
 }
 
 json::object json_backup(const NodeBackupStat& backup) {
@@ -450,7 +448,7 @@ json::object json_backup(const NodeBackupStat& backup) {
           {"exists", backup.exists},
           {"age_ms", backup.age.count()},
           {"missing", backup.missing},
-          {"trouble", backup.error},
+          {"error", backup.error},
           {"progress", backup.progress}};
 }
 

@@ -1,6 +1,6 @@
 #pragma once
 
-// The state of all nodes taken together: how it is asked for, what it means, and its JSON.
+// Collects the status of all nodes, derives cluster health from it, and renders it as JSON.
 
 #include <boost/json/object.hpp>
 #include <chrono>
@@ -17,103 +17,103 @@
 
 namespace lignum {
 
-// What the nodes of a cluster say about themselves, taken together. Pure.
+// One node's reported status. The functions that analyze these views are pure.
 
 struct NodeView {
   ClusterMember member;
-  // An error says why the node does not answer.
+  // An error explains why the node did not respond.
   Result<NodeStat> stat;
 };
 
 struct GroupView {
   GroupId group;
   std::optional<NodeId> leader;
-  // It was added a moment ago and has not had a leader yet.
+  // True if the group was just added and has not elected a leader yet.
   bool starting = false;
-  // Voters, and those of them that answer and have the group's log.
+  // The number of voters, and how many of them respond and have the group's log.
   std::uint32_t voters = 0;
   std::uint32_t responding = 0;
-  // The nodes of its voters and of its learners.
+  // The nodes that host its voters and learners.
   std::vector<NodeId> voter_nodes{};
   std::vector<NodeId> learner_nodes{};
 
   [[nodiscard]] bool has_quorum() const { return responding > voters / 2; }
 };
 
-// Each group as its leader describes it; without a leader, as the node with the longest log does.
+// Describes each group as reported by its leader or, if it has none, by the node with the longest
+// log.
 [[nodiscard]] std::vector<GroupView> groups_of(const std::vector<NodeView>& nodes);
 
-// Number of groups whose records the node keeps. Every node has a copy of the catalogue, group 0,
-// which counts only if the node votes there. A drained node has none.
+// Returns the number of groups that the node hosts. Every node replicates the metadata group, which
+// counts only if the node is a voter in it. 0 for a drained node.
 [[nodiscard]] std::size_t groups_held(const NodeView& node);
 
-// Number of groups that still need the node, as far as the nodes that answer say. A drain has ended
-// when it is 0.
+// Returns the number of groups that still need the node, according to the responding nodes. A drain
+// is complete when this reaches 0.
 [[nodiscard]] std::size_t groups_left(const std::vector<NodeView>& nodes,
                                       const std::vector<GroupView>& groups, NodeId node);
 
 // Number of groups that the node leads.
 [[nodiscard]] std::size_t groups_led(const NodeView& node, const std::vector<GroupView>& groups);
 
-// How many more nodes may be lost before a group can take no appends. Negative if a group cannot.
-// Groups that are starting do not count.
+// Returns how many more node failures the cluster tolerates before a group stops accepting appends.
+// Negative if one already has. Ignores groups that are starting.
 [[nodiscard]] int spare_nodes(const std::vector<GroupView>& groups);
 
-// Says what nodes and groups wait for, or why they are stuck: one line for each node with a
-// problem, then one for each set of groups with the same cause, such as "groups 2, 5: waiting for
-// node 3, which does not answer". Empty if nothing waits.
+// Explains what nodes and groups are waiting for: one line per node with a problem, then one per
+// set of groups with the same cause, such as "groups 2, 5: waiting for node 3, which is not
+// responding". Empty if nothing is blocked.
 [[nodiscard]] std::vector<std::string> wait_reasons(const std::vector<NodeView>& nodes,
                                                     const std::vector<GroupView>& groups);
 
-// Describes each node whose clock is off by a second or more: "the clock of node 2 is 1h ahead of
-// those of the other nodes". Of two nodes nobody knows which one is wrong, so one line is for both.
+// Returns a warning for each node whose clock is off by a second or more. With only two nodes it is
+// impossible to tell which clock is wrong, so one warning covers both.
 [[nodiscard]] std::vector<std::string> clock_skew_warnings(const std::vector<NodeView>& nodes);
 
-// Names the nodes that serve everybody, and says how many of their clients have no login. Empty if
-// there is no such node.
+// Lists the nodes that serve unauthenticated clients, and how many such clients they have. Empty if
+// there are no such nodes.
 [[nodiscard]] std::string insecure_nodes_warning(const std::vector<NodeView>& nodes);
 
-// Null if the node does not answer, or has no certificate yet.
+// Null if the node is not responding or has no certificate yet.
 [[nodiscard]] const NodeCertificateStat* certificate_of(const NodeView& node);
 
-// Null if the node does not answer, or makes no backups.
+// Null if the node is not responding or has no backups configured.
 [[nodiscard]] const NodeBackupStat* backup_of(const NodeView& node);
-// Returns the report with the newest backup. Null if no node that answers makes backups.
+// Returns the report with the newest backup. Null if no responding node has backups configured.
 [[nodiscard]] const NodeBackupStat* newest_backup(const std::vector<NodeView>& nodes);
-// Says how old that backup is, and then what is wrong with backups on each node. Empty if there is
-// no such node.
+// Reports the age of the newest backup, followed by each node's backup problems. Empty if no
+// responding node has backups configured.
 [[nodiscard]] std::vector<std::string> backup_lines(const std::vector<NodeView>& nodes);
 
-// Entries that the node's replicas lack of what their groups have committed.
+// Returns the number of committed entries that the node's replicas are missing.
 [[nodiscard]] std::uint64_t entries_behind(const NodeView& node, const std::vector<NodeView>& all);
 
-// Percentage of the entries that the node has, while it copies whole logs from other nodes. Empty
-// if it does not.
+// Returns the percentage of entries copied while the node rebuilds its logs from other nodes. Empty
+// if no rebuild is in progress.
 [[nodiscard]] std::optional<int> percent_rebuilt(const NodeView& node,
                                                  const std::vector<NodeView>& all);
 
-// A connection to one node of the cluster. No other node ever answers its requests.
+// A client pinned to one node. Its requests are never served by another node.
 struct MemberClient {
   std::unique_ptr<Client> client;
   NodeStat stat;
 };
 
-// `access` is what a client of the cluster has: endpoints, name, login, token and insecure are
-// taken from it.
+// The functions below take endpoints, name, login, token and insecure from `access`.
 
-// Connects to a node and asks for its state. If its address leads nowhere from here, the endpoints
-// of `access` forward the requests. Blocks for a few seconds at most. The error says why there is
-// no answer; it is kNotFound if another node answers at the address.
+// Connects to a node and fetches its status. If its address is unreachable from here, requests are
+// forwarded through the endpoints of `access`. Blocks for at most a few seconds. kNotFound if a
+// different node responds at the address.
 [[nodiscard]] Result<MemberClient> connect_to(const ClusterMember& member,
                                               const ClientOptions& access);
 
-// Connects to any of the nodes. Clients that stay connected do not learn of a node that joins one
-// which was alone. Its requests end after `request_timeout`.
+// Connects to any of the nodes, with the given request timeout. A new connection is needed because
+// an existing client does not discover a node that joins a single-node cluster.
 [[nodiscard]] Result<std::unique_ptr<Client>> connect_to_any(
     const std::vector<ClusterMember>& members, const ClientOptions& access,
     std::chrono::milliseconds request_timeout);
 
-// Asks each node for its state, one after the other.
+// Fetches the status of each node sequentially.
 [[nodiscard]] std::vector<NodeView> query_all_nodes(const std::vector<ClusterMember>& members,
                                                     const ClientOptions& access);
 

@@ -28,8 +28,8 @@ namespace {
 
 using Part = BackupRepository::Part;
 
-// How often it begins again because groups were added, streams deleted, or objects disappeared.
-// Each attempt continues the one before, so they get shorter.
+// Maximum attempts when groups are added, streams are deleted, or objects disappear during the
+// backup. Each attempt resumes the previous one, so they get shorter.
 constexpr int kAttempts = 8;
 
 TimeUs end_of(const schema::BundleList& list) {
@@ -47,20 +47,20 @@ class BackupJob {
         repository_(store, cluster_name(info_.id),
                     {.clusters = {info_.key}, .encryption = options.keys}) {}
 
-  // kNotFound if something that it needs has disappeared meanwhile. In the last attempt a stream
-  // that was deleted makes the backup incomplete instead.
+  // kNotFound if something that the backup needs has disappeared. On the last attempt, a deleted
+  // stream makes the backup incomplete instead.
   Result<BackupResult> run(int attempt);
 
  private:
   // What is known of a group before it is copied.
   struct Source {
-    // Of the last backup. Its list is read when the group is copied: the lists of all groups are
-    // large.
+    // The group's entry in the last backup. Its bundle list is read only when the group is copied,
+    // to limit memory.
     std::optional<schema::GroupBackup> last;
     schema::GroupState last_state;
     // Files of unfinished backups with a list of this group.
     std::vector<std::string> open;
-    // Or why the group cannot be read.
+    // The group's current state, or why it cannot be read.
     Result<schema::GroupState> now = schema::GroupState();
   };
 
@@ -72,29 +72,29 @@ class BackupJob {
   void read_states();
   // Fails only if no group can be read.
   [[nodiscard]] Result<void> read_moment();
-  // Reads the states, and then the moment up to which records are copied.
+  // Reads the group states, then chooses the cutoff time up to which records are copied.
   [[nodiscard]] Result<void> choose_moment();
-  // Keeps others from deleting the bundles that this backup takes over.
+  // Protects the bundles that this backup reuses from concurrent expiry.
   [[nodiscard]] Result<void> hold_last();
   void count_records();
   void copy_in_full(GroupId group, const Error& why);
-  // What the last backup has of a group, and unfinished ones since.
+  // Returns the group's data from the last backup and from unfinished backups since then.
   [[nodiscard]] GroupCopy::Last known_of(GroupId group, const Source& source);
-  // Returns the date of an object. kNotFound if the store has lost it or has other bytes.
+  // Returns an object's modification time. kNotFound if it is missing or its content has changed.
   [[nodiscard]] Result<TimeUs> confirm(const schema::ObjectName& object);
-  // Renews the dates of the bundles that the store has, and notes the others in lost_.
+  // Updates the modification times of the bundles in the store, and adds missing ones to lost_.
   void confirm(schema::BundleList& list);
   [[nodiscard]] Result<schema::GroupBackup> copy(GroupId group, Source& source);
   [[nodiscard]] Result<GroupCopy::Copied> copy_records(GroupId group, const Source& source,
                                                        const GroupCopy::Last& known);
-  // The group cannot be read: what the last backup has of it.
+  // The fallback for an unreadable group: returns its part of the last backup.
   [[nodiscard]] schema::GroupBackup last_of(GroupId group, const Source& source, const Error& why);
   void add_totals(const schema::BundleList& list, const schema::GroupState& state);
   // Compares the objects that the backup needs with what the store has.
   [[nodiscard]] Result<void> check_objects();
   // Locks the objects that the backup needs for at least as long as its own file will be locked.
   [[nodiscard]] Result<void> lock_objects(TimeUs period);
-  // Closes the time of all groups up to the moment, and then copies the catalogue.
+  // Advances the closed time of all groups to the cutoff, then copies the cluster metadata.
   [[nodiscard]] Result<void> copy_metadata();
   // Writes the backup's own file.
   [[nodiscard]] Result<void> finish();
@@ -115,13 +115,13 @@ class BackupJob {
   std::set<std::string> lost_;
   bool is_last_attempt_ = false;
   storage::StoredObjects data_;
-  // The files in open/ that nobody needs after this backup.
+  // The files in open/ that this backup makes obsolete.
   std::set<std::string> superseded_;
   // The objects that this backup needs, by name.
   std::map<std::string, schema::ObjectName> needed_;
   TimeUs moment_ = 0;
   BackupResult outcome_;
-  // An error that ends the run: the store failed, or somebody interrupted it.
+  // A fatal error: the store failed, or the backup was interrupted.
   std::optional<Error> ended_;
 };
 
@@ -138,9 +138,7 @@ Result<void> BackupJob::find_last() {
     // A forgotten setting must not publish all records.
     if (!backup->key_id().empty() && options_.keys.empty()) {
       return fail(Errc::kInvalidArgument,
-                  fmt::format("the last backup is encrypted with backup key {}: give the key file "
-                              "(backup.key_file, or --key-file), or choose another location for "
-                              "unencrypted backups",
+                  fmt::format("the last backup is encrypted with backup key {}: specify the key file (backup.key_file, or --key-file), or choose another location for unencrypted backups",
                               backup->key_id()));
     }
     // Reusing the objects of a forged backup would put a genuine signature on them.
@@ -204,7 +202,7 @@ Result<void> BackupJob::find_unfinished() {
 void BackupJob::copy_in_full(GroupId group, const Error& why) {
   if (!is_corruption(why) && why.code() != Errc::kOtherHistory) ended_ = why;
   outcome_.warnings.push_back(
-      fmt::format("group {} is copied as a whole: {}", group.value(), why.message()));
+      fmt::format("group {} is copied in full: {}", group.value(), why.message()));
 }
 
 GroupCopy::Last BackupJob::known_of(GroupId group, const Source& source) {
@@ -224,7 +222,7 @@ GroupCopy::Last BackupJob::known_of(GroupId group, const Source& source) {
     if (!open || open->lists_size() != 1) continue;
     if (open->cluster_key() != info_.key || open->key_id() != repository_.keys().writing_id())
       continue;
-    // A backup that is still running may have got beyond this one's moment.
+    // A concurrent backup may have advanced beyond this one's cutoff time.
     const TimeUs end = end_of(open->lists(0));
     if (end <= end_of(known.list) || end > moment_) continue;
     known.list = open->lists(0);
@@ -288,14 +286,15 @@ Result<void> BackupJob::read_moment() {
     }
   }
   if (closed.empty()) return std::unexpected(sources_[info_.groups.front()].now.error());
-  // The clock counts, too: otherwise all backups of an idle cluster would have the same moment.
+  // Include the wall clock, or all backups of an idle cluster would have the same cutoff time.
   moment_ = std::max(std::ranges::max(closed), slowest_clock);
   return {};
 }
 
 Result<void> BackupJob::choose_moment() {
   for (int i = 0; i < kAttempts; ++i) {
-    // Before the moment: what consumers have committed must not be newer than the records.
+    // Read the states before choosing the cutoff, so that committed consumer offsets are not ahead
+    // of the records.
     read_states();
     TRY(read_moment());
     TRY_ASSIGN(info, cluster_.cluster());
@@ -381,7 +380,7 @@ schema::GroupBackup BackupJob::last_of(GroupId group, const Source& source, cons
   const auto is_usable = [this](const schema::BundleRecord& bundle) {
     return !lost_.contains(BackupRepository::name_of(bundle.object()));
   };
-  // A part that the store has lost would keep the other groups from being restored.
+  // Referencing a lost bundle would prevent the other groups from being restored.
   if (source.last && list && std::ranges::all_of(list->bundles(), is_usable)) {
     backup = *source.last;
     add_totals(*list, source.last_state);
@@ -413,7 +412,7 @@ Result<schema::GroupBackup> BackupJob::copy(GroupId group, Source& source) {
     copied = copy_records(group, source, {});
   }
   if (copied && !copied->missing.empty() && !copied->overtaken && !ended_) {
-    // Records that were deleted are back if the log was put back to an earlier state.
+    // Deleted records reappear if the log was rolled back to an earlier state.
     auto whole = copy_records(group, source, {});
     if (whole && whole->missing.empty()) {
       copy_in_full(group,
@@ -423,7 +422,7 @@ Result<schema::GroupBackup> BackupJob::copy(GroupId group, Source& source) {
   }
   if (ended_) return std::unexpected(*ended_);
   if (!copied) return last_of(group, source, copied.error());
-  // A backup must not claim to be of a time at which the stream was still there.
+  // A backup must not have a cutoff time at which the deleted stream still existed.
   if (copied->overtaken && !is_last_attempt_) return fail(Errc::kNotFound, copied->missing);
   superseded_.insert(source.open.begin(), source.open.end());
   std::ranges::move(copied->warnings, std::back_inserter(outcome_.warnings));
@@ -480,8 +479,8 @@ Result<void> BackupJob::copy_metadata() {
     const auto closed = cluster_.batches(group, moment_ - 1, moment_);
     if (!closed) source.now = std::unexpected(closed.error());
   }
-  // Now the catalogue knows the streams and producers of all records up to the moment. A later
-  // copy would have changes that a restore of this moment must not bring back.
+  // The metadata now covers the streams and producers of all records up to the cutoff. A later copy
+  // would include changes that a restore to this time must not bring back.
   TRY_ASSIGN(metadata, cluster_.state(kMetaGroup));
   TRY_ASSIGN(state, repository_.put_state(metadata.state));
   schema::BackupRecord& backup = outcome_.backup;
@@ -515,7 +514,7 @@ Result<void> BackupJob::finish() {
   if (policy.lock_us) TRY(lock_objects(*policy.lock_us));
   TRY_ASSIGN(name, repository_.put_backup(outcome_.backup, sign_));
   outcome_.name = std::move(name);
-  // From now on the backup itself protects its objects. One may have gone just before.
+  // From here on the backup itself protects its objects, but one may have been deleted just before.
   if (auto there = check_objects(); !there) {
     if (there.error().code() == Errc::kNotFound)
       TRY(repository_.remove(Part::kBackups, outcome_.name));
@@ -560,8 +559,7 @@ Result<BackupResult> make_backup(ClusterReader& cluster, storage::ObjectStore& s
     if (attempt == kAttempts) {
       return fail(
           Errc::kUnavailable,
-          fmt::format("objects disappear while the backup is made ({}); does something else "
-                      "delete files there?",
+          fmt::format("objects keep disappearing during the backup ({}); check whether another process deletes files in the backup location",
                       outcome.error().message()));
     }
   }

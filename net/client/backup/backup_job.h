@@ -1,5 +1,7 @@
 #pragma once
 
+// Creates one incremental backup of a running cluster.
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -17,14 +19,14 @@
 namespace lignum::net {
 
 struct BackupProgress {
-  // Records to copy, as far as is known.
+  // Estimated number of records to copy.
   std::uint64_t records = 0;
   std::uint64_t records_done = 0;
   std::uint64_t bytes_done = 0;
 };
 
 struct BackupOptions {
-  // Called after each request. An error ends the backup, and the next one continues it.
+  // Called after each request. An error aborts the backup, and the next backup resumes it.
   std::function<Result<void>(const BackupProgress&)> progress = [](const BackupProgress&) {
     return Result<void>();
   };
@@ -34,28 +36,28 @@ struct BackupOptions {
 };
 
 struct BackupResult {
-  // In the folder backups/.
+  // The file name in backups/.
   std::string name;
   schema::BackupRecord backup;
-  // What was copied now.
+  // What this run copied.
   BackupProgress copied;
-  // For the operator.
+  // Messages for the operator.
   std::vector<std::string> warnings;
 
-  // True if it has all records.
+  // True if no records are missing from the backup.
   [[nodiscard]] bool complete() const;
 };
 
-// Makes a backup of a running cluster. It has every record that was acknowledged before this call,
-// and with each record all that have an earlier append time. docs/design/0018-backup.md says why
-// the steps have this order.
+// Backs up a running cluster. The backup contains every record acknowledged before this call and,
+// with each record, all records that have an earlier append time. docs/design/0018-backup.md
+// explains the order of the steps.
 //
-// Only what the newest backup in the store lacks is copied. If a group cannot be read, the backup
-// keeps what the last one has of it, and is not complete. Fails if no group can be read, if the
-// store fails, or with kCancelled from the cluster. Blocks; one request at a time, to the cluster
-// or to the store. Several may run at once on one store; they only do double work.
+// Copies only what the newest backup in the store is missing. If a group cannot be read, the backup
+// keeps the previous backup's data for it and is incomplete. Fails if no group can be read, if the
+// store fails, or with kCancelled from the cluster. Blocks, and issues one request at a time to the
+// cluster or the store. Concurrent backups to one store are safe but duplicate work.
 //
-// Objects are reused only from a backup that has the same signer and the same backup key.
+// Objects are reused only from a backup with the same signer and the same backup key.
 // kInvalidArgument if the last backup is encrypted and `options` has no key.
 [[nodiscard]] Result<BackupResult> make_backup(ClusterReader& cluster, storage::ObjectStore& store,
                                                const BackupOptions& options);

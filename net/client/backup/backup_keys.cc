@@ -75,7 +75,7 @@ class BlockCipher {
 
  private:
   void transform(Bytes in, BlockPosition position, std::vector<std::byte>& out) {
-    // The block's number in little-endian order, three zeros, and the mark of the last block.
+    // The little-endian block number, three zero bytes, and the last-block flag.
     std::array<unsigned char, 12> nonce{};
     for (std::size_t i = 0; i < sizeof(number_); ++i) {
       nonce.at(i) = static_cast<unsigned char>(number_ >> (8 * i));
@@ -121,8 +121,7 @@ Result<BackupKey> BackupKey::parse(std::string_view text) {
     return BackupKey(text);
   }
   return fail(Errc::kInvalidArgument,
-              fmt::format("a backup key is {} and {} hexadecimal digits, as 'logctl backup key' "
-                          "prints it",
+              fmt::format("a backup key must be {} followed by {} hexadecimal digits, as printed by 'logctl backup key'",
                           kPrefix, kBackupKeyDigits));
 }
 
@@ -194,7 +193,7 @@ Result<void> BackupKeys::check(const schema::BackupRecord& backup) const {
                             fmt::join(clusters, " or ")));
   }
   if (!backup.key_id().empty()) {
-    // BackupRepository has checked its HMAC if the key is here.
+    // BackupRepository has already verified the HMAC if the key is available.
     TRY(find(backup.key_id()));
   } else if (clusters.empty() && !encryption.empty()) {
     return fail(Errc::kUnauthenticated,

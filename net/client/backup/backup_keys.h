@@ -52,7 +52,7 @@ class BackupKey {
   std::string id_;
 };
 
-// The keys that a reader or writer of backups was given.
+// The keys supplied to a reader or writer of backups.
 struct BackupKeys {
   // The public keys of trusted clusters (ClusterKeys::public_key()).
   std::vector<std::string> clusters{};

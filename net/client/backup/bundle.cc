@@ -30,11 +30,11 @@ constexpr std::uint32_t kVersion = 1;
 constexpr std::size_t kHeaderBytes = 12;
 constexpr std::size_t kChunkHeaderBytes = 12;
 constexpr std::size_t kEndBytes = 8;
-// Limit for the length of a piece or the index, so that a damaged length does not take all memory.
+// Maximum length of a chunk or the index, so that a corrupt length cannot exhaust memory.
 constexpr std::size_t kChunkBytesMax = std::size_t{256} << 20;
 
 std::unexpected<Error> broken(std::string_view what) {
-  return fail(Errc::kCorrupt, fmt::format("a bundle is damaged: {}", what));
+  return fail(Errc::kCorrupt, fmt::format("corrupt bundle: {}", what));
 }
 
 struct Chunk {
@@ -43,23 +43,23 @@ struct Chunk {
 };
 
 Result<Chunk> read_chunk(Bytes bundle, std::size_t at) {
-  if (bundle.size() - at < kChunkHeaderBytes) return broken("it ends within a piece");
+  if (bundle.size() - at < kChunkHeaderBytes) return broken("truncated chunk");
   const auto length = load_le<std::uint32_t>(bundle, at);
   const auto stored = load_le<std::uint32_t>(bundle, at + 4);
   const auto crc = load_le<std::uint32_t>(bundle, at + 8);
   at += kChunkHeaderBytes;
   if (stored > bundle.size() - at || stored > length || length > kChunkBytesMax) {
-    return broken("a length is wrong");
+    return broken("invalid chunk length");
   }
   const Bytes bytes = bundle.subspan(at, stored);
-  if (crc32c(bytes) != crc) return broken("a piece fails its checksum");
+  if (crc32c(bytes) != crc) return broken("chunk checksum mismatch");
   Chunk chunk{.bytes = {}, .end = at + stored};
   if (stored == length) {
     chunk.bytes.assign(bytes.begin(), bytes.end());
     return chunk;
   }
   TRY_ASSIGN(decompressed, decompress(Codec::kZstd, bytes, length));
-  if (decompressed.size() != length) return broken("a piece has another length than it says");
+  if (decompressed.size() != length) return broken("decompressed chunk length mismatch");
   chunk.bytes = std::move(decompressed);
   return chunk;
 }
@@ -72,7 +72,7 @@ Result<void> read_headers(const schema::BundleBatches& batches, std::vector<Entr
       batches.level_masks_size() == count && batches.event_min_ms_size() == count &&
       batches.event_max_ms_size() == count && batches.bytes_size() == count &&
       batches.crcs_size() == count;
-  if (!complete) return broken("its index lacks numbers");
+  if (!complete) return broken("incomplete index");
   std::uint64_t offset = 0;
   std::uint64_t append_time = 0;
   for (int i = 0; i < count; ++i) {
@@ -99,7 +99,7 @@ Result<void> read_headers(const schema::BundleBatches& batches, std::vector<Entr
 Result<std::vector<Entry>> read_index(Bytes bytes) {
   schema::BundleIndex index;
   if (!index.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
-    return broken("its index cannot be read");
+    return broken("cannot decode the index");
   }
   std::vector<Entry> entries;
   for (const schema::BundleBatches& batches : index.shards()) TRY(read_headers(batches, entries));
@@ -116,7 +116,7 @@ void record_batch_range(BundleShards& shards, const EntryHeader& batch) {
     shard.set_stream(batch.shard.stream.value());
     shard.set_shard(batch.shard.shard.value());
   }
-  // Records between two batches are missing only if they were deleted, with all before them.
+  // A gap between two batches means that everything before it was deleted.
   if (is_new || shard.end() != batch.base_offset.value()) {
     shard.set_first(batch.base_offset.value());
   }
@@ -188,17 +188,17 @@ Result<std::vector<std::byte>> BundleWriter::finish() {
 
 Result<std::vector<Entry>> read_bundle(GroupId group, Bytes bundle) {
   if (bundle.size() < kHeaderBytes + kEndBytes || load_le<std::uint32_t>(bundle, 0) != kMagic) {
-    return broken("it does not begin like a bundle");
+    return broken("invalid header");
   }
   if (load_le<std::uint32_t>(bundle, 4) != kVersion) {
-    return fail(Errc::kUnsupported, "a bundle is from a newer version of Lignum: use that one");
+    return fail(Errc::kUnsupported, "the bundle was written by a newer version of Lignum; upgrade to read it");
   }
-  if (load_le<std::uint32_t>(bundle, 8) != group.value()) return broken("it is of another group");
+  if (load_le<std::uint32_t>(bundle, 8) != group.value()) return broken("it belongs to another group");
   const Bytes body = bundle.first(bundle.size() - kEndBytes);
   const auto index_at = load_le<std::uint64_t>(bundle, body.size());
-  if (index_at < kHeaderBytes || index_at > body.size()) return broken("it has no index");
+  if (index_at < kHeaderBytes || index_at > body.size()) return broken("missing index");
   TRY_ASSIGN(index, read_chunk(body, index_at));
-  if (index.end != body.size()) return broken("something follows the index");
+  if (index.end != body.size()) return broken("trailing data after the index");
   TRY_ASSIGN(entries, read_index(index.bytes));
   std::size_t at = kHeaderBytes;
   Payload chunk;
@@ -220,10 +220,10 @@ Result<std::vector<Entry>> read_bundle(GroupId group, Bytes bundle) {
     entry.payload = chunk.slice(used, header.payload_bytes);
     used += header.payload_bytes;
     if (crc32c(entry.payload.bytes()) != header.payload_crc) {
-      return broken("a batch fails its checksum");
+      return broken("batch checksum mismatch");
     }
   }
-  if (used != chunk.size() || at != index_at) return broken("it has more than its index says");
+  if (used != chunk.size() || at != index_at) return broken("it contains data that is not in its index");
   return entries;
 }
 

@@ -1,13 +1,13 @@
 #pragma once
 
-// A bundle: record batches of one group in the order of their append times.
+// The bundle file format: record batches of one group in append time order.
 //
-//     "LGNB" | version u32 | group u32 | piece | piece | ... | index | position of the index u64
-//     piece    length u32 | stored length u32 | CRC-32C of the stored bytes u32 | stored bytes
+//     "LGNB" | version u32 | group u32 | chunk | chunk | ... | index | position of the index u64
+//     chunk    length u32 | stored length u32 | CRC-32C of the stored bytes u32 | stored bytes
 //
-// A piece has whole batches, back to back, about kBundleChunkBytes of them. The index is a
-// BundleIndex (net/proto/backup.proto) in the form of a piece. Stored bytes are compressed with
-// zstd, unless both lengths are equal. All numbers are little-endian. Pure functions.
+// A chunk holds about kBundleChunkBytes of complete batches, back to back. The index is a
+// BundleIndex (net/proto/backup.proto) framed as a chunk. Stored bytes are compressed with zstd
+// unless the two lengths are equal. All integers are little-endian. The functions here do no I/O.
 
 #include <cstddef>
 #include <cstdint>
@@ -23,23 +23,23 @@
 namespace lignum::net {
 
 inline constexpr std::size_t kBundleChunkBytes = std::size_t{1} << 20;
-// A bundle ends when its batches have so many bytes.
+// A bundle is closed once its batches reach this size.
 inline constexpr std::size_t kBundleBytes = std::size_t{16} << 20;
 
-// What a bundle has of each shard, as the list of the group says it.
+// The range of each shard in a bundle, as recorded in the group's bundle list.
 using BundleShards = std::map<ShardKey, schema::BundleShard>;
 // Adds a batch, which must follow those added before.
 void record_batch_range(BundleShards& shards, const EntryHeader& batch);
 
-// Writes one bundle. Keeps its compressed pieces in memory.
+// Builds one bundle, keeping its compressed chunks in memory.
 class BundleWriter {
  public:
   explicit BundleWriter(GroupId group);
 
-  // Adds a batch, which must be appended later than the one before (CHECKed). Index, term and group
-  // chain of its header are not stored.
+  // Adds a batch, whose append time must be later than the previous one's (CHECKed). The header's
+  // index, term and group hash chain are not stored.
   [[nodiscard]] Result<void> add(const Entry& batch);
-  // Bytes of the batches.
+  // Total size of the added batches.
   [[nodiscard]] std::size_t bytes() const { return bytes_; }
   [[nodiscard]] bool empty() const { return shards_.empty(); }
   [[nodiscard]] const BundleShards& shards() const { return shards_; }
@@ -62,8 +62,8 @@ class BundleWriter {
   TimeUs last_append_ = 0;
 };
 
-// Returns the batches of a bundle, in order. Their headers have neither index nor term nor group
-// chain. kCorrupt if anything in it is wrong, kUnsupported for a newer version.
+// Returns a bundle's batches in order, with no index, term or group chain in their headers.
+// kCorrupt if the bundle is malformed, kUnsupported if it has a newer version.
 [[nodiscard]] Result<std::vector<Entry>> read_bundle(GroupId group, Bytes bundle);
 
 }  // namespace lignum::net

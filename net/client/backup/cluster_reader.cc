@@ -24,13 +24,14 @@ namespace lignum::net {
 
 namespace {
 
-// How often the state of group 0 is read again because it changed meanwhile.
+// Maximum attempts to read the cluster metadata while it is changing.
 constexpr int kStateAttempts = 20;
-// The first pair of group 0: a ClusterRecord (server/state/meta/meta_state.h).
+// The first key in the cluster metadata; its value is a ClusterRecord
+// (server/state/meta/meta_state.h).
 constexpr std::string_view kClusterKey = "c";
 
 std::unexpected<Error> unexpected_backup_reply() {
-  return fail(Errc::kProtocol, "a node sent an invalid reply to a backup");
+  return fail(Errc::kProtocol, "a node sent an invalid reply to a backup request");
 }
 
 Entry entry_of(const wire::GroupBatch& batch, Payload payload) {
@@ -52,7 +53,7 @@ Entry entry_of(const wire::GroupBatch& batch, Payload payload) {
 }  // namespace
 
 Result<ClusterReader::Cluster> ClusterReader::cluster() {
-  // Not from the routing table: a node that has just started has an old one.
+  // Do not use the routing table, which is stale on a node that has just started.
   TRY_ASSIGN(page, read_state_page(kMetaGroup, {}));
   for (const schema::StatePair& pair : page.part.pairs()) {
     schema::ClusterRecord record;
@@ -62,7 +63,7 @@ Result<ClusterReader::Cluster> ClusterReader::cluster() {
     for (const std::uint32_t group : record.groups()) cluster.groups.emplace_back(group);
     return cluster;
   }
-  return fail(Errc::kUnavailable, "the cluster has no catalogue yet; try again");
+  return fail(Errc::kUnavailable, "the cluster metadata is not initialized yet; try again");
 }
 
 Result<ClusterReader::Page> ClusterReader::read_group(wire::Request request) {
@@ -97,7 +98,7 @@ Result<ClusterReader::State> ClusterReader::state(GroupId group) {
     TRY_ASSIGN(fits, read_state(group, state));
     if (fits) return state;
   }
-  return fail(Errc::kUnavailable, "the catalogue changes too often to be copied; try again");
+  return fail(Errc::kUnavailable, "the cluster metadata changes too often to be copied; try again");
 }
 
 Result<ClusterReader::StatePage> ClusterReader::read_state_page(GroupId group,
@@ -123,7 +124,7 @@ Result<bool> ClusterReader::read_state(GroupId group, State& out) {
     if (group == kMetaGroup && applied.value_or(reply.applied()) != reply.applied()) return false;
     applied = reply.applied();
     more = reply.more();
-    // The keys must ascend, or a faulty node could keep this loop running for ever.
+    // The keys must ascend, or a faulty node could keep this loop running forever.
     if (more && (page.part.pairs().empty() || page.part.pairs().rbegin()->key() <= after)) {
       return unexpected_backup_reply();
     }
@@ -154,7 +155,7 @@ Result<ClusterReader::Batches> ClusterReader::batches(GroupId group, TimeUs afte
     used += batch.bytes();
     if (crc32c(payload.bytes()) != batch.crc()) {
       return fail(Errc::kCorrupt,
-                  fmt::format("a batch of group {} fails its checksum", group.value()));
+                  fmt::format("checksum mismatch in a batch of group {}", group.value()));
     }
     found.batches.push_back(entry_of(batch, std::move(payload)));
   }

@@ -1,5 +1,7 @@
 #pragma once
 
+// The cluster-facing side of a backup.
+
 #include <cstdint>
 #include <functional>
 #include <string>
@@ -17,8 +19,8 @@ namespace lignum::net {
 // Reads the groups of a running cluster for a backup, with the request `read_group`. Blocks.
 class ClusterReader {
  public:
-  // Sends a request to the leader of its group and returns the result; tries again after transient
-  // failures. Simulations run their events until the reply is there.
+  // Sends a request to the leader of its group and returns the result, retrying transient failures.
+  // The simulator's implementation runs events until the reply arrives.
   using SendRequest = std::function<CallResult(wire::Request)>;
   explicit ClusterReader(SendRequest send_request) : send_request_(std::move(send_request)) {}
 
@@ -41,7 +43,8 @@ class ClusterReader {
     schema::GroupState state;
     std::uint32_t command_version = 0;
   };
-  // Pairs of a data group may be from different moments. Those of group 0 are from one.
+  // For a data group, the key-value pairs may be read at different times. For the metadata group,
+  // they form a consistent snapshot.
   [[nodiscard]] Result<State> state(GroupId group);
 
   struct Batches {
@@ -51,7 +54,8 @@ class ClusterReader {
   // Returns the next batches appended after `after`, up to and including `until`.
   [[nodiscard]] Result<Batches> batches(GroupId group, TimeUs after, TimeUs until);
 
-  // Has the cluster sign the SHA-256 digest of a backup's file (ClusterKeys::sign_backup()).
+  // Requests the cluster's signature for the SHA-256 digest of a backup file
+  // (ClusterKeys::sign_backup()).
   [[nodiscard]] Result<std::string> sign(const std::string& digest);
 
  private:
@@ -65,7 +69,7 @@ class ClusterReader {
     schema::GroupState part;
   };
   [[nodiscard]] Result<StatePage> read_state_page(GroupId group, const std::string& after_key);
-  // Adds the pages of a state. False if they do not fit together.
+  // Reads all pages of a group's state. Returns false if they are mutually inconsistent.
   [[nodiscard]] Result<bool> read_state(GroupId group, State& out);
 
   const SendRequest send_request_;

@@ -19,7 +19,7 @@ namespace lignum::net {
 namespace {
 
 constexpr TimeUs kRepeatIncompleteUs = TimeUs{3600} * 1'000'000;
-// The servers of one store may differ a little.
+// Allowed clock skew between the servers of one store.
 constexpr TimeUs kStoreSkewUs = TimeUs{60} * 1'000'000;
 
 class Expiry {
@@ -33,7 +33,7 @@ class Expiry {
     for (const auto& [name, object] : data) {
       if (!is_recent(object)) unneeded_.insert(name);
     }
-    // In this order: a backup that finishes writes its own file, and then removes those in open/.
+    // The order matters: a finishing backup writes its own file before it removes those in open/.
     TRY(retain_for_open_backups());
     const auto known = retain_for_backups();
     if (known) {
@@ -93,7 +93,7 @@ class Expiry {
     return {};
   }
 
-  // Damage does not count here: a backup copies again what it cannot take over.
+  // Corruption is ignored here, because a backup copies again whatever it cannot reuse.
   Result<void> retain_for_open_backups() {
     TRY_ASSIGN(files, repository_.objects(Part::kOpen));
     for (const auto& [name, object] : files) {
@@ -116,7 +116,7 @@ class Expiry {
     names.insert(names.begin(), newest_);
     for (const std::string& name : names) {
       const auto backup = repository_.backup(name);
-      // Somebody else has deleted it meanwhile.
+      // Another process has deleted it concurrently.
       if (!backup && backup.error().code() == Errc::kNotFound && name != newest_) continue;
       TRY(backup);
       for (const schema::GroupBackup& group : backup->groups()) TRY(keep(group));
@@ -142,7 +142,7 @@ class Expiry {
   const std::string newest_;
   const TimeUs now_;
   std::set<std::string> unneeded_;
-  // By their hashes.
+  // Identified by hash.
   std::set<std::string> lists_read_;
   Expired expired_;
 };

@@ -20,36 +20,36 @@ struct BackupAges {
   std::optional<TimeUs> newest;
   // The same for the newest complete backup.
   std::optional<TimeUs> complete;
-  // What the newest one lacks, or why it cannot be read. Empty: nothing.
+  // What the newest backup is missing, or why it cannot be read. Empty if it is complete.
   std::string missing;
 
-  // Returns the time from which a new backup is needed: `every` after the last complete one. An
-  // incomplete one is repeated at most once an hour. A backup from the future does not count.
+  // Returns when the next backup is due: `every` after the last complete one. An incomplete backup
+  // is retried at most once an hour. Backups dated in the future are ignored.
   [[nodiscard]] TimeUs due(TimeUs now, TimeUs every) const;
 };
-// Ignores backups whose signer the folder's keys do not accept: a forged one must not postpone the
-// next backup.
+// Ignores backups whose signer the repository's keys do not accept, so that a forged backup cannot
+// postpone the next one.
 [[nodiscard]] Result<BackupAges> read_ages(BackupRepository& repository);
 
 struct Expired {
   std::uint64_t backups = 0;
   std::uint64_t objects = 0;
   std::uint64_t bytes = 0;
-  // Why something stays that was to be deleted. Empty: nothing does.
+  // Why an expired object could not be deleted. Empty on success.
   std::string error;
 };
 
-// Called after the complete backup `newest` was made. Deletes the backups that began more than
-// `keep` before it. Then deletes the objects that no backup names, finished or not, if they are
-// older than kUnfinishedExpiryUs.
+// Called after the complete backup `newest` has been written. Deletes the backups that started more
+// than `keep` before it, then the objects older than kUnfinishedExpiryUs that no finished or
+// unfinished backup references.
 //
-// Deletes no object unless it has read all backups that stay. What the store refuses to delete is
-// tried again at the next call. May run beside backups.
+// Deletes no object unless all retained backups could be read. Deletions that the store refuses are
+// retried on the next call. May run concurrently with backups.
 [[nodiscard]] Result<Expired> expire_backups(BackupRepository& repository,
                                              const std::string& newest, TimeUs keep);
 
-// Deletes all backups of a cluster; after an interruption the remaining ones are still complete.
-// `progress` is called after each object with the part that is done; an error ends the work.
+// Deletes all backups of a cluster. If interrupted, the remaining backups are still complete.
+// `progress` is called after each object with the fraction done; an error aborts the removal.
 [[nodiscard]] Result<Expired> remove_backups(
     BackupRepository& repository,
     const std::function<Result<void>(const Expired&, double part)>& progress);

@@ -44,7 +44,7 @@ ShardChainTracker::ShardChainTracker(const schema::GroupState& last,
     step.last_append = shard.last_append_us();
     step.chain = chain_of(shard);
     if (step.chain == Hash128{} && shard.next() != 0) step.chain.reset();
-    // The log was put back to an earlier state.
+    // The log was rolled back to an earlier state.
     if (shard.next() > step.stated.next() && !differs_) differs_ = found->first;
   }
   for (auto& [key, step] : steps_) meet(key, step);
@@ -61,7 +61,7 @@ void ShardChainTracker::add(const Entry& batch) {
   const EntryHeader& header = batch.header;
   Step& step = steps_[header.shard];
   if (step.next != header.base_offset) {
-    // The log was put back, and has grown again.
+    // The log was rolled back and has grown again.
     if (header.base_offset < step.next && !differs_) differs_ = header.shard;
     step.next = header.base_offset;
     step.chain.reset();
@@ -102,9 +102,10 @@ std::map<ShardKey, schema::ShardEnd> ShardChainTracker::ends() const {
 
 namespace {
 
-// So many small bundles in a row are joined. Each backup adds one.
+// This many consecutive small bundles are merged. Each backup adds one.
 constexpr std::size_t kSmallBundlesMax = 8;
-// An interrupted backup copies at most so many bundles again, or this part of all of them.
+// The checkpoint interval, and thus the work lost to an interruption: a fixed number of bundles
+// plus a fraction of the list.
 constexpr std::size_t kSaveAfterBundles = 16;
 constexpr std::size_t kSaveAfterFraction = 16;
 
@@ -122,11 +123,11 @@ schema::BundleRecord empty_bundle(TimeUs after, TimeUs until) {
 }
 
 Result<void> other_records(ShardKey shard) {
-  return fail(Errc::kOtherHistory, fmt::format("shard {}/{} has other records than the last backup",
+  return fail(Errc::kOtherHistory, fmt::format("shard {}/{} has diverged from the last backup",
                                                shard.stream.value(), shard.shard.value()));
 }
 
-// Moves the start of a shard beyond the records that are missing, and names them.
+// Advances a shard's start past the missing records, and returns their description.
 std::string truncate_to_coverage(const ListCoverage& covered, schema::ShardEnd& shard) {
   const auto found = covered.find(key_of(shard));
   const bool has_expected_end = found != covered.end() && found->second.end.value() == shard.next();
@@ -229,7 +230,7 @@ Result<GroupCopy::Bundles> GroupCopy::copy_range(TimeUs after, TimeUs until) {
 }
 
 Result<void> GroupCopy::keep(const Bundles& bundles) {
-  // Less often while the list grows, because it is written as a whole.
+  // Checkpoint less often as the list grows, because it is rewritten in full.
   const auto known = static_cast<std::size_t>(list_.bundles_size()) + bundles.size();
   if (++bundles_since_saved_ < kSaveAfterBundles + known / kSaveAfterFraction) return {};
   bundles_since_saved_ = 0;
@@ -339,7 +340,7 @@ Result<void> GroupCopy::check_newest_batch(const schema::BundleList& last) {
     const Offset end = batch.header.base_offset + batch.header.record_count;
     if (batch.header.shard == key_of(newest) && end.value() == newest.end()) return {};
   }
-  // It may have been deleted a moment ago. The starts stay those that the backup will state.
+  // The batch may have just been deleted. Keep the start offsets that the backup will record.
   const std::map<ShardKey, Offset> stated = starts_;
   TRY(read_starts());
   const bool is_lacking = is_live(newest);
@@ -349,7 +350,7 @@ Result<void> GroupCopy::check_newest_batch(const schema::BundleList& last) {
 
 Result<void> GroupCopy::check_history() const {
   std::optional<ShardKey> differs = walk_.differs();
-  // The walk has not seen what was taken over from an unfinished backup.
+  // The tracker has not seen the bundles reused from an unfinished backup.
   ListCoverage covered;
   for (const schema::BundleRecord& bundle : list_.bundles()) cover(covered, bundle);
   for (const auto& [key, end] : walk_.ends()) {
@@ -372,7 +373,7 @@ Result<void> GroupCopy::settle(Copied& copied) {
            found->second.end.value() == end.next();
   };
   if (!std::ranges::all_of(ends, is_whole)) {
-    // Records may have been deleted while others were copied, and whole streams.
+    // Records, or entire streams, may have been deleted during the copy.
     TRY(read_starts());
     const auto is_gone = [&](const auto& each) {
       return !starts_.contains(each.first) && !is_whole(each);

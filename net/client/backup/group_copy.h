@@ -1,6 +1,6 @@
 #pragma once
 
-// Copies one group into a backup: GroupCopy, and its check that each shard continues.
+// Copies one group into a backup, and verifies that each shard continues the previous backup.
 
 #include <cstddef>
 #include <cstdint>
@@ -20,31 +20,32 @@
 
 namespace lignum::net {
 
-// Follows the shards of a group from the last backup to the moment of the next one.
+// Tracks the hash chains of a group's shards from the previous backup to the cutoff time of the new
+// one.
 //
-//     last backup          state read before the moment           moment
+//     last backup          state read before the cutoff           cutoff
 //     offset and chain --- batches --- offset and chain --- batches --- ends()
 //
-// The chain of the last backup, continued over the copied batches, must meet the chain that the
-// group states: then the store has the same records as the group. If records between the two were
-// deleted, the chain begins with the one that the group states.
+// The previous backup's chain, extended over the copied batches, must match the chain that the
+// group reports. This proves that the store has the same records as the group. If records in
+// between were deleted, the chain restarts from the group's value.
 class ShardChainTracker {
  public:
   // `last` is the state in the last backup, or an empty one. `now` was read from the group.
   ShardChainTracker(const schema::GroupState& last, const schema::GroupState& now);
 
-  // Adds a batch that was appended after the last backup. By append time.
+  // Adds a batch appended after the last backup. Batches must be added in append time order.
   void add(const Entry& batch);
-  // Returns each shard as it is after the last batch, with the start that it had in `now`.
+  // Returns each shard's state after the last batch, with its start offset from `now`.
   [[nodiscard]] std::map<ShardKey, schema::ShardEnd> ends() const;
-  // A shard whose chain did not meet: the group has other records than the last backup, or replicas
+  // A shard whose chain did not match: the group has diverged from the last backup, or its replicas
   // differ.
   [[nodiscard]] const std::optional<ShardKey>& differs() const { return differs_; }
 
  private:
   struct Step {
     Offset next;
-    // Empty: not known.
+    // Empty if unknown.
     std::optional<Hash128> chain = Hash128{};
     TimeUs last_append = 0;
     schema::ShardEnd stated{};
@@ -57,9 +58,9 @@ class ShardChainTracker {
 
 // Copies the records of one group into a backup.
 //
-// Takes over the bundles of the last backup and copies the time that they do not cover. A bundle is
-// copied again if the store has lost it, if less than half of it is still needed, or if it is one
-// of many small ones. Used once.
+// Reuses the bundles of the last backup and copies the time ranges that they do not cover. A bundle
+// is copied again if the store has lost it, if less than half of it is still live, or if it is one
+// of many small bundles. Single use.
 class GroupCopy {
  public:
   struct Deps {
@@ -68,33 +69,34 @@ class GroupCopy {
     GroupId group;
     // False if the store has lost a bundle of the last backup.
     std::function<bool(const schema::ObjectName&)> is_there;
-    // A bundle ends when its batches have so many bytes.
+    // A bundle is closed once its batches reach this size.
     std::size_t bundle_bytes = 0;
-    // Called after each request with what it has returned. An error ends the copy.
+    // Called after each request with the amount read. An error aborts the copy.
     std::function<Result<void>(std::uint64_t records, std::uint64_t bytes)> progress;
-    // Called now and then with the list so far, and at the end if much was copied.
+    // Checkpoints the bundle list: called periodically, and at the end of a large copy.
     std::function<Result<void>(const schema::BundleList&)> keep;
   };
   explicit GroupCopy(const Deps& deps) : deps_(deps) {}
 
-  // What is known of the group in the last backup. Empty if there was none.
+  // The group's part of the last backup. Empty if there was none.
   struct Last {
     schema::BundleList list;
     schema::GroupState state;
   };
   struct Copied {
     schema::BundleList list;
-    // `now` with the offsets at the moment.
+    // `now`, with the offsets advanced to the cutoff time.
     schema::GroupState state;
-    // Records that neither the cluster nor the last backup has. Empty: none.
+    // Describes records that neither the cluster nor the last backup has. Empty if there are none.
     std::string missing;
-    // A stream was deleted before its records were copied. `missing` says so.
+    // True if a stream was deleted before its records were copied, as reported in `missing`.
     bool overtaken = false;
-    // For the operator.
+    // Messages for the operator.
     std::vector<std::string> warnings;
   };
-  // Copies everything up to `moment`. `now` was read from the group before that. kOtherHistory if
-  // the group has other records than the last backup: copy it without `last`.
+  // Copies everything up to the cutoff time `moment`. `now` must have been read from the group
+  // before then. kOtherHistory if the group has diverged from the last backup; the caller then
+  // retries without `last`.
   [[nodiscard]] Result<Copied> copy(const Last& last, const schema::GroupState& now, TimeUs moment);
   // Set if copy() failed because of the store.
   [[nodiscard]] bool store_failed() const { return store_failed_; }
@@ -103,16 +105,17 @@ class GroupCopy {
   using Bundles = std::vector<schema::BundleRecord>;
   // Bytes of a bundle that belong to records that still exist.
   [[nodiscard]] std::uint64_t live_bytes(const schema::BundleRecord& bundle) const;
-  // Which bundles are copied again.
+  // Selects the bundles to copy again.
   [[nodiscard]] std::vector<bool> choose(const schema::BundleList& last) const;
   [[nodiscard]] Result<Bundles> copy_range(TimeUs after, TimeUs until);
   [[nodiscard]] Result<schema::BundleRecord> put(BundleWriter writer, TimeUs after, TimeUs until);
   [[nodiscard]] Result<void> keep(const Bundles& bundles);
-  // Copies the time of `old` again. Returns `old` if the cluster has lost records of it.
+  // Copies the time range of `old` again. Returns `old` if the cluster has lost some of its
+  // records.
   [[nodiscard]] Result<Bundles> copy_again(const Bundles& old);
   [[nodiscard]] bool has_all(const Bundles& bundles, const Bundles& old) const;
   void append(const schema::BundleRecord& bundle);
-  // Reads the present starts of the shards.
+  // Reads the shards' current start offsets.
   [[nodiscard]] Result<void> read_starts();
   // kOtherHistory if the group lacks the newest batch of `last` that it should still have. Two
   // histories of a log that have a batch in common also have all earlier ones.

@@ -100,7 +100,7 @@ template <class Message>
 Result<Message> decode_sealed(Bytes file, std::string_view path, std::string_view location,
                               const BackupKeys& keys) {
   const auto altered = [path](std::string_view why) {
-    return fail(Errc::kCorrupt, fmt::format("{} is damaged or forged: {}", path, why));
+    return fail(Errc::kCorrupt, fmt::format("{} is corrupt or forged: {}", path, why));
   };
   const std::string_view text(reinterpret_cast<const char*>(file.data()), file.size());
   if (text.size() < kSealBytes || !text.substr(text.size() - kSealBytes).starts_with(kSealStart)) {
@@ -113,7 +113,7 @@ Result<Message> decode_sealed(Bytes file, std::string_view path, std::string_vie
       .public_key = message.cluster_key(),
       .digest = digest,
       .signature = text.substr(size + kSealStart.size(), kSignatureBytes)};
-  if (!signature.is_valid()) return altered("its signature is wrong");
+  if (!signature.is_valid()) return altered("its signature is invalid");
   // The id appears in messages.
   if (message.key_id().size() > kHashBytes || !are_digits(message.key_id())) {
     return altered("the id of its backup key is malformed");
@@ -145,7 +145,7 @@ Result<std::vector<std::byte>> get_checked(storage::ObjectStore& store, const st
   return std::unexpected(checked.error());
 }
 
-// True if `record` says of each shard what `shards` does.
+// True if `record` and `shards` describe the same range for every shard.
 bool are_same(const schema::BundleRecord& record, const BundleShards& shards) {
   return std::ranges::equal(
       record.shards(), shards,
@@ -182,7 +182,7 @@ std::string cluster_id(std::string_view name) {
 }
 
 std::string missing_in(const schema::BackupRecord& backup) {
-  // The same trouble may strike hundreds of groups.
+  // The same error may affect hundreds of groups.
   constexpr std::size_t kReasonsMax = 3;
   std::string missing;
   std::size_t reasons = 0;
@@ -224,7 +224,7 @@ std::string BackupRepository::path_of(Part part) const {
 
 Result<storage::StoredObjects> BackupRepository::objects(Part part) {
   TRY_ASSIGN(found, store_.list(path_of(part)));
-  // What somebody else has put there is neither read nor deleted.
+  // Foreign files are neither read nor deleted.
   std::erase_if(found, [part](const storage::StoredObjects::value_type& each) {
     const std::string& name = each.first;
     if (part == Part::kData) return name.size() != 2 * kHashBytes || !are_digits(name);
@@ -260,17 +260,17 @@ Result<schema::BackupRecord> BackupRepository::backup(const std::string& name) {
                hash = to_digits(hash_of(found));
                if (name.ends_with("-" + hash)) return {};
                return fail(Errc::kCorrupt,
-                           fmt::format("{} is damaged: its hash is {}", path, hash));
+                           fmt::format("{} is corrupt: its hash is {}", path, hash));
              }));
   TRY_ASSIGN(backup,
              decode_sealed<schema::BackupRecord>(bytes, path, path_of(Part::kBackups), keys_));
   if (backup.format() > kBackupFormat) {
     return fail(Errc::kUnsupported,
-                fmt::format("{} is from a newer version of Lignum: use that one", path));
+                fmt::format("{} was written by a newer version of Lignum; upgrade to read it", path));
   }
   if (name != backup_time(order_of(backup)) + "-" + hash) {
     return fail(Errc::kCorrupt,
-                fmt::format("{} was renamed: it is of {}", path, backup_time(order_of(backup))));
+                fmt::format("{} was renamed: its backup time is {}", path, backup_time(order_of(backup))));
   }
   return backup;
 }
@@ -313,8 +313,8 @@ Result<std::vector<std::byte>> BackupRepository::get_data(const schema::ObjectNa
   auto stored = get_checked(store_, name, [&](Bytes bytes) -> Result<void> {
     if (bytes.size() == object.bytes() && hash_of(bytes) == object.sha256()) return {};
     return fail(Errc::kCorrupt, bytes.size() == object.bytes()
-                                    ? fmt::format("{} is damaged: its bytes have changed", name)
-                                    : fmt::format("{} is damaged: it has {} bytes instead of {}",
+                                    ? fmt::format("{} is corrupt: checksum mismatch", name)
+                                    : fmt::format("{} is corrupt: it has {} bytes instead of {}",
                                                   name, bytes.size(), object.bytes()));
   });
   if (!stored || object.key_id().empty()) return stored;
@@ -337,7 +337,7 @@ Result<schema::GroupState> BackupRepository::state(const schema::GroupBackup& gr
   const std::string name = path_of(group.state());
   TRY_ASSIGN(state, decode<schema::GroupState>(bytes, name));
   if (state.group() == group.group()) return state;
-  return fail(Errc::kCorrupt, fmt::format("{} is of another group", name));
+  return fail(Errc::kCorrupt, fmt::format("{} belongs to another group", name));
 }
 
 Result<schema::BundleList> BackupRepository::list(const schema::GroupBackup& group) {
@@ -345,12 +345,12 @@ Result<schema::BundleList> BackupRepository::list(const schema::GroupBackup& gro
   const std::string name = path_of(group.list());
   TRY_ASSIGN(list, decode<schema::BundleList>(bytes, name));
   if (list.group() != group.group()) {
-    return fail(Errc::kCorrupt, fmt::format("{} is of another group", name));
+    return fail(Errc::kCorrupt, fmt::format("{} belongs to another group", name));
   }
   TimeUs at = 0;
   for (const schema::BundleRecord& bundle : list.bundles()) {
     if (bundle.after_us() != at || bundle.until_us() <= at) {
-      return fail(Errc::kCorrupt, fmt::format("{}: its bundles do not follow one another", name));
+      return fail(Errc::kCorrupt, fmt::format("{}: its bundles are not contiguous", name));
     }
     at = bundle.until_us();
   }
@@ -366,7 +366,7 @@ Result<std::vector<Entry>> BackupRepository::bundle(GroupId group,
   BundleShards shards;
   for (const Entry& batch : *batches) {
     if (batch.payload.size() < kBatchHeaderBytes) {
-      return fail(Errc::kCorrupt, fmt::format("{} has something that is no batch", name));
+      return fail(Errc::kCorrupt, fmt::format("{} contains an invalid batch", name));
     }
     record_batch_range(shards, batch.header);
   }
@@ -374,7 +374,7 @@ Result<std::vector<Entry>> BackupRepository::bundle(GroupId group,
       batches->empty() || (batches->front().header.append_time > record.after_us() &&
                            batches->back().header.append_time <= record.until_us());
   if (in_time && are_same(record, shards)) return batches;
-  return fail(Errc::kCorrupt, fmt::format("{} has other records than its list says", name));
+  return fail(Errc::kCorrupt, fmt::format("{} does not match its entry in the bundle list", name));
 }
 
 Result<schema::OpenBackup> BackupRepository::open_backup(const std::string& name) {
@@ -413,7 +413,7 @@ Result<void> check_coverage(const schema::BundleList& list, const schema::GroupS
   for (const schema::ShardEnd& shard : state.shards()) {
     const auto found = covered.find(key_of(shard));
     if (found != covered.end() && found->second.doubled) {
-      return fail(Errc::kCorrupt, fmt::format("group {}: records of shard {}/{} are there twice",
+      return fail(Errc::kCorrupt, fmt::format("group {}: shard {}/{} has duplicate records",
                                               state.group(), shard.stream(), shard.shard()));
     }
     if (shard.start() == shard.next()) continue;

@@ -1,20 +1,19 @@
 #pragma once
 
-// The backups of one cluster in a store:
+// The layout of one cluster's backups in an object store:
 //
 //     CLUSTER/data/SHA256            bundles (bundle.h), and messages of net/proto/backup.proto:
 //                                    GroupState and BundleList
 //     CLUSTER/backups/TIME-SHA256    BackupRecord: one backup. Written last
 //     CLUSTER/open/TIME[-GROUP]      OpenBackup
 //
-// CLUSTER is the cluster's id, SHA256 the hash of the object's bytes, both as hexadecimal digits.
-// TIME is the backup's moment in UTC, but always later than that of the backup before.
+// CLUSTER is the cluster ID and SHA256 the hash of the object's bytes, both in hexadecimal. TIME is
+// the backup's cutoff time in UTC, adjusted to be later than that of the previous backup.
 //
 // With a backup key, the objects in data/ are encrypted (backup_keys.h). The other files end with a
-// seal, which has the form of field 15 of their message:
+// seal, encoded as field 15 of their message:
 //
-//     0x7a 0x60 | signature by `cluster_key`, 64 bytes | HMAC by the key `key_id` or zeros, 32
-//     bytes
+//     0x7a 0x60 | signature by `cluster_key` (64 bytes) | HMAC by key `key_id`, or zeros (32 bytes)
 //
 // Both cover the SHA-256 of "CLUSTER/backups" or "CLUSTER/open/NAME", a line feed and the message.
 
@@ -40,52 +39,52 @@ namespace lignum::net {
 // The newest format that this version reads.
 inline constexpr std::uint32_t kBackupFormat = 1;
 
-// "20261222T115252123456Z".
+// Formats a time for use in a backup name, such as "20261222T115252123456Z".
 [[nodiscard]] std::string backup_time(TimeUs moment);
-// The name of the folder of the cluster with this id, and the id of a name from clusters().
+// Convert between a cluster ID and its directory name, as returned by clusters().
 [[nodiscard]] std::string cluster_name(std::string_view id);
 [[nodiscard]] std::string cluster_id(std::string_view name);
-// Says which records a backup lacks. Empty if it is complete.
+// Describes the records missing from a backup. Empty if it is complete.
 [[nodiscard]] std::string missing_in(const schema::BackupRecord& backup);
 [[nodiscard]] bool is_complete(const schema::BackupRecord& backup);
-// The time in its name.
+// Returns the time in the backup's name, which orders backups.
 [[nodiscard]] TimeUs order_of(const schema::BackupRecord& backup);
 // When a backup began, by the clock of the store.
 [[nodiscard]] TimeUs backup_start_time(const schema::BackupRecord& backup);
 
-// True if an error of BackupRepository is about the object: it is damaged, missing, archived, from
-// a newer version, or its key is missing. After other errors nothing is known of the object,
-// because the store has failed.
+// True if a BackupRepository error concerns the object itself: it is corrupt, missing, archived,
+// from a newer version, or its key is missing. Other errors are store failures and say nothing
+// about the object.
 [[nodiscard]] bool is_corruption(const Error& error);
 
 // Returns the cluster's signature of a digest, as ClusterReader::sign() does.
 using BackupSigner = std::function<Result<std::string>(const std::string& digest)>;
 
-// Reads and writes the objects of one cluster. Everything that is read was checked: size and hash,
-// and that it can be decoded. Errors name the object: kCorrupt if it is damaged, kNotFound if it is
-// missing, kUnsupported if it is archived, from a newer version, or encrypted with an unknown key.
+// Reads and writes the objects of one cluster. Every read verifies size, hash and encoding. Errors
+// name the object: kCorrupt if it is corrupt, kNotFound if it is missing, kUnsupported if it is
+// archived, from a newer version, or encrypted with an unknown key.
 //
-// A seal is checked against the keys that its own message names, which a forger can choose. Callers
-// that rely on the content must also compare those with trusted keys: see BackupKeys::check().
+// A seal is checked against the keys named in its own message, which a forger can choose. Callers
+// that rely on the content must also compare those with trusted keys; see BackupKeys::check().
 class BackupRepository {
  public:
-  // `cluster` is the folder's name. `store` must outlive this object.
+  // `cluster` is the cluster's directory name. `store` must outlive this object.
   BackupRepository(storage::ObjectStore& store, std::string cluster, BackupKeys keys = {})
       : store_(store), cluster_(std::move(cluster)), keys_(std::move(keys)) {}
 
-  // The names of the folders of clusters in a store.
+  // Returns the names of the cluster directories in a store.
   [[nodiscard]] static Result<std::vector<std::string>> clusters(storage::ObjectStore& store);
   [[nodiscard]] const std::string& cluster() const { return cluster_; }
   [[nodiscard]] const BackupKeys& keys() const { return keys_; }
 
-  // The names of the backups, the newest first.
+  // Returns the backup names, newest first.
   [[nodiscard]] Result<std::vector<std::string>> backups();
   [[nodiscard]] Result<schema::BackupRecord> backup(const std::string& name);
   // Returns its name. kUnavailable if `sign` does not use the key that the record names.
   [[nodiscard]] Result<std::string> put_backup(const schema::BackupRecord& backup,
                                                const BackupSigner& sign);
 
-  // As in ObjectStore, for one of the three folders.
+  // The ObjectStore operations, scoped to one of the three directories.
   enum class Part : std::uint8_t { kData, kBackups, kOpen };
   [[nodiscard]] Result<storage::StoredObjects> objects(Part part);
   [[nodiscard]] Result<storage::StoredObject> find(Part part, const std::string& name);
@@ -101,10 +100,10 @@ class BackupRepository {
   [[nodiscard]] Result<schema::ObjectName> put_list(const schema::BundleList& list);
 
   [[nodiscard]] Result<schema::GroupState> state(const schema::GroupBackup& group);
-  // Also checks that the times and shards of its bundles follow one another.
+  // Also checks that the bundles' time ranges are contiguous.
   [[nodiscard]] Result<schema::BundleList> list(const schema::GroupBackup& group);
-  // Returns the batches of a bundle in the order of their append times. Checks that it has what the
-  // list says. The record must name an object.
+  // Returns a bundle's batches in append time order, after checking them against the list entry
+  // `record`, which must name an object.
   [[nodiscard]] Result<std::vector<Entry>> bundle(GroupId group,
                                                   const schema::BundleRecord& record);
 
@@ -121,11 +120,12 @@ class BackupRepository {
   const BackupKeys keys_;
 };
 
-// The records [first, end) that a list has of a shard without a gap.
+// The contiguous range [first, end) of a shard that a bundle list covers.
 struct ShardCoverage {
   Offset first;
   Offset end;
-  // Some offset is in two bundles: they are of different histories of the shard.
+  // True if an offset appears in two bundles, which then belong to different histories of the
+  // shard.
   bool doubled = false;
 };
 using ListCoverage = std::map<ShardKey, ShardCoverage>;
@@ -134,8 +134,8 @@ void cover(ListCoverage& covered, const schema::BundleRecord& bundle);
 [[nodiscard]] ShardKey key_of(const schema::BundleShard& shard);
 [[nodiscard]] ShardKey key_of(const schema::ShardEnd& shard);
 
-// Checks that a list has all records that the state of the group promises: [start, next) of each
-// shard, and none twice. The error names the first shard that is wrong.
+// Checks that a list contains [start, next) of each shard in the group's state exactly once. The
+// error names the first shard that fails the check.
 [[nodiscard]] Result<void> check_coverage(const schema::BundleList& list,
                                           const schema::GroupState& state);
 

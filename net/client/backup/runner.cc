@@ -41,7 +41,7 @@ void ProgressMeter::update(std::uint64_t bytes, double part) {
 
 Result<BackupResult> run_live_backup(const BackupRunOptions& backup, storage::ObjectStore& store) {
   using namespace std::chrono;
-  // A group without a leader has one again after seconds.
+  // Long enough for a leader election, which takes seconds.
   constexpr milliseconds kWaitLimit{30'000};
   constexpr milliseconds kPollEvery{100};
   ClientOptions options = backup.cluster;
@@ -60,7 +60,7 @@ Result<BackupResult> run_live_backup(const BackupRunOptions& backup, storage::Ob
   std::uint64_t paid = 0;
   auto last = steady_clock::now();
   const auto progress = [&](const BackupProgress& copied) -> Result<void> {
-    // Each reply takes its share of time. What a slow store has delayed is not made up in a burst.
+    // Pace each reply by its size. Time lost to a slow store is not recovered in a burst.
     const std::uint64_t bytes = copied.bytes_done - std::min(paid, copied.bytes_done);
     paid = copied.bytes_done;
     if (backup.rate > 0) last += microseconds(bytes * 1'000'000 / backup.rate);

@@ -1,7 +1,7 @@
 #pragma once
 
-// Backups in real time: over sockets, at a limited rate, and with a line that shows the progress.
-// `logctl backup`, `logd restore` and the schedule of a node share this.
+// Runs a backup against a real cluster, with rate limiting and progress reporting. Shared by
+// `logctl backup`, `logd restore` and scheduled backups.
 
 #include <atomic>
 #include <chrono>
@@ -20,22 +20,22 @@
 
 namespace lignum::net {
 
-// Bytes of records per second, unless the operator chooses another rate: 1.8 TB a day.
+// The default rate limit in record bytes per second (1.8 TB a day).
 inline constexpr std::uint64_t kBackupRate = std::uint64_t{20} << 20;
 
-// Describes how far a long run is: "copied 1.2 GiB, 50 MiB/s, 40 %, 36s left". One thread.
+// Formats progress lines such as "copied 1.2 GiB, 50 MiB/s, 40 %, 36s left". Not thread-safe.
 class ProgressMeter {
  public:
-  // How often a line is shown that replaces the one before, and one that stays.
+  // Update intervals for a terminal, where each line overwrites the last, and for a file.
   static constexpr std::chrono::milliseconds kOnTerminal{200};
   static constexpr std::chrono::milliseconds kInFile{60'000};
 
-  // `show` gets a line at most once in `every`, the first one after that time.
+  // `show` is called at most once per `every`, starting after the first interval.
   ProgressMeter(std::string action, std::chrono::milliseconds every,
                 std::function<void(const std::string&)> show)
       : action_(std::move(action)), every_(every), show_(std::move(show)) {}
 
-  // `part` of the whole is done, from 0 to 1; 0 if nobody knows.
+  // `part` is the fraction done, from 0 to 1, or 0 if unknown.
   void update(std::uint64_t bytes, double part);
 
  private:
@@ -48,7 +48,7 @@ class ProgressMeter {
 
 struct BackupRunOptions {
   ClientOptions cluster;
-  // Bytes of records that are read in a second. 0: no limit.
+  // Rate limit in record bytes per second. 0 means unlimited.
   std::uint64_t rate = kBackupRate;
   ProgressMeter& meter;
   // When it becomes true, the backup ends with kCancelled within a second.
@@ -61,7 +61,7 @@ struct BackupRunOptions {
 [[nodiscard]] Result<BackupResult> run_live_backup(const BackupRunOptions& backup,
                                                    storage::ObjectStore& store);
 
-// "deleted 2 old backups, and 1.5 GiB that no backup needs". Empty if nothing was deleted.
+// Summarizes the deleted backups and bytes for the operator. Empty if nothing was deleted.
 [[nodiscard]] std::string describe(const Expired& expired);
 
 }  // namespace lignum::net

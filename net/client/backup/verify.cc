@@ -75,7 +75,7 @@ class Checker {
   Result<void> check_backup(BackupRepository& repository, const schema::BackupRecord& backup) {
     TRY(check_record(backup));
     for (const schema::GroupBackup& group : backup.groups()) {
-      // Nothing of it could be copied, and the backup says so.
+      // The group could not be copied, which the backup records.
       if (!group.has_state()) continue;
       TRY_ASSIGN(state, repository.state(group));
       TRY(count(group.state().bytes()));
@@ -133,15 +133,15 @@ class Checker {
 Result<void> check_record(const schema::BackupRecord& backup) {
   if (backup.command_version() > kCommandVersion) {
     return fail(Errc::kUnsupported,
-                "the backup is from a newer version of Lignum: install that one here");
+                "the backup was written by a newer version of Lignum; upgrade to read it");
   }
   if (backup.groups().empty() || backup.groups(0).group() != kMetaGroup.value() ||
       !backup.groups(0).has_state()) {
-    return fail(Errc::kCorrupt, "the backup has no catalogue");
+    return fail(Errc::kCorrupt, "the backup has no cluster metadata");
   }
   for (const schema::GroupBackup& group : backup.groups()) {
     if (group.has_state() || !group.missing().empty()) continue;
-    return fail(Errc::kCorrupt, fmt::format("the backup has nothing of group {}", group.group()));
+    return fail(Errc::kCorrupt, fmt::format("the backup has no data for group {}", group.group()));
   }
   return {};
 }
@@ -216,7 +216,7 @@ Result<void> ShardChains::check(const schema::GroupState& state) const {
     if (!comparable || link->second.chain == stated) continue;
     return fail(
         Errc::kCorrupt,
-        fmt::format("group {}: the records of shard {}/{} are not those that the cluster had",
+        fmt::format("group {}: the records of shard {}/{} do not match the cluster's hash chain",
                     state.group(), shard.stream(), shard.shard()));
   }
   return {};

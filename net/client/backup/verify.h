@@ -1,6 +1,6 @@
 #pragma once
 
-// Whether a backup can be restored. `logctl backup verify` and `logd restore` use the same checks.
+// Checks whether a backup can be restored. Shared by `logctl backup verify` and `logd restore`.
 
 #include <cstdint>
 #include <functional>
@@ -20,11 +20,11 @@
 
 namespace lignum::net {
 
-// kUnsupported if the backup is from a newer version, kCorrupt if it has no catalogue.
+// kUnsupported if the backup is from a newer version, kCorrupt if it has no cluster metadata.
 [[nodiscard]] Result<void> check_record(const schema::BackupRecord& backup);
 
-// Computes the shard chains of a group from the bundles of its list. For shards that a backup has
-// from offset 0 on, this proves that it has the records that the cluster had.
+// Computes a group's shard hash chains from its bundles. For shards backed up from offset 0, this
+// proves that the backup has the same records as the cluster had.
 class ShardChains {
  public:
   // The chain before the offset `next`.
@@ -39,9 +39,9 @@ class ShardChains {
   [[nodiscard]] Links before(const schema::BundleRecord& bundle) const;
   // Returns `links`, continued over the batches of that bundle.
   [[nodiscard]] static Links after(Links links, std::span<const Entry> batches);
-  // Notes the result of after(). Bundles must come in the order of their list.
+  // Stores the result of after(). Bundles must be processed in list order.
   void pass(const Links& links);
-  // After the last bundle. kCorrupt if a chain is not the one in `state`.
+  // Call after the last bundle. kCorrupt if a chain differs from the one in `state`.
   [[nodiscard]] Result<void> check(const schema::GroupState& state) const;
 
  private:
@@ -52,7 +52,7 @@ class ShardChains {
 // Lists the store once, and reads the list of each group once.
 class PresenceCheck {
  public:
-  // `folder` must outlive this object.
+  // `repository` must outlive this object.
   explicit PresenceCheck(BackupRepository& repository) : repository_(repository) {}
 
   // Fails as BackupRepository does, for the first object that a restore could not read.
@@ -65,7 +65,7 @@ class PresenceCheck {
   BackupRepository& repository_;
   bool listed_ = false;
   storage::StoredObjects data_;
-  // The hashes of the lists whose bundles are all there.
+  // Hashes of the lists whose bundles are all present.
   std::set<std::string> intact_lists_;
 };
 
@@ -74,13 +74,13 @@ struct BackupVerification {
   // Objects that were read, and their bytes.
   std::uint64_t objects = 0;
   std::uint64_t bytes = 0;
-  // Bytes of all objects in the store; about so many are read.
+  // Total size of all objects in the store, which approximates the bytes to read.
   std::uint64_t bytes_stored = 0;
   // One sentence for each problem: which backup cannot be restored, and why.
   std::vector<std::string> corruption;
-  // The same for sound backups that lack records.
+  // One message for each backup that is intact but is missing records.
   std::vector<std::string> incomplete;
-  // The same for backups that were not read, because BackupKeys::check() refuses them.
+  // One message for each backup that was skipped because BackupKeys::check() rejected it.
   std::vector<std::string> unverified;
 };
 

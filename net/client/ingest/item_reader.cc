@@ -100,7 +100,7 @@ bool ItemReader::skip_nul_run() {
     in_nul_run_ = bytes == rest.size();
     if (in_nul_run_) return false;
     if (buffer_[position_] != delimiter_) return true;
-    // The line has only NUL bytes: it is no item.
+    // A line of only NUL bytes is not an item.
     searched_ = ++position_;
     ++ended_items_;
   }

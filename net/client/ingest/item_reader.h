@@ -1,6 +1,6 @@
 #pragma once
 
-// Cuts a stream of bytes into items: lines, NUL-separated items or JSON lines.
+// Splits a byte stream into items: lines, NUL-separated items or JSON lines.
 
 #include <cstddef>
 #include <cstdint>
@@ -19,13 +19,13 @@ namespace lignum::ingest {
 // kRecords: JSON as `read -o json` prints it (net/client/ingest/record_json.h).
 enum class InputFormat : unsigned char { kLines, kNull, kJson, kRecords };
 
-// When a line was written, which matters if it has no time of its own.
+// Hints about when a line was written, used if it has no timestamp.
 struct LineAge {
-  // The reader of a growing file had just been at its end.
+  // True if the reader had just reached the end of a growing file, so the line is recent.
   bool is_new = false;
-  // Not later than this time.
+  // An upper bound on the time.
   std::optional<TimeMs> latest;
-  // It belongs to the line before it, such as a line of a stack trace.
+  // True if the line continues the previous one, as in a stack trace.
   bool follows = false;
 };
 
@@ -34,16 +34,16 @@ struct Item {
   std::string_view text;
   // The next item continues this one, which is too long for the reader's buffer.
   bool continues = false;
-  // Set if a container runtime had written the text into its log file.
+  // Set if the text came from a container runtime's log file.
   std::optional<storage::ContainerPrefix> container = std::nullopt;
   LineAge age = {};
 };
 
-// Reads through `source`, which fills a buffer and returns how many bytes it got, 0 at the end, or
-// an error. One thread uses it; it holds one item at a time.
+// Reads items from `source`, which fills a buffer and returns the byte count, 0 at end of input, or
+// an error. Holds one item at a time. Not thread-safe.
 //
-// Runs of NUL bytes are left out of lines, and end the line before them. They appear in a file that
-// was truncated while a program wrote to it, or that lost its last writes in a crash.
+// A run of NUL bytes is dropped and terminates the preceding line. Such runs appear in a file that
+// was truncated while being written, or that lost its last writes in a crash.
 class ItemReader {
  public:
   using Source = std::function<Result<std::size_t>(char* buffer, std::size_t bytes)>;
@@ -56,14 +56,15 @@ class ItemReader {
     // does.
     bool raw = false;
   };
-  // A longer item is returned in pieces.
+  // Longer items are returned in fragments.
   static constexpr std::size_t kItemBytesMax = std::size_t{8} << 20;
-  // Limit of a strict reader, except for kRecords: a record may be six times as long as JSON.
+  // The limit in strict mode. It does not apply to kRecords, because JSON encoding can expand a
+  // record sixfold.
   static constexpr std::size_t kStrictItemBytesMax = std::size_t{1} << 20;
 
   struct SkippedInput {
     std::uint64_t nul_bytes = 0;
-    // Number of the item with the first of them.
+    // The number of the item with the first skipped byte.
     std::size_t first_item = 0;
   };
 
@@ -72,7 +73,7 @@ class ItemReader {
   // The next item; none at the end. The last item needs no delimiter. Blank JSON lines are counted
   // and skipped, because many files end with one.
   [[nodiscard]] Result<std::optional<Item>> next();
-  // Number of the item next() returned, from 1; pieces of one item have the same.
+  // The 1-based number of the item last returned by next(). Fragments of an item share its number.
   [[nodiscard]] std::size_t number() const { return number_; }
   // True when an item can be returned without reading more.
   [[nodiscard]] bool buffered() const {

@@ -25,8 +25,7 @@ namespace lignum::ingest {
 
 namespace {
 
-// Upper bounds of what the encoding adds: to a record for its numbers and its level, and to a field
-// for its lengths.
+// Upper bounds on the encoding overhead per record (numbers and level) and per field (lengths).
 constexpr std::size_t kFrameBytes = 64;
 constexpr std::size_t kFieldFrameBytes = 10;
 // Fields that mark a part.
@@ -50,7 +49,7 @@ bool fits(const Record& record) {
 }  // namespace
 
 Result<void> RecordSplitter::check(const Record& record) {
-  // The level takes one more.
+  // The level occupies one more header.
   constexpr std::size_t kFieldsMax = kRecordHeadersMax - kPartFieldCount - 1;
   if (record.fields.size() > kFieldsMax) {
     return fail(Errc::kInvalidArgument,
@@ -100,7 +99,7 @@ RecordBuilder::RecordBuilder(const InputOptions& options, std::string name)
 
 void RecordBuilder::add_container(const storage::ContainerPrefix& prefix, Record& record) const {
   constexpr TimeUs kUsPerMs = 1000;
-  // The text often has the time of another zone.
+  // Prefer the runtime's timestamp, because the one in the text is often in another time zone.
   if (!options_.time_field || !record.time) record.time = prefix.time / kUsPerMs;
   const auto add = [&](std::string_view name, std::string_view value) {
     if (std::ranges::find(options_.fields, name, &Field::name) != options_.fields.end()) return;

@@ -20,25 +20,26 @@
 
 namespace lignum::ingest {
 
-// Every part has the record's key, level, time and fields, and a piece of its value. Four more
-// fields mark it, with the names that Docker's log drivers use: partial_message=true, partial_id
-// (the same in all parts of one record), partial_ordinal (from 1) and partial_last (true or false).
+// Splits oversized records into parts. Every part has the record's key, level, time and fields, and
+// a chunk of its value. Four extra fields identify it, named as in Docker's log drivers:
+// partial_message=true, partial_id (shared by all parts of a record), partial_ordinal (from 1) and
+// partial_last (true or false).
 //
-// A value may arrive in pieces: each call of cut() then continues the same record.
+// A value may arrive in fragments, in which case each call to cut() continues the same record.
 class RecordSplitter {
  public:
-  // `name` begins every id. It must differ between writers.
+  // `name` is the prefix of every partial_id, and must be unique among writers.
   explicit RecordSplitter(std::string name) : name_(std::move(name)) {}
 
-  // kTooLarge: the key and the fields leave no room for the value. kInvalidArgument: too many
-  // fields.
+  // kTooLarge if the key and fields leave no space for the value. kInvalidArgument if there are too
+  // many fields.
   [[nodiscard]] static Result<void> check(const Record& record);
 
   struct Options {
     // The next call has more of the same value.
     bool continues = false;
   };
-  // One record if it fits. `record` has passed check().
+  // Returns a single record if it fits. `record` must have passed check().
   [[nodiscard]] std::vector<Record> cut(Record record, Options options);
 
  private:
@@ -48,45 +49,45 @@ class RecordSplitter {
   std::uint64_t parts_ = 0;
 };
 
-// One thread uses it, for the items of one writer in their order. It does no input or output.
+// Converts one writer's items to records, in order. Does no I/O. Not thread-safe.
 class RecordBuilder {
  public:
-  // `options` outlive it. `name`: see RecordSplitter.
+  // `options` must outlive the builder. See RecordSplitter for `name`.
   RecordBuilder(const InputOptions& options, std::string name);
 
   struct Taken {
     std::vector<Record> records;
-    // They are parts of one record.
+    // True if `records` are the parts of one split record.
     bool cut = false;
-    // The item is not UTF-8, although it is not meant to be raw.
+    // True if the item is not valid UTF-8 and raw mode is off.
     bool invalid_utf8 = false;
     // Why the item was not parsed.
     std::optional<Error> unparsed;
-    // An unknown level or time, which is now a field.
+    // Set if an unrecognized level or time was stored as a field.
     std::optional<Error> warning;
-    // The same for a level that is a number of an unknown scale.
+    // Like `warning`, for a numeric level on an unknown scale.
     std::optional<Error> unscaled;
   };
-  // The next item is the first one of another file.
+  // Signals that the next item starts a new file.
   void next_file() { time_.reset(); }
   // Fails only if the input is strict, with the error of parse_record().
   [[nodiscard]] Result<Taken> take(const Item& item);
 
  private:
   [[nodiscard]] Result<ParsedRecord> parse(const Item& item) const;
-  // Fails also if the record cannot be cut into parts that the log accepts.
+  // Also fails if the record cannot be split into parts that the log accepts.
   [[nodiscard]] Result<ParsedRecord> parse_fitting(const Item& item) const;
   void add_container(const storage::ContainerPrefix& prefix, Record& record) const;
-  // Gives a record that continues another one, or a line without a time, what it lacks.
+  // Fills in the missing level and time of a continuation line or a line without a timestamp.
   void complete(Record& record, const LineAge& age);
 
   const InputOptions& options_;
-  // For lines of a container that are not JSON, although others are.
+  // For non-JSON lines in a container log that is otherwise JSON.
   InputOptions text_options_;
   RecordSplitter parts_;
-  // The previous item was a piece that the next one continues.
+  // True if the previous item was a fragment that the next one continues.
   bool in_fragments_ = false;
-  // Of the record before.
+  // The level and time of the previous record.
   std::optional<Level> level_;
   std::optional<TimeMs> time_;
 };

@@ -55,7 +55,7 @@ std::string base64(std::string_view bytes) {
   return out;
 }
 
-// Text where it is UTF-8, {"base64": "..."} where it is not.
+// Returns a string for valid UTF-8, and {"base64": "..."} otherwise.
 json::value json_text(std::string_view bytes) {
   if (is_utf8(bytes)) return json::string(bytes.data(), bytes.size());
   json::object wrapped;
@@ -63,7 +63,7 @@ json::value json_text(std::string_view bytes) {
   return wrapped;
 }
 
-// None where it is not as base64() writes it (RFC 4648, section 4).
+// Returns nothing unless `text` is canonical base64 (RFC 4648, section 4).
 std::optional<std::string> from_base64(std::string_view text) {
   std::string out;
   if (text.size() % 4 != 0) return std::nullopt;
@@ -78,7 +78,7 @@ std::optional<std::string> from_base64(std::string_view text) {
     for (std::size_t j = 1; j < digits; ++j)
       out += static_cast<char>(group >> (24 - 8 * j) & 0xFFU);
   }
-  // Padding in the midst, and bits that stand for nothing.
+  // Reject embedded padding and nonzero trailing bits.
   if (base64(out) != text) return std::nullopt;
   return out;
 }
@@ -92,20 +92,20 @@ std::unexpected<Error> wrong(std::string_view member, const json::value& value,
               fmt::format("the member '{}' is {}; it must be {}", member, text, wanted));
 }
 
-// Empty where it is none.
+// Returns an empty view if the value is not a string.
 std::string_view string_in(const json::value& value) {
   const json::string* text = value.if_string();
   return text == nullptr ? std::string_view() : std::string_view(text->data(), text->size());
 }
 
-// Empty unless `value` is a whole number from 0 to `most`.
+// Empty unless `value` is an integer from 0 to `most`.
 std::optional<std::uint32_t> number_up_to(std::uint32_t most, const json::value& value) {
   const std::int64_t* const number = value.if_int64();
   if (number == nullptr || *number < 0 || *number > most) return std::nullopt;
   return static_cast<std::uint32_t>(*number);
 }
 
-// What json_text() makes. Null has no bytes.
+// The inverse of json_text(). Null yields an empty string.
 Result<std::string> bytes_of(std::string_view member, const json::value& value) {
   if (value.is_string() || value.is_null()) return std::string(string_in(value));
   const json::object* wrapped = value.if_object();
@@ -121,7 +121,7 @@ Result<void> take_fields(const json::value& value, Record& record) {
   if (fields == nullptr) return wrong("fields", value, "an object");
   for (const auto& [key, held] : *fields) {
     const std::string name(key.data(), key.size());
-    // A name that occurs more than once has a list.
+    // A repeated field is represented as an array.
     const json::array one = held.is_array() ? held.get_array() : json::array(1, held);
     for (const json::value& each : one) {
       TRY_ASSIGN(text, bytes_of(name, each));
@@ -149,7 +149,7 @@ Result<void> take_member(std::string_view name, const json::value& value, Record
     return take_nanos(value, record);
   } else if (name == "event_time") {
     const auto time = parse_calendar_time(string_in(value));
-    if (!time && !value.is_int64()) return wrong(name, value, "a time as in RFC 3339");
+    if (!time && !value.is_int64()) return wrong(name, value, "an RFC 3339 time");
     record.time = time ? *time / 1000 : value.get_int64();
   } else if (name == "level" && !value.is_null()) {
     const auto level = level_from_name(string_in(value));
@@ -184,12 +184,12 @@ json::object json_record(const ReadRecord& record) {
   if (record.key) out["key"] = json_text(text_of(*record.key));
   json::object fields;
   for (const FieldView& field : record.fields) {
-    // A member's name can be nothing but text.
+    // JSON member names must be valid UTF-8.
     const std::string shown = is_utf8(field.name) ? std::string(field.name) : visible(field.name);
     const json::string_view name(shown.data(), shown.size());
     json::value value = field.null_value ? json::value() : json_text(field.value);
     if (json::value* present = fields.if_contains(name)) {
-      // A name may occur more than once; then it has a list.
+      // A repeated field becomes an array.
       if (!present->is_array()) *present = json::array(1, *present);
       present->as_array().push_back(std::move(value));
     } else {
@@ -205,7 +205,7 @@ Result<void> take_json_record(const json::object& object, Record& record) {
       "stream",      "shard", "offset", "time", "event_time",
       "event_nanos", "level", "msg",    "key",  "fields"};
   constexpr std::string_view kHint =
-      "--records accepts the output of 'read -o json', --json other objects";
+      "--records accepts only the output of 'read -o json'; use --json for other objects";
   for (const auto& [key, value] : object) {
     const std::string_view name(key.data(), key.size());
     if (std::ranges::find(kMembers, name) == kMembers.end()) {

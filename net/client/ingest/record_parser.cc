@@ -44,7 +44,7 @@ storage::FieldMappingOptions mapping_options(const InputOptions& options) {
           .now = wall_time()};
 }
 
-// Rounded down: records have milliseconds.
+// Rounds down, because event times have millisecond precision.
 TimeMs whole_milliseconds(TimeUs time) {
   return std::chrono::floor<std::chrono::milliseconds>(std::chrono::microseconds(time)).count();
 }
@@ -61,7 +61,7 @@ Error explain(const storage::MappingWarning& mapping_warning) {
       text = fmt::format("{} is not a time", written);
       break;
     case storage::MappingWarning::Kind::kScale:
-      text = fmt::format("{} is another level to each logger; name yours with --levels {}", written,
+      text = fmt::format("numeric level {} is ambiguous; specify your logger's scale with --levels {}", written,
                          storage::kScaleNames);
       break;
   }

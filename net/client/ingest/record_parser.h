@@ -27,15 +27,15 @@ struct InputOptions {
   bool syslog = false;
   // kRecords only: each record goes to the shard that it names.
   bool keep_shards = false;
-  // The input was written before: a line without a time has that of the line before it, unless it
-  // is new (LineAge). Otherwise it has the time at which it is appended.
+  // The input was written earlier: a line without a timestamp inherits that of the previous line,
+  // unless it is new (LineAge). If false, such a line gets the time at which it is appended.
   bool from_file = false;
   std::optional<Level> level;
   std::optional<std::string> key;
   std::vector<Field> fields;
-  // Of levels that are numbers; none: what the rest of the record shows.
+  // The scale of numeric levels. If unset, it is inferred from the rest of the record.
   std::optional<storage::LevelScale> scale;
-  // JSON only: members that are looked for before those with the usual names.
+  // JSON only: member names that take precedence over the conventional ones.
   std::optional<std::string> level_field;
   std::optional<std::string> time_field;
   std::optional<std::string> message_field;
@@ -49,22 +49,22 @@ struct InputOptions {
 
 struct ParsedRecord {
   Record record;
-  // An unknown level or time; the record has it as a field.
+  // Set if an unrecognized level or time was stored as a field.
   std::optional<Error> warning;
-  // The same for a level that is a number of an unknown scale.
+  // Like `warning`, for a numeric level on an unknown scale.
   std::optional<Error> unscaled = std::nullopt;
 };
 
-// Parses one item. kInvalidArgument says what is wrong with it.
+// Parses one item. kInvalidArgument if it is malformed.
 //
-// A line is the value as it is, and so is the text of an item. The members of a JSON object are
-// divided as in storage/parse/json_record.h; without a message the value is the whole item.
+// A line or text item becomes the value unchanged. The members of a JSON object are mapped as in
+// storage/parse/json_record.h; if there is no message member, the value is the entire item.
 [[nodiscard]] Result<ParsedRecord> parse_record(std::string_view item, const InputOptions& options);
 
 // The field with the reason why an item could not be parsed.
 inline constexpr std::string_view kParseErrorField = "parse_error";
 
-// The record for an item that parse_record() refuses: the item is its value.
+// Returns the fallback record for an item that parse_record() rejects, with the item as its value.
 [[nodiscard]] Record unparsed_record(std::string_view item, const InputOptions& options,
                                      const Error& why);
 

@@ -62,7 +62,7 @@ struct LogField {
   LogValue value;
 };
 
-// The fields of one call. A parameter type: do not keep it.
+// The fields of one call. A non-owning parameter type; do not store it.
 class LogFields {
  public:
   constexpr LogFields() = default;

@@ -59,7 +59,7 @@ void add_time(TimeMs moment, LogFormat format, std::string& out) {
                  time.tm_hour, time.tm_min, time.tm_sec, milliseconds, local ? "" : "Z");
 }
 
-// The names of the record's own parts are taken.
+// Renames a field that collides with a built-in key.
 std::string free_name(std::string_view name) {
   const bool taken = name == "time" || name == "msg";
   return std::string(name) + (taken ? "_" : "");
@@ -87,7 +87,7 @@ void print_logfmt(const DecodedLogRecord& record, std::string& out) {
     add_logfmt_pair(free_name(field.name), field.value, out);
 }
 
-// A name that occurs more than once has a list: many parsers refuse or forget repeated names.
+// A repeated field becomes an array, because many parsers reject or drop duplicate names.
 void add_member(const DecodedLogRecord& record, std::size_t index, std::string& out) {
   const std::string_view name = record.fields[index].name;
   const auto same = [&](const FieldView& field) { return field.name == name; };

@@ -1,5 +1,7 @@
 #pragma once
 
+// Formats log records as text: short, logfmt or JSON.
+
 #include <string>
 #include <string_view>
 
@@ -8,16 +10,15 @@
 
 namespace lignum::net {
 
-// Appends the record as a line, or as several if a message has several and the format is kShort.
-// Control characters are shown as \u001b.
+// Appends the record to `out` as one line, or as several for a multiline message in kShort format.
+// Control characters are escaped, as in \u001b.
 void print(const DecodedLogRecord& record, LogFormat format, std::string& out);
 
 // Appends a JSON string. Bytes that are not UTF-8 become U+FFFD.
 void add_quoted(std::string_view text, std::string& out);
 
-// Appends " name=value" as the parsers of logfmt read it. Values are quoted if necessary, with the
-// escapes of JSON; what is not UTF-8 becomes U+FFFD. A name takes no quotes: characters that would
-// end it become '_'.
+// Appends " name=value" in logfmt. Values are quoted if necessary, with JSON escapes, and invalid
+// UTF-8 becomes U+FFFD. Names cannot be quoted, so characters that would terminate one become '_'.
 void add_logfmt_pair(std::string_view name, std::string_view value, std::string& out);
 
 }  // namespace lignum::net

@@ -26,9 +26,9 @@ namespace {
 using Size = std::uint32_t;
 
 constexpr std::size_t kChunkBytes = std::size_t{64} << 10;
-// What the client counts for a record beside its bytes is less.
+// Per-record overhead. It exceeds what the client counts in addition to the record's bytes.
 constexpr std::size_t kRecordOverhead = 64;
-// After taking records, the output waits this long for more. So a burst wakes it seldom.
+// After taking records, the sink lingers this long for more, so that a burst causes few wake-ups.
 constexpr std::chrono::milliseconds kGather{1};
 
 }  // namespace
@@ -38,7 +38,7 @@ std::size_t LogQueue::bytes_of(std::string_view encoded) {
 }
 
 bool LogQueue::has_space(std::size_t bytes) const {
-  // A record that is larger than the whole buffer is taken alone.
+  // A record larger than the buffer is accepted if the queue is empty.
   return counts_.unreported == 0 && (bytes_ == 0 || bytes_ + bytes <= bytes_max_);
 }
 

@@ -1,13 +1,15 @@
 #pragma once
 
-// The bounded memory between the program's threads and one thread that outputs records.
+// The logger's in-memory buffer and its overflow policy.
+
+// A bounded queue between the application's threads and a sink's thread.
 //
-// A record counts from push() until it is settled: printed, or stored by a node. If there is no
-// room, records are dropped and counted. Then all following ones are dropped, too, until a quarter
-// of the room is free: so the log has few gaps, and at the end of each a record says how many are
-// missing.
+// A record counts against the limit from push() until it is settled, that is, printed or stored by
+// a node. When the queue is full, records are dropped and counted until a quarter of the capacity
+// is free again. This keeps the number of gaps small, and a record after each gap reports how many
+// were dropped.
 //
-// Owned by the output. The lock is held for a few instructions only.
+// Owned by the sink. Thread-safe; the lock is held only briefly.
 
 #include <chrono>
 #include <cstddef>
@@ -28,23 +30,23 @@ class LogQueue {
 
   // ---- Called by the program's threads.
 
-  // Copies the record. Blocks for at most `patience`, and only if there is no room.
+  // Copies the record. If the queue is full, blocks for at most `timeout`.
   void push(std::string_view encoded, std::chrono::milliseconds timeout) EXCLUDES(mutex_);
-  // Blocks until everything pushed before is settled. False if that is not so at `until`.
+  // Blocks until all earlier records are settled. Returns false if `until` passes first.
   bool flush(Clock::time_point until) EXCLUDES(mutex_);
 
   struct Counts {
     std::uint64_t pushed = 0;
     std::uint64_t settled = 0;
     std::uint64_t dropped = 0;
-    // Of the dropped ones: those that no record in the log tells of yet.
+    // Dropped records that have not been reported in the log yet.
     std::uint64_t unreported = 0;
   };
   [[nodiscard]] Counts counts() EXCLUDES(mutex_);
 
-  // ---- Called by the output's threads.
+  // ---- Called by the sink's threads.
 
-  // Blocks until there are records (true), for at most `patience`, or until close().
+  // Blocks until records are available (returns true), `timeout` elapses or close() is called.
   bool wait(std::chrono::milliseconds timeout) EXCLUDES(mutex_);
   // Blocks for `duration` or until close().
   void pause(std::chrono::milliseconds duration) EXCLUDES(mutex_);
@@ -52,18 +54,19 @@ class LogQueue {
   [[nodiscard]] std::vector<std::string> take() EXCLUDES(mutex_);
   // Removes the first record from the rest of a chunk, and returns it. Empty at the end.
   [[nodiscard]] static std::string_view next_encoded(std::string_view& chunk);
-  // The bytes that count for a record.
+  // Returns the bytes that a record counts against the limit.
   [[nodiscard]] static std::size_t bytes_of(std::string_view encoded);
 
   struct Settled {
     std::uint64_t records = 0;
     std::size_t bytes = 0;
-    // They were not output, and count as dropped.
+    // True if the records could not be written. They count as dropped.
     bool failed = false;
   };
   void settle(const Settled& settled) EXCLUDES(mutex_);
 
-  // Wakes the output's thread for good. Nothing may be pushed any more.
+  // Wakes the sink's thread and makes later waits return immediately. push() must not be called
+  // afterwards.
   void close() EXCLUDES(mutex_);
   [[nodiscard]] bool closed() EXCLUDES(mutex_);
 
@@ -76,17 +79,17 @@ class LogQueue {
 
   const std::size_t bytes_max_;
   Mutex mutex_;
-  // Each record after its size.
+  // Length-prefixed records.
   std::vector<std::string> chunks_ GUARDED_BY(mutex_);
   std::size_t bytes_ GUARDED_BY(mutex_) = 0;
   Counts counts_ GUARDED_BY(mutex_);
-  // The output's thread waits for records without a time limit that matters: push() must wake it.
+  // True while the sink's thread is in a long wait for records, so push() must wake it.
   bool idle_ GUARDED_BY(mutex_) = false;
-  // Somebody waits for the output: it must not wait for more records.
+  // True if a caller is waiting for the sink, which must not linger for more records.
   bool urgent_ GUARDED_BY(mutex_) = false;
   bool closed_ GUARDED_BY(mutex_) = false;
   Clock::time_point gather_until_ GUARDED_BY(mutex_);
-  // For the output's thread, and for those that wait for it.
+  // Signaled for the sink's thread, and for threads waiting on it, respectively.
   ConditionVariable work_;
   ConditionVariable progress_;
 };

@@ -33,11 +33,12 @@ namespace {
 
 using std::chrono::milliseconds;
 
-// Beyond buffer_bytes_max, so that the client takes whatever the queue has taken.
+// Headroom above buffer_bytes_max, so that the client accepts everything that the queue has
+// accepted.
 constexpr std::size_t kSpareBytes = std::size_t{4} << 20;
-// The record waits for as long as the program lives.
+// Records are retried for the lifetime of the program.
 constexpr std::chrono::hours kUnlimitedWait{24 * 365 * 100};
-// How long a request for the stream may hold up the end of the program.
+// Bounds how long a stream lookup can delay program exit.
 constexpr milliseconds kRequestTimeout{1000};
 
 TimeMs in_milliseconds(std::chrono::system_clock::time_point time) {
@@ -61,7 +62,7 @@ Result<std::unique_ptr<Client>> make_client(const LoggerOptions& options) {
   return Client::connect(std::move(client));
 }
 
-// "cart.cc:42".
+// Returns a location such as "cart.cc:42".
 std::string location_of(const std::source_location& source) {
   const std::string_view path = source.file_name();
   return std::string(path.substr(path.rfind('/') + 1)) + ":" + std::to_string(source.line());
@@ -112,7 +113,7 @@ class Logger::Core {
   }
 
   [[nodiscard]] const LoggerOptions& options() const { return options_; }
-  // A child of fork() has only the thread that called it, and none that could be waited for.
+  // A forked child has only the calling thread, so it cannot join the logger's threads.
   [[nodiscard]] bool in_own_process() const { return ::getpid() == process_; }
 
   std::atomic<Level> level;
@@ -121,7 +122,7 @@ class Logger::Core {
   void open_stream() {
     auto client = make_client(options_);
     if (!client) {
-      options_.on_error("nothing is logged to stream '" + options_.stream +
+      options_.on_error("cannot log to stream '" + options_.stream +
                         "': " + client.error().message());
       return;
     }

@@ -1,17 +1,17 @@
 #pragma once
 
-// Logs from a C++ program: messages with a level and fields, appended to a stream, printed on
-// stderr, or both.
+// A structured logger for C++ programs. Messages have a level and fields, and are appended to a
+// stream, printed on stderr, or both.
 //
 //     lignum::Logger log({.stream = "app"});
 //     log.info("user logged in", {{"user", "ada"}, {"attempt", 2}});
 //
-// A call copies the record into memory and returns; it does not wait for a node or for stderr.
-// Threads of the logger do the rest, and keep trying while no node replies. If the memory is full,
-// records are dropped and counted, and the log itself says how many: "17 records were dropped".
-// A crash loses the records that are still in memory; flush() and fatal() wait for them.
+// A call copies the record into a buffer and returns without waiting for a node or for stderr.
+// Background threads deliver the records, retrying while the cluster is unreachable. If the buffer
+// is full, records are dropped and the count is logged: "17 records were dropped". A crash loses
+// buffered records; flush() and fatal() wait until they are delivered.
 //
-// docs/logger.md is the guide. <lignum/spdlog_sink.h> is the same for programs that use spdlog.
+// See docs/logger.md for a guide, and <lignum/spdlog_sink.h> for programs that use spdlog.
 
 #include <atomic>
 #include <chrono>
@@ -38,12 +38,11 @@ namespace lignum {
 enum class LogFormat : std::uint8_t { kShort, kLogfmt, kJson };
 
 struct LoggerOptions {
-  // The stream that gets the records. Created if it does not exist. Empty: records are only
-  // printed.
+  // The destination stream, created if it does not exist. If empty, records are only printed.
   std::string stream;
   // host:port, tried in turn.
   std::vector<std::string> endpoints = {"127.0.0.1:7400"};
-  // A login line, as in ClientOptions.
+  // A connection string, as in ClientOptions.
   std::string login;
   // Settings of the stream if it is created.
   StreamOptions new_stream;
@@ -53,14 +52,14 @@ struct LoggerOptions {
   std::optional<LogFormat> to_stderr;
   // Add the field "source", such as "cart.cc:42".
   bool source = false;
-  // Limit for the bytes of records in memory: one for the stream, one for stderr.
+  // Maximum bytes of buffered records. Applies separately to the stream and to stderr.
   std::size_t buffer_bytes_max = std::size_t{16} << 20;
-  // How long a call may wait for room in a full buffer before it drops the record.
+  // How long a call may block on a full buffer before it drops the record.
   std::chrono::milliseconds wait_for_space{0};
-  // Time limit of flush(), of fatal() and of the destructor.
+  // Timeout for flush(), fatal() and the destructor.
   std::chrono::milliseconds flush_timeout{3000};
-  // Called on a thread of the logger with one sentence if records cannot be stored, when they can
-  // be again, and if some are lost at the end. Must not block. Default: a line on stderr.
+  // Called with a message on a logger thread when records cannot be stored, when storing resumes,
+  // and if records are lost at shutdown. Must not block. The default prints to stderr.
   std::function<void(const std::string&)> on_error;
 };
 
@@ -72,12 +71,12 @@ struct LogMessage {
   std::chrono::system_clock::time_point time = std::chrono::system_clock::now();
 };
 
-// A handle to a log. Copies share the log; the last one to be destroyed flushes it, for at most
-// flush_timeout (and another second if a node has stopped to reply). All methods may be called from
-// any thread. Nothing throws or fails.
+// A handle to a log. Copies share the log, and the last one to be destroyed flushes it for at most
+// flush_timeout (plus one second if a node has stopped responding). Thread-safe. No method throws
+// or fails.
 //
-// After fork(), only the parent may use it: the child has none of the logger's threads. Make a
-// logger after the last fork().
+// After fork(), only the parent may use it, because the child has none of the logger's threads.
+// Create the logger after the last fork().
 class Logger {
  public:
   using Source = std::source_location;
@@ -101,7 +100,7 @@ class Logger {
              Source source = Source::current()) const {
     log(Level::kError, text, fields, source);
   }
-  // Also flushes. Does not end the program.
+  // Logs and flushes. Does not terminate the program.
   void fatal(std::string_view text, LogFields fields = {},
              Source source = Source::current()) const {
     log(Level::kFatal, text, fields, source);
@@ -110,13 +109,13 @@ class Logger {
            Source source = Source::current()) const {
     if (enabled(level)) add(level, text, fields, source);
   }
-  // For adapters to other libraries: the time is given, and the minimum level does not apply.
+  // For adapters to other logging libraries. Uses the message's time and ignores the minimum level.
   void write(const LogMessage& message) const;
 
-  // A logger whose records also have these fields. They come first.
+  // Returns a logger that prepends these fields to every record.
   [[nodiscard]] Logger with(LogFields fields) const;
 
-  // Whether records of this level are logged. For messages that are costly to make.
+  // True if records of this level are logged. Use it to skip building expensive messages.
   [[nodiscard]] bool enabled(Level level) const {
     return level >= level_->load(std::memory_order_relaxed);
   }
@@ -124,12 +123,12 @@ class Logger {
   [[nodiscard]] Level level() const { return level_->load(std::memory_order_relaxed); }
   void set_level(Level level) { level_->store(level, std::memory_order_relaxed); }
 
-  // Blocks until all records logged before are on the disks of a majority and printed, or counted
-  // as dropped. False if that takes longer than `patience` (default: flush_timeout).
+  // Blocks until all earlier records are durable on a majority and printed, or counted as dropped.
+  // Returns false if that takes longer than `timeout` (default: flush_timeout).
   bool flush() const;
   bool flush(std::chrono::milliseconds timeout) const;
 
-  // Records that did not get into the stream, or onto stderr, so far.
+  // Returns the number of records so far that did not reach the stream or stderr.
   [[nodiscard]] std::uint64_t dropped() const;
 
  private:

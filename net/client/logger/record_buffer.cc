@@ -23,10 +23,10 @@ namespace lignum::net {
 
 namespace {
 
-// What follows: the message, which ends the record, or a field.
+// Tags the next element: the message, which ends the record, or a field.
 enum class Part : std::uint8_t { kMessage, kText, kBare };
 
-// Room for the lengths that the encoding of a batch adds, for the level and for "cut_bytes".
+// Space reserved for the batch encoding's length prefixes, the level and "cut_bytes".
 constexpr std::size_t kFrameBytes = std::size_t{16} << 10;
 constexpr std::size_t kTextBytesMax = kRecordBytesMax - kFrameBytes;
 // The fields leave the other half to the message.
@@ -34,7 +34,7 @@ constexpr std::size_t kFieldBytesMax = kTextBytesMax / 2;
 constexpr std::size_t kFieldsMax = kRecordHeadersMax - 2;
 constexpr std::string_view kCutField = "cut_bytes";
 
-// Where to write the next `bytes` bytes.
+// Grows `out` by `bytes` and returns a pointer to the new space.
 char* extend(RecordBuffer& out, std::size_t bytes) {
   const std::size_t size = out.size();
   out.resize(size + bytes);
@@ -108,7 +108,7 @@ class LogRecordEncoder {
     limited(Part::kBare, name, value ? "true" : "false");
   }
   void add(std::string_view name, double value) {
-    // JSON has no such numbers.
+    // JSON cannot represent infinity or NaN.
     limited(std::isfinite(value) ? Part::kBare : Part::kText, name, number(value));
   }
   template <class Integer>

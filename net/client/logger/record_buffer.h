@@ -1,6 +1,6 @@
 #pragma once
 
-// A log record as bytes, on its way from the calling thread to the threads that output it.
+// The encoding in which a log record passes from the calling thread to the sinks.
 
 #include <fmt/format.h>
 
@@ -21,17 +21,16 @@ struct LogRecordView {
   TimeMs time = 0;
   Level level = Level::kInfo;
   std::string_view text;
-  // Of the logger and of the call, in this order.
+  // The logger's bound fields, followed by those of the call.
   std::span<const LogField> bound;
   std::span<const LogField> fields;
 };
 
-// On the stack of the caller: most records allocate nothing.
+// Lives on the caller's stack, so most records need no allocation.
 using RecordBuffer = fmt::basic_memory_buffer<char, 1000>;
 
-// Appends the record to `out`. A stream takes every packed record: a field "level" is named
-// "level_", and what is beyond the limits of a record is cut off and counted in the field
-// "cut_bytes".
+// Appends the record to `out`. The result is always valid for a stream: a field "level" is renamed
+// to "level_", and data beyond the record limits is truncated and counted in the field "cut_bytes".
 void encode_log_record(const LogRecordView& record, RecordBuffer& out);
 
 struct DecodedLogRecord {
@@ -43,7 +42,7 @@ struct DecodedLogRecord {
   std::vector<bool> bare;
 };
 
-// Replaces `out` by views into `packed`.
+// Overwrites `out` with views into `encoded`.
 void decode_log_record(std::string_view encoded, DecodedLogRecord& out);
 
 }  // namespace lignum::net

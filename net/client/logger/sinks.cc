@@ -29,7 +29,7 @@ namespace lignum::net {
 
 namespace {
 
-// PIPE_BUF: a pipe is writable when it takes this much, and takes it whole (pipe(7)).
+// PIPE_BUF: a writable pipe accepts this much atomically (pipe(7)).
 constexpr std::size_t kWriteChunkBytes = 4096;
 constexpr std::chrono::hours kUntilWoken{1};
 constexpr std::chrono::milliseconds kCloseSeenWithin{100};
@@ -65,7 +65,7 @@ void StderrSink::print_all(std::string_view chunk) {
   DecodedLogRecord record;
   std::string lines;
   LogQueue::Settled settled;
-  // Whole lines in one piece: those of other processes do not come between.
+  // Write complete lines at once, so that output from other processes is not interleaved.
   const auto finish = [&] {
     write(lines);
     queue_.settle(settled);
@@ -114,7 +114,7 @@ StreamSink::~StreamSink() {
   const auto counts = queue_.counts();
   const std::uint64_t lost = counts.unreported + counts.pushed - counts.settled;
   if (lost == 0) return;
-  options_.report(fmt::format("{} for stream '{}' lost at the end of the program{}",
+  options_.report(fmt::format("{} for stream '{}' lost at program exit{}",
                               lost == 1 ? "1 record" : fmt::format("{} records", lost),
                               options_.stream, reason ? ": " + reason->message() : ""));
 }
@@ -196,14 +196,14 @@ void StreamSink::check_progress() {
   if (advances || counts.settled == counts.pushed) {
     quiet_since_ = Clock::now();
     if (advances && std::exchange(outage_reported_, false)) {
-      options_.report(fmt::format("stream '{}' takes records again", options_.stream));
+      options_.report(fmt::format("stream '{}' is accepting records again", options_.stream));
     }
     return;
   }
   if (outage_reported_ || Clock::now() - quiet_since_ < kOutageAfter) return;
   if (const auto reason = error()) {
     outage_reported_ = true;
-    options_.report(fmt::format("records for stream '{}' wait in memory: {}", options_.stream,
+    options_.report(fmt::format("buffering records for stream '{}' in memory: {}", options_.stream,
                                 reason->message()));
   }
 }

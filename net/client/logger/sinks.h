@@ -1,6 +1,6 @@
 #pragma once
 
-// The two places where a logger's records go: stderr and a stream. Each has a queue and a thread.
+// The logger's two sinks: stderr and a stream. Each has its own queue and thread.
 
 #include <atomic>
 #include <chrono>
@@ -23,14 +23,15 @@
 
 namespace lignum::net {
 
-// Writes to a descriptor in pieces that a pipe takes whole, and gives up if nobody reads it for
-// `patience`. Returns what is left. A descriptor that is closed or broken takes everything.
+// Writes to a descriptor in chunks that are atomic on a pipe, and gives up if it stays unwritable
+// for `timeout`. Returns the unwritten remainder. If the descriptor is closed or broken, the text
+// is discarded.
 std::string_view write_some(int fd, std::string_view text, std::chrono::milliseconds timeout);
 
-// Prints a logger's records. If nobody reads them (a stopped terminal, a log collector that hangs),
+// Prints a logger's records. If the reader is blocked (a stopped terminal, a hung log collector),
 // they wait in the queue.
 //
-// Owned by the logger. Has one thread. The destructor drops what is not printed; flush the queue
+// Owned by the logger. Has one thread. The destructor drops unprinted records; flush the queue
 // first.
 class StderrSink {
  public:
@@ -70,8 +71,8 @@ class StreamSink final : private AppendListener {
     std::string stream;
     StreamOptions new_stream;
     std::size_t buffer_bytes_max = 0;
-    // Called with one sentence when an outage has lasted a while, at its end, and if records are
-    // lost at the end of the logger.
+    // Called with a message when an outage persists, when it ends, and if records are lost at
+    // shutdown.
     std::function<void(const std::string&)> report;
   };
   // `client` must have a long append_deadline, and at least buffer_bytes_max of buffer.

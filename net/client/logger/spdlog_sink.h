@@ -1,14 +1,14 @@
 #pragma once
 
-// A sink for spdlog: what a program logs with spdlog is appended to a stream.
+// An spdlog sink that appends messages to a stream.
 //
 //     auto sink = std::make_shared<lignum::SpdlogSink>(lignum::Logger({.stream = "app"}));
 //     spdlog::set_default_logger(std::make_shared<spdlog::logger>("cart", sink));
 //     spdlog::warn("disk {} is hot", 3);
 //
-// Header only, so that the library does not need spdlog. Levels, time, logger name and source
-// become those of the record; spdlog's patterns are not applied. Levels are filtered by spdlog
-// alone. As with any Logger, a call does not wait for a node.
+// Header-only, so that the library does not depend on spdlog. The level, time, logger name and
+// source location are copied to the record. spdlog's patterns are not applied, and only spdlog
+// filters by level. As with any Logger, a call does not wait for a node.
 
 #include <chrono>
 #include <cstddef>

@@ -58,7 +58,7 @@ Error no_such_shard(const std::string& name, std::size_t shards) {
 }
 
 Error too_many_streams() {
-  return {Errc::kOverloaded, "one client appends to at most 65536 streams"};
+  return {Errc::kOverloaded, "a client can append to at most 65536 streams"};
 }
 
 }  // namespace
@@ -115,11 +115,11 @@ bool Producer::direct(const Stream& stream) const {
 Result<void> Producer::check_capacity(std::size_t bytes) const {
   if (bytes > options_.buffer_bytes_max) {
     return fail(Errc::kTooLarge, std::to_string(bytes) +
-                                     " bytes are more than the append buffer's " +
+                                     " bytes exceed the append buffer size of " +
                                      std::to_string(options_.buffer_bytes_max));
   }
   if (buffered_bytes_ + bytes > options_.buffer_bytes_max) {
-    return fail(Errc::kOverloaded, "the append buffer is full; wait for outcomes");
+    return fail(Errc::kOverloaded, "the append buffer is full; wait for pending appends to complete");
   }
   return {};
 }
@@ -180,7 +180,7 @@ Result<void> Producer::add(Stream& stream, const BorrowedRecord& record, AppendW
   TRY_ASSIGN(shard, shard_for(stream, record));
   TRY(shard->append(input_of(record, now.wall), std::move(waiter), bytes, now.moment));
   buffered_bytes_ += bytes;
-  // An idle shard has no timer yet and needs a turn, even if it is pausing and not ready.
+  // An idle shard has no timer yet and needs a turn, even if it is backing off and not ready.
   wants_turn_ = wants_turn_ || !shard->active || shard->ready();
   activate(*shard);
   return {};
@@ -349,7 +349,8 @@ void Producer::on_stream(const wire::StreamInfo& info, Now now) {
   if (stream == nullptr || stopped_) return;
   stream->resolving = false;
   const StreamId id(info.id());
-  // Ids only rise. An equal or lower id comes from a node that has not yet applied the deletion.
+  // Stream IDs only increase. An equal or lower ID comes from a node that has not yet applied the
+  // deletion.
   if (!stream->shards.empty() && id <= stream->id) return;
   drop_shards(*stream, Error(Errc::kNotFound, "stream '" + stream->name + "' was deleted"));
   stream->id = id;

@@ -1,5 +1,7 @@
 #pragma once
 
+// The client's idempotent producer: partitioning, buffering and stream lookup, free of I/O.
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -23,13 +25,12 @@
 
 namespace lignum::net {
 
-// The appending part of the client. It chooses the shard of each record, encodes the record into
-// that shard's open batch in the caller's thread, and runs one session for each shard
-// (ProducerShard).
+// Selects each record's shard, encodes the record into that shard's open batch on the caller's
+// thread, and keeps a ProducerShard for each shard.
 //
-// Owned by AsioClient, which calls it from any thread under one lock. It does no input or output.
-// It never runs callbacks: the owner takes the outcomes and reports them without the lock.
-// Options::buffer_bytes_max limits the records without an outcome.
+// Owned by AsioClient, which calls it from any thread under one lock. It never runs callbacks: the
+// owner takes the outcomes and delivers them without the lock. Options::buffer_bytes_max limits the
+// records awaiting an outcome.
 //
 // The owner calls turn() and then take_output() when wants_turn() is true after an append, after
 // every reply, and at next_wakeup(). One turn serves any number of appends, so a burst needs only
@@ -49,9 +50,11 @@ class Producer {
   };
 
   struct Output {
-    // Names to resolve. The owner answers each with on_stream() or on_stream_failed().
+    // Stream names to resolve. The owner reports each result with on_stream() or
+    // on_stream_failed().
     std::vector<std::string> resolve;
-    // Request a producer id. The owner answers with on_identity() or on_identity_failed().
+    // Requests a producer ID. The owner reports the result with on_identity() or
+    // on_identity_failed().
     bool init_producer = false;
     std::vector<SendBatch> sends;
     std::vector<AppendOutcome> outcomes;
@@ -75,7 +78,7 @@ class Producer {
   [[nodiscard]] Result<void> append_expecting(std::string_view stream, ShardNumber shard,
                                               Offset expected, const std::vector<Record>& records,
                                               AppendWaiter waiter, Now now);
-  // Lets every open batch be sent now.
+  // Makes every open batch eligible to be sent immediately.
   void flush();
 
   // ---- Events.
@@ -177,8 +180,8 @@ class Producer {
   std::vector<Stream*> staging_;
   std::unordered_map<ShardKey, std::unique_ptr<ProducerShard>> shards_;
   std::vector<ProducerShard*> active_;
-  // The first producer id. For the client's whole life it selects the shard of records without a
-  // key.
+  // The first producer ID. It selects the shard for keyless records throughout the client's
+  // lifetime.
   std::optional<ProducerId> first_id_;
   std::optional<ProducerIdentity> identity_;
   std::uint64_t next_generation_ = 1;

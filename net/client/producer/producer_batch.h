@@ -1,5 +1,7 @@
 #pragma once
 
+// The producer's batches, and the callbacks that wait for their outcomes.
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -21,8 +23,8 @@ namespace lignum::net {
 // (KIP-98).
 [[nodiscard]] std::int32_t sequence_after(std::int32_t sequence, std::uint32_t count);
 
-// Returns a copy of the batch with another stamp and a new CRC; the records are unchanged. `batch`
-// must come from BatchBuilder.
+// Returns a copy of the batch with new producer info and a recomputed CRC; the records are
+// unchanged. `batch` must come from BatchBuilder.
 [[nodiscard]] Payload with_producer_info(const Payload& batch, const ProducerInfo& producer_info);
 
 // Conversion of a Record to the views that an append takes. The result of borrow() points into
@@ -40,8 +42,8 @@ struct AppendWaiter {
   Client::AppendCallback callback;
 };
 
-// The receivers of a batch's outcome, in the order of its records. Needs eight bytes for each
-// record if neighbouring records have the same listener.
+// The receivers of a batch's outcome, in record order. Uses eight bytes per record if adjacent
+// records share a listener.
 class AppendWaiters {
  public:
   void add(AppendWaiter waiter);
@@ -100,7 +102,7 @@ struct ProducerBatch {
   // Set for a conditional append. No other batch may be in flight with it.
   std::optional<Offset> expected;
 
-  // The encoded batch. Set when the batch is first stamped.
+  // The encoded batch. Set when the batch is first assigned a sequence number.
   Payload bytes;
   std::uint32_t record_count = 0;
   std::int32_t base_sequence = 0;

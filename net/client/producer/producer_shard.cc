@@ -31,8 +31,8 @@ constexpr Moment kAttemptTimeoutMin = 10 * kMillisecond;
 // All records of a batch have the deadline of the first one. This limits how much time the others
 // lose to 1/30 of theirs, unless linger is longer.
 constexpr Moment kDeadlineDivisor = 30;
-// How often a batch is sent although no connection is accepted. The shard may have moved, and a
-// stranger may have the old address of its leader.
+// Maximum attempts while connections are refused. The shard may have moved, and an unrelated server
+// may now have its leader's old address.
 constexpr std::size_t kRefusedMax = 3;
 
 // What a refusal says about the batch.
@@ -55,7 +55,7 @@ Verdict verdict_of(const Error& error) {
     case Errc::kProducerFenced:
       return Verdict::kSessionEnd;
     case Errc::kNotFound:  // the shard may have moved; the stream is resolved again
-    case Errc::kCorrupt:   // damaged on the way; the bytes here are intact
+    case Errc::kCorrupt:   // corrupted in transit; the local copy is intact
     case Errc::kNotLeader:
     case Errc::kUnavailable:
     case Errc::kTimeout:
@@ -83,8 +83,8 @@ Verdict verdict_of(const Error& error) {
   return Verdict::kOpen;
 }
 
-// True if a batch that a full disk has refused has too little time left for another attempt. One
-// that the deadline cuts off would turn the certain kNoSpace into an unknown outcome or a timeout.
+// True if a batch refused by a full disk has too little time left for another attempt. An attempt
+// cut off by the deadline would turn the definite kNoSpace into an unknown outcome or a timeout.
 bool is_too_late(const ProducerBatch& batch, const ProducerSettings& settings, Moment now) {
   const Moment needed = std::min(kSecond, settings.append_deadline / 2);
   return batch.error && batch.error->code() == Errc::kNoSpace && batch.deadline - now < needed;
@@ -239,7 +239,7 @@ void ProducerShard::turn(const std::optional<ProducerIdentity>& identity, Moment
                          ProducerOutput& output) {
   expire(now, output);
   if (settings_.stop_at_failure && output.failed) {
-    fail_queue(Error(Errc::kCancelled, "not sent, as an append before it failed"), output);
+    fail_queue(Error(Errc::kCancelled, "not sent because an earlier append failed"), output);
   }
   if (resume_at_) {
     if (attempt_open() || now < *resume_at_) {
@@ -329,7 +329,7 @@ bool ProducerShard::on_reply(std::uint64_t attempt, const CallResult& result, Mo
   if (!result.error) {
     if (!result.response.has_append()) {
       found->unresolved = true;
-      found->error = Error(Errc::kProtocol, "the answer to an append is none");
+      found->error = Error(Errc::kProtocol, "invalid reply to an append request");
       recover(now);
       return false;
     }
@@ -350,7 +350,7 @@ bool ProducerShard::on_reply(std::uint64_t attempt, const CallResult& result, Mo
   found->error = result.error;
   if (!result.response.has_failure()) {
     found->unresolved = found->unresolved || result.maybe_processed;
-    // An older node, which does not support what is asked, may be upgraded meanwhile.
+    // An older node that does not support the request may be upgraded before the deadline.
     const bool refused = is_refusal(*result.error) && result.error->code() != Errc::kUnsupported;
     if (refused && !found->unresolved && ++found->refused > kRefusedMax) {
       end_sent(position, *result.error, output);
@@ -414,7 +414,7 @@ void ProducerShard::end_sent(std::size_t position, const Error& error, ProducerO
     // those that do not follow as out of sequence.
     lose_session();
     end(std::move(batch),
-        fail(Errc::kUnknownOutcome, "an attempt was not answered; " + error.describe()), output);
+        fail(Errc::kUnknownOutcome, "an attempt received no reply; " + error.describe()), output);
     return;
   }
   const std::int32_t sequence = batch.base_sequence;
@@ -446,7 +446,7 @@ void ProducerShard::fail_all(const Error& error, ProducerOutput& output) {
     sent_.pop_front();
     const bool unknown = batch.maybe_admitted();
     end(std::move(batch),
-        unknown ? fail(Errc::kUnknownOutcome, "an attempt was not answered; " + error.describe())
+        unknown ? fail(Errc::kUnknownOutcome, "an attempt received no reply; " + error.describe())
                 : Result<AppendAck>(std::unexpected(error)),
         output);
   }

@@ -1,5 +1,7 @@
 #pragma once
 
+// The per-shard state of the idempotent producer: batching, sequence numbers and retries.
+
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -63,28 +65,28 @@ struct ProducerOutput {
   bool failed = false;
 };
 
-// One producer's session with one shard. It collects records into batches, stamps them with id,
-// epoch and sequence number, and keeps at most five of them unacknowledged. It repeats each batch
-// unchanged until the batch is acknowledged, finally refused, or too late. Follows KIP-98 and the
-// rules of admission (docs/ARCHITECTURE.md). The outcome is always exact: ok, failed or unknown.
+// One producer's state for one shard. It collects records into batches, assigns them a producer ID,
+// epoch and sequence number, and keeps at most five unacknowledged. It retries each batch unchanged
+// until the batch is acknowledged, permanently refused, or expired. Follows KIP-98 and the
+// admission invariants (docs/ARCHITECTURE.md). The outcome is always exact: ok, failed or unknown.
 //
-// Owned by Producer and called under its owner's lock; does no input or output. A record gets a
-// second sequence number or id only if every earlier attempt was certainly refused. So no record is
-// ever in the log twice.
+// Owned by Producer and called under its owner's lock; does no I/O. A record gets a new sequence
+// number or ID only if every earlier attempt was definitely refused, so no record is ever
+// duplicated in the log.
 //
-//     append --> [open] --> closed ... closed --stamp, send--> sent (<= 5) --ack--> outcome
+//     append --> [open] --> closed ... closed --number, send--> sent (<= 5) --ack--> outcome
 //                              ^                                 |
-//                              +---- certainly not admitted, ----+
-//                                    and the session is lost
+//                              +--- definitely not admitted, ----+
+//                                   and the sequence is broken
 //
-// Recovery: after a failed attempt nothing is sent until every attempt has ended. After a pause,
-// all unacknowledged batches are sent again in order. So retries keep the order.
+// After a failed attempt, nothing is sent until every attempt has ended. After a backoff, all
+// unacknowledged batches are resent in order, so retries preserve ordering.
 //
-// The session is lost when its sequence has a gap: a batch was refused or expired while later ones
-// were in flight. When everything of the old session has ended, batches that were certainly not
-// admitted are stamped again under the next epoch of the same id. The first batch of the new epoch
-// fences the old one, so delayed batches cannot enter the log later (KIP-360). If the server has
-// forgotten the id and refuses even sequence 0, the session continues under a new id
+// The sequence is broken (Session::kLost) if a batch is refused or expires while later ones are in
+// flight. Once all attempts of the old epoch have ended, batches that were definitely not admitted
+// are renumbered under the next epoch of the same ID. The first batch of the new epoch fences the
+// old one, so delayed batches cannot enter the log later (KIP-360). If the server has forgotten the
+// ID and refuses even sequence 0, the producer continues under a new ID
 // (docs/design/0009-next-epoch.md).
 class ProducerShard {
  public:
@@ -118,8 +120,8 @@ class ProducerShard {
   [[nodiscard]] bool on_reply(std::uint64_t attempt, const CallResult& result, Moment now,
                               ProducerOutput& output);
 
-  // Does everything that is due: ends expired batches, repeats batches, stamps and sends new ones.
-  // `identity` is the newest one.
+  // Performs all due work: fails expired batches, retries batches, and numbers and sends new ones.
+  // `identity` is the newest producer ID.
   void turn(const std::optional<ProducerIdentity>& identity, Moment now, ProducerOutput& output);
 
   // Ends all batches with `error`, or with kUnknownOutcome if they may have been admitted.
@@ -179,9 +181,9 @@ class ProducerShard {
   Session session_ = Session::kNone;
   ProducerIdentity identity_;
   std::int32_t next_sequence_ = 0;
-  // Batches without a stamp, oldest first. Only the last one may be open.
+  // Batches without a sequence number, oldest first. Only the last one may be open.
   std::deque<ProducerBatch> queue_;
-  // Batches that are stamped and not acknowledged, in the order of their sequence numbers.
+  // Numbered but unacknowledged batches, in sequence order.
   std::deque<ProducerBatch> sent_;
   // Set during recovery: nothing is sent before this time.
   std::optional<Moment> resume_at_;

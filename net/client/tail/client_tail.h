@@ -1,5 +1,7 @@
 #pragma once
 
+// Adapts the I/O-free TailReader to the blocking Tail interface.
+
 #include <chrono>
 #include <functional>
 #include <memory>

@@ -38,21 +38,21 @@ constexpr TimeUs kSecondUs = 1'000'000;
 constexpr TimeUs kYearUs = kSecondUs * 86'400 * 364;
 constexpr std::size_t kBarMax = 40;
 constexpr std::size_t kNameMax = 60;
-// What the node of a std::map takes beside its element, with the allocator's header.
+// The overhead of a std::map node, including the allocator's header.
 constexpr std::size_t kMapNodeBytes = 48;
 // 2^53: a double holds all integers below it.
 constexpr double kWholeMax = 9'007'199'254'740'992.0;
 constexpr std::string_view kHowToCount =
-    "write level, a duration such as 1m, the name of a field, or several of them with commas";
+    "expected level, a duration such as 1m, a field name, or a comma-separated list of these";
 
-// Short texts are compared at a glance: no fraction where all are whole seconds.
+// Omits the fraction when the interval is a whole number of seconds, for readability.
 std::string time_text(TimeUs time, TimeUs interval, std::optional<Zone> zone) {
   if (!zone) return rfc3339(time, Zone::kUtc);
   const std::string text = short_time(time, *zone);
   return interval % kSecondUs == 0 ? text.substr(0, text.find('.')) : text;
 }
 
-// Cuts between characters.
+// Truncates at a character boundary.
 std::string shortened(std::string text) {
   if (text.size() <= kNameMax) return text;
   std::size_t end = kNameMax;
@@ -63,7 +63,7 @@ std::string shortened(std::string text) {
 constexpr std::array<std::string_view, 7> kStatistics = {"sum", "avg", "min", "p50",
                                                          "p90", "p99", "max"};
 
-// In the order of kStatistics. There has to be a number.
+// Returns the statistics in the order of kStatistics. `numbers` must not be empty.
 std::array<double, kStatistics.size()> statistics_of(const Numbers& numbers) {
   return {numbers.sum,
           numbers.sum / static_cast<double>(numbers.count),
@@ -74,7 +74,7 @@ std::array<double, kStatistics.size()> statistics_of(const Numbers& numbers) {
           numbers.most};
 }
 
-// For people: all digits before the point, and at least three.
+// Human-readable form: all integer digits, and at least three significant digits.
 std::string statistic_text(double statistic) {
   constexpr double kExactMax = 1e15;
   const double size = std::abs(statistic);
@@ -82,8 +82,8 @@ std::string statistic_text(double statistic) {
   return (statistic < 0 ? "-" : "") + grouped(static_cast<std::uint64_t>(std::llround(size)));
 }
 
-// For programs. The last digits of a sum or an average depend on the order of its numbers, and are
-// left out.
+// Machine-readable form. The last digits of a sum or an average depend on the summation order and
+// are omitted.
 std::string statistic_json(std::string_view name, double statistic) {
   constexpr double kTwelveDigits = 1e11;
   if (!std::isfinite(statistic)) return "null";
@@ -104,7 +104,7 @@ bool is_rounded(const Numbers& numbers) {
   return !(sum < kWholeMax);
 }
 
-// The members of a row of JSON that describe its numbers, each after a comma.
+// Returns the JSON members for a row's statistics, each preceded by a comma.
 std::string numbers_json(const Numbers& numbers) {
   std::string text = fmt::format(R"(,"numbers":{})", numbers.count);
   if (numbers.count == 0) return text;
@@ -125,7 +125,8 @@ std::size_t characters_in(std::string_view text) {
       text, [](char c) { return (static_cast<unsigned char>(c) & 0xC0U) != 0x80U; }));
 }
 
-// The first `names` columns are flush left, the next `numbers` flush right, and the rest as it is.
+// Left-aligns the first `names` columns, right-aligns the next `numbers`, and leaves the rest
+// unpadded.
 std::string aligned(const std::vector<std::vector<std::string>>& lines, std::size_t names,
                     std::size_t numbers) {
   std::vector<std::size_t> widths(names + numbers);
@@ -164,7 +165,7 @@ Result<CountBy> CountTable::parse_by(std::string_view text) {
     const auto interval = parse_duration(key);
     if (key.empty() || (interval && interval->count() <= 0)) return refuse(kHowToCount);
     if ((interval && by.interval > 0) || (key == "level" && by.level) || key == by.field) {
-      return refuse("give one duration at most, and each name once");
+      return refuse("specify at most one duration, and each name only once");
     }
     if (interval) {
       by.interval = interval->count();
@@ -173,7 +174,7 @@ Result<CountBy> CountTable::parse_by(std::string_view text) {
     } else if (by.second_field.empty()) {
       (by.field.empty() ? by.field : by.second_field) = key;
     } else {
-      return refuse("two fields at most, beside level and a duration; filter by the third");
+      return refuse("at most two fields are allowed in addition to level and a duration; filter by the third");
     }
   }
   if (text.empty()) return refuse(kHowToCount);
@@ -230,8 +231,7 @@ Result<void> CountTable::add(const Counts& counts) {
   }
   if (without_.bytes + others_.bytes <= 2 * bytes_max_) return {};
   return fail(Errc::kTooLarge,
-              fmt::format("the rows of this count take more than {}; count by a longer duration, "
-                          "or over a shorter time",
+              fmt::format("the result of this count exceeds {}; count by a longer duration, or over a shorter time range",
                           exact_size(2 * bytes_max_)));
 }
 
@@ -355,7 +355,7 @@ std::vector<std::optional<std::string>> CountTable::keys_of(const Row& row,
   if (by_.interval > 0) keys.emplace_back(time_text(group.time, by_.interval, zone));
   if (by_.level) keys.emplace_back();
   if (by_.level && group.level) keys.back() = level_name(*group.level);
-  // The values of a row of others are not known.
+  // The "others" row has no values.
   if (!by_.field.empty() && !row.others) keys.push_back(group.value);
   if (!by_.second_field.empty() && !row.others) keys.push_back(group.second_value);
   return keys;
@@ -373,7 +373,7 @@ std::string year_text(TimeUs time, Zone zone) {
   return text.substr(0, text.find('-', 1)) + ' ';
 }
 
-// The lines below a table that say what is not exact.
+// Returns the footnotes that explain approximations.
 std::string caveats(const std::vector<CountTable::Row>& rows, std::uint64_t error_max) {
   std::string text;
   if (error_max > 0) {
@@ -416,7 +416,7 @@ std::string CountTable::chart(Zone zone) const {
     if (row.numbers.count > 0) {
       std::ranges::transform(statistics_of(row.numbers), std::back_inserter(cells), statistic_text);
     } else if (!has_statistics && row.records > 0) {
-      // A single record among millions is still seen.
+      // Show at least one bar segment, even for one record among millions.
       cells.emplace_back(std::max<std::uint64_t>(1, row.records * kBarMax / most), '#');
     }
   }

@@ -32,36 +32,37 @@ namespace lignum {
 class CountTable {
  public:
   static constexpr std::size_t kBytesMax = std::size_t{64} << 20;
-  // Rows of time without records are shown, unless there would be more rows than this.
+  // Empty time intervals are shown unless the table would exceed this many rows.
   static constexpr std::size_t kRowsMax = 1'000;
 
-  // A list with commas of "level", a duration such as 1m, and up to two names of fields
-  // (docs/query.md). kInvalidArgument says what is wrong with it.
+  // Parses a comma-separated list of "level", a duration such as 1m, and up to two field names
+  // (docs/query.md). kInvalidArgument if it is malformed.
   [[nodiscard]] static Result<CountBy> parse_by(std::string_view text);
 
   // If nothing is set in `by`, only the total is counted. Intervals follow the clock of `zone`;
   // `by.origin` is 0.
   CountTable(CountBy by, TimeZone zone, std::size_t bytes_max = kBytesMax);
 
-  // What to ask of the nodes. Its interval may be shorter than that of `by`.
+  // The grouping to request from the nodes. Its interval may be shorter than that of `by`.
   [[nodiscard]] const CountBy& request() const { return request_; }
   // Returns the start of the row that a time belongs to.
   [[nodiscard]] TimeUs start_of(TimeUs time) const { return buckets_.start_of(time); }
-  // Adds counts by request(). kTooLarge if the rows without values, which cannot be evicted, take
-  // more than twice `bytes_max`.
+  // Adds counts grouped by request(). kTooLarge if the rows without values, which cannot be
+  // evicted, exceed twice `bytes_max`.
   [[nodiscard]] Result<void> add(const Counts& counts);
-  // The most records of any one value that eviction has moved to the others. 0: counts are exact.
+  // An upper bound on the records of any one value that eviction has moved to "others". 0 if the
+  // counts are exact.
   [[nodiscard]] std::uint64_t error_max() const { return error_max_; }
   // Keeps the `count` most frequent values, and counts the others together.
   void keep_most_frequent(std::size_t count);
-  // Estimates of the memory of the tally, and of what rows() and json() need in addition.
+  // Estimate the table's memory usage, and the additional memory that rows() and json() need.
   [[nodiscard]] std::size_t bytes() const { return value_bytes_ + without_.bytes + others_.bytes; }
   [[nodiscard]] std::size_t output_bytes() const;
   [[nodiscard]] std::uint64_t total() const { return total_; }
-  // Those of them with a number in CountBy::of.
+  // The number of records with a numeric value in CountBy::of.
   [[nodiscard]] std::uint64_t with_numbers() const { return with_numbers_; }
 
-  // A field by which is counted, if records were counted and none of them has it.
+  // Returns a grouping field that none of the counted records has, if any were counted.
   [[nodiscard]] std::optional<std::string> missing_field() const;
   // Names of some fields that records without the first field have.
   [[nodiscard]] const std::set<std::string, std::less<>>& other_fields() const { return names_; }
@@ -71,14 +72,14 @@ class CountTable {
     // Stands for all values that are not kept.
     bool others = false;
     std::uint64_t records = 0;
-    // The most records that `records` may lack. For others: error_max().
+    // The maximum undercount of `records`. For the "others" row, this is error_max().
     std::uint64_t error_max = 0;
     Numbers numbers = {};
   };
-  // By time; then the most severe level first, and the most frequent value.
+  // Returns the rows ordered by time, then by descending severity, then by descending frequency.
   [[nodiscard]] std::vector<Row> rows() const;
-  // A table, or only the total. Its rows have bars unless they have numbers. Last lines say
-  // what is approximate.
+  // Renders a table, or only the total. Rows have bars unless they have numeric aggregates.
+  // Footnotes explain any approximation.
   [[nodiscard]] std::string chart(Zone zone) const;
   // One JSON object per line (docs/cli.md).
   [[nodiscard]] std::string json() const;
@@ -108,9 +109,10 @@ class CountTable {
   // Evicts the rarest values until a quarter of the memory is free.
   void evict();
   void move_to_others(SeriesMap::iterator value);
-  // rows(), and the intervals between them if only time is counted by.
+  // Returns rows(), plus the empty intervals between them when grouping only by time.
   [[nodiscard]] std::vector<Row> printed_rows() const;
-  // What is counted by: the names, and what a row has. Without a zone, times are for programs.
+  // Return the names of the grouping keys, and a row's values for them. Without a zone, times are
+  // machine-readable.
   [[nodiscard]] std::vector<std::string> key_names() const;
   [[nodiscard]] std::vector<std::optional<std::string>> keys_of(const Row& row,
                                                                 std::optional<Zone> zone) const;
@@ -124,16 +126,16 @@ class CountTable {
   SeriesMap values_;
   std::size_t value_bytes_ = 0;
   std::uint64_t error_max_ = 0;
-  // Records without the fields, and those of values that are not kept.
+  // Records without the grouping fields, and records whose values were evicted.
   Series without_;
   Series others_;
-  // A record has had the first field; the second one.
+  // Whether any record had the first and the second grouping field.
   bool has_field_ = false;
   bool has_second_field_ = false;
   std::set<std::string, std::less<>> names_;
 };
 
-// A value as JSON can hold it: bytes that are no UTF-8 are made visible.
+// Returns a JSON-safe form of a value, with invalid UTF-8 bytes escaped.
 [[nodiscard]] std::string value_for_json(const std::string& value);
 
 }  // namespace lignum

@@ -102,7 +102,8 @@ Result<std::unique_ptr<Tail>> EventTimeTail::open(Client& client, TailOptions op
   order.bytes_max = std::min(order.bytes_max, order.memory->limit() / 4);
   std::unique_ptr<EventTimeTail> tail(
       new EventTimeTail(client, std::move(options), std::move(order)));
-  // An empty range is counted too, so that a missing stream or right is reported as by any tail.
+  // Count even an empty range, so that a missing stream or permission is reported as for any other
+  // tail.
   tail->plan({.begin = range.begin, .end = std::max(range.end, range.begin + 1)}, now / 1000);
   TRY(tail->open_source());
   return tail;
@@ -200,8 +201,7 @@ Result<void> EventTimeTail::keep(const ReadRecord& record) {
   if (bytes_ <= order_.bytes_max) return charge_.set(bytes_ + entries_.capacity() * sizeof(Entry));
   if (current_.end - current_.begin == 1) {
     return fail(Errc::kTooLarge,
-                fmt::format("the records of one millisecond need more than {} to be ordered by "
-                            "event time; ask for at most {} records, or use append order",
+                fmt::format("sorting the records of one millisecond by event time needs more than {}; request at most {} records, or use append order",
                             exact_size(order_.bytes_max), entries_.size() - 1));
   }
   // The next passes take at most 1 + kExcessMax times this number.

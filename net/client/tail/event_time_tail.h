@@ -43,7 +43,7 @@ class EventTimeTail final : public Tail {
     // Limit for the records of one pass. A pass that exceeds it is repeated with a shorter slice.
     // At most a quarter of the limit of `memory` is used.
     std::size_t bytes_max = std::size_t{64} << 20;
-    // Is charged for the records of a pass, and outlives the tail.
+    // Charged for the records of a pass. Must outlive the tail.
     net::MemoryMeter* memory = &net::MemoryMeter::unlimited();
   };
 
@@ -80,7 +80,7 @@ class EventTimeTail final : public Tail {
   [[nodiscard]] bool is_too_large(const Slice& slice) const;
   // Opens source_ for the next count or pass.
   [[nodiscard]] Result<void> open_source();
-  // Takes one item of source_, and returns it if the caller is to see it.
+  // Consumes one item from source_, and returns it if it should be passed to the caller.
   [[nodiscard]] Result<std::optional<Item>> advance(std::chrono::milliseconds wait);
   void add_counts(const Counts& counts);
   void end_count();

@@ -1,6 +1,6 @@
 #pragma once
 
-// A copy of a record, for readers that return records in another order than they arrive.
+// An owning copy of a record, for readers that reorder records.
 
 #include <cstddef>
 #include <string>

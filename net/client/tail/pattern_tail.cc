@@ -72,7 +72,7 @@ void PatternTail::report_changes(const SelectedStreams& now) const {
 
 Result<bool> PatternTail::poll_for_changes() {
   polled_at_ = std::chrono::steady_clock::now();
-  // Errors of the connection are the tail's to report.
+  // Connection errors are reported by the underlying tail.
   const auto epoch = client_.wait_for_change(Epoch(0));
   if (!epoch || epoch_ == *epoch) return false;
   auto now = selected_streams(client_, names_);

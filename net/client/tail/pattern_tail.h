@@ -1,6 +1,6 @@
 #pragma once
 
-// Follows all streams that match a pattern: also those that are created while it runs.
+// Follows all streams that match a pattern, including those created later.
 
 #include <chrono>
 #include <functional>
@@ -17,24 +17,23 @@
 
 namespace lignum {
 
-// A tail that is opened again, at the place where it was, when the chosen streams change.
+// A tail that reopens itself at its current position whenever the set of matching streams changes.
 //
-// It reads new streams from their beginning, and leaves out deleted ones. It asks once a second
-// whether streams have changed, so the first record of a new one is about that late. Used by one
-// thread.
+// It reads new streams from the beginning and drops deleted ones. It polls for changes once a
+// second, so a new stream's first record can be delayed by about that long. Not thread-safe.
 class PatternTail final : public Tail {
  public:
-  // Receives a line for each stream that joins or leaves.
+  // Receives a message for each stream that is added or removed.
   using ReportCallback = std::function<void(std::string_view line)>;
 
-  // `names`: names and patterns. `options.streams` is ignored. The
-  // client outlives it.
+  // `names` holds stream names and patterns; `options.streams` is ignored. The client must outlive
+  // the tail.
   [[nodiscard]] static Result<std::unique_ptr<PatternTail>> open(Client& client,
                                                                  std::vector<std::string> names,
                                                                  TailOptions options,
                                                                  ReportCallback report);
 
-  // kNotFound if a stream that was named itself, not by a pattern, is deleted.
+  // kNotFound if a stream that was named explicitly, not by a pattern, is deleted.
   Result<Item> next(std::chrono::milliseconds wait) override;
   [[nodiscard]] std::string cursor() const override;
   [[nodiscard]] std::string short_cursor() const override;
@@ -44,23 +43,24 @@ class PatternTail final : public Tail {
   PatternTail(Client& client, std::vector<std::string> names, TailOptions options,
               ReportCallback report);
 
-  // Returns true if the streams have changed. The tail is then closed, and options_ continue it.
+  // Returns true if the streams have changed. The tail is then closed, and options_ is set up to
+  // resume it.
   [[nodiscard]] Result<bool> poll_for_changes();
   void report_changes(const SelectedStreams& now) const;
   [[nodiscard]] Result<void> open_tail();
 
   Client& client_;
   const std::vector<std::string> names_;
-  // Its start is the place where the next tail begins.
+  // `start` is the position at which the next tail begins.
   TailOptions options_;
   const ReportCallback report_;
   SelectedStreams streams_;
-  // Of the streams as they were listed last.
+  // The metadata epoch of the last stream listing.
   std::optional<Epoch> epoch_;
   std::chrono::steady_clock::time_point polled_at_;
   // The short cursor when the tail was last closed, if that was a time cursor.
   std::string time_cursor_;
-  // Null while no stream is chosen.
+  // Null while no stream matches.
   std::unique_ptr<Tail> tail_;
   bool stopped_ = false;
 };

@@ -62,13 +62,13 @@ Result<void> ReverseTail::open_window() {
   window.start = {.kind = TailStart::Kind::kEarliest};
   if (range_.from) window.start = {.kind = TailStart::Kind::kOffset, .offset = *range_.from};
   if (end_) {
-    // Below the oldest time there should be nothing: one window looks whether that is so.
+    // No records are expected before the oldest time; one final window verifies that.
     start_ = *end_ <= oldest_ ? range_.since : std::max(*end_ - std::min(span_, *end_), oldest_);
     if (start_ > 0) window.start = {.kind = TailStart::Kind::kTime, .time = start_};
   } else {
     // Fails if the offset lies above the end.
     if (range_.from) TRY(client_.tail(window));
-    // The search for the newest match would go on before the range, and report the gaps there.
+    // A search for the newest match would continue before the range and report the gaps there.
     if (range_.from || range_.since > 0) {
       window = {.streams = window.streams,
                 .shard = window.shard,

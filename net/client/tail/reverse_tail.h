@@ -20,15 +20,14 @@
 
 namespace lignum {
 
-// The records that exist now, in the reverse of the merged order.
+// Returns the existing records in reverse merged order.
 //
-// Reads windows of time, each from its start to its end, and returns their records backwards. A
-// window grows while it has few records, and is read again with a quarter of its length if its
-// records need more than kWindowBytesMax. The shortest one, a microsecond, has at most a batch for
-// each group.
+// Reads one time window at a time forwards, and returns its records backwards. The window grows
+// while it has few records, and is read again at a quarter of its length if its records exceed
+// kWindowBytesMax. The shortest window, one microsecond, holds at most one batch per group.
 //
-// TailStart::kLast searches by windows, too, but needs the number of records beforehand and keeps
-// only their positions. A reader that goes backwards may stop anywhere, and needs the records.
+// TailStart::kLast also searches by windows, but needs the record count in advance and keeps only
+// positions. A reverse reader may stop anywhere, and needs the records themselves.
 class ReverseTail final : public Tail {
  public:
   static constexpr std::size_t kWindowBytesMax = std::size_t{16} << 20;
@@ -40,10 +39,10 @@ class ReverseTail final : public Tail {
     std::optional<Offset> from;
     std::optional<Offset> to;
   };
-  // `options`: what to read; follow is ignored, and so is start unless it is by event time.
-  // `oldest`: the time when the first stream was created. Older records are found, too. `memory` is
-  // charged for the records of a window, which take at most an eighth of its limit. The client and
-  // the meter outlive the tail.
+  // `options` selects the records; `follow` is ignored, and so is `start` unless it is by event
+  // time. `oldest` is the creation time of the oldest stream, although older records are also
+  // found. `memory` is charged for the records of a window, which use at most an eighth of its
+  // limit. The client and the meter must outlive the tail.
   ReverseTail(Client& client, TailOptions options, const Range& range, TimeUs oldest,
               net::MemoryMeter& memory = net::MemoryMeter::unlimited());
 
@@ -58,9 +57,9 @@ class ReverseTail final : public Tail {
   // After the last window of a start by event time: looks for a matching record that was appended
   // even earlier, and extends the range to it. Returns End when that is decided.
   [[nodiscard]] Result<Item> extend_range(std::chrono::milliseconds wait);
-  // There is nothing older to show.
+  // True if no older records remain.
   [[nodiscard]] bool is_at_start() const;
-  // The window was read to its end, or has too many records.
+  // Called when the window has been read completely or has too many records.
   void close_window(bool too_large);
   // Keeps a record of the window. False if the window has too many.
   [[nodiscard]] bool take(const ReadRecord& record);

@@ -47,20 +47,21 @@ std::string other_fields_text(std::string_view name, const Names& others) {
   for (const std::string& other : others) {
     if (shown.size() < kNamesShownMax) shown.push_back(visible(other));
   }
-  return fmt::format("; they have: {}{}", fmt::join(shown, ", "),
+  return fmt::format("; available fields: {}{}", fmt::join(shown, ", "),
                      others.size() > shown.size() ? ", ..." : "");
 }
 
-// What to write in a query instead of a name that is no field. Empty if nothing is known.
+// Suggests what to use in a query instead of an unknown field name. Empty if there is no
+// suggestion.
 std::string advice_for(std::string_view name, const Names& others) {
-  if (name == "stream") return "; streams are chosen beside the query";
+  if (name == "stream") return "; streams are selected outside the query";
   switch (storage::role_of(name)) {
     case storage::MemberRole::kMessage:
       return "; the message is msg, as in msg:timeout";
     case storage::MemberRole::kLevel:
       return "; levels are written like level:error or level:>=warn";
     case storage::MemberRole::kTime:
-      return "; the time is chosen beside the query";
+      return "; the time range is selected outside the query";
     case storage::MemberRole::kNone:
       break;
   }
@@ -99,10 +100,11 @@ std::string count_advice_for(std::string_view name, const Names& others) {
 
 struct Sample {
   std::uint64_t records = 0;
-  // No record is outside of the sample.
+  // True if the sample contains every record.
   bool is_all = false;
   Names names;
-  // About a value that goes on where the wanted one ends: ssh.service, web1.example.com.
+  // A hint about a value that has the requested one as its prefix, such as ssh.service or
+  // web1.example.com.
   std::optional<std::string> longer;
 };
 
@@ -117,7 +119,7 @@ std::optional<std::string> longer_value(const FieldView& field,
                      visible(field.value), visible(found->value));
 }
 
-// Removes the fields that a record has from `asked`.
+// Removes from `requested` the fields that any sampled record has.
 Sample sample(Client& client, const TailOptions& where,
               std::vector<query::QueriedField>& requested) {
   Sample found;
@@ -171,14 +173,14 @@ std::optional<std::string> search_hint(Client& client, const TailOptions& where,
   std::optional<std::string> hint;
   if (several != requested.end()) {
     const std::size_t comma = several->value.find(',');
-    hint = fmt::format("several values are written {0}={1} {0}={2}", visible(several->name),
+    hint = fmt::format("to match several values, write {0}={1} {0}={2}", visible(several->name),
                        visible(several->value.substr(0, comma)),
                        visible(several->value.substr(comma + 1)));
   }
   const Sample found = sample(client, where, requested);
   if (found.records == 0 || requested.empty()) return hint ? hint : found.longer;
   if (requested.front().name == "_time") {
-    return "the time of a record is not in its text; it is chosen beside the query";
+    return "a record's time is not part of its text; the time range is selected outside the query";
   }
   const std::string& name = requested.front().name;
   const std::string subject =

@@ -1,5 +1,7 @@
 #pragma once
 
+// Hints for users whose search or count refers to fields that the records do not have.
+
 #include <functional>
 #include <optional>
 #include <set>
@@ -12,18 +14,18 @@
 
 namespace lignum {
 
-// Says that no counted record has the field of `count --by`, and what to write instead. `others`
-// are the fields that the count has seen. Reads like search_hint(), to learn the members of
-// messages.
+// Returns a hint that no counted record has the field given to `count --by`, with suggested
+// alternatives. `others` are the fields that the count has seen. Samples records like search_hint()
+// to discover the members of structured messages.
 [[nodiscard]] std::string count_by_hint(Client& client, const TailOptions& where,
                                         std::string_view name,
                                         std::set<std::string, std::less<>> others);
 
-// Says why a search finds nothing, or not what it looks like: no record has one of the fields in
-// `asked`, or several values are written as one. Nothing if there is no such reason.
+// Explains why a search matches nothing or not what the user intended: no record has one of the
+// `requested` fields, or several values were written as one. Returns nothing if neither applies.
 //
-// Looks at the newest records of `where`, of which only the streams and the shard count. Blocks
-// until they are read, for two seconds at most.
+// Samples the newest records of `where`, using only its streams and shard. Blocks for at most two
+// seconds.
 [[nodiscard]] std::optional<std::string> search_hint(Client& client, const TailOptions& where,
                                                      std::vector<query::QueriedField> requested);
 

@@ -33,7 +33,7 @@ Result<ShardName> parse_shard_name(std::string_view text) {
   const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), number);
   if (error != std::errc{} || end != digits.data() + digits.size()) {
     return fail(Errc::kInvalidArgument,
-                fmt::format("'{}' is not a shard; write STREAM/0, STREAM/1 ...", text));
+                fmt::format("invalid shard '{}'; expected STREAM/0, STREAM/1 ...", text));
   }
   name.shard = ShardNumber(number);
   return name;
@@ -66,7 +66,7 @@ Result<SelectedStreams> selected_streams(Client& client, const std::vector<std::
     const bool pattern = is_pattern(name);
     bool found = false;
     for (const StreamDescription& stream : known) {
-      // A stream that is asked for by its name is refused later, with the reason.
+      // An unreadable stream that is named explicitly is refused later, with the reason.
       const bool matches =
           pattern ? !stream.unreadable && matches_pattern(name, stream.name) : stream.name == name;
       if (!matches) continue;
@@ -119,7 +119,7 @@ Result<TimeUs> first_creation(Client& client, const std::vector<std::string>& st
 TailStart start_after(const std::string& cursor, const SelectedStreams& streams) {
   if (cursor.empty()) return {.kind = TailStart::Kind::kEarliest};
   auto positions = net::parse_cursor(cursor);
-  // The tail continues after a time cursor itself, and says what is wrong with another one.
+  // The tail itself resumes from a time cursor, and reports a malformed one.
   if (!positions) return {.kind = TailStart::Kind::kCursor, .cursor = cursor};
   std::set<StreamId> ids;
   for (const auto& [name, id] : streams) ids.insert(id);

@@ -1,6 +1,6 @@
 #pragma once
 
-// Streams as people name and see them: names of shards, patterns, ranges of time, and JSON.
+// User-facing stream selection and display: shard names, patterns, time ranges and JSON output.
 
 #include <boost/json/object.hpp>
 #include <map>
@@ -38,8 +38,8 @@ struct ShardName {
 
 using SelectedStreams = std::map<std::string, StreamId>;
 
-// Returns the existing streams that the names and patterns choose, maybe none. kNotFound if a name
-// that is no pattern does not exist.
+// Returns the existing streams that match the names and patterns, possibly none. kNotFound if a
+// literal name does not exist.
 [[nodiscard]] Result<SelectedStreams> selected_streams(Client& client,
                                                        const std::vector<std::string>& names);
 
@@ -51,7 +51,7 @@ using SelectedStreams = std::map<std::string, StreamId>;
 // streams in the cursor are left out. Streams that it does not name are read from their beginning.
 [[nodiscard]] TailStart start_after(const std::string& cursor, const SelectedStreams& streams);
 
-// Parts of a query: records whose own time is at or after, or before, this time.
+// Return query conditions for event times at or after `time`, and before `time`.
 [[nodiscard]] std::string since_text(TimeUs time);
 [[nodiscard]] std::string until_text(TimeUs time);
 

@@ -19,11 +19,11 @@ namespace lignum::net {
 namespace {
 
 constexpr std::string_view kVersion = "v2:";
-// Positions of one cursor; more is not something that a tail has written.
+// Maximum positions in a cursor. No tail produces more.
 constexpr std::size_t kPositionsMax = std::size_t{1} << 20;
 constexpr std::string_view kTimeVersion = "t1:";
 
-// The piece up to `end`, removed from `text` together with it.
+// Removes the prefix up to and including `end` from `text`, and returns it without `end`.
 std::string_view cut(std::string_view& text, char end) {
   const std::size_t at = text.find(end);
   const std::string_view part = text.substr(0, at);
@@ -41,16 +41,16 @@ std::optional<Number> number(std::string_view text) {
   return value;
 }
 
-// `piece` lies in `text`.
+// `part` must be a view into `text`.
 std::unexpected<Error> malformed(std::string_view text, std::string_view part,
                                  std::string_view wanted) {
   constexpr std::size_t kShownMax = 64;
   return fail(Errc::kInvalidArgument,
-              "the cursor is damaged at byte " + std::to_string(part.data() - text.data()) + ": '" +
+              "malformed cursor at byte " + std::to_string(part.data() - text.data()) + ": '" +
                   std::string(part.substr(0, kShownMax)) + "' is not " + std::string(wanted));
 }
 
-// "v2:" and so on.
+// True if `text` begins with a version prefix such as "v2:".
 bool names_a_version(std::string_view text) {
   const std::string_view name = cut(text, ':');
   return name.starts_with('v') && number<std::uint32_t>(name.substr(1)).has_value();
@@ -78,13 +78,12 @@ Result<TailPositions> parse_cursor(const std::string_view text) {
   if (!text.starts_with(kVersion)) {
     if (is_time_cursor(text)) {
       return fail(Errc::kUnsupported,
-                  "this cursor has a time instead of offsets, because HTTP made it for more than "
-                  "256 shards; pass it to the HTTP API");
+                  "this cursor holds a time instead of offsets, because the HTTP API created it for more than 256 shards; pass it to the HTTP API");
     }
     if (names_a_version(text)) {
       return fail(Errc::kUnsupported, "the cursor begins with '" +
                                           std::string(text.substr(0, text.find(':'))) +
-                                          ":'; this build knows v2");
+                                          ":'; this build supports v2");
     }
     return malformed(text, text, "the beginning of a cursor, 'v2:'");
   }
@@ -114,7 +113,7 @@ Result<TailPositions> parse_cursor(const std::string_view text) {
       if (positions.size() >= kPositionsMax ||
           !positions.emplace(key, TailPosition{.offset = Offset(*offset), .after = after}).second) {
         return malformed(text, part,
-                         "a shard that comes once, among at most " + std::to_string(kPositionsMax));
+                         "a unique shard within the limit of " + std::to_string(kPositionsMax));
       }
     }
   }
@@ -152,7 +151,7 @@ Result<TimeCursor> parse_time_cursor(const std::string_view text) {
     const auto group = number<std::uint32_t>(cut(value, '='));
     const auto of_group = time_in(value);
     if (!group || !of_group || !cursor.groups.emplace(GroupId(*group), *of_group).second) {
-      return malformed(text, part, "GROUP=TIME with a group that comes once");
+      return malformed(text, part, "GROUP=TIME with a unique group");
     }
   }
   if (!text.contains('/')) return cursor;

@@ -1,5 +1,7 @@
 #pragma once
 
+// Cursors: the text encodings of a tail's position.
+
 #include <map>
 #include <optional>
 #include <string>
@@ -13,8 +15,8 @@ namespace lignum::net {
 // A position in a shard.
 struct TailPosition {
   Offset offset;
-  // Append time of the record before it, if known. It shows whether the log was replaced by an
-  // older copy since.
+  // Append time of the preceding record, if known. It detects a log that has since been replaced by
+  // an older copy.
   std::optional<TimeUs> after = std::nullopt;
   friend bool operator==(const TailPosition&, const TailPosition&) = default;
 };
@@ -27,8 +29,8 @@ using TailPositions = std::map<ShardKey, TailPosition>;
 // time is unknown. Other versions begin with another number.
 [[nodiscard]] std::string format_cursor(const TailPositions& positions);
 
-// Parses a cursor. kInvalidArgument names the problem and its byte, from 0; kUnsupported for an
-// unknown version.
+// Parses a cursor. kInvalidArgument describes the problem and its 0-based byte offset; kUnsupported
+// for an unknown version.
 [[nodiscard]] Result<TailPositions> parse_cursor(std::string_view text);
 
 // The position of a tail in append time. Its size does not depend on the number of shards.

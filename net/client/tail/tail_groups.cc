@@ -28,7 +28,7 @@ namespace {
 constexpr Moment kWatchSpacing = 10 * kMillisecond;
 // Failures in a row after which the shards of a group are looked up again.
 constexpr int kFailuresBeforeResolve = 3;
-// The least that a fetch asks for of one shard.
+// The minimum bytes that a fetch requests per shard.
 constexpr std::size_t kShardBytesMin = std::size_t{4} << 10;
 // Fetches pause while this many shards hold counts that the reader has not taken.
 constexpr std::size_t kCountedShardsMax = 4096;
@@ -231,7 +231,7 @@ TailGroups::Outcome TailGroups::pause(Group& group, Channel& channel, const Call
     return {};
   }
   channel.not_before = now + std::max(group.backoff.next(), retry_after_of(result.response));
-  // A user above its rate is told when to retry; the shards are still there.
+  // A user over quota receives a retry delay, which does not suggest that the shards have moved.
   const bool throttled = retry_after_of(result.response) > 0;
   return {.resolve = !throttled && ++group.failures >= kFailuresBeforeResolve};
 }

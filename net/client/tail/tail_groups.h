@@ -44,9 +44,9 @@ class TailGroups {
     std::uint64_t seed = 0;
   };
 
-  // What a reply means for the whole tail.
+  // The effect of a reply on the tail as a whole.
   struct Outcome {
-    // A shard has got further.
+    // True if a shard has advanced.
     bool progress = false;
     // The group keeps failing, so its shards may have moved: resolve the names again.
     bool resolve = false;
@@ -61,7 +61,7 @@ class TailGroups {
   void begin(bool follow);
   // Call after every change of a shard: queues it for a fetch if it wants one.
   void schedule(TailShard& shard);
-  // The catalogue names `group` for the shard.
+  // Called when the cluster metadata assigns the shard to `group`.
   void regroup(TailShard& shard, GroupId group);
 
   // Sends the fetches and polls that are due.
@@ -74,7 +74,7 @@ class TailGroups {
 
   // All later batches of quiet shards have later append times than this. Empty if none is quiet.
   [[nodiscard]] std::optional<TimeUs> quiet_bound() const;
-  // The problems that hold groups up.
+  // Returns the errors that are blocking groups.
   [[nodiscard]] std::vector<Error> stalled() const;
 
  private:
@@ -112,7 +112,7 @@ class TailGroups {
   [[nodiscard]] Group& group_of(const TailShard& shard);
   // Updates the merge and schedules the shard.
   void refresh(TailShard& shard);
-  // True if the channel is free and its pause is over. Otherwise arranges a wakeup.
+  // True if the channel is free and its backoff has ended. Otherwise schedules a wakeup.
   [[nodiscard]] bool is_due(const Channel& channel, Moment now);
   // Returns a request without a body, and marks the channel as in flight.
   [[nodiscard]] TailRequest start(const Group& group, Channel& channel, Moment now);
@@ -128,7 +128,7 @@ class TailGroups {
                                    std::vector<TailRequest>& requests);
   [[nodiscard]] Outcome on_watch(Group& group, Channel& channel, const CallResult& result,
                                  Moment now);
-  // Handles an error that may pass.
+  // Handles a transient error.
   [[nodiscard]] static Outcome pause(Group& group, Channel& channel, const CallResult& result,
                                      Moment now);
   // The shard had no unfetched records at the closed time `closed`.
@@ -146,7 +146,7 @@ class TailGroups {
   std::vector<std::uint64_t> stream_ranges_;
   std::map<GroupId, Group> groups_;
   std::map<std::uint64_t, GroupId> in_flight_;
-  // Shards that wait for the end of a pause, as (its end, index).
+  // Shards that are backing off, as (retry time, index).
   std::set<std::pair<Moment, std::uint32_t>> paused_;
   std::uint32_t next_token_ = 0;
   Moment wakeup_ = kMomentMax;

@@ -107,11 +107,11 @@ namespace {
 
 constexpr TimeUs kFirstSpan = 16'000;
 constexpr TimeUs kGrowth = 4;
-// A window longer than any log: from the beginning.
+// A window longer than any log, which therefore starts at the beginning.
 constexpr TimeUs kSpanMax = TimeUs{1} << 60U;
-// Windows that differ by less are not told apart.
+// The resolution of the search for a window length.
 constexpr TimeUs kFinest = 1'000;
-// A window is worth a scan while it holds at most so many times what is looked for, and a few.
+// A window is scanned if it holds at most kExcess times the target number of records, plus kAFew.
 constexpr std::uint64_t kExcess = 4;
 constexpr std::uint64_t kAFew = 16;
 constexpr std::uint64_t kRecordsMax = std::uint64_t{1} << 60U;
@@ -135,7 +135,8 @@ bool LastRecordsSearch::may_be_in_window(std::size_t shard) const {
 TimeUs LastRecordsSearch::grown_span() const {
   const TimeUs grown = std::min(kSpanMax, too_short_ * kGrowth);
   if (target_ == 0 || target_ > last_appends_.size()) return grown;
-  // This window has the last records of target_ shards. A longer one would ask more shards in vain.
+  // This window has the last records of target_ shards. A longer one would query more shards
+  // needlessly.
   const TimeUs enough = newest_ - last_appends_[target_ - 1];
   return enough > too_short_ ? std::min(grown, enough) : grown;
 }
@@ -145,7 +146,7 @@ LastRecordsSearch::Window LastRecordsSearch::window(std::span<const TailBounds> 
   for (std::size_t i = 0; i < ends_.size(); ++i) {
     const Offset end = ends_.at(i).watermark;
     const Offset start = std::min(at[i].at, end);
-    // Trimmed meanwhile: what is gone cannot be among the last.
+    // Records trimmed since the start cannot be among the last N.
     found.everything = found.everything && start <= std::max(ends_.at(i).start, at[i].start);
     found.starts.push_back(start);
     found.records += end - start;

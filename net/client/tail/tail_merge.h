@@ -54,12 +54,12 @@ class TailMerge {
   [[nodiscard]] TimeUs frontier(std::optional<TimeUs> quiet_bound) const;
   // Of the unfinished shards without batches, the one with the lowest bound. May be null.
   [[nodiscard]] const TailShard* awaited() const;
-  // True if no batch can be returned before `shard` has got further.
+  // True if no batch can be returned until `shard` advances.
   [[nodiscard]] bool waits_for(const TailShard& shard) const;
   // A shard that has counts from its node, or null.
   [[nodiscard]] TailShard* counted() const;
   [[nodiscard]] std::size_t counted_shards() const { return counted_.size(); }
-  // The indexes of the shards that a problem holds up.
+  // The indexes of the shards that are blocked by an error.
   [[nodiscard]] const std::set<std::uint32_t>& stalled() const { return stalled_; }
   // The number of shards that have batches, or are neither finished nor quiet.
   [[nodiscard]] std::size_t open_shards() const { return heads_.size() + waiting_.size(); }
@@ -100,21 +100,22 @@ struct TailBounds {
   std::optional<TimeUs> last_append = std::nullopt;
   // Append time of the record at `at`, if it is known.
   std::optional<TimeUs> at_time = std::nullopt;
-  // The most that an event time has been ahead of its append time.
+  // The maximum amount by which an event time has exceeded its append time.
   TimeUs event_time_lead = 0;
 };
 
-// Finds the last N records of several shards in their merged order. It searches back in windows of
-// time until one has N records that pass the filter, or reaches the start of the logs.
+// Finds the last N records of several shards in merged order. It searches backwards in time windows
+// until one has N records that pass the filter or reaches the start of the logs.
 //
-// A window begins at the same place of the merged order in all shards. So if it has at least N
-// records, its last N are the last N of all. Windows start at 16 ms and grow by a factor of four
-// until one has enough records. If it has far too many, for example after a burst, halving finds a
-// shorter one. Both steps only request offsets, which is cheap: at most about 50 rounds before a
-// scan. A scan reads little more than 4 N records, or those of one millisecond. If too few pass the
-// filter, the next window has four times as many. Memory: one position for each requested record.
+// A window begins at the same position of the merged order in all shards, so if it has at least N
+// records, its last N are the last N overall. Windows start at 16 ms and grow by a factor of four
+// until one has enough records. If it has far too many, for example after a burst, bisection finds
+// a shorter one. Both steps only request offsets, which is cheap, and take at most about 50 rounds
+// before a scan. A scan reads little more than 4 N records, or one millisecond's worth. If too few
+// pass the filter, the next window has four times as many. Stores one position per requested
+// record.
 //
-// Part of TailReader, which sends the requests and passes on the replies.
+// Part of TailReader, which sends the requests and forwards the replies.
 class LastRecordsSearch {
  public:
   // `ends`: the watermarks at the start; later records are ignored. `newest`: no record has a later
@@ -123,7 +124,7 @@ class LastRecordsSearch {
 
   // Start of the window. The owner requests the offset at this time from every shard.
   [[nodiscard]] TimeUs window_start() const { return newest_ - span_; }
-  // False if the shard certainly has no record in the window, so that it need not be asked.
+  // False if the shard definitely has no record in the window, so that the request can be skipped.
   [[nodiscard]] bool may_be_in_window(std::size_t shard) const;
   enum class Verdict : std::uint8_t { kRequestAgain, kScan };
   // Receives the offsets at window_start(). kRequestAgain: too few or far too many records, request

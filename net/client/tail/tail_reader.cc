@@ -47,7 +47,7 @@ void TailReader::fail(Error error) {
 }
 
 Result<void> TailReader::report_memory() {
-  // With its entries in the merge, in requests and in a cursor.
+  // Memory per shard, including its entries in the merge, in requests and in a cursor.
   constexpr std::size_t kShardBytes = 750;
   if (!options_.tail.on_memory) return {};
   const std::size_t shards = std::max(shards_.size(), resolved_shards_);
@@ -173,7 +173,7 @@ void TailReader::check_idle_timeout(Moment now) {
   const bool waits = !endless && !current_ && merge_.counted() == nullptr &&
                      next_step().kind == MergeStep::Kind::kBlocked;
   if (!waits) {
-    // Whoever takes no records keeps the tail from asking.
+    // If the reader is not consuming records, the tail sends no requests, so silence is expected.
     silent_since_.reset();
     return;
   }
@@ -185,8 +185,8 @@ void TailReader::check_idle_timeout(Moment now) {
   }
   const TailShard* const awaited = merge_.awaited();
   CHECK(awaited != nullptr);
-  std::string why = "nothing arrived of " + awaited->stream() + "/" +
-                    std::to_string(awaited->key().shard.value()) + " for " +
+  std::string why = "timed out waiting for shard " + awaited->stream() + "/" +
+                    std::to_string(awaited->key().shard.value()) + " after " +
                     std::to_string(options_.request_timeout / kMillisecond) + " ms";
   if (const std::optional<Error> error = awaited->stalled() ? awaited->stalled() : stalled()) {
     why += "; the last attempt ended with " + error->describe();
@@ -200,7 +200,7 @@ void TailReader::request_closed_time(Moment now) {
     return;
   }
   close_target_ = step.target;
-  // Nobody waits, but the end can only be known by a clock that has passed it.
+  // Even if no batch is waiting, the end is known only once the closed time has passed `until`.
   const auto target =
       step.target || !settings_.until ? step.target : std::optional(*settings_.until - 1);
   if (!target) return;
@@ -275,11 +275,11 @@ std::optional<Tail::Item> TailReader::take_gap(TailShard& shard) {
   if (gap->reason == Errc::kTrimmed) {
     fail(Error(Errc::kTrimmed, tail_position + ": offsets " + std::to_string(gap->from.value()) +
                                    " to " + std::to_string(gap->to.value() - 1) +
-                                   " are gone (trimmed)"));
+                                   " have been trimmed"));
   } else {
     fail(Error(gap->reason, tail_position + " at offset " + std::to_string(gap->from.value()) +
                                 ": " + shard.gap_error().message() + "; offset " +
-                                std::to_string(gap->to.value()) + " and what follows is served"));
+                                std::to_string(gap->to.value()) + " and later are readable"));
   }
   return std::nullopt;
 }
@@ -327,7 +327,7 @@ Result<BatchReader> TailReader::open_reader(const TailShard& shard) {
                                      ": " + reader.error().message()));
   }
   if (Offset(static_cast<std::uint64_t>(reader->header().base_offset)) != batch.base) {
-    return lignum::fail(Errc::kProtocol, shard.stream() + ": a batch is not the one announced");
+    return lignum::fail(Errc::kProtocol, shard.stream() + ": a batch's base offset does not match the reply header");
   }
   return reader;
 }
@@ -342,7 +342,7 @@ Result<const RecordView*> TailReader::next_record(Current& current) {
       return nullptr;
     }
     if (record->offset < shard.position()) {
-      continue;  // the batch began before the place asked for
+      continue;  // the batch begins before the requested offset
     }
     shard.advance(record->offset.next(), current.batch.append_time);
     const bool level_matches = settings_.level_mask == kAllLevels ||
@@ -389,7 +389,7 @@ std::string TailReader::short_cursor() const {
   if (cursor_ranges_.empty()) return cursor();
   TimeUs frontier = merge_.frontier(groups_ ? groups_->quiet_bound() : std::nullopt);
   if (current_) frontier = std::min(frontier, current_->batch.append_time - 1);
-  // A reader that pages must get further, even if that takes a long cursor.
+  // A paging reader must make progress, even if that requires a long cursor.
   if (frontier < time_cursor_from_)
     return options_.tail.follow ? options_.tail.start.cursor : cursor();
   frontier = std::min(frontier, std::numeric_limits<TimeUs>::max() - 1);
@@ -408,7 +408,7 @@ std::string TailReader::short_cursor() const {
 }
 
 std::optional<Error> TailReader::stalled() const {
-  // Waiting for `until` is no stall, though the nodes call it skew.
+  // Waiting for `until` is not a stall, although the nodes report it as kSkew.
   const auto is_stall = [this](const Error& error) {
     return error.code() != Errc::kSkew || close_target_;
   };

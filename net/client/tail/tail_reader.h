@@ -1,5 +1,7 @@
 #pragma once
 
+// The I/O-free core of a tail.
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -27,16 +29,15 @@
 
 namespace lignum::net {
 
-// A tail without sockets. It finds the start position in each shard, reads all shards at the same
-// time, and returns their records in one order (tail_merge.h).
+// Finds the start position in each shard, reads all shards concurrently, and returns their records
+// in merged order (tail_merge.h).
 //
-// Owned by a Tail (client.h) and called under its lock; does no input or output. Missing records
-// are always reported, as a Gap or an error. Memory: the shards share buffer_bytes_max, but each
-// may always hold one batch. A start at the last N records also needs one position for each
-// requested record.
+// Owned by a Tail (client.h) and called under its lock. Missing records are always reported, as a
+// Gap or an error. The shards share buffer_bytes_max, but each may always hold one batch. Starting
+// at the last N records also needs one position per requested record.
 //
-// A narrow tail sends requests for each shard, which gives the lowest latency. A wide one sends
-// them for each group (tail_groups.h), and takes about 700 bytes for each shard.
+// A narrow tail sends requests per shard, which gives the lowest latency. A wide tail sends them
+// per group (tail_groups.h), and uses about 700 bytes per shard.
 //
 //     kResolving --names--> kLocating --bounds--> kReading
 //                              |   ^                 ^
@@ -91,7 +92,7 @@ class TailReader {
   [[nodiscard]] std::string cursor() const;
   // See Tail::short_cursor().
   [[nodiscard]] std::string short_cursor() const;
-  // The problem that holds the tail up, if there is one.
+  // Returns the error that is blocking the tail, if any.
   [[nodiscard]] std::optional<Error> stalled() const;
   // Makes next() return this error from now on.
   void fail(Error error);
@@ -209,8 +210,8 @@ class TailReader {
   // True if the leaders have confirmed the ends. Then a position above the end is an error, and a
   // tail may end there.
   bool ends_confirmed_ = false;
-  // Shards of halted groups without another leader. Nobody can confirm their ends, and they get no
-  // more records.
+  // Shards of halted groups without another leader. Their ends cannot be confirmed, and they
+  // receive no more records.
   std::set<std::size_t> halted_;
   // Shards of deleted streams that are skipped.
   std::set<std::size_t> deleted_;
@@ -232,7 +233,7 @@ class TailReader {
   std::vector<FieldView> fields_;
   // The memory of the batch or the counts that next() has returned last.
   std::size_t returned_bytes_ = 0;
-  // Since when the merge waits for a shard from which nothing arrives.
+  // When the merge started waiting for a shard that has sent nothing since.
   std::optional<Moment> silent_since_;
   // Records wait until this time is closed.
   std::optional<TimeUs> close_target_;

@@ -26,9 +26,9 @@ namespace lignum::net {
 
 namespace {
 
-// A shard that moves is no trouble, unless it takes more attempts than this.
+// Redirects for a moving shard are not reported as a stall until they exceed this number.
 constexpr int kQuietRedirectsMax = 6;
-// An empty answer that came sooner than this did not wait, though asked to.
+// An empty reply that arrives sooner than this did not long-poll as requested.
 constexpr Moment kEarlyReply = 50 * kMillisecond;
 constexpr Moment kEarlyReplyPause = 10 * kMillisecond;
 
@@ -77,7 +77,7 @@ void TailShard::begin(const TailPosition& from, const std::optional<TailPosition
 
 void TailShard::check_end() {
   const bool past_end = end_ && fetch_ >= *end_;
-  // Time is counted in whole microseconds: what comes later than until - 1 is not before until.
+  // Times are whole microseconds, so anything later than until - 1 is at or after until.
   const bool past_until = settings_.until && bound_ >= *settings_.until - 1;
   finished_ = finished_ || past_end || past_until;
 }
@@ -208,7 +208,8 @@ TailShard::Effect TailShard::on_reply(std::uint64_t token, const CallResult& res
       return on_error(*result.error, result.response, now, poll_at_);
     }
     const Effect effect = on_read(read, result);
-    // Also where nothing waits: a node that lags behind the end has nothing yet.
+    // This also applies without long polling: a node that lags behind the end has nothing to return
+    // yet.
     if (fetch_ == read.from && now - read.sent < kEarlyReply) {
       poll_at_ = now + kEarlyReplyPause;
     }
@@ -231,7 +232,7 @@ TailShard::Effect TailShard::on_reply(std::uint64_t token, const CallResult& res
 
 TailShard::Effect TailShard::on_error(const Error& error, const wire::Response& response,
                                       Moment now, std::optional<Moment>& retry) {
-  // What a read meets behind the end was not asked for.
+  // Errors beyond the end concern records that were not requested.
   if (finished_) {
     return Effect::kNone;
   }
@@ -285,12 +286,12 @@ void TailShard::clear_stall() {
 
 TailShard::Effect TailShard::on_read(const Read& read, const CallResult& result) {
   clear_stall();
-  // The other read was faster: what this one brings is known already.
+  // The other read finished first, so this reply is redundant.
   if (read.from != fetch_ || finished_ || gap_) {
     return Effect::kNone;
   }
   if (!result.response.has_read()) {
-    error_ = Error(Errc::kProtocol, position_text() + ": the answer to a read is none");
+    error_ = Error(Errc::kProtocol, position_text() + ": invalid reply to a read request");
     return Effect::kFailed;
   }
   return take_reply(result.response.read(), result.payload);
@@ -305,7 +306,7 @@ TailShard::Effect TailShard::take_reply(const wire::ReadReply& reply, const Payl
   }
   const Offset next(reply.next_offset());
   if (next < fetch_ || (next > fetch_ && !skips_allowed())) {
-    error_ = Error(Errc::kProtocol, position_text() + ": the node goes on at offset " +
+    error_ = Error(Errc::kProtocol, position_text() + ": the node continues at offset " +
                                         std::to_string(next.value()) + " instead");
     return Effect::kFailed;
   }
@@ -327,16 +328,16 @@ Result<void> TailShard::take_batches(const wire::ReadReply& reply, const Payload
     const Offset next = base + info.record_count();
     if (info.bytes() > payload.size() - at || info.record_count() == 0 || next <= fetch_ ||
         (base < fetch_ && fetch_ != entry_) || next > Offset(reply.next_offset())) {
-      return fail(Errc::kProtocol, position_text() + ": the node's list of batches makes no sense");
+      return fail(Errc::kProtocol, position_text() + ": the node sent an inconsistent batch list");
     }
     if (base > fetch_ && !skips_allowed()) {
       return fail(Errc::kProtocol, position_text() +
-                                       ": the node left out the records up to offset " +
+                                       ": the node skipped the records up to offset " +
                                        std::to_string(base.value()));
     }
     if (info.append_time_us() <= bound_) {
       return fail(Errc::kProtocol,
-                  position_text() + ": a batch is stamped before time that was closed");
+                  position_text() + ": a batch's append time is not after the closed time");
     }
     bound_ = info.append_time_us();
     fetch_ = next;
@@ -350,7 +351,7 @@ Result<void> TailShard::take_batches(const wire::ReadReply& reply, const Payload
   }
   if (reply.counts_bytes() == 0) return {};
   if (reply.counts_bytes() > payload.size() - at) {
-    return fail(Errc::kProtocol, position_text() + ": the node's counts are cut off");
+    return fail(Errc::kProtocol, position_text() + ": the node's counts are truncated");
   }
   TRY_ASSIGN(counts, counts_of(payload.bytes().subspan(at, reply.counts_bytes())));
   counts_bytes_ = reply.counts_bytes() + node_bytes_of(counts);

@@ -1,5 +1,7 @@
 #pragma once
 
+// Per-shard prefetching for a tail.
+
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -32,16 +34,16 @@ struct TailRequest {
   Moment deadline;
 };
 
-// One shard of a tail. It fetches batches in advance, within its share of memory, and knows up to
-// which append time it has everything.
+// One shard of a tail. It prefetches batches within its share of memory, and tracks the append time
+// up to which it has fetched everything.
 //
-// Owned by TailReader, which merges the shards; does no input or output. At most two reads are in
-// flight. The *poll* fetches batches, and waits at the watermark while following. The *close* asks
-// the group to advance its closed time, because records of other shards wait for it. In a
-// wide tail, TailGroups sends both for many shards at once.
+// Owned by TailReader, which merges the shards; does no I/O. At most two reads are in flight. The
+// *poll* fetches batches, and waits at the watermark while following. The *close* asks the group to
+// advance its closed time, because records of other shards are waiting for it. In a wide tail,
+// TailGroups sends both for many shards at once.
 //
-//     handed out | current and queued batches | fetched up to here | not fetched
-//                position()                                fetch_  : stamped later than bound()
+//     returned | current and queued batches | fetched up to here | not fetched
+//              position()                                fetch_  : appended later than bound()
 class TailShard {
  public:
   struct Settings {
@@ -74,9 +76,9 @@ class TailShard {
   };
 
   static constexpr std::uint32_t kPollWaitMs = 10'000;
-  // The time that a read may take on top of its wait.
+  // The time allowed for a read in addition to its long-poll wait.
   static constexpr Moment kReadTimeout = 10 * kSecond;
-  // The pause before a node whose clock is behind is asked again.
+  // The retry delay for a node whose clock is behind.
   static constexpr Moment kSkewPause = 200 * kMillisecond;
   static constexpr std::uint32_t kReadBytesMax = 4U << 20;
   static constexpr std::uint32_t kReadBytesMin = 64U << 10;
@@ -85,8 +87,8 @@ class TailShard {
   TailShard(const Settings& settings, ShardKey key, std::string stream, std::uint32_t token_base,
             std::uint64_t seed);
 
-  // Reads from `from` up to `end`, exclusive; without `end` for ever. Drops everything that was
-  // fetched before, and ignores replies to earlier requests.
+  // Reads from `from` up to `end` (exclusive), or indefinitely without `end`. Drops everything
+  // fetched so far, and ignores replies to earlier requests.
   void begin(const TailPosition& from, const std::optional<TailPosition>& end);
 
   // Sends the poll if it is due and there is memory for its reply.
@@ -96,7 +98,7 @@ class TailShard {
   [[nodiscard]] Effect on_reply(std::uint64_t token, const CallResult& result, Moment now);
   [[nodiscard]] Moment next_wakeup() const { return wakeup_; }
 
-  // True if it has room for more batches, needs them, and has no poll in flight.
+  // True if the shard needs more batches, has buffer space for them, and has no poll in flight.
   [[nodiscard]] bool wants_read() const;
   // Set if the next poll must wait until this time.
   [[nodiscard]] std::optional<Moment> pause_end() const { return poll_at_; }
@@ -174,7 +176,7 @@ class TailShard {
     CHECK(error_.has_value());
     return *error_;
   }
-  // The problem that holds this shard up now, if there is one.
+  // Returns the error that is blocking this shard, if any.
   [[nodiscard]] const std::optional<Error>& stalled() const { return stalled_; }
 
  private:
@@ -238,7 +240,7 @@ class TailShard {
   std::optional<Moment> close_at_;
   Moment wakeup_ = kMomentMax;
   std::optional<Error> stalled_;
-  // Replies in a row that have said that the shard has moved.
+  // Consecutive replies reporting that the shard has moved.
   int redirects_ = 0;
   std::optional<Error> error_;
 };

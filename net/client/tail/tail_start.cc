@@ -1,4 +1,5 @@
-// How a tail finds its places: names, bounds, the kinds of TailStart (declared in tail_reader.h).
+// The part of TailReader that finds the start positions: name resolution, shard bounds, and each
+// kind of TailStart.
 
 #include <algorithm>
 #include <cstddef>
@@ -44,23 +45,22 @@ Result<void> TailReader::check_options() const {
     return lignum::fail(Errc::kInvalidArgument, "a tail needs at least one stream");
   }
   if (tail.shard && tail.streams.size() != 1) {
-    return lignum::fail(Errc::kInvalidArgument, "one shard can be read of one stream only");
+    return lignum::fail(Errc::kInvalidArgument, "reading a single shard requires exactly one stream");
   }
   if (tail.level_mask == 0) {
-    return lignum::fail(Errc::kInvalidArgument, "the level filter lets nothing through");
+    return lignum::fail(Errc::kInvalidArgument, "the level filter excludes all levels");
   }
   if (tail.start.kind == TailStart::Kind::kOffset && !tail.shard) {
-    return lignum::fail(Errc::kInvalidArgument, "an offset is a place in one shard: name it");
+    return lignum::fail(Errc::kInvalidArgument, "starting at an offset requires a shard");
   }
   if (tail.start.kind == TailStart::Kind::kLast && tail.start.count > kLastMax) {
     return lignum::fail(Errc::kTooLarge, "at most the last " + std::to_string(kLastMax) +
-                                             " records can be asked for");
+                                             " records can be requested");
   }
   if (tail.count && (tail.follow || tail.start.kind == TailStart::Kind::kLast)) {
     return lignum::fail(
         Errc::kInvalidArgument,
-        "nodes count what is there now; a tail that follows, or starts with the last "
-        "records, cannot be counted");
+        "a tail that follows, or starts with the last records, cannot be counted; counts cover only existing records");
   }
   if (tail.count && tail.filter && tail.query.empty()) {
     return lignum::fail(Errc::kInvalidArgument, "nodes can count only with a query as the filter");
@@ -127,15 +127,15 @@ void TailReader::on_own_reply(std::uint64_t token, const CallResult& result, Mom
 void TailReader::on_resolve(const CallResult& result, Moment now) {
   if (result.error || !result.response.has_resolve()) {
     resolving_ = false;
-    // Once the tail runs, its reads say themselves whether the cluster can be reached.
+    // Once the tail is running, its reads report whether the cluster is reachable.
     if (phase_ == Phase::kResolving || missing_) {
-      fail(result.error.value_or(Error(Errc::kProtocol, "the answer to a resolve is none")));
+      fail(result.error.value_or(Error(Errc::kProtocol, "invalid reply to a resolve request")));
     }
     return;
   }
   const wire::ResolveReply& reply = result.response.resolve();
   if (reply.names_left() >= names_requested_) {
-    fail(Error(Errc::kProtocol, "the answer to a resolve looked up no name"));
+    fail(Error(Errc::kProtocol, "the reply to a resolve request contains no names"));
     return;
   }
   for (const wire::StreamInfo& stream : reply.streams()) {
@@ -184,7 +184,8 @@ void TailReader::on_all_resolved(Moment now) {
                                         .seed = options_.seed});
   }
   if (time_cursor_) {
-    // The cursor has a position in the newest stream that its tail read. Newer ones are read whole.
+    // The cursor has a position in the newest stream that its tail read. Newer streams are read
+    // from the beginning.
     const TailPositions& positions = time_cursor_->positions;
     for (const TailShard& shard : shards_) {
       const bool is_new =
@@ -192,7 +193,8 @@ void TailReader::on_all_resolved(Moment now) {
       cursor_times_.push_back(is_new ? 0 : time_cursor_->time_of(shard.group()));
     }
   }
-  // Who follows will see what a new leader does not know yet; the others would end before it.
+  // A following tail eventually sees records that a new leader does not yet know to be committed.
+  // Other tails would end before them.
   ends_confirmed_ = !tail.follow;
   locate(now);
 }
@@ -242,7 +244,7 @@ Result<void> TailReader::drop_deleted() {
     if (found != resolved_.end() && StreamId(found->second.id()) == shard.key().stream) continue;
     if (!options_.tail.skip_deleted) {
       return lignum::fail(Errc::kNotFound,
-                          "stream '" + shard.stream() + "' was deleted while it was read");
+                          "stream '" + shard.stream() + "' was deleted while it was being read");
     }
     deleted_.insert(shard.index());
     if (phase_ == Phase::kLocating) continue;
@@ -301,8 +303,9 @@ void TailReader::locate(Moment now) {
 }
 
 bool TailReader::confirms_end(std::size_t shard) const {
-  // Also in each round of the search for the last records: a node that lacks some of them would
-  // name a place that is too far back, and older records would count as the last ones.
+  // This also applies to each round of the search for the last records. A node that lacks some of
+  // them would return a position that is too far back, and older records would count as the last
+  // ones.
   return ends_confirmed_ && !halted_.contains(shard);
 }
 
@@ -343,7 +346,7 @@ void TailReader::on_offsets(std::uint64_t token, const CallResult& result, Momen
   if (requested.empty()) return;
   auto& [shards, request_mode] = requested.mapped();
   if (result.error && result.error->code() == Errc::kHalted && confirms_end(shards.front())) {
-    // What can still be read there is served.
+    // Serve whatever is still readable in the halted group.
     halted_.insert(shards.begin(), shards.end());
     return request_offsets(std::move(shards), request_mode, now);
   }
@@ -358,7 +361,7 @@ void TailReader::on_offsets(std::uint64_t token, const CallResult& result, Momen
                             ? result.response.has_offsets()
                             : std::cmp_equal(results.size(), shards.size());
   if (result.error || !complete) {
-    fail(result.error.value_or(Error(Errc::kProtocol, "the answer to an offsets request is none")));
+    fail(result.error.value_or(Error(Errc::kProtocol, "invalid reply to an offsets request")));
     return;
   }
   if (request_mode == RequestMode::kSingle) take_offsets(shards.front(), result.response.offsets());
@@ -434,14 +437,13 @@ Result<void> TailReader::check_cursor() {
   CHECK(cursor_.has_value());
   for (const auto& [key, offset] : *cursor_) {
     const bool known = shards_.find(key) != nullptr;
-    // A tail narrowed to one shard may go on from a cursor of the whole stream.
+    // A tail restricted to one shard may resume from a cursor for the entire stream.
     const bool other_shard = shards_.contains(key.stream);
     if (!known && !(other_shard && options_.tail.shard)) {
       return lignum::fail(Errc::kNotFound,
                           "the cursor belongs to stream id " + std::to_string(key.stream.value()) +
                               " shard " + std::to_string(key.shard.value()) +
-                              ", which is not among the streams named: it was deleted, or the "
-                              "cursor is of another stream");
+                              ", which is not among the requested streams: it was deleted, or the cursor is for another stream");
     }
   }
   return {};
@@ -480,17 +482,16 @@ Result<TailPosition> TailReader::start_of(std::size_t shard) const {
            "/" + std::to_string(shards_[shard].key().shard.value());
   };
   if (wanted.offset > bounds.watermark && !wanted.after) {
-    return lignum::fail(Errc::kOffsetOutOfRange, tail_position() + " lies above its end, " +
+    return lignum::fail(Errc::kOffsetOutOfRange, tail_position() + " is beyond the end offset, " +
                                                      std::to_string(bounds.watermark.value()));
   }
-  // Where nothing is left to read no node compares.
+  // If nothing is left to read, no node compares the append times, so do it here.
   const bool other_end = wanted.offset == bounds.watermark && wanted.after && bounds.last_append &&
                          wanted.after != bounds.last_append;
   if (wanted.offset > bounds.watermark || other_end) {
     return lignum::fail(Errc::kOtherHistory,
                         tail_position() +
-                            ": the log is another one than the cursor's, it was put back to an "
-                            "earlier state since");
+                            ": the log does not match the cursor; it has been rolled back to an earlier state");
   }
   return wanted;
 }
@@ -533,7 +534,7 @@ std::optional<TimeUs> time_before(const TailStart& start, TimeUs end) {
 void TailReader::prepare_time_cursors(const std::vector<TailBounds>& ends) {
   constexpr TimeUs kNever = std::numeric_limits<TimeUs>::max();
   const TailOptions& tail = options_.tail;
-  // Its position tells a later tail which streams are new.
+  // The newest stream's position lets a later tail recognize new streams.
   ahead_[std::ranges::max_element(shards_, {}, &TailShard::key)->index()] = kNever;
   for (const TailShard& shard : shards_) {
     // The records of a new stream may be older than the start cursor.
@@ -616,7 +617,7 @@ void TailReader::scan(Moment now) {
   }
   wants_turn_ = true;
   if (const auto found = last_->on_scanned()) {
-    // Where the scan ended at `until`, the cursor must not lie behind it.
+    // If the scan ended at `until`, the cursor must not be after it.
     std::vector<TailPosition> starts;
     starts.reserve(shards_.size());
     for (std::size_t i = 0; i < shards_.size(); ++i) {

@@ -16,7 +16,7 @@ constexpr TimeUs kDayUs = TimeUs{86'400} * 1'000'000;
 constexpr TimeUs kWeekUs = 7 * kDayUs;
 // January 5, 1970.
 constexpr TimeUs kFirstMonday = 4 * kDayUs;
-// About 18,000 years. Leaves room for sums of times and lengths.
+// About 18,000 years. Sums of times and lengths cannot overflow.
 constexpr TimeUs kLengthMax = std::numeric_limits<TimeUs>::max() / 16;
 // The year 2050. Later transitions only repeat the rules of earlier years.
 constexpr TimeUs kRulesEnd = 4175 * kWeekUs;

@@ -1,9 +1,9 @@
 #pragma once
 
-// The intervals of a count in a time zone (docs/query.md, "Intervals of counts").
+// Time-zone-aware intervals for counts (docs/query.md, "Intervals of counts").
 //
-// Nodes know no zones. They count by a fixed interval, the resolution, which is short enough that
-// each one lies within one bucket. The client then adds these up.
+// Nodes are unaware of time zones. They count by a fixed interval, the resolution, chosen so that
+// each interval lies within one bucket. The client then sums the intervals of each bucket.
 
 #include "raft/base/types.h"
 #include "storage/text/time_zone.h"
@@ -16,8 +16,8 @@ class TimeBuckets {
   // With a `length` of 0 there is one bucket, which starts at 0.
   TimeBuckets(TimeUs length, TimeZone zone);
 
-  // Returns a duration that divides the start of every bucket since 1970; 0 if the length is 0.
-  // Takes some 10,000 lookups in the zone.
+  // Returns a duration that divides the start of every bucket since 1970, or 0 if the length is 0.
+  // Performs about 10,000 time zone lookups.
   [[nodiscard]] TimeUs resolution() const;
   // Returns the start of the bucket that contains `time`.
   [[nodiscard]] TimeUs start_of(TimeUs time) const;

@@ -5,7 +5,7 @@
 #   docker compose -f server/deploy/compose/compose.yaml exec node1 logctl cluster status
 #
 # http://localhost:7402 shows the logs. Only this machine reaches it, and only the containers reach the
-# nodes otherwise. So these nodes serve everybody (--insecure); do not run a real cluster like that.
+# nodes otherwise. So these nodes require no login (--insecure); do not run a real cluster like that.
 
 name: lignum
 
@@ -26,14 +26,14 @@ x-node: &node
     LOGCTL_INSECURE: "true"
 
 services:
-  # Makes the secret by which the nodes know each other, at the first start.
+  # Generates the cluster token at the first start.
   token:
     <<: *node
     command: sh -c 'umask 077; cd /run/lignum-token; test -s token || { od -vAn -tx1 -N32 /dev/urandom | tr -d " \n" > new && mv new token; }'
     volumes: ["token:/run/lignum-token"]
 
-  # Begins the cluster. Once the others have joined, give it LOGD_JOIN: node2:7400 too. If it loses its
-  # volume, it then comes back to this cluster instead of beginning a new one.
+  # Bootstraps the cluster. Once the others have joined, give it LOGD_JOIN: node2:7400 too. If it loses its
+  # volume, it then rejoins this cluster instead of starting a new one.
   node1:
     <<: *node
     command: logd --data /var/lib/lignum --listen 0.0.0.0:7400 --http 0.0.0.0:7402 --advertise node1:7400

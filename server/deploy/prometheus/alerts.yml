@@ -2,7 +2,7 @@
 # with "lignum".
 # Check changes with: promtool test rules alerts_test.yml
 #
-# Some nodes may not be scraped: no alert takes their silence for a fault.
+# Some nodes may not be scraped: no alert treats their absence as a fault.
 #
 # severity: "critical" means that appends fail or will soon fail; "warning" can wait until morning.
 # page: what to read next, in the repository.
@@ -18,12 +18,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            {{ $labels.instance }} does not answer. Start it again; if its disk is gone, start it with an
+            {{ $labels.instance }} is down. Restart it; if its disk is gone, start it with an
             empty directory and --join.
           page: docs/operating/cluster.md#a-node-is-lost
 
-      # As long as one node answers, it knows more: see LignumGroupWithoutLeader. If none does, half of the
-      # cluster has to be among them.
+      # While any node is up, LignumGroupWithoutLeader is more precise. Otherwise this fires if the
+      # scraped nodes are at least half of the cluster.
       - alert: LignumTooManyNodesDown
         expr: >-
           (count without (instance) (up{job=~"lignum.*"} == 0)
@@ -33,7 +33,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: >-
-            No node answers ({{ $value }} are down), so appends fail. Start them, on other machines if
+            No node is reachable ({{ $value }} are down), so appends fail. Start them, on other machines if
             necessary.
           page: docs/operating/cluster.md#two-nodes-are-lost
 
@@ -58,7 +58,7 @@ groups:
 
       # Access
 
-      # The node decides what is soon: that depends on the lifetime of the certificate.
+      # The node sets the threshold, which depends on the lifetime of the certificate.
       - alert: LignumCertificateNeedsRenewal
         expr: lignum_certificate_remaining_seconds and lignum_certificate_trouble == 1 and lignum_certificate_valid == 1
         for: 10m
@@ -90,7 +90,7 @@ groups:
 
       # Groups
 
-      # Each replica knows whether its group has a leader, so one node is enough to ask.
+      # Each replica knows whether its group has a leader, so one node is enough.
       - alert: LignumGroupWithoutLeader
         expr: count without (instance, group) (max without (instance) (lignum_group_has_leader) == 0) > 0
         for: 1m
@@ -108,16 +108,16 @@ groups:
         annotations:
           summary: >-
             A group has changed its leader {{ $value }} times in 15 minutes. Look for nodes that
-            restart, slow disks (dashboard: flushes) and an overloaded network or processor.
+            restart, slow disks (dashboard: flushes) and an overloaded network or CPU.
           page: docs/operating/disk-failure.md#the-disk-does-not-respond
 
-      - alert: LignumReplicaDamaged
+      - alert: LignumReplicaCorrupt
         expr: count without (group) (lignum_group_healthy == 0) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: >-
-            {{ $value }} replicas on {{ $labels.instance }} are damaged, or their logs cannot grow. "logctl stat"
+            {{ $value }} replicas on {{ $labels.instance }} are corrupt, or their logs cannot grow. "logctl stat"
             on this node names the reason.
           page: docs/operating/disk-failure.md
 
@@ -158,7 +158,7 @@ groups:
           summary: >-
             One in 100 appends through {{ $labels.instance }} takes {{ $value | humanizeDuration }} or longer.
             Compare the flushes of all nodes: a majority must write each record. If they are fast, check the
-            network and the processors.
+            network and the CPUs.
           page: docs/operating/metrics.md#appends-are-slow
 
       - alert: LignumDiskFillsUp
@@ -187,12 +187,12 @@ groups:
         annotations:
           summary: >-
             The disk of {{ $labels.instance }} is full and appends are refused. Trim or delete streams, or extend
-            the disk. Appends continue by themselves.
+            the disk. Appends resume automatically.
           page: docs/operating/disk-failure.md#the-disk-is-full
 
       # Backups
 
-      # One node that has seen a young backup is enough.
+      # One node that has seen a recent backup is enough.
       - alert: LignumBackupIsOld
         expr: >-
           min without (instance) (lignum_backup_age_seconds)
@@ -213,13 +213,13 @@ groups:
           summary: The newest backup lacks records. "logctl cluster status" says which.
           page: docs/operating/backup.md#is-it-working
 
-      - alert: LignumBackupTrouble
+      - alert: LignumBackupFailing
         expr: lignum_backup_trouble == 1
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: >-
-            {{ $labels.instance }} cannot use the place of the backups, or its last backup had warnings.
+            {{ $labels.instance }} cannot access the backup location, or its last backup had warnings.
             "logctl cluster status" has the message.
           page: docs/operating/backup.md#is-it-working
 

@@ -17,7 +17,7 @@ tests:
       - {series: 'lignum_uptime_seconds{job="lignum", instance="b"}', values: '0+60x580 0+60x20'}
       - {series: 'lignum_cluster_nodes{job="lignum", instance="a"}', values: '3x600'}
       - {series: 'lignum_clock_ahead_seconds{job="lignum", instance="a"}', values: '-0.2x600'}
-      # b was away for a moment.
+      # b was briefly down.
       - {series: 'lignum_group_has_leader{job="lignum", instance="a", group="1"}', values: '1x600'}
       - {series: 'lignum_group_has_leader{job="lignum", instance="b", group="1"}', values: '1x580 0 1x19'}
       - {series: 'lignum_group_term{job="lignum", instance="a", group="1"}', values: '1x580 2x20'}
@@ -144,7 +144,7 @@ tests:
           - {labels: '{alertname="LignumNodeDown"}', value: 3}
           - {labels: '{alertname="LignumTooManyNodesDown"}', value: 1}
 
-  - name: A node restarts again and again
+  - name: A node restarts repeatedly
     interval: 1m
     input_series:
       - {series: 'lignum_uptime_seconds{job="lignum", instance="a"}', values: '0+60x5 0+60x5 0+60x5 0+60x5'}
@@ -175,7 +175,7 @@ tests:
         eval_time: 15m
         exp_samples: [{labels: '{alertname="LignumManyElections"}', value: 1}]
 
-  - name: A replica is damaged
+  - name: A replica is corrupt
     interval: 1m
     input_series:
       - {series: 'lignum_group_healthy{job="lignum", instance="a", group="1"}', values: '0x10'}
@@ -183,7 +183,7 @@ tests:
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 5m
-        exp_samples: [{labels: '{alertname="LignumReplicaDamaged", instance="a"}', value: 1}]
+        exp_samples: [{labels: '{alertname="LignumReplicaCorrupt", instance="a"}', value: 1}]
 
   - name: A replica stays behind the others
     interval: 1m
@@ -253,7 +253,7 @@ tests:
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 50m
-        exp_samples: [{labels: '{alertname="LignumBackupTrouble", instance="b"}', value: 1}]
+        exp_samples: [{labels: '{alertname="LignumBackupFailing", instance="b"}', value: 1}]
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 180m
         exp_samples:

@@ -1,7 +1,7 @@
 #pragma once
 
-// Tells readers of many shards which shards of a group have changed, so that they need no waiting
-// read for each one (docs/design/0029-many-streams.md).
+// Notifies readers of many shards which shards of a group have changed, so that they need no long
+// poll per shard (docs/design/0029-many-streams.md).
 
 #include <cstddef>
 #include <cstdint>
@@ -21,9 +21,10 @@ namespace lignum::server {
 struct WatchRequest {
   // A closed time that the reader got from this group, on any replica.
   TimeUs since = 0;
-  // Selects the streams whose changes are reported. Called on the group's lane.
+  // Selects the streams whose changes are reported. Called on the group's reactor.
   std::function<bool(StreamId)> wanted;
-  // Also replies once the closed time has reached this; the leader commits a mark if necessary.
+  // Also replies once the closed time has reached this; the leader commits a closed-time entry if
+  // necessary.
   std::optional<TimeUs> close;
   // Waits for a change until this time. Does not wait if it is in the past.
   std::int64_t deadline_monotonic_us = 0;
@@ -40,14 +41,14 @@ struct WatchOutcome {
 
 // A journal of the last applied entries of a data group, and the watches that wait on it.
 //
-// Owned by a data group; called on its lane. It keeps no state for a reader between requests: the
-// position in the journal is an append time, which is the same on all replicas. A time that is not
-// in the journal is too old or belongs to another history of the log; both give a reset.
+// Owned by a data group; called on its reactor. It keeps no state for a reader between requests:
+// the position in the journal is an append time, which is the same on all replicas. A time that is
+// not in the journal is too old or belongs to another history of the log; both give a reset.
 class ChangeFeed {
  public:
-  // Limit for the journal, at 32 bytes an entry. Older entries are dropped.
+  // Maximum journal length, at 32 bytes per entry. Older entries are dropped.
   static constexpr std::size_t kEntriesMax = 8192;
-  // Limit for waiting watches. Further ones are answered without waiting.
+  // Maximum number of waiting watches. Further ones get an immediate reply.
   static constexpr std::size_t kWatchesMax = 1024;
   // The journal is freed when it has not been used for this long.
   static constexpr std::int64_t kRetainUs = 60'000'000;

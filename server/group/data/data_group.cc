@@ -48,10 +48,10 @@ namespace {
 
 Refusal not_applied(ProposalOutcome outcome) {
   if (outcome == ProposalOutcome::kLost) {
-    return {.error = Error(Errc::kNotLeader, "the entry was replaced and never happened")};
+    return {.error = Error(Errc::kNotLeader, "the entry was overwritten by another leader and was not committed")};
   }
   return {.error = Error(Errc::kUnknownOutcome,
-                         "it was proposed, and whether it was committed is not known")};
+                         "the entry was proposed, but may or may not have been committed")};
 }
 
 Error not_open(ShardKey shard) {
@@ -197,7 +197,7 @@ bool DataGroup::is_in_transition(ShardKey shard) const {
     return replica_.core().role() == raft::Role::kLeader && !replica_.halted() &&
            replica_.refusal().code() != Errc::kShuttingDown;
   }
-  // A transfer of leadership may be given up.
+  // A leadership transfer may be aborted.
   if (replica_.core().transferring() || mover_.holds_appends()) return true;
   return state_->find(shard) == nullptr ? !hooks_.is_deleted(shard.stream)
                                         : admission_.is_sealing(shard);
@@ -245,8 +245,7 @@ bool DataGroup::serve_first() {
   if (!replica_.admitting()) return reject(not_admitting());
   if (mover_.holds_appends()) {
     return reject({.error = Error(Errc::kUnavailable,
-                                  "the group was recovered, and takes appends once group "
-                                  "0 has answered for 10 s; retry")});
+                                  "the group was recovered from a lost quorum and accepts appends once the metadata group has been reachable for 10 s; retry")});
   }
   const storage::SpaceStatus space = replica_.space(request.batch.size());
   disk_full_ = space == storage::SpaceStatus::kNoSpace;
@@ -256,7 +255,7 @@ bool DataGroup::serve_first() {
     return false;
   }
   if (space != storage::SpaceStatus::kReady) return reject({.error = replica_.space_error()});
-  // The next entry that is applied ends both waits.
+  // Both conditions are checked again when the next entry is applied.
   if (!replica_.core().has_capacity(request.batch.size() + kCommandReserveBytes) ||
       !replica_.can_wait() || buggify(Buggify::kServerWaitersFull)) {
     return false;
@@ -376,7 +375,7 @@ void DataGroup::await_original(LogId original, const AppendRequest& request,
                          reply = std::move(reply)](ProposalOutcome outcome) mutable {
                           if (outcome != ProposalOutcome::kApplied)
                             return reply(std::unexpected(not_applied(outcome)));
-                          // Over what is applied alone, and whoever leads now.
+                          // Decide from the applied state only, regardless of which node leads now.
                           Admission checker(*state_);
                           checker.begin();
                           const AdmissionVerdict verdict = checker.decide(wanted);
@@ -384,7 +383,7 @@ void DataGroup::await_original(LogId original, const AppendRequest& request,
                             return reply(duplicate_of(applied->original, known_start(wanted)));
                           }
                           // Five later batches of the same producer were applied meanwhile, or the
-                          // shard went.
+                          // shard was dropped.
                           reply(std::unexpected(not_applied(ProposalOutcome::kUnknown)));
                         });
   CHECK(waits.has_value());
@@ -409,8 +408,8 @@ void DataGroup::refuse_when_applied(const Refused& refused, const AppendRequest&
         if (outcome == ProposalOutcome::kApplied) {
           return refuse_when_confirmed<AppendOutcome>(deadline, make_reply, std::move(reply));
         }
-        // This batch was never admitted, whatever became of those before it.
-        reply(refuse(Errc::kUnavailable, "what the answer rests on was not committed; retry"));
+        // This batch was never admitted, regardless of the outcome of earlier ones.
+        reply(refuse(Errc::kUnavailable, "an earlier entry that this append depends on was not committed; retry"));
       });
   CHECK(waits.has_value());
 }
@@ -418,20 +417,20 @@ void DataGroup::refuse_when_applied(const Refused& refused, const AppendRequest&
 template <class T>
 void DataGroup::refuse_when_confirmed(std::int64_t deadline_monotonic_us,
                                       std::function<Refusal()> make_reply, Reply<T> reply) {
-  // Alone, nobody else can have led.
+  // In a single-member group no other leader can exist.
   if (replica_.leads_alone()) return reply(std::unexpected(make_reply()));
   replica_.confirm_read(deadline_monotonic_us, [this, make_reply = std::move(make_reply),
                                                 reply = std::move(reply)](
                                                    const Result<void>& confirmed) mutable {
     if (confirmed) return reply(std::unexpected(make_reply()));
-    // It was never admitted, and may be tried elsewhere.
+    // The request was never admitted, so it may be retried elsewhere.
     reply(std::unexpected(Refusal{.error = confirmed.error(), .leader = replica_.other_leader()}));
   });
 }
 
 void DataGroup::read(const ReadRequest& request, Reply<ReadOutcome> reply) {
   const Shard* shard = state_->find(request.shard);
-  // That a place lies above the end may only be said by a node that is not behind.
+  // Only a node that is known to be current may report that an offset is beyond the end.
   const bool above = shard != nullptr && request.from > shard->next && replica_.admitting();
   if ((!request.linearizable && !above) || replica_.leads_alone()) {
     return reader_.read(request, std::move(reply));
@@ -447,9 +446,9 @@ OffsetsOutcome DataGroup::offsets_now(const Shard& shard, const OffsetsRequest& 
   }
   if (request.at) {
     const auto found = replica_.log().find_time(request.shard, *request.at);
-    // What is not applied is not there yet, and what was trimmed not any more.
+    // Exclude records that are not applied yet or already trimmed.
     Offset first = std::max(found.value_or(shard.next), shard.start);
-    // Where the record before is not here, it may be as young: too early rather than too late.
+    // If the preceding record's time is unknown, it may match too. Err on the early side.
     if (found && first > shard.start &&
         !replica_.log().append_time_at(request.shard, Offset(first.value() - 1))) {
       first = shard.start;
@@ -509,11 +508,11 @@ void DataGroup::trim(ShardKey key, Offset before, std::int64_t deadline_monotoni
       return reply(refuse(Errc::kUnavailable, "the shard has moved; retry"));
     before = std::min(before, shard->next);
   }
-  // A slip: clamped, it would delete everything.
+  // Probably a mistake by the caller. Clamping the offset would delete everything.
   if (before > shard->next) {
     return reply(std::unexpected(
         Refusal{.error = Error(Errc::kOffsetOutOfRange,
-                               fmt::format("offset {} is above the end, {}: nothing was trimmed",
+                               fmt::format("offset {} is beyond the end of the shard ({}); nothing was trimmed",
                                            before.value(), shard->next.value())),
                 .bounds = bounds_of(*shard)}));
   }
@@ -533,7 +532,7 @@ void DataGroup::trim(ShardKey key, Offset before, std::int64_t deadline_monotoni
 Result<LogId> DataGroup::propose_command(Payload command, EntryUse use, TimeUs min_append_time) {
   if (!replica_.admitting()) return std::unexpected(replica_.refusal());
   TRY(hooks_.understood(version_of_shard_command(command.bytes())));
-  if (!replica_.can_wait()) return fail(Errc::kOverloaded, "too many requests wait; retry");
+  if (!replica_.can_wait()) return fail(Errc::kOverloaded, "too many pending requests; retry");
   switch (replica_.space(command.size(), use)) {
     case storage::SpaceStatus::kReady:
       break;
@@ -590,7 +589,7 @@ std::optional<std::int64_t> DataGroup::on_timer(const Now& now) {
   if (has_queued() && now.monotonic_us >= sweep_at_) sweep_queue(now);
   drain_queue();
   if (starts_pending_) forget_below_starts();
-  // It wants to be called every second, as the next one does.
+  // The retention timer fires every second, which the on_tick() calls below rely on.
   std::int64_t next = retention_manager_.on_timer(now);
   leader_balancer_.on_tick(now);
   idle_work_.on_tick(now);
@@ -616,13 +615,14 @@ Result<std::optional<LogId>> DataGroup::propose_opens(const std::vector<ShardSet
       continue;
     }
     if (shard == nullptr && state_->shards().size() >= ShardState::kShardsMax) {
-      return fail(Errc::kOverloaded, "the group holds as many shards as it may");
+      return fail(Errc::kOverloaded, "the group has reached its shard limit");
     }
-    // New settings of an open shard may be what frees a full disk.
+    // New retention settings for an open shard may free space on a full disk.
     const EntryUse use = shard == nullptr ? EntryUse::kTakesSpace : EntryUse::kFreesSpace;
     Payload command = encode_open_shard(settings);
     if (shard == nullptr && net::section_of(settings.key) > 0) {
-      // It was taken before it was listed, so a recovery from a lost quorum has lost it.
+      // A section is opened before it is listed, so a recovery from a lost quorum has lost this
+      // one.
       Shard before;
       before.next = settings.start;
       before.retention_ms = settings.retention_ms;
@@ -655,7 +655,7 @@ Result<std::optional<LogId>> DataGroup::propose_drops(const net::RoutingTable& t
 void DataGroup::reconcile(const std::vector<ShardSettings>& wanted, const net::RoutingTable& table,
                           std::int64_t deadline_monotonic_us, Reply<Done> reply) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
-  // What is dropped may make the room that is missing for what is to be opened.
+  // Drop first, which may free the space that new shards need.
   const auto dropped = propose_drops(table);
   const auto opened = propose_opens(wanted);
   mover_.check_all_sections();
@@ -664,7 +664,7 @@ void DataGroup::reconcile(const std::vector<ShardSettings>& wanted, const net::R
 }
 
 bool DataGroup::disk_full() const {
-  // Since then the log has gone on trying.
+  // The log keeps retrying, so it may have found space since the last append.
   const auto& error = replica_.log().prepare_error();
   return disk_full_ && error && error->code() == Errc::kNoSpace;
 }
@@ -686,7 +686,6 @@ void DataGroup::forget_below_starts() {
   for (const ShardKey key : replica_.log().shards()) forget_below_start(key);
 }
 
-// Tells the log what no reader needs any more.
 void DataGroup::forget_below_start(ShardKey key) {
   const Shard* shard = state_->find(key);
   if (shard == nullptr) sizes_.forget(key);

@@ -1,5 +1,7 @@
 #pragma once
 
+// A data group: the Raft group that stores stream shards and serves appends, reads and trims.
+
 #include <cstddef>
 #include <cstdint>
 #include <expected>
@@ -37,15 +39,15 @@
 
 namespace lignum::server {
 
-// Functions of the seat that a data group calls, on its own lane.
+// Callbacks from a data group to its HostedGroup. Called on the group's reactor.
 struct DataGroupHooks {
-  // This replica begins to admit, so its shards must be reconciled with the catalogue.
+  // This replica has started admitting, so its shards must be reconciled with the cluster metadata.
   std::function<void()> leads = [] {};
   // The replica was halted because its log cannot be read.
   std::function<void()> on_corruption = [] {};
   MembershipReconciler::ClusterMetadata metadata{};
-  // Fails if a node of the cluster does not understand commands of this version. Nodes without a
-  // replica count, too: they may get one, with this log.
+  // Fails if any node of the cluster does not support commands of this version. Nodes without a
+  // replica count too, because they may receive this log later.
   std::function<Result<void>(std::uint32_t)> understood = [](std::uint32_t /*version*/) {
     return Result<void>();
   };
@@ -58,28 +60,28 @@ struct DataGroupHooks {
 
 // A Raft group that holds shards of streams and serves all requests for them.
 //
-// Owned by the group's seat. Stays on one lane, where every method is called. It connects the
-// replica (order and durability), the shard state (applied entries), the admission (which appends
-// are accepted, given the entries applied and in flight) and the reader. Each request gets exactly
-// one reply; nothing blocks.
+// Owned by its HostedGroup. All methods are called on one reactor. The class connects the replica
+// (ordering and durability), the shard state (applied entries), admission (which appends are
+// accepted, given the applied and in-flight entries) and the reader. Each request gets exactly one
+// reply, and nothing blocks.
 //
-// The path of an append, one step per batch, without touching its records:
-//   admission -> base offset -> stamp -> propose -> (flush, commit, apply) -> reply
-// A refusal that depends on entries in flight is sent only after they are applied (rule A3).
+// An append takes these steps once per batch, without touching its records:
+//   admission -> base offset -> append time -> propose -> (flush, commit, apply) -> reply
+// A refusal that depends on in-flight entries is sent only after they are applied (invariant A3).
 //
-// A busy group never refuses an append, because a later one could overtake it. Appends wait in
-// order, until their deadlines, while a segment is being prepared or too much is uncommitted.
-// Accounts take turns by bytes (start-time fair queueing; Goyal, Vin and Cheng, 1996), each in
-// order. The queue has no limit of its own, because every batch holds a grant of the memory pool
-// (docs/design/0023-back-pressure.md). If the disk is full, appends are
-// refused with kNoSpace, and everything else continues.
+// A busy group never refuses an append, because a later one could overtake it. While a segment is
+// being prepared or too much data is uncommitted, appends wait in order until their deadlines.
+// Accounts share the queue by bytes (start-time fair queueing; Goyal, Vin and Cheng, 1996), and
+// each keeps its order. The queue has no limit of its own, because every batch holds a grant from
+// the memory pool (docs/design/0023-back-pressure.md). If the disk is full, appends are refused
+// with kNoSpace, and all other requests are still served.
 //
 // Every ShardKey here is the stored key of a section (net/routing/sections.h).
 class DataGroup final : public Group {
  public:
   // How often the group checks whether a segment is ready for queued appends.
   static constexpr std::int64_t kSpacePollUs = 500;
-  // How often it looks for queued appends that are late or abandoned.
+  // How often the queue is scanned for expired or abandoned appends.
   static constexpr std::int64_t kSweepUs = 50'000;
   // Appends leave this much of the uncommitted window to commands, which do not queue.
   static constexpr std::size_t kCommandReserveBytes = std::size_t{8} << 10;
@@ -89,33 +91,35 @@ class DataGroup final : public Group {
             Env& env, StreamSizes& sizes, Router& router, DataGroupHooks hooks);
 
   void start(Task settled) override;
-  // The node deletes its replica: the sizes of its shards no longer count here.
+  // Removes this group's shards from the node's size accounting. Called when the node deletes its
+  // replica.
   void forget_sizes();
   // Replies to all waiting and parked requests first.
   void stop(Task done) override;
 
   void append(AppendRequest request, Reply<AppendOutcome> reply);
   void read(const ReadRequest& request, Reply<ReadOutcome> reply);
-  // Replies to the waiting reads of a shard that were called off (ReadRequest::canceled).
+  // Replies to the canceled reads that are parked on a shard (ReadRequest::canceled).
   void wake_reads(ShardKey shard) { reader_.wake(shard); }
   void offsets(const OffsetsRequest& request, Reply<OffsetsOutcome> reply);
-  // The same from the applied state, without a confirmation. `shard` is that of the request.
+  // Like offsets(), but uses the applied state without confirming leadership. `shard` is the shard
+  // named by the request.
   [[nodiscard]] OffsetsOutcome offsets_now(const Shard& shard, const OffsetsRequest& request) const;
   // Replies when the applied state has everything that was committed before the call, on any node.
   void when_confirmed(std::int64_t deadline_monotonic_us, Reply<Done> reply);
-  // Becomes false when the group is destroyed. Read it on the lane.
+  // Becomes false when the group is destroyed. Read it on the reactor.
   [[nodiscard]] std::shared_ptr<const bool> alive() const { return lifetime_.flag(); }
-  // Tells readers which shards have changed.
+  // The feed that notifies readers of changed shards.
   [[nodiscard]] ChangeFeed& changes() { return changes_; }
   [[nodiscard]] std::expected<ShardStatusOutcome, Refusal> shard_status(ShardKey shard) const;
   // Deletes the records below `before`. kOffsetOutOfRange if that is above the watermark.
   void trim(ShardKey shard, Offset before, std::int64_t deadline_monotonic_us,
             Reply<TrimOutcome> reply);
 
-  // Makes the shards of this group match the catalogue `table`, which lists `wanted` for it: opens
-  // missing shards, updates the settings of open ones, and drops those of deleted streams. Others
-  // are kept, because they are newer than the table. Idempotent. Replies when all changes are
-  // applied, or at once if nothing has to change.
+  // Makes the shards of this group match the routing table `table`, which assigns `wanted` to it:
+  // opens missing shards, updates the settings of open ones, and drops those of deleted streams.
+  // Other shards are kept, because they are newer than the table. Idempotent. Replies when all
+  // changes are applied, or immediately if there are none.
   void reconcile(const std::vector<ShardSettings>& wanted, const net::RoutingTable& table,
                  std::int64_t deadline_monotonic_us, Reply<Done> reply);
   // Like reconcile(), but drops nothing.
@@ -125,18 +129,18 @@ class DataGroup final : public Group {
   // Serves the consumer groups that the shards of this group keep.
   [[nodiscard]] Coordinator& coordinator() { return coordinator_; }
 
-  // Takes shards from other groups.
+  // Moves shards between this group and others.
   [[nodiscard]] ShardMover& mover() { return mover_; }
-  // What the shards have taken lately, while this replica led.
+  // The recent append rate of each shard, measured while this replica led.
   [[nodiscard]] std::map<ShardKey, AppendRate> load() const {
     return load_.rates(env_.now().monotonic_us);
   }
-  // The members are not yet those that the catalogue wants.
+  // True while the membership differs from the one in the cluster metadata.
   [[nodiscard]] bool changes_members() const { return !members_.complete(); }
 
   [[nodiscard]] PendingCounts pending_counts() const override;
   [[nodiscard]] std::size_t shard_count() const { return state_->shards().size(); }
-  // The applied state, for observers such as the simulator. Call on the lane.
+  // The applied state, for observers such as the simulator. Call on the reactor.
   [[nodiscard]] const ShardState& state() const { return *state_; }
   // Appends are refused because the disk is full.
   [[nodiscard]] bool disk_full() const;
@@ -146,7 +150,7 @@ class DataGroup final : public Group {
     AppendRequest request;
     Reply<AppendOutcome> reply;
   };
-  // By turn: the virtual time in bytes, and then the order of arrival.
+  // Ordered by virtual time in bytes, then by arrival.
   using Queue = std::map<std::pair<std::uint64_t, std::uint64_t>, Queued>;
 
   void on_admitting() override;
@@ -158,15 +162,15 @@ class DataGroup final : public Group {
   [[nodiscard]] bool has_queued() const {
     return !queue_.empty() || !held_.empty() || !delayed_.empty();
   }
-  // True while the shard takes no appends, but is about to take them or to pass them on.
+  // True while the shard does not accept appends but is about to accept or forward them.
   [[nodiscard]] bool is_in_transition(ShardKey shard) const;
-  // Gives the append its turn in queue_.
+  // Inserts the append into queue_ at its account's virtual time.
   void enqueue(Queued append);
   // Moves the delayed appends that are due to the queue.
   void release_delayed(std::int64_t now_us);
-  // Serves queued appends in order, until one has to wait for room.
+  // Serves queued appends in order, until one has to wait for space.
   void drain_queue();
-  // Serves the first append of queue_. Returns false if it has to wait for room.
+  // Serves the first append of queue_. Returns false if it has to wait for space.
   [[nodiscard]] bool serve_first();
   Queued take_first();
   // Passes an append to the next section of its shard, or refuses it if that is not on this node.
@@ -174,12 +178,13 @@ class DataGroup final : public Group {
   // Refuses the queued appends that are late or abandoned.
   void sweep_queue(const Now& now);
   void refuse_queue(const Refusal& refusal);
-  // Decides about an append and proposes it. The log has room for it.
+  // Runs admission for an append and proposes it. The log must have space for it.
   void admit(AppendRequest request, Reply<AppendOutcome> reply);
   void propose_batch(AppendRequest request, Reply<AppendOutcome> reply, Offset base);
   void refuse_when_applied(const Refused& refused, const AppendRequest& request,
                            Reply<AppendOutcome> reply);
-  // Sends `answer()` once it is certain that no other leader could answer differently (rule A3).
+  // Sends `make_reply()` once it is certain that no other leader could reply differently (invariant
+  // A3).
   template <class T>
   void refuse_when_confirmed(std::int64_t deadline_monotonic_us,
                              std::function<Refusal()> make_reply, Reply<T> reply);
@@ -189,7 +194,7 @@ class DataGroup final : public Group {
   // kUnsupported if a node does not understand the command, because its replica would halt.
   [[nodiscard]] Result<LogId> propose_command(Payload command, EntryUse use,
                                               TimeUs min_append_time = 0);
-  // Replies after the entry `last` is applied, or at once if `last` is empty.
+  // Replies after the entry `last` is applied, or immediately if `last` is empty.
   void reply_after(const Result<std::optional<LogId>>& last, std::int64_t deadline_monotonic_us,
                    Reply<Done> reply);
   // Both return the last proposed entry, or nothing if there is nothing to change.
@@ -197,8 +202,8 @@ class DataGroup final : public Group {
   Result<std::optional<LogId>> propose_drops(const net::RoutingTable& table);
   // Tells the log which entries of a shard are no longer needed.
   void forget_below_start(ShardKey shard);
-  // The same for every shard in the log, including those dropped before the last start. Waits until
-  // the whole log is applied, because entries also open shards.
+  // Calls forget_below_start() for every shard in the log, including those dropped before the last
+  // restart. Waits until the whole log is applied, because entries also open shards.
   void forget_below_starts();
 
   StreamSizes& sizes_;
@@ -218,22 +223,22 @@ class DataGroup final : public Group {
   MembershipReconciler members_;
   LeaderBalancer leader_balancer_;
   Queue queue_;
-  // The latest turn that was served, and the earliest next turn of the accounts that are ahead of
-  // it.
+  // The virtual time of the last served append, and the earliest next virtual time of each account
+  // that is ahead of it.
   std::uint64_t virtual_time_ = 0;
   std::map<std::string, std::uint64_t> next_turns_;
   std::uint64_t arrivals_ = 0;
-  // Appends that have left queue_ and wait for a shard in transition, so that they do not block
-  // other shards. They keep their turns. No list is empty.
+  // Appends that were moved out of queue_ to wait for a shard in transition, so that they do not
+  // block other shards. They keep their virtual times. No queue in the map is empty.
   std::map<ShardKey, Queue> held_;
   // Appends that have not entered queue_ yet, by AppendRequest::not_before_us.
   std::multimap<std::int64_t, Queued> delayed_;
-  // Of all three.
+  // Total of queue_, held_ and delayed_.
   std::size_t queued_bytes_ = 0;
   std::int64_t sweep_at_ = 0;
-  // The last append that checked for room found the disk full.
+  // The last append that checked for space found the disk full.
   bool disk_full_ = false;
-  // forget_below_starts() must still be done after the start.
+  // forget_below_starts() has not run since startup.
   bool starts_pending_ = true;
   Lifetime lifetime_;
 };

@@ -12,7 +12,7 @@ namespace lignum::server {
 
 void IdleWork::on_tick(const Now& now) {
   if (stopped_ || now.monotonic_us < next_poll_) return;
-  // A little less, or every second tick would come too early.
+  // Use a slightly shorter interval, or every other tick would arrive too early.
   next_poll_ = now.monotonic_us + kPollIntervalUs * 9 / 10;
   if (std::exchange(unpublished_, false)) return publish();
   if (job_ == nullptr) run_next();
@@ -57,8 +57,7 @@ void IdleWork::complete(const Result<void>& outcome) {
   next_poll_ = env_.now().monotonic_us + kPauseUs;
   if (kept) return;
   env_.report(Severity::kWarn,
-              fmt::format("group {}: a segment stays without a finder or unpacked until the next "
-                          "start: {}",
+              fmt::format("group {}: cannot index or compress a segment; skipping it until the next restart: {}",
                           replica_.group().value(), kept.error().message()));
 }
 

@@ -1,5 +1,7 @@
 #pragma once
 
+// Schedules low-priority log maintenance: search indexing and segment compression.
+
 #include <cstdint>
 #include <memory>
 
@@ -10,16 +12,15 @@
 
 namespace lignum::server {
 
-// Runs the idle jobs of a group's log (storage/log/idle_jobs.h), one after the other: the work on
-// Pool::kIdle, the short step that publishes it on Pool::kBackground.
+// Runs the idle jobs of a group's log (storage/log/idle_jobs.h) one at a time. The work runs on
+// Pool::kIdle, and the short step that publishes its result on Pool::kBackground.
 //
-// A busy machine may leave the idle thread without processor time for long, so nothing ever waits
-// for a job, not even stop(). Owned by a data group; called on its lane. The references must
-// outlive it.
+// A busy machine may starve the idle thread of CPU time, so nothing ever waits for a job, not even
+// stop(). Owned by a data group; called on its reactor. The references must outlive this object.
 class IdleWork {
  public:
   static constexpr std::int64_t kPollIntervalUs = 1'000'000;
-  // After a failure, such as a full disk.
+  // Backoff after a failure, such as a full disk.
   static constexpr std::int64_t kPauseUs = 10'000'000;
 
   IdleWork(Replica& replica, Env& env) : replica_(replica), env_(env) {}
@@ -27,9 +28,9 @@ class IdleWork {
   IdleWork(const IdleWork&) = delete;
   IdleWork& operator=(const IdleWork&) = delete;
 
-  // Looks for work. To be called at least once a second.
+  // Polls for work. Call at least once a second.
   void on_tick(const Now& now);
-  // Cancels the job that is out. The log is not touched any more.
+  // Cancels the running job. The log is not accessed afterwards.
   void stop();
 
  private:
@@ -40,7 +41,7 @@ class IdleWork {
   Replica& replica_;
   Env& env_;
   std::shared_ptr<storage::IdleJob> job_;
-  // The job has run, and the pool had no room to publish it.
+  // The job has run, but the pool's queue was too full to publish it.
   bool unpublished_ = false;
   bool stopped_ = false;
   std::int64_t next_poll_ = 0;

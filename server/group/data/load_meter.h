@@ -1,5 +1,7 @@
 #pragma once
 
+// Per-shard append rates.
+
 #include <cstdint>
 #include <deque>
 #include <map>
@@ -23,9 +25,10 @@ struct AppendRate {
   }
 };
 
-// Measures what each shard of a group has taken in the last ten seconds, while this replica led.
+// Measures the append rate of each shard of a group over the last ten seconds, while this replica
+// led.
 //
-// Owned by a data group, called on its lane. Times are monotonic microseconds. A shard without
+// Owned by a data group; called on its reactor. Times are monotonic microseconds. A shard without
 // appends costs nothing.
 class LoadMeter {
  public:
@@ -37,7 +40,7 @@ class LoadMeter {
   void add(const Entry& batch);
   // Call this at least once a second.
   void on_tick(std::int64_t now_us);
-  // By shard: its sections count together.
+  // Returns the rate of each shard, summed over its sections.
   [[nodiscard]] std::map<ShardKey, AppendRate> rates(std::int64_t now_us) const;
 
  private:

@@ -32,7 +32,7 @@ namespace lignum::server {
 namespace {
 
 constexpr std::int64_t kUsPerMs = 1000;
-// Notes lie closer together than this part of the shortest time for which records are kept.
+// The interval between notes is at most the shortest retention time divided by this.
 constexpr std::int64_t kNotesPerAge = 64;
 
 }  // namespace
@@ -78,7 +78,8 @@ void AgeTracker::note_age(const Now& now, std::int64_t shortest_ms) {
   const auto newest = ages.newest();
   const bool due = !newest || (newest->append_time < *append_time &&
                                confirmed - newest->confirmed_us >= every * kUsPerMs);
-  // The clock was set forwards: after a restart that must not look like time that nobody counted.
+  // Record a forward step of the wall clock, so that it is not mistaken for downtime after a
+  // restart.
   const auto before = ages.wall_ahead();
   const bool set = before && !ages.has_gap() && ahead > *before + clock.tolerance_us();
   if (due || set)
@@ -94,7 +95,7 @@ void AgeTracker::compare_with_wall(const Now& now) {
     propose_(encode_close_gap(*agreed));
     return;
   }
-  // note_age() has noted a clock here that is further ahead.
+  // If the local clock is further ahead, note_age() has already recorded that.
   const std::int64_t ahead = std::max(*agreed, now.wall_us - clock.at(now));
   const auto before = state_.ages().wall_ahead();
   if (!before || std::abs(ahead - *before) > clock.tolerance_us()) {
@@ -141,8 +142,8 @@ void RetentionLog::flush() {
         Severity::kInfo,
         fmt::format("retention deleted offsets {} to {} of {}/{} {}: {}{}", cut.from.value(),
                     cut.to.value() - 1, stream_name_(shard.stream), shard.shard.value(), since,
-                    cut.reason == RetentionReason::kAge ? "they were kept for as long as asked for"
-                                                        : "the stream was larger than allowed",
+                    cut.reason == RetentionReason::kAge ? "retention time exceeded"
+                                                        : "stream size limit exceeded",
                     next));
   }
   if (const std::uint64_t more = std::exchange(more_records_, 0); more > 0) {
@@ -245,12 +246,12 @@ void RetentionManager::reclaim_space(const Now& now) {
   }
   next_clean_ = now.monotonic_us + kCleanIntervalUs;
   if (!replica_.snapshot_file_current()) {
-    // One that failed gave nothing back: the next is in its place.
+    // A failed checkpoint freed nothing, so its replacement does not count as another round.
     if (!replica_.checkpoint_failed()) --rounds_left_;
     replica_.checkpoint();
     return;
   }
-  // Nothing was applied since the last image: another one needs an index of its own.
+  // Nothing was applied since the last snapshot file, and a new one needs a new index.
   if (!replica_.admitting()) return;
   if (replica_.space(0, EntryUse::kFreesSpace) != storage::SpaceStatus::kReady) return;
   Entry closed_time_entry;

@@ -1,7 +1,7 @@
 #pragma once
 
-// Retention in a data group: which records are too old or too many, the trims that delete them, and
-// what the operator is told.
+// Retention in a data group: finds records that exceed the age or size limit, proposes the trims
+// that delete them, and logs the deletions.
 
 #include <cstddef>
 #include <cstdint>
@@ -20,11 +20,11 @@
 
 namespace lignum::server {
 
-// Notes in the log how old a data group's records are (server/state/shard/append_ages.h).
+// Records the age of a data group's records in its log (server/state/shard/append_ages.h).
 //
-// Owned by the group's Retainer; called on its lane on every replica, but only a leader proposes.
-// After new records it notes the confirmed time: at most once a minute, or more often if records
-// are kept for less than an hour. An idle group writes nothing.
+// Owned by the group's RetentionManager; called on its reactor on every replica, but only the
+// leader proposes. After new records it writes a note with the confirmed time: at most once a
+// minute, or more often if the retention time is less than an hour. An idle group writes nothing.
 class AgeTracker {
  public:
   static constexpr std::int64_t kNoteIntervalMaxUs = 60'000'000;
@@ -37,7 +37,7 @@ class AgeTracker {
   void on_admitting(const Now& now);
   // Call this about once a second. `shortest_ms` is the shortest retention time of all shards.
   void on_tick(const Now& now, std::int64_t shortest_ms);
-  // Returns the highest stamp of the records that are at least this old. Empty if unknown.
+  // Returns the highest append time of the records that are at least this old. Empty if unknown.
   [[nodiscard]] std::optional<TimeUs> appended_before(std::int64_t age_ms, const Now& now) const;
 
  private:
@@ -49,7 +49,7 @@ class AgeTracker {
   Replica& replica_;
   const ShardState& state_;
   std::function<bool(Payload)> propose_;
-  // The stamp of the last entry when this replica began to lead.
+  // The append time of the last entry when this replica began to lead.
   TimeUs led_from_ = 0;
 };
 
@@ -62,11 +62,11 @@ struct RetentionTrim {
   RetentionReason reason = RetentionReason::kAge;
 };
 
-// Reports in the node's log what retention deletes: which offsets, and why.
+// Logs which offsets retention deletes, and why.
 //
-// Owned by a data group, called on its lane. The first deletion is reported at once, and the line
-// says that it may not be the last one. After that there are at most kShardsMax + 1 lines an hour,
-// with all that was deleted since, because retention deletes a little all the time.
+// Owned by a data group; called on its reactor. The first deletion is logged immediately, with a
+// notice that more may follow. Retention deletes small amounts continuously, so later deletions are
+// summarized in at most kShardsMax + 1 lines per hour.
 class RetentionLog {
  public:
   static constexpr std::size_t kShardsMax = 8;
@@ -93,13 +93,13 @@ class RetentionLog {
   bool waited_ = false;
 };
 
-// Deletes the old records of a data group (retention) and gives their disk space back.
+// Enforces retention in a data group and reclaims the disk space.
 //
-// Owned by a data group, called on its lane. Once a second it checks some of the group's shards and
-// proposes trims by age or size (server/state/shard/retention.h decides). The age of records is
-// known from notes of confirmed time (retention_manager.h). Trimmed segments can be deleted only
-// below the older of two images (rule D2). So after a trim it asks for checkpoints until the log
-// has given back what it can, at most once every kCleanIntervalUs.
+// Owned by a data group; called on its reactor. Once a second it checks some of the group's shards
+// and proposes trims by age or size (the policy is in server/state/shard/retention.h). AgeTracker
+// provides the age of records. Trimmed segments can be deleted only below the older of two snapshot
+// files (invariant D2). After a trim the manager therefore requests checkpoints, at most once every
+// kCleanIntervalUs, until the log has freed what it can.
 class RetentionManager {
  public:
   static constexpr std::int64_t kTickUs = 1'000'000;
@@ -107,8 +107,8 @@ class RetentionManager {
   // Number of shards checked in one tick. The next tick continues after them.
   static constexpr std::size_t kShardsPerTickMax = 1024;
 
-  // `propose` proposes a command. It returns false if that is not possible now. `is_oldest`
-  // tells whether no older section of a shard has records: only then is a section trimmed.
+  // `propose` proposes a command, and returns false if that is currently impossible. `is_oldest`
+  // returns true if no older section of the shard has records; only then is a section trimmed.
   RetentionManager(Replica& replica, const ShardState& state, StreamSizes& sizes,
                    const std::function<bool(Payload)>& propose,
                    std::function<bool(ShardKey)> is_oldest, RetentionLog& retention_log);
@@ -118,13 +118,13 @@ class RetentionManager {
 
   [[nodiscard]] const AgeTracker& ages() const { return ages_; }
 
-  // A trim or drop was applied, so there may be space to give back.
+  // A trim or drop was applied, so there may be space to reclaim.
   void space_freed() { rounds_left_ = kRounds; }
   // Returns when it must be called next, in monotonic microseconds.
   std::int64_t on_timer(const Now& now);
 
  private:
-  // After this many new images, the older of two is above a trim.
+  // After this many new snapshot files, the older of two is above a trim.
   static constexpr int kRounds = 2;
   static constexpr std::int64_t kForever = std::numeric_limits<std::int64_t>::max();
   void check_shards(const Now& now);

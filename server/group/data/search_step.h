@@ -18,7 +18,7 @@ class SearchStep : public storage::BatchCollector {
   // thread, when it has got one. The slot is returned by run(), or when the step is destroyed.
   [[nodiscard]] virtual bool admit(std::move_only_function<void()> wake) = 0;
 
-  // Runs `plan`, whose judge is this step, in Pool::kSearch. A result without `last` asks for a
+  // Runs `plan`, whose collector is this step, on Pool::kSearch. A result without `last` requests a
   // plain read instead. Errors: kCancelled, kTimeout, and kInvalidArgument if the query is too
   // expensive.
   [[nodiscard]] virtual Result<storage::SearchResult> run(storage::SearchPlan& plan) = 0;

@@ -34,7 +34,7 @@ namespace lignum::server {
 
 namespace {
 
-// How long the inner client looks for a leader, before the step begins again.
+// How long the internal client tries to reach a leader before the step is restarted.
 constexpr std::int64_t kRequestTimeoutUs = 2'000'000;
 
 net::Section own_section(ShardKey stored, const Shard& section, GroupId group) {
@@ -64,7 +64,7 @@ void ShardMover::on_applied(ShardKey stored) {
   const Shard* const section = deps_.state.find(stored);
   if (section == nullptr || (!section->successor && net::section_of(stored) == 0)) return;
   update_router(stored, *section);
-  // Not from inside of the replica.
+  // Post, to avoid re-entering the replica.
   deps_.env.post([this, stored, alive = lifetime_.flag()] {
     if (*alive) check_section(stored);
   });
@@ -116,7 +116,7 @@ void ShardMover::compare() {
   if (too_old || table->groups().size() == 1) released_ = true;
   if (!released_ && ++confirmed_ticks_ < kCompareTicks) return;
   if (too_old || !check_all_sections()) return;
-  // Behind the seals in the log. If it fails, the next tick tries again.
+  // This entry follows the seals in the log. If it fails, the next tick retries.
   static_cast<void>(deps_.propose(encode_compared(deps_.replica.core().membership().recovery),
                                   EntryUse::kFreesSpace, 0));
 }
@@ -148,12 +148,12 @@ const net::PlannedMove* ShardMover::plan_of(const net::RoutingTable& table, Shar
 
 bool ShardMover::step(ShardKey stored, const Shard& section) {
   const auto table = deps_.router.table();
-  // The catalogue is being repaired.
+  // The local metadata replica is being repaired.
   if (table == nullptr) return true;
   const ShardKey shard = net::shard_of(stored);
   const net::StreamRoute* const stream = table->find(shard);
   if (stream == nullptr) {
-    // It may have been opened after its stream was deleted.
+    // The section may have been opened after its stream was deleted.
     if (table->is_deleted(shard.stream)) deps_.reconcile();
     return table->too_old_for(shard.stream);
   }
@@ -224,7 +224,7 @@ void ShardMover::seal(ShardKey stored, Payload command) {
 }
 
 void ShardMover::hand_over(ShardKey stored, const Shard& section, const net::Section& successor) {
-  // It may be large, so it is encoded only if it is sent.
+  // The command may be large, so encode it only if it will be sent.
   if (open_[stored] != Wait::kNothing) return;
   send(stored, successor.group,
        encode_take_shard(net::stored_key(net::shard_of(stored), successor.number), section,
@@ -260,18 +260,18 @@ void ShardMover::send_request(ShardKey stored, GroupId group, wire::SectionReque
 void ShardMover::offer(TimeUs append_time, std::int64_t deadline_monotonic_us, Reply<Done> reply) {
   Replica& replica = deps_.replica;
   const auto refuse_for = [&](Errc code, const char* why) {
-    reply(refuse(code, fmt::format("group {} takes no shard: {}", replica.group().value(), why)));
+    reply(refuse(code, fmt::format("group {} cannot accept the shard: {}", replica.group().value(), why)));
   };
   if (!replica.admitting())
     return reply_when_applied(fail(Errc::kNotLeader, ""), 0, std::move(reply));
   if (holds_appends()) return refuse_for(Errc::kUnavailable, "it was just recovered");
   if (deps_.state.shards().size() >= ShardState::kShardsMax) {
-    return refuse_for(Errc::kInvalidArgument, "it holds as many as it may");
+    return refuse_for(Errc::kInvalidArgument, "it has reached its shard limit");
   }
-  // Its own append times would have to follow.
+  // Accepting the shard would push this group's append times ahead of the clock.
   if (append_time >
       std::max(deps_.env.now().wall_us, replica.last_append_time()) + ShardReader::kSkewMaxUs) {
-    return refuse_for(Errc::kSkew, "the append times of this one are ahead of its clock");
+    return refuse_for(Errc::kSkew, "the shard's append times are ahead of its clock");
   }
   switch (replica.space(0)) {
     case storage::SpaceStatus::kReady:
@@ -282,7 +282,7 @@ void ShardMover::offer(TimeUs append_time, std::int64_t deadline_monotonic_us, R
     case storage::SpaceStatus::kFailed:
       return reply(refuse(replica.space_error()));
   }
-  if (!replica.can_wait()) return refuse_for(Errc::kOverloaded, "too many requests wait");
+  if (!replica.can_wait()) return refuse_for(Errc::kOverloaded, "too many pending requests");
   Entry closed_time_entry;
   closed_time_entry.header.kind = EntryKind::kNoOp;
   reply_when_applied(replica.propose(std::move(closed_time_entry)), deadline_monotonic_us,

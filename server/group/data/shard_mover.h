@@ -1,5 +1,7 @@
 #pragma once
 
+// Moves shards between data groups (invariant H, docs/design/0022-moves.md).
+
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -21,25 +23,26 @@
 
 namespace lignum::server {
 
-// A data group's part in the moves of shards (rule H, docs/design/0022-moves.md).
+// Implements a data group's side of the shard move protocol:
 //
-//     group 0          old group                 new group
-//     PlanMove  ---->  offer  ---------------->  commits a mark
+//     metadata group   old group                 new group
+//     PlanMove  ---->  offer  ---------------->  commits a closed-time entry
 //                      SealShard  ------------>  TakeShard            appends pause between these
 //     NoteSection  <---------------------------  reports the section
 //                      forgets the producers
 //     ForgetSection <- once it has no records
 //
-// Each step follows from the applied state and the catalogue alone, and is repeated every second
-// until its effect shows there. So any leader can continue. After the seal a move only goes
-// forward. Owned by a data group, called on its lane; only a leader acts.
+// Each step is derived only from the applied state and the cluster metadata, and is retried every
+// second until its effect is visible there. Any leader can therefore continue a move. After the
+// seal a move cannot be rolled back. Owned by a data group; called on its reactor. Only the leader
+// acts.
 class ShardMover {
  public:
   static constexpr std::int64_t kTickUs = 1'000'000;
-  // A group that needs longer for an offer would make appends pause too long.
+  // Timeout for an offer. A slower group would make appends pause too long.
   static constexpr std::int64_t kOfferUs = 200'000;
-  // After a recovery, group 0 must have answered for so many ticks: until then the other groups may
-  // not have reported their sections.
+  // After a recovery, the metadata group must have been reachable for this many ticks. Until then
+  // the other groups may not have reported their sections.
   static constexpr int kCompareTicks = 10;
 
   struct Deps {
@@ -49,11 +52,11 @@ class ShardMover {
     const ShardState& state;
     Admission& admission;
     Router& router;
-    // Proposes a command with a stamp of at least this time.
+    // Proposes a command with an append time of at least this time.
     std::function<Result<LogId>(Payload, EntryUse, TimeUs)> propose;
-    // As in MembershipReconciler::Catalogue.
+    // As in MembershipReconciler::ClusterMetadata.
     std::function<void(Task)> when_current;
-    // Asks for a new round of the reconciler.
+    // Requests a new reconciliation round.
     std::function<void()> reconcile;
   };
   explicit ShardMover(Deps deps);
@@ -64,23 +67,24 @@ class ShardMover {
   void on_applied(ShardKey stored);
   // This replica no longer leads.
   void end();
-  // The catalogue may have changed. False if a seal that it calls for could not be proposed.
+  // Called when the cluster metadata may have changed. Returns false if a required seal could not
+  // be proposed.
   bool check_all_sections();
   // Call this at least once a second.
   void on_tick(const Now& now);
 
-  // True after a recovery from a lost quorum, until the sections were compared with the catalogue:
-  // the group may have forgotten a seal.
+  // True after a recovery from a lost quorum, until the sections were compared with the cluster
+  // metadata: the group may have forgotten a seal.
   [[nodiscard]] bool holds_appends() const {
     return deps_.replica.core().membership().recovery > deps_.state.compared() && !released_;
   }
   // True if no older section of the shard has records, as far as is known here.
   [[nodiscard]] bool is_oldest(ShardKey stored) const;
 
-  // Replies once this group has committed a mark, or refuses if it should not take a shard whose
-  // append times have reached `stamp`.
+  // Replies once this group has committed a closed-time entry, or refuses if it should not accept a
+  // shard whose append times have reached `append_time`.
   void offer(TimeUs append_time, std::int64_t deadline_monotonic_us, Reply<Done> reply);
-  // Replies when the section of this TakeShard is open, or was before.
+  // Proposes a TakeShard command. Replies when its section is open, or if it was opened earlier.
   void take(Payload command, std::int64_t deadline_monotonic_us, Reply<Done> reply);
 
  private:
@@ -97,7 +101,7 @@ class ShardMover {
   void seal(ShardKey stored, Payload command);
   void hand_over(ShardKey stored, const Shard& section, const net::Section& successor);
   // Sends a request for a section to the leader of `group`, unless the last one is too recent.
-  // `then` runs on this lane after a success.
+  // `then` runs on this reactor after a success.
   void send_request(ShardKey stored, GroupId group, wire::SectionRequest request, Payload payload,
                     std::function<void()> then = nullptr);
   void send(ShardKey stored, GroupId group, Payload command);
@@ -111,7 +115,8 @@ class ShardMover {
   // The sections that have unfinished work.
   std::map<ShardKey, Wait> open_;
   std::int64_t next_tick_ = 0;
-  // Since this replica leads: the ticks in which group 0 has answered; no seal can be missing.
+  // The number of ticks of this leadership in which the metadata group has replied, and whether it
+  // is established that no seal is missing.
   int confirmed_ticks_ = 0;
   bool released_ = false;
   Lifetime lifetime_;

@@ -34,11 +34,12 @@ namespace {
 constexpr std::int64_t kClosedTimeEntrySpacingUs =
     1'000'000 / ShardReader::kClosedTimeEntriesPerSecond;
 constexpr std::size_t kClosedTimeEntryBytes = 0;
-// What a search returns is never cut: its judge may have counted the batches between.
+// A search result is never truncated, because its collector may have counted the skipped batches.
 static_assert(storage::kSearchBatchesMax <= ShardReader::kReadBatchesMax);
 
-// Where all levels were asked for, nothing may be left out: an index that lost a batch would be
-// passed over in silence otherwise. The first offsets from `from` on that the answer jumps over.
+// Returns the first range of offsets at or after `from` that `entries` skips. A read of all levels
+// must have no gaps; without this check, a batch missing from the log's index would be skipped
+// silently.
 std::optional<storage::ReadError::Offsets> first_missing(const std::vector<Entry>& entries,
                                                          Offset from, Offset below) {
   if (entries.empty()) return storage::ReadError::Offsets{.from = from, .to = below};
@@ -50,7 +51,7 @@ std::optional<storage::ReadError::Offsets> first_missing(const std::vector<Entry
   return std::nullopt;
 }
 
-// What of a shard cannot be read, and why.
+// Returns an error that says which offsets of the shard cannot be read, and why.
 Error describe(const storage::ReadError& error, ShardKey shard) {
   if (!error.offsets) return error.error;
   return {error.error.code(),
@@ -62,8 +63,7 @@ Error describe(const storage::ReadError& error, ShardKey shard) {
 std::unexpected<Refusal> other_history(const ShardBounds& bounds) {
   return std::unexpected(
       Refusal{.error = Error(Errc::kOtherHistory,
-                             "the log is another one than the reader's, it was put back to an "
-                             "earlier state since"),
+                             "the log does not match the reader's position; it was rolled back since the last read"),
               .bounds = bounds});
 }
 
@@ -85,8 +85,7 @@ storage::ShardReadOptions read_options(const ReadRequest& request, const ShardBo
 std::unexpected<Refusal> beyond_seal(Offset from, const net::Section& successor) {
   if (from >= successor.first) return refuse(Errc::kNotLeader, "the shard has moved");
   return std::unexpected(Refusal{
-      .error = Error(Errc::kCorrupt, fmt::format("offsets {} to {} were lost with the quorum of "
-                                                 "their group",
+      .error = Error(Errc::kCorrupt, fmt::format("offsets {} to {} were lost when their group lost its quorum",
                                                  from.value(), successor.first.value() - 1)),
       .readable_from = successor.first});
 }
@@ -100,8 +99,7 @@ std::size_t expected_read_bytes(const storage::ShardReadOptions& options) {
 
 Error no_memory_for_read() {
   return {Errc::kOverloaded,
-          "your share of this node's memory pool has no room for the reply; retry later, or raise "
-          "limits.memory"};
+          "the reply exceeds your share of this node's memory pool; retry later, or raise limits.memory"};
 }
 
 }  // namespace
@@ -136,7 +134,7 @@ void ShardReader::read(const ReadRequest& request, Reply<ReadOutcome> reply) {
   if (request.from < bounds->start) {
     reply(std::unexpected(Refusal{
         .error =
-            Error(Errc::kTrimmed, fmt::format("offset {} was trimmed; the first one kept is {}",
+            Error(Errc::kTrimmed, fmt::format("offset {} was trimmed; the first retained offset is {}",
                                               request.from.value(), bounds->start.value())),
         .bounds = bounds}));
     return;
@@ -145,7 +143,7 @@ void ShardReader::read(const ReadRequest& request, Reply<ReadOutcome> reply) {
     return reply(beyond_seal(request.from, *bounds->successor));
   }
   if (request.from > bounds->next && !replica_.admitting()) {
-    // It may well exist already, where the leader is.
+    // The offset may already exist on the leader.
     reply(std::unexpected(Refusal{.error = replica_.refusal(), .leader = replica_.other_leader()}));
     return;
   }
@@ -191,18 +189,17 @@ void ShardReader::read_at_watermark(const ReadRequest& request, const ShardBound
 }
 
 std::optional<Refusal> ShardReader::refuse_wait(std::optional<TimeUs> close, const Now& now) const {
-  // Only a leader closes its time, and a replica without a leader receives no records.
+  // Only a leader advances the closed time, and a replica without a leader receives no records.
   const bool needs_leader =
       !replica_.alone() && !replica_.admitting() && (close || !replica_.other_leader());
-  // The time of a halted replica stands still.
+  // The closed time of a halted replica does not advance.
   if (needs_leader || (close && replica_.halted())) {
     return Refusal{.error = replica_.refusal(), .leader = replica_.other_leader()};
   }
   if (!close || *close <= latest_close(replica_, now)) return std::nullopt;
   return Refusal{
       .error = Error(Errc::kSkew,
-                     fmt::format("a closed time {} ms ahead of this node's clock was asked for, "
-                                 "later than every record that it knows of",
+                     fmt::format("the requested closed time is {} ms ahead of this node's clock and later than every known record",
                                  (*close - now.wall_us) / 1000))};
 }
 
@@ -212,7 +209,7 @@ bool ShardReader::continues(const ReadRequest& request, const ShardBounds& bound
   if (request.from == bounds.next) {
     return !bounds.last_append || bounds.last_append == request.after;
   }
-  // What was trimmed cannot be compared.
+  // A trimmed record cannot be compared.
   if (request.from == bounds.start) {
     return !bounds.before_start || bounds.before_start == request.after;
   }
@@ -309,7 +306,7 @@ void ShardReader::search(const ReadRequest& request, const ShardBounds& bounds,
           return finish(request, bounds, {.entries = std::move(found->wanted), .last = found->last},
                         std::move(reply));
         }
-        // Something is missing or cannot be read. A plain read finds out what.
+        // A batch is missing or unreadable. A plain read identifies it.
         ReadRequest plain = request;
         plain.search = nullptr;
         read(plain, std::move(reply));
@@ -338,8 +335,7 @@ void ShardReader::check_for_holes(const ReadRequest& request, Offset below, Fetc
   const auto missing = first_missing(entries, request.from, below);
   if (!missing) return;
   fetched.error = storage::ReadError{
-      .error = Error(Errc::kCorrupt, fmt::format("the batch at offset {} is below the watermark {} "
-                                                 "and not in the log",
+      .error = Error(Errc::kCorrupt, fmt::format("the batch at offset {} is below the watermark {} but missing from the log",
                                                  missing->from.value(), below.value())),
       .offsets = missing};
   std::erase_if(entries,
@@ -355,7 +351,7 @@ Result<void> ShardReader::charge(const ReadRequest& request, Fetched& fetched) {
   std::size_t paid = fetched.reserved;
   if (needed > paid) paid += request.memory->grow_up_to(needed - paid);
   const bool fits = needed <= paid;
-  // A search is never cut, because its judge may have counted all batches.
+  // A search result is never truncated, because its collector may have counted all batches.
   while (needed > paid || (!fits && request.search && !entries.empty())) {
     needed -= entries.back().payload.size();
     entries.pop_back();
@@ -368,12 +364,12 @@ Result<void> ShardReader::charge(const ReadRequest& request, Fetched& fetched) {
 void ShardReader::finish(const ReadRequest& request, const ShardBounds& planned, Fetched fetched,
                          Reply<ReadOutcome> reply) {
   if (fetched.has_hole && replica_.repaired()) {
-    // Trimmed elsewhere, as this replica will learn when it has applied as much.
-    return reply(refuse(Errc::kUnavailable, "these records are not here at present; retry"));
+    // The records were trimmed on other replicas, and this one has not applied the trim yet.
+    return reply(refuse(Errc::kUnavailable, "the records are temporarily unavailable on this node; retry"));
   }
   if (fetched.error) {
     Error error = describe(*fetched.error, request.shard);
-    // The group goes on serving what is sound, but takes no more appends: the operator decides.
+    // The group keeps serving intact records, but refuses appends until the operator intervenes.
     if (error.code() == Errc::kCorrupt) replica_.halt_unreadable(error);
     if (!fetched.entries) {
       Refusal refusal{.error = std::move(error)};
@@ -388,8 +384,8 @@ void ShardReader::finish(const ReadRequest& request, const ShardBounds& planned,
     return;
   }
   if (auto charged = charge(request, fetched); !charged) return reply(refuse(charged.error()));
-  // A plan returns at least one entry where one matches: none means that the mask left out all, as
-  // far as the watermark was when it was made.
+  // A plan returns at least one entry if any matches. An empty result means that the level mask
+  // excluded everything up to the watermark at planning time.
   ReadOutcome outcome{.batches = std::move(*fetched.entries),
                       .next = planned.next,
                       .next_after = planned.last_append,
@@ -398,7 +394,7 @@ void ShardReader::finish(const ReadRequest& request, const ShardBounds& planned,
   if (outcome.batches.size() > kReadBatchesMax) {
     outcome.batches.erase(outcome.batches.begin() + kReadBatchesMax, outcome.batches.end());
   }
-  // A plain read has dealt with everything up to its last batch.
+  // A plain read has covered everything up to its last batch.
   if (!fetched.last && !outcome.batches.empty()) {
     const EntryHeader& last = outcome.batches.back().header;
     fetched.last = {.end = last.base_offset + last.record_count, .append_time = last.append_time};
@@ -472,7 +468,8 @@ void ShardReader::wake(ShardKey shard) {
 
 std::optional<std::int64_t> ShardReader::on_timer(const Now& now) {
   if (parked_count_ > 0 && earliest_deadline_ <= now.monotonic_us) {
-    // Reading again answers what is late and parks the rest, which finds the next deadline.
+    // Repeating the reads completes the expired ones and parks the rest, which recomputes the
+    // earliest deadline.
     earliest_deadline_ = std::numeric_limits<std::int64_t>::max();
     for (const ShardKey shard : parked_shards()) wake(shard);
   }
@@ -497,9 +494,10 @@ void ShardReader::try_advance_closed_time(const Now& now) {
   if (!requested_closed_time_) return;
   const TimeUs wanted = *requested_closed_time_;
   requested_closed_time_.reset();
-  // An entry in flight is stamped at or above it already, and will close it.
+  // An applied or in-flight entry already has a sufficient append time.
   if (replica_.closed_time() >= wanted || replica_.last_append_time() >= wanted) return;
-  // A few marks may follow one another closely, so that single records reach a live tail at once.
+  // Allow a short burst of closed-time entries, so that single records reach a live tail
+  // immediately.
   close_budget_until_ = std::max(close_budget_until_, now.monotonic_us) + kClosedTimeEntrySpacingUs;
   next_close_at_ = close_budget_until_ - kClosedTimeEntryBurst * kClosedTimeEntrySpacingUs;
   if (!replica_.admitting()) return;

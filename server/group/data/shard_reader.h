@@ -1,5 +1,7 @@
 #pragma once
 
+// The read path of a data group: reads, long polls and searches of its shards.
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -22,18 +24,18 @@ namespace lignum::server {
 
 [[nodiscard]] ShardBounds bounds_of(const Shard& shard);
 
-// The latest closed time that readers may ask for: a little ahead of the clock, or the highest
-// stamp that this node has seen anywhere, whichever is later.
+// Returns the latest closed time that readers may request: slightly ahead of the clock, or the
+// highest append time that this node has seen, whichever is later.
 [[nodiscard]] TimeUs latest_close(const Replica& replica, const Now& now);
 
 // Serves reads of a group's shards.
 //
-// Owned by a data group, called on its lane. Serves only applied entries (rule C3), from memory or
-// through the pool for cold reads. A read at the watermark is parked until its shard has new
-// records, the closed time that it asked for is reached, or its deadline passes. Closed time is the
-// append time of the group's last applied entry. If a reader needs a later one, it asks for a mark.
-// Marks are committed only while readers ask for them, at most kClosedTimeEntriesPerSecond a second
-// (rule F2).
+// Owned by a data group; called on its reactor. Serves only applied entries (invariant C3), from
+// memory or through the read pool. A read at the watermark is parked until its shard has new
+// records, the requested closed time is reached, or its deadline passes. The closed time is the
+// append time of the group's last applied entry. If a reader needs a later one, the leader commits
+// a closed-time entry. Such entries are committed only on demand, at most
+// kClosedTimeEntriesPerSecond per second (invariant F2).
 class ShardReader {
  public:
   static constexpr std::size_t kParkedMax = 16384;
@@ -42,7 +44,7 @@ class ShardReader {
   // limited (net::MessageLimits::header_bytes_max).
   static constexpr std::size_t kReadBatchesMax = 4096;
   static constexpr std::int64_t kClosedTimeEntriesPerSecond = 20;
-  // So many marks may follow one another without a pause.
+  // Number of closed-time entries that may be proposed without a pause.
   static constexpr std::int64_t kClosedTimeEntryBurst = 10;
   static constexpr std::int64_t kSkewMaxUs = 500'000;
 
@@ -51,18 +53,18 @@ class ShardReader {
 
   ShardReader(Replica& replica, Env& env, BoundsOf bounds_of);
 
-  // The caller has confirmed a linearizable request. Errors:
-  //   kOtherHistory      the record before `from` was not appended at `after`: the log was put back
-  //                      to an earlier state since the reader's last read
+  // If the request is linearizable, the caller must have confirmed leadership. Errors:
+  //   kOtherHistory      the record before `from` was not appended at `after`: the log was rolled
+  //                      back since the reader's last read
   //   kTrimmed           `from` is below the shard's bounds, which are returned
-  //   kOffsetOutOfRange  `from` is above them; they are returned, too
-  //   kSkew              a closed time later than latest_close() was asked for
+  //   kOffsetOutOfRange  `from` is above the bounds, which are returned
+  //   kSkew              the requested closed time is later than latest_close()
   //   kNotLeader         the section is sealed, and `from` belongs to the next one
   //   kUnavailable       the shard is not open here
-  //   kHalted            a closed time was asked for, but the group accepts no more entries
-  //   kCorrupt, kIo      the first record cannot be read; with Refusal's readable_from
-  // If a later record fails its checksum, the reply ends before it. Damage halts the group, but its
-  // other records are served.
+  //   kHalted            a closed time was requested, but the group accepts no more entries
+  //   kCorrupt, kIo      the first record cannot be read; Refusal::readable_from is set
+  // If a later record fails its checksum, the reply ends before it. Corruption halts the group, but
+  // its other records are still served.
   void read(const ReadRequest& request, Reply<ReadOutcome> reply);
   // Waits until this replica has applied everything committed before the call, then reads.
   void read_when_confirmed(ReadRequest request, Reply<ReadOutcome> reply);
@@ -71,7 +73,7 @@ class ShardReader {
   // kHalted or kSkew. Empty if it can.
   [[nodiscard]] std::optional<Refusal> refuse_wait(std::optional<TimeUs> close,
                                                    const Now& now) const;
-  // Commits a mark that closes `time`, as soon as the rate of marks allows it.
+  // Commits a closed-time entry that closes `time`, as soon as the rate limit allows.
   void request_closed_time(TimeUs time);
 
   // Repeats all reads parked on `shard`. Those that must still wait are parked again.
@@ -89,7 +91,7 @@ class ShardReader {
   [[nodiscard]] std::size_t parked() const { return parked_count_; }
 
  private:
-  // Replies to a read that has caught up with its shard, or parks it until there is news.
+  // Replies to a read that has caught up with its shard, or parks it until something changes.
   void read_at_watermark(const ReadRequest& request, const ShardBounds& bounds,
                          Reply<ReadOutcome> reply);
   struct Parked {
@@ -108,21 +110,22 @@ class ShardReader {
   struct Fetched {
     Result<std::vector<Entry>> entries;
     std::optional<storage::ReadError> error;
-    // `trouble` is an entry that is missing in the log.
+    // `error` describes an entry that is missing from the log.
     bool has_hole = false;
-    // Only of a search: the last batch that it has dealt with.
+    // Searches only: the last batch that was examined.
     std::optional<storage::SearchResult::Last> last;
-    // What the request's grant was grown by before the read.
+    // Bytes added to the request's grant before the read.
     std::size_t reserved = 0;
   };
-  // Runs the plan, and looks for missing entries. May be called on any thread.
+  // Runs the plan and checks for missing entries. May be called on any thread.
   [[nodiscard]] static Fetched run(storage::ReadPlan& plan, const ReadRequest& request,
                                    Offset below);
   // `planned` are the bounds with which the read was planned.
   void finish(const ReadRequest& request, const ShardBounds& planned, Fetched fetched,
               Reply<ReadOutcome> reply);
-  // Makes the request's grant cover the fetched batches, of which `fetched.reserved` bytes are
-  // paid. Drops the last batches of a plain read if necessary. kOverloaded if none is left.
+  // Grows the request's grant to cover the fetched batches, of which `fetched.reserved` bytes are
+  // already covered. Drops trailing batches of a plain read if necessary. Fails with kOverloaded if
+  // none is left.
   [[nodiscard]] static Result<void> charge(const ReadRequest& request, Fetched& fetched);
   // If an entry is missing in the result, removes the entries after the gap.
   static void check_for_holes(const ReadRequest& request, Offset below, Fetched& fetched);
@@ -151,7 +154,8 @@ class ShardReader {
   bool stopping_ = false;
   std::optional<TimeUs> requested_closed_time_;
   std::int64_t next_close_at_ = 0;
-  // The marks so far would last until this time at kClosedTimeEntriesPerSecond.
+  // Rate limiter state: the time until which the closed-time entries so far use up
+  // kClosedTimeEntriesPerSecond.
   std::int64_t close_budget_until_ = 0;
   Lifetime lifetime_;
 };

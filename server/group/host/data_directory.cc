@@ -32,7 +32,7 @@ Result<void> clear_files(storage::Directory& directory) {
   return directory.sync();
 }
 
-// An attempt that never completed may have been told to make more.
+// An interrupted attempt may have been configured with more groups.
 Result<void> remove_groups_above(storage::Directory& groups, std::uint32_t last) {
   TRY_ASSIGN(names, groups.list());
   for (const std::string& name : names) {
@@ -78,9 +78,7 @@ Result<void> make_directory(storage::Directory& root, const BootstrapOptions& op
       TRY_ASSIGN(exists, root.exists(name));
       if (!exists) continue;
       return fail(Errc::kCorrupt,
-                  fmt::format("{}: '{}' is there but the file '{}' is missing: this directory held "
-                              "data and has lost its identity. Nothing was changed; restore the "
-                              "file from a copy, or choose another directory",
+                  fmt::format("{}: '{}' exists but the file '{}' is missing, so this data directory has lost its identity. Nothing was changed; restore the file from a copy, or choose another directory",
                               root.path(), name, storage::kIdentityFileName));
     }
     TRY_ASSIGN(marker, root.open(kBootstrapFileName, storage::OpenMode::kCreate));
@@ -90,7 +88,7 @@ Result<void> make_directory(storage::Directory& root, const BootstrapOptions& op
   return create_layout(root, options, make_log);
 }
 
-// The groups whose directories are there, in ascending order.
+// Returns the groups that have a directory, in ascending order.
 Result<std::vector<GroupId>> list_groups(storage::Directory& root) {
   TRY_ASSIGN(exists, root.exists(kGroupsDirectoryName));
   if (!exists) {
@@ -116,7 +114,7 @@ Result<std::vector<storage::LocalReplica>> list_replicas(storage::Directory& roo
   if (listed) {
     replicas = *std::move(listed);
   } else {
-    // Those that the directory was made with: 0 to the last one.
+    // Without a list, the groups are those that the directory was created with: 0 to the last one.
     const std::uint32_t last = groups.empty() ? 0 : groups.back().value();
     for (std::uint32_t number = 0; number <= last; ++number) {
       replicas.push_back(first_replica(identity, GroupId(number)));
@@ -138,8 +136,7 @@ Result<void> check_not_restoring(const storage::Directory& root) {
   if (!restoring) return {};
   return fail(
       Errc::kCorrupt,
-      fmt::format("{}: a restore was interrupted here, so records are missing. Run the same "
-                  "'logd restore' again: it begins from the start",
+      fmt::format("{}: a restore was interrupted, so records are missing. Run the same 'logd restore' again to start over",
                   root.path()));
 }
 
@@ -165,7 +162,7 @@ Result<OpenDirectory> open_data_directory(storage::Directory& root, const Bootst
   if (!hard_state) {
     const Error& error = hard_state.error();
     return fail(error.code() == Errc::kNotFound ? Errc::kCorrupt : error.code(),
-                fmt::format("the votes of this node are lost, so none of its groups may serve: {}",
+                fmt::format("cannot load this node's Raft terms and votes, so none of its groups may serve: {}",
                             error.message()));
   }
   opened.hard_state = std::move(*hard_state);

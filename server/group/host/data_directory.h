@@ -1,29 +1,29 @@
 #pragma once
 
-// The data directory of a node: how it is created, and what must exist when it is opened again.
+// Creates a node's data directory, and validates it when it is reopened.
 //
 //   LOCK         flock of the serving process
 //   identity     cluster, node and incarnation; exists once the directory is complete
-//   reserve      room for when the disk is full (storage/io/disk_reserve.h)
+//   reserve      space that is released when the disk is full (storage/io/disk_reserve.h)
 //   hard-state   term and vote of every group
 //   state/       LevelDB with the checkpoints of all groups; may be dropped at any time
-//   groups/<n>/  the log of group n: segments and manifest; group 0 is the meta group
-//   images/<n>/  images of its state; created when first needed
+//   groups/<n>/  the log of group n: segments and manifest; n = 0 is the metadata group
+//   images/<n>/  snapshot files of its state; created when first needed
 //   bootstrap    exists only while the directory is being created
 //   starts       the number of starts, with a copy in starts.copy
-//   token        the secret by which the nodes of the cluster recognize each other
+//   token        the secret by which the nodes of the cluster authenticate each other
 //   replicas     the groups on this node, once they have changed, with a copy in replicas.copy
 //                (storage/node/replica_list.h)
-//   addresses    where the other nodes are reached (server/peer/address_book.h)
+//   addresses    the addresses of the other nodes (server/peer/address_book.h)
 //   joining      exists only until the directory of a joining node is complete
 //   restoring    exists only until a backup is restored (server/backup/restore.h)
 //
-// To create the directory, `bootstrap` is made durable, then everything else, then `identity`. Then
-// `bootstrap` is deleted. A crash in between leaves `bootstrap` without `identity`. The next start
-// then creates everything again, because there are no records yet. If both files are missing, a
-// directory that is not empty has lost its identity. It is refused, because it may contain records.
+// To create the directory, `bootstrap` is made durable, then everything else, then `identity`.
+// Finally `bootstrap` is deleted. A crash in between leaves `bootstrap` without `identity`; the
+// next start then creates everything again, because there are no records yet. A non-empty directory
+// with neither file has lost its identity. It is refused, because it may contain records.
 //
-// Called at boot from one thread.
+// Called at startup from one thread.
 
 #include <cstddef>
 #include <cstdint>
@@ -50,7 +50,7 @@ using storage::kGroupsDirectoryName;
 using storage::kSnapshotFilesDirectoryName;
 
 struct BootstrapOptions {
-  // Number of data groups, without the meta group.
+  // Number of data groups, without the metadata group.
   std::uint32_t groups = 8;
   // Random ids from the caller. Used only if the directory is new.
   storage::ClusterId cluster;
@@ -64,7 +64,7 @@ struct BootstrapOptions {
 struct OpenDirectory {
   storage::NodeIdentity identity;
   std::unique_ptr<storage::HardStateFile> hard_state;
-  // Ascending by group, so the meta group comes first.
+  // Ascending by group, so the metadata group comes first.
   std::vector<storage::LocalReplica> replicas;
   bool made = false;
 };

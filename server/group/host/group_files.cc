@@ -38,8 +38,7 @@ namespace {
 
 std::string describe(const storage::TornTail& torn) {
   return fmt::format(
-      "cut {} bytes at {} byte {}: a write that a crash tore and that was never acknowledged "
-      "(from entry {} on)",
+      "truncated {} bytes at {} byte {}: a torn write that was never acknowledged (from entry {} on)",
       torn.bytes, torn.file, torn.position, torn.index.value());
 }
 
@@ -100,7 +99,7 @@ BeginRepair repair_segmented_log(const SegmentStoreOptions& options) {
 
 namespace {
 
-// Rule B9: the term is at least that of the last entry; a vote of an earlier term counts nothing.
+// Invariant B9: the term is at least that of the last entry. A vote from an earlier term is void.
 raft::HardState at_boot(const std::optional<raft::HardState>& stored, Term last) {
   raft::HardState state = stored.value_or(raft::HardState{});
   if (state.term < last) {
@@ -131,7 +130,7 @@ raft::ConfigAt GroupFiles::first_config() const {
 Result<std::shared_ptr<storage::Directory>> GroupFiles::snapshot_file_directory() {
   if (!snapshot_file_directory_) {
     TRY_ASSIGN(opened, shared_.snapshot_files->open_directory(group_directory_name(group_)));
-    // A process that was killed may have made it, and not synced that.
+    // A killed process may have created the directory without syncing its parent.
     TRY(shared_.snapshot_files->sync());
     snapshot_file_directory_ = std::move(opened);
   }
@@ -162,7 +161,7 @@ Result<void> GroupFiles::read(OpenedGroup& opened) {
   TRY(node.hard_state->reread_unreadable_group(group_));
   TRY_ASSIGN(loaded, node.hard_state->load(group_));
   for (const std::string& each : loaded.corruption) warning(Severity::kWarn, each);
-  if (loaded.torn) warning(Severity::kWarn, "a vote that was being written was given up");
+  if (loaded.torn) warning(Severity::kWarn, "discarded a partially written vote");
   TRY_ASSIGN(snapshot_files, snapshot_file_directory());
   opened.checkpoints = std::make_unique<Checkpoints>(group_, incarnation(), shared_.host.store,
                                                      std::move(snapshot_files), env_);
@@ -172,7 +171,7 @@ Result<void> GroupFiles::read(OpenedGroup& opened) {
     TRY(shared_.groups->sync());
     log_directory_ = std::move(found);
   }
-  // From here on it is the log.
+  // Any error from here on concerns the log.
   opened.in_log = true;
   TRY_ASSIGN(found, shared_.host.open_log(*log_directory_, log_request(std::move(evidence))));
   for (const std::string& each : found.warnings) warning(Severity::kWarn, each);
@@ -183,7 +182,7 @@ Result<void> GroupFiles::read(OpenedGroup& opened) {
       opened.checkpoints->settle_snapshot([&log](Index index) -> Result<std::optional<LogId>> {
         const auto id = log.id_at(index);
         if (id || index < log.first_index() || index > log.last().index) return id;
-        return fail(Errc::kIo, fmt::format("the log's entry {} cannot be read now", index.value()));
+        return fail(Errc::kIo, fmt::format("cannot read log entry {}", index.value()));
       }));
   if (!settled.empty()) warning(Severity::kInfo, settled);
   TRY(restore(loaded.state, opened));
@@ -225,9 +224,9 @@ OpenLogRequest GroupFiles::log_request(storage::LogEvidence evidence) const {
           .env = env_};
 }
 
-// A crash may have come between the switch to a log up to a state and the naming of that state: of
-// a log that cannot be opened, the list of its segments tells. It knows a few places only: an image
-// of another one stays as it is, and all of the log decides when that can be opened.
+// Completes a rebuild that crashed after the log was switched but before its staged snapshot file
+// was renamed. The log cannot be opened, so the manifest decides. It knows only segment boundaries;
+// a snapshot file at any other position is left until the log can be opened.
 Result<void> GroupFiles::settle_state(storage::Directory& snapshot_files) {
   TRY_ASSIGN(left, snapshot_files.exists(storage::kSnapshotFilePartName));
   if (!left) return {};

@@ -1,6 +1,6 @@
 #pragma once
 
-// The files of one group on a node: its log, its images and its hard state.
+// The files of one group on a node: its log, its snapshot files and its hard state.
 
 #include <cstddef>
 #include <functional>
@@ -29,16 +29,18 @@
 
 namespace lignum::server {
 
-// Creates and opens the logs of a node's groups as segments in directories, for the group host.
+// Options for creating and opening the segmented logs of a node's groups.
 //
-// Deterministic: files go through storage::Directory, background work through the group's ports.
+// The logs are deterministic: file I/O goes through storage::Directory, and background work through
+// the group's Env.
 
 struct SegmentStoreOptions {
   std::size_t segment_bytes_min = storage::kSegmentBytesMin;
   std::size_t segment_bytes_max = storage::kSegmentBytesMax;
   std::size_t early_flush_bytes = storage::kEarlyFlushBytes;
   std::size_t tail_cache_bytes = storage::kTailCacheBytes;
-  // As in storage::SegmentedLogOptions. The log of group 0 gets no finders and is not packed.
+  // As in storage::SegmentedLogOptions. The log of the metadata group is neither indexed nor
+  // compressed.
   storage::DescribeBatch describe{};
   std::size_t in_memory_index_bytes = storage::kInMemoryIndexBytes;
   std::size_t search_index_memory_bytes = storage::SearchIndexWriter::kMemoryBytes;
@@ -46,7 +48,7 @@ struct SegmentStoreOptions {
 };
 
 [[nodiscard]] MakeLog make_segmented_log(const SegmentStoreOptions& options);
-// The remarks say what recovery cut or corrected.
+// The warnings of the opened log describe what recovery truncated or corrected.
 [[nodiscard]] OpenLog open_segmented_log(const SegmentStoreOptions& options);
 [[nodiscard]] BeginRepair repair_segmented_log(const SegmentStoreOptions& options);
 
@@ -58,18 +60,18 @@ struct OpenedGroup {
   std::optional<Error> error;
   // The error came from the log.
   bool in_log = false;
-  // The first index of the log, if the log is sound but no state on this node reaches it.
+  // The first index of the log, if the log is intact but no state on this node reaches it.
   std::optional<Index> state_from;
   std::unique_ptr<storage::Log> log;
   std::unique_ptr<Checkpoints> checkpoints;
-  // `meta` for the meta group, `shards` for a data group.
+  // `meta` for the metadata group, `shards` for a data group.
   std::unique_ptr<MetaState> meta;
   std::unique_ptr<ShardState> shards;
   raft::InitialState boot;
   AppliedPosition applied;
   bool store_corrupt = false;
 
-  // The files could not be read this time, but are not known to be damaged.
+  // The files could not be read this time, but are not known to be corrupt.
   [[nodiscard]] bool unread() const;
   [[nodiscard]] bool log_corrupt() const {
     return error && in_log && error->code() == Errc::kCorrupt;
@@ -79,11 +81,11 @@ struct OpenedGroup {
   }
 };
 
-// The files of one group: its log and the images of its state.
+// Opens the log and the snapshot files of one group, at startup and after a repair, and scans a
+// corrupt log.
 //
-// Owned by the group's seat. Opens the files at boot and after a repair, and examines a damaged
-// log. Used by one thread at a time: the booting thread, the group's lane, or a pool thread for
-// which the lane waits.
+// Owned by the HostedGroup. Used by one thread at a time: the startup thread, the group's reactor,
+// or a pool thread for which the reactor waits.
 class GroupFiles {
  public:
   // All references must outlive this object.
@@ -91,9 +93,10 @@ class GroupFiles {
       : group_(replica.group), replica_(std::move(replica)), shared_(shared), env_(env) {}
 
   [[nodiscard]] OpenedGroup open();
-  // Examines the whole of a damaged log. `flushed`: see storage::LogEvidence.
+  // Scans an entire corrupt log. For `flushed`, see storage::LogEvidence.
   [[nodiscard]] Result<std::unique_ptr<storage::LogRepair>> begin_repair(Index flushed);
-  // The directory of the images. Always the same object, because it remembers a failed sync.
+  // The directory of the snapshot files. Always the same object, because it remembers a failed
+  // sync.
   [[nodiscard]] Result<std::shared_ptr<storage::Directory>> snapshot_file_directory();
   // The error if a sync of one of the group's directories failed. The process must then end.
   [[nodiscard]] std::optional<Error> sync_error() const;

@@ -31,7 +31,7 @@ namespace lignum::server {
 
 namespace {
 
-// Calls `done` when it was called `count` times itself, from whatever lanes.
+// Calls `done` once it has itself been called `count` times, from any reactors.
 class Countdown {
  public:
   Countdown(std::size_t count, Task done) : left_(count), done_(std::move(done)) {}
@@ -66,14 +66,14 @@ Result<BootReport> GroupHost::open() {
   shared_.groups = std::move(groups);
   TRY_ASSIGN(snapshot_files, deps.root.open_directory(kSnapshotFilesDirectoryName));
   shared_.snapshot_files = std::move(snapshot_files);
-  // A process that was killed may have made them, and not synced that.
+  // A killed process may have created these directories without syncing the root.
   TRY(deps.root.sync());
   TRY(local_->clean_up());
   shared_.has_joined_peers = detect_joined_peers(deps.root);
   const storage::NodeIdentity& identity = shared_.directory.identity;
   shared_.router.set_node(identity.node, identity.members.empty());
-  // The state store is shared: damage found by one group drops it for all, and those restored
-  // from it before write themselves anew.
+  // The state store is shared. Corruption found by one group drops it for all, and the groups that
+  // were already restored from it rewrite their state.
   std::vector<OpenedGroup> opened;
   bool store_corrupt = false;
   for (const storage::LocalReplica& replica : shared_.directory.replicas) {
@@ -84,7 +84,7 @@ Result<BootReport> GroupHost::open() {
   }
   if (store_corrupt) {
     deps.boot_env.report(Severity::kWarn,
-                         "the state store is damaged; dropped and rebuilt from image and log");
+                         "the state store is corrupt; rebuilding it from snapshot files and logs");
     TRY(deps.reset_store());
   }
   BootReport report{.made = shared_.directory.made,
@@ -102,8 +102,8 @@ Result<BootReport> GroupHost::open() {
     if (hosted_group.id() != kMetaGroup) table->emplace(hosted_group.id(), &hosted_group);
   }
   shared_.router.set_meta(hosted_groups_.front().get());
-  // Others may have joined since the cluster began. The catalogue shows them only when it is
-  // applied.
+  // Other nodes may have joined since the cluster was created. The metadata shows them only once it
+  // is applied.
   Group* const meta = hosted_groups_.front()->group();
   if (meta == nullptr || !meta->replica().alone()) shared_.router.set_node(identity.node, false);
   shared_.router.set_hosted_groups(std::move(table));
@@ -148,9 +148,9 @@ void GroupHost::start(Task serving) {
   for (HostedGroup* const hosted_group : hosted_groups()) {
     if (hosted_group != meta && hosted_group->group() != nullptr) installed.push_back(hosted_group);
   }
-  // From here on each lane may seat what it has repaired.
+  // From here on each reactor may install a group that it has repaired.
   for (HostedGroup* const hosted_group : hosted_groups()) hosted_group->start_repair();
-  // The meta group reconciles, so it starts when the data groups have settled.
+  // The metadata group reconciles, so it starts when the data groups have settled.
   const auto settled = std::make_shared<Countdown>(
       installed.size() + 1,
       [meta, serving = std::move(serving)]() mutable { meta->start(std::move(serving)); });
@@ -161,7 +161,7 @@ void GroupHost::start(Task serving) {
 
 void GroupHost::receive(net::PeerMessage message) {
   if (message.to().node != shared_.self().node) return;
-  // A group that is unknown here hears nothing.
+  // Drop messages for groups that are not on this node.
   if (HostedGroup* const hosted_group = shared_.router.hosted_group(message.group))
     hosted_group->receive(std::move(message));
 }

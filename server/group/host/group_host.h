@@ -1,5 +1,7 @@
 #pragma once
 
+// The container of all Raft groups on a node.
+
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -22,7 +24,7 @@ class HostedGroup;
 class LocalReplicas;
 class ReplicaReconciler;
 
-// The results of open(), for the ready line.
+// The results of open(), for the log line that announces that the node is ready.
 struct BootReport {
   bool made = false;
   std::uint32_t groups = 0;
@@ -30,21 +32,21 @@ struct BootReport {
   // How many of the halted groups are being repaired.
   std::uint32_t repairing = 0;
   std::uint64_t log_bytes = 0;
-  // Halted groups that are not known to be damaged. Something they need could not be read.
+  // Halted groups that are not known to be corrupt. Something they need could not be read.
   std::vector<GroupId> unread;
 };
 
-// All groups of a node. Opens, starts and stops them, and passes messages to them.
+// Opens, starts and stops the groups of a node, and dispatches peer messages to them.
 //
-// Owned by App (or by a test), which provides the data directory, the state store, and ports for
-// each group. Knows neither sockets nor threads. Each group has a seat (hosted_group.h), which
-// holds everything that belongs to it; the host holds only what the groups share. open() runs on
-// the booting thread before any lane runs. start() and stop() are called there, too, and post to
-// the lanes.
+// Owned by App (or by a test), which provides the data directory, the state store, and an Env for
+// each group. The host uses neither sockets nor threads directly. Each group has a HostedGroup
+// (hosted_group.h) that owns its resources; the host owns only what the groups share. open() runs
+// on the startup thread before any reactor runs. start() and stop() are also called there, and post
+// to the reactors.
 //
-// A group whose log cannot be opened is reported and left out; the others serve. If the group has
-// other members, its log is repaired from them, and the group takes its seat later. Nothing is
-// served before the meta group is open.
+// A group whose log cannot be opened is reported and skipped, and the others serve. If the group
+// has other members, its log is repaired from them and the group starts later. Nothing is served
+// before the metadata group is open.
 class GroupHost {
  public:
   explicit GroupHost(GroupHostDeps deps);
@@ -52,28 +54,29 @@ class GroupHost {
   GroupHost(const GroupHost&) = delete;
   GroupHost& operator=(const GroupHost&) = delete;
 
-  // kCorrupt, kIo ... if the whole node cannot serve (identity, hard state, meta group).
+  // Fails (kCorrupt, kIo and others) if the node as a whole cannot serve because of its identity,
+  // its hard state or the metadata group.
   Result<BootReport> open();
-  // Starts every group. If this node is alone, `serving` is posted to the meta group's lane when
-  // every group that is not halted accepts appends and the meta group has reconciled once. With
-  // other members, `serving` is posted as soon as every group was started.
+  // Starts every group. If this node is alone, `serving` is posted to the metadata group's reactor
+  // when every group that is not halted accepts appends and the metadata group has reconciled once.
+  // With other members, `serving` is posted as soon as every group was started.
   void start(Task serving);
-  // Stops every group. Then calls `stopped`, on some lane.
+  // Stops every group. Then calls `stopped`, on some reactor.
   void stop(Task stopped);
 
-  // Passes a message of another node to its group's lane. Drops it if the group is not on this
-  // node. From any thread, between start and stop.
+  // Passes a message of another node to its group's reactor. Drops it if the group is not on this
+  // node. May be called from any thread, between start and stop.
   void receive(net::PeerMessage message);
-  // The connection to `node` was lost. From any thread.
+  // The connection to `node` was lost. May be called from any thread.
   void unreachable(NodeId node);
-  // The process of `node` has ended. From any thread.
+  // The process of `node` has ended. May be called from any thread.
   void gone(NodeId node);
 
   [[nodiscard]] Router& router() { return shared_.router; }
-  // The replicas that are open, the meta group's first. For observers such as the simulator, where
-  // all groups share one lane. Call on that lane.
+  // The replicas that are open, the metadata group's first. For observers such as the simulator,
+  // where all groups share one reactor. Call on that reactor.
   [[nodiscard]] std::vector<Replica*> replicas();
-  // The open work of the same groups. Call on the same lane.
+  // The pending counts of the same groups. Call on the same reactor.
   [[nodiscard]] std::map<GroupId, PendingCounts> pending_counts() const;
   [[nodiscard]] const storage::NodeIdentity& identity() const { return shared_.directory.identity; }
   // Replaces the hard state of a group that will not be started any more (offline_node.h). Call
@@ -81,15 +84,16 @@ class GroupHost {
   Result<void> store_hard_state(GroupId group, const raft::HardState& state);
 
  private:
-  // The seats in use, the meta group's first. Empty until open() has succeeded. From any thread.
+  // The active hosted groups, the metadata group first. Empty until open() has succeeded. May be
+  // called from any thread.
   [[nodiscard]] std::vector<HostedGroup*> hosted_groups() const;
 
   HostContext shared_;
-  // The seats created at boot. The router has the table of the seats in use. A seat removed from
-  // that table must stay here, because other threads may still use it.
+  // The hosted groups created at startup. The router has the table of the active ones. A hosted
+  // group that is removed from that table must stay here, because other threads may still use it.
   std::vector<std::unique_ptr<HostedGroup>> hosted_groups_;
   std::unique_ptr<LocalReplicas> local_;
-  // Holds the seats created later.
+  // Holds the hosted groups created later.
   std::unique_ptr<ReplicaReconciler> reconciler_;
 };
 

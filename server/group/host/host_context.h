@@ -1,6 +1,6 @@
 #pragma once
 
-// The parts that the group host is given, and the objects that the seats of its groups share.
+// The dependencies of the group host, and the objects that its hosted groups share.
 
 #include <cstddef>
 #include <cstdint>
@@ -32,7 +32,7 @@
 
 namespace lignum::server {
 
-// An opened log and the remarks of its recovery (one line each, empty if there were none).
+// An opened log and the warnings from its recovery, one line each.
 struct OpenedLog {
   std::unique_ptr<storage::Log> log;
   std::vector<std::string> warnings;
@@ -42,7 +42,7 @@ struct OpenLogRequest {
   GroupId group;
   GroupIncarnation incarnation;
   NodeIncarnation node;
-  // The log is damaged if it does not reach this.
+  // The log is corrupt if it does not reach this.
   storage::LogEvidence evidence;
   // For the log's background work. Must outlive the log.
   Env& env;
@@ -51,7 +51,7 @@ struct OpenLogRequest {
 using OpenLog =
     std::function<Result<OpenedLog>(storage::Directory& directory, const OpenLogRequest& request)>;
 
-// Examines a damaged log, to repair it. May run on any thread.
+// Examines a corrupt log, to repair it. May run on any thread.
 using BeginRepair = std::function<Result<std::unique_ptr<storage::LogRepair>>(
     storage::Directory& directory, const OpenLogRequest& request)>;
 
@@ -68,30 +68,31 @@ struct GroupHostDeps {
   MetaDefaults defaults;
   // The public key that is derived from this node's token. If empty, this node records none.
   std::string cluster_key{};
-  // Number of producers that a shard remembers. The same on all nodes of a cluster, for ever.
+  // Number of producers that a shard remembers. Must be the same on all nodes of a cluster and must
+  // never change.
   std::size_t producer_sessions_max = ProducerTable::kSessionsMax;
   ConsumerLimits consumer_limits{};
   // For every group. Node and group are mixed into the seed. Use a new seed at every start.
   raft::Options raft;
   // Duration of a tick of the consensus cores.
   std::int64_t tick_us = 50'000;
-  // The same for the repair of damaged logs.
+  // Duration of a tick of log repair.
   std::int64_t repair_tick_us = 50'000;
   // See ConfirmedClock.
   std::int64_t clock_proof_us = ConfirmedClock::kProofUs;
-  // See Placer.
+  // See ReplicaAllocator.
   std::int64_t replace_after_us = 600'000'000;
   // See ReplicaDeps.
   std::size_t snapshot_chunk_bytes = net::kSnapshotChunkBytes;
-  // Limit for all snapshots together that this node sends. 0 means no limit.
+  // Combined rate limit for all snapshots that this node sends. 0 means no limit.
   std::uint64_t snapshot_bytes_per_second = TransferRateLimiter::kBytesPerSecond;
-  // If empty, a group whose log is damaged stays halted.
+  // If empty, a group whose log is corrupt stays halted.
   BeginRepair begin_repair{};
-  // How fast the logs of groups with other members are checked for damage.
+  // How fast the logs of groups with other members are checked for corruption.
   ScrubRate scrub;
 };
 
-// The objects that all groups of a node share. Owned by the group host; outlives the seats.
+// The objects that all groups of a node share. Owned by the group host; outlives the hosted groups.
 struct HostContext {
   explicit HostContext(GroupHostDeps given)
       : host(std::move(given)),
@@ -107,16 +108,17 @@ struct HostContext {
   MaxAppendTime max_append_time;
   // Filled in when the host opens.
   OpenDirectory directory;
-  // Other nodes have joined this one, or were joined by it. A damaged log may not say so any more.
+  // True if other nodes have joined this one, or it has joined them. A corrupt log may no longer
+  // show that.
   bool has_joined_peers = false;
-  // The directories of logs and images. Each group has its own directory in both.
+  // The directories of logs and snapshot files. Each group has its own directory in both.
   std::unique_ptr<storage::Directory> groups;
   std::unique_ptr<storage::Directory> snapshot_files;
   Router router;
   StreamSizes sizes;
-  // Called on the meta group's lane after it has published its catalogue.
+  // Called on the metadata group's reactor after it has published new metadata.
   std::function<void()> metadata_changed = [] {};
-  // Called on the lane of a group that has removed the replica on this node.
+  // Called on the reactor of a group that has removed the replica on this node.
   std::function<void()> removed = [] {};
 };
 

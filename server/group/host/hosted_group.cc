@@ -63,13 +63,13 @@ HostedGroup::HostedGroup(storage::LocalReplica replica, HostContext& shared)
 
 HostedGroup::~HostedGroup() = default;
 
-// ---------------------------------------------------------------- boot
+// ---------------------------------------------------------------- startup
 
 Result<OpenedGroup> HostedGroup::open() {
   OpenedGroup opened = files_.open();
   report(opened);
   if (!opened.error) return opened;
-  // Nothing is wrong with the group.
+  // This is a resource limit of the process, not a fault of the group.
   if (opened.error->code() == Errc::kTooManyFiles) return std::unexpected(*opened.error);
   if (const auto lost = files_.sync_error()) return std::unexpected(*lost);
   if (opened.checkpoints) note_members(opened.checkpoints->members());
@@ -94,8 +94,8 @@ Result<void> HostedGroup::install(OpenedGroup opened) {
   if (id_ != kMetaGroup) return {};
   if (!repair_wanted_) {
     return fail(opened.unread() ? Errc::kIo : Errc::kCorrupt,
-                fmt::format("the catalogue (group 0) {}, so nothing can be found: {}",
-                            opened.unread() ? "cannot be read" : "is damaged", corruption_));
+                fmt::format("the metadata group (group 0) {}, so this node cannot serve: {}",
+                            opened.unread() ? "cannot be read" : "is corrupt", corruption_));
   }
   shared_.disk.set_metadata_halted(true);
   return {};
@@ -140,7 +140,7 @@ ReplicaDeps HostedGroup::replica_deps(OpenedGroup& opened) {
   const GroupHostDeps& host = shared_.host;
   storage::HardStateFile* const hard_state = shared_.directory.hard_state.get();
   raft::Options tuning = host.raft;
-  // Another one for every replica in this seat: a reply to the one before must not match.
+  // Each successive replica gets a new seed, so that a reply to its predecessor cannot match.
   tuning.seed = Random(tuning.seed, fmt::format("{}/{}/{}", self().incarnation.value(), id_.value(),
                                                 groups_.size() + 1))
                     .next();
@@ -229,7 +229,7 @@ void HostedGroup::stop(Task stopped) {
 
 void HostedGroup::receive(net::PeerMessage message) {
   env_->post([this, message = std::move(message)]() mutable {
-    // A replica that asks to leave knows the other nodes, not their replicas.
+    // The sender of a LeaveRequest knows the other nodes, but not the ids of their replicas.
     const bool leaves = std::holds_alternative<net::LeaveRequest>(message.body);
     if (removed_ || (!leaves && message.to() != self())) return;
     if (const auto* const reply = std::get_if<net::LeaveReply>(&message.body)) {
@@ -264,7 +264,7 @@ void HostedGroup::send_leave_requests(std::span<const net::NodeRoute> nodes) {
   }
   env_->post([this, others = std::move(others)] {
     if (!leave_nonce_) {
-      // Differs from every earlier one, also across restarts.
+      // The nonce differs from every earlier one, even across restarts.
       const Now now = env_->now();
       leave_nonce_ = static_cast<std::uint64_t>(now.wall_us) ^
                      std::rotl(static_cast<std::uint64_t>(now.monotonic_us), 32);
@@ -298,7 +298,7 @@ bool HostedGroup::may_repair() const {
          (shared_.has_joined_peers || std::ranges::any_of(members_, other));
 }
 
-// Others may have joined since the first day, and have what is missing here.
+// Members that joined after the group was created may have the missing entries.
 void HostedGroup::note_members(std::vector<ReplicaId> members) {
   if (!members.empty()) members_ = std::move(members);
 }
@@ -314,7 +314,7 @@ void HostedGroup::on_corrupt() {
   if (repairing_) return;
   note_members(group()->replica().core().membership().members());
   if (!may_repair()) return;
-  // Not from inside of the replica.
+  // Post, to avoid re-entering the replica.
   env_->post([this] { retire_corrupt(); });
 }
 
@@ -322,12 +322,12 @@ void HostedGroup::retire_corrupt() {
   if (repairing_ || stopping_) return;
   repairing_ = true;
   Replica& replica = group()->replica();
-  // What is flushed from here on it acknowledges no more.
+  // The replica does not acknowledge anything that is flushed after this point.
   flushed_ = replica.log().durable();
-  // It answers whoever waits, and lets what is out come back: nobody works on the log any more.
+  // stop() replies to all waiters and awaits running jobs, so the log is unused afterwards.
   group()->stop([this, &replica] {
     replica.log().stop_preparing();
-    // What was on its way then may have cut the log.
+    // A flush that was in progress may have truncated the log.
     flushed_ = std::min(flushed_, replica.log().durable());
     if (finish_if_stopping()) return;
     repaired_ = false;
@@ -339,7 +339,8 @@ std::uint32_t HostedGroup::take_pause() {
   return std::exchange(pause_ticks_, std::min(2 * pause_ticks_, LogRepairer::kReopenTicksMax));
 }
 
-// On a full disk a replica may halt as soon as it sits: all of its log is read every time.
+// On a full disk a replica may halt as soon as it is installed, and each repair reads the whole
+// log.
 std::uint32_t HostedGroup::pause_after_halt() {
   const std::int64_t soon_us = LogRepairer::kReopenTicks * shared_.host.repair_tick_us;
   if (reinstalled_us_ && env_->now().monotonic_us < *reinstalled_us_ + soon_us) return take_pause();
@@ -347,7 +348,7 @@ std::uint32_t HostedGroup::pause_after_halt() {
   return 0;
 }
 
-// What cannot be read refuses nobody here; the start of the group tells of it.
+// Returns 0 if the hard state is unreadable. Opening the group reports that error.
 std::uint64_t HostedGroup::recovery() const {
   const auto loaded = shared_.directory.hard_state->load(id_);
   return loaded ? loaded->state.value_or(raft::HardState{}).recovery : 0;
@@ -355,7 +356,7 @@ std::uint64_t HostedGroup::recovery() const {
 
 std::optional<HostedGroup::Repair> HostedGroup::repair_for(const OpenedGroup& opened) {
   const bool others = may_repair();
-  // Reading it again needs nobody else; a catalogue that is alone waits for the next start.
+  // Reopening needs no other member. A single-member metadata group waits for the next restart.
   const bool again = shared_.host.begin_repair != nullptr && id_ != kMetaGroup;
   if (opened.unread() && (others || again)) {
     if (!others || read_failures_ < kReadFailuresMax) {
@@ -367,8 +368,8 @@ std::optional<HostedGroup::Repair> HostedGroup::repair_for(const OpenedGroup& op
   if (!others || !opened.log_corrupt()) return std::nullopt;
   const bool repaired = std::exchange(repaired_, false);
   if (!opened.state_from) return Repair{};
-  // Where another one's state was of no use to this log the log is made anew. Not at once: another
-  // member may have to be found.
+  // If a fetched state did not fit this log, rebuild the log. Wait first, because another member
+  // may have to be found.
   return Repair{.after_ticks = repaired ? LogRepairer::kReopenTicks : 0,
                 .state_from = opened.state_from,
                 .rebuild_log = repaired};
@@ -401,7 +402,7 @@ void HostedGroup::repair(const Repair& how) {
                             [this, scanned = !how.reopen_only](bool repaired) {
                               scanned_ = scanned;
                               repaired_ = repaired_ || repaired;
-                              // Not from inside of the repairer, which goes.
+                              // Post, because on_repaired() destroys the repairer.
                               env_->post([this] { on_repaired(); });
                             }});
   repairer_->start(how.after_ticks);
@@ -409,7 +410,7 @@ void HostedGroup::repair(const Repair& how) {
 
 void HostedGroup::on_repaired() {
   repairer_.reset();
-  // It was told to stop before, and said that it has.
+  // A stop was requested earlier and has already been reported as complete.
   if (stopping_ && !stopped_) return;
   if (!finish_if_stopping()) reopen();
 }
@@ -434,14 +435,15 @@ void HostedGroup::on_reopened(OpenedGroup opened) {
   report(opened);
   repairing_ = false;
   if (opened.error) return on_still_corrupt(opened, *opened.error);
-  // The store was read before; what is wrong with it now concerns all groups and waits for a start.
+  // The store was readable at startup. New corruption affects all groups and is handled at the next
+  // restart.
   if (opened.store_corrupt) opened.checkpoints->store_was_replaced();
   reinstalled_us_ = env_->now().monotonic_us;
   read_failures_ = 0;
   clean_scans_ = 0;
   flushed_ = Index();
   env_->report(Severity::kInfo,
-               fmt::format("group {}: its log is whole; the replica joins again", id_.value()));
+               fmt::format("group {}: the log is intact; the replica is rejoining", id_.value()));
   install_group(opened);
   if (id_ == kMetaGroup) shared_.disk.set_metadata_halted(false);
   group()->start(settled_ ? std::exchange(settled_, nullptr) : Task([] {}));
@@ -454,8 +456,8 @@ void HostedGroup::on_still_corrupt(const OpenedGroup& opened, const Error& why) 
   }
   env_->report(Severity::kError, fmt::format("group {} is halted: {}", id_.value(), why.message()));
   if (opened.unread()) read_failures_ = opened.log_read_failed() ? read_failures_ + 1 : 0;
-  // Where two looks at all of it found nothing to repair, another one finds nothing
-  // either. One may have come before the damage.
+  // Give up after two full scans that found nothing to repair. One is not enough, because it may
+  // have preceded the corruption.
   const bool found = repaired_ || opened.unread() || opened.state_from.has_value() || !scanned_;
   clean_scans_ = found ? 0 : clean_scans_ + 1;
   const auto how = clean_scans_ < 2 ? repair_for(opened) : std::nullopt;

@@ -1,5 +1,7 @@
 #pragma once
 
+// The lifecycle of one group on a node: open, start, repair and stop.
+
 #include <atomic>
 #include <cstdint>
 #include <memory>
@@ -24,41 +26,40 @@
 
 namespace lignum::server {
 
-// The place of one group on this node. It holds everything that belongs to the group: files, ports,
-// the group itself with its replica and log, and the repair of a damaged log.
+// Owns all local resources of one group: its files, its Env, the Group with its replica and log,
+// and the repair of a corrupt log.
 //
-//   open ─► seat ─► start ─► the group serves ─► its log is found damaged ─► repair ─┐
-//            └─ cannot be opened ─► repair ──┐                                       │
-//                                            └─────► another group takes the seat ◄──┘
+//   open ─► install ─► start ─► the group serves ─► corruption is found ─► repair ─┐
+//            └─ cannot be opened ─► repair ──┐                                     │
+//                                            └─────► a new Group is installed ◄────┘
 //
-// A damaged group is repaired from its other members (log_repairer.h). Without them it stays
-// halted. Owned by the group host and kept as long as the host, because other threads may still use
-// a group that was replaced. Stays on the group's lane; comments name the methods that other
-// threads may call.
+// A corrupt group is repaired from its other members (log_repairer.h). Without them it stays
+// halted. Owned by the group host and kept for the host's lifetime, because other threads may still
+// use a Group that was replaced. Methods are called on the group's reactor unless noted otherwise.
 class HostedGroup {
  public:
-  // `shared` must outlive the seat.
+  // `shared` must outlive this object.
   HostedGroup(storage::LocalReplica replica, HostContext& shared);
   ~HostedGroup();
   HostedGroup(const HostedGroup&) = delete;
   HostedGroup& operator=(const HostedGroup&) = delete;
 
-  // Opens the group's files. Call on the booting thread, or on any thread for a new replica. Fails
+  // Opens the group's files. Call on the startup thread, or on any thread for a new replica. Fails
   // if the cause is not in the group itself; then the node must not start.
   [[nodiscard]] Result<OpenedGroup> open();
-  // Creates the group. Call on the booting thread, or on the lane for a new replica. Fails only if
-  // the meta group can neither be opened nor repaired.
+  // Creates the group. Call on the startup thread, or on the reactor for a new replica. Fails only
+  // if the metadata group can neither be opened nor repaired.
   Result<void> install(OpenedGroup opened);
   // The group could not be opened, but can be repaired.
   [[nodiscard]] bool wants_repair() const { return repair_wanted_.has_value(); }
 
-  // The methods from here to release() may be called from any thread. They post to the lane.
+  // The methods from here to release() may be called from any thread. They post to the reactor.
   //
-  // Starts the repair that seat() found to be necessary.
+  // Starts the repair that install() found necessary.
   void start_repair();
   // See Group::start. If there is no group yet, it is started after the repair has created it.
   void start(Task settled);
-  // `stopped` is called on the lane.
+  // `stopped` is called on the reactor.
   void stop(Task stopped);
   void receive(net::PeerMessage message);
   void unreachable(NodeId node);
@@ -67,9 +68,9 @@ class HostedGroup {
   // and HostContext::removed is called. The leader knows the answer, but may be on a node that
   // should not have the group.
   void send_leave_requests(std::span<const net::NodeRoute> nodes);
-  // Closes the files, after stop(). `done` is called on the lane.
+  // Closes the files, after stop(). `done` is called on the reactor.
   void release(Task done);
-  // The files are closed, so the group must not be used any more. Call on the lane.
+  // The files are closed, so the group must not be used any more. Call on the reactor.
   [[nodiscard]] bool released() const { return released_; }
 
   // All methods from here on may be called from any thread.
@@ -82,19 +83,19 @@ class HostedGroup {
   [[nodiscard]] bool removed() const { return removed_; }
   // Why the group could not be opened at the start. Empty if it was opened.
   [[nodiscard]] const std::string& corruption() const { return corruption_; }
-  // Null until the group was opened. The group lives as long as the seat, but another one may
-  // replace it here. Its own comments say what other threads may call.
+  // Null until the group has been opened. The Group lives as long as this object, but a new one may
+  // replace it here. Its own comments say which methods other threads may call.
   [[nodiscard]] Group* group() const { return group_; }
-  // The same as group(). meta() is for the seat of the meta group, data() for all other seats.
+  // Typed versions of group(). Use meta() for the metadata group and data() for all others.
   [[nodiscard]] MetaGroup* meta() const { return static_cast<MetaGroup*>(group()); }
   [[nodiscard]] DataGroup* data() const { return static_cast<DataGroup*>(group()); }
 
  private:
   struct Repair {
     std::uint32_t after_ticks = 0;
-    // The log is not known to be damaged. It is only opened again.
+    // The log is not known to be corrupt. It is only opened again.
     bool reopen_only = false;
-    // See LogRepairer::Parts.
+    // See LogRepairer::Deps.
     std::optional<Index> state_from{};
     bool rebuild_log = false;
   };
@@ -107,8 +108,8 @@ class HostedGroup {
   [[nodiscard]] ReplicaDeps replica_deps(OpenedGroup& opened);
   [[nodiscard]] DataGroupHooks hooks();
   void install_group(OpenedGroup& opened);
-  // Runs `task` on the lane when the catalogue on this node contains everything committed before
-  // the call. Never runs it if that cannot be confirmed.
+  // Runs `task` on the reactor when the local metadata contains everything committed before the
+  // call. Never runs it if that cannot be confirmed.
   void when_current(Task task) const;
 
   void on_leave_reply(const net::LeaveReply& reply);
@@ -117,7 +118,7 @@ class HostedGroup {
   [[nodiscard]] bool may_repair() const;
   // Remembers the group's members. Ignores an empty list.
   void note_members(std::vector<ReplicaId> members);
-  // The replica was halted because its log is damaged.
+  // The replica was halted because its log is corrupt.
   void on_corrupt();
   void retire_corrupt();
   // Returns nothing if the group cannot be repaired, or has no other member to repair it from.
@@ -139,13 +140,13 @@ class HostedGroup {
   const std::unique_ptr<Env> env_;
   GroupFiles files_;
   std::string corruption_;
-  // All groups that were in this seat, the newest last. The older ones have no log any more.
+  // Every Group that was installed here, the newest last. The older ones no longer have a log.
   std::vector<std::unique_ptr<Group>> groups_;
   std::atomic<Group*> group_ = nullptr;
   // The callback of start(), if there was no group yet.
   Task settled_;
 
-  // Of the LeaveRequests that were sent since a leader last contacted this replica.
+  // The nonce of the LeaveRequests sent since a leader last contacted this replica.
   std::optional<std::uint64_t> leave_nonce_;
   std::atomic<bool> removed_ = false;
 
@@ -153,24 +154,24 @@ class HostedGroup {
   std::vector<ReplicaId> members_;
   std::optional<Repair> repair_wanted_;
   std::unique_ptr<LogRepairer> repairer_;
-  // From the end of the damaged replica until the next one takes the seat.
+  // True from when the corrupt replica stops until its replacement is installed.
   bool repairing_ = false;
   bool stopping_ = false;
   bool released_ = false;
   Task stopped_;
-  // The damaged replica was stopped and will not be replaced.
+  // The corrupt replica was stopped and will not be replaced.
   bool abandoned_ = false;
-  // A repair has changed the log since the last replica was damaged.
+  // A repair has changed the log since corruption was last found.
   bool repaired_ = false;
   // The last repair examined the whole log.
   bool scanned_ = false;
-  // How often in a row an examination of the whole log found nothing to repair.
+  // Consecutive full scans of the log that found nothing to repair.
   std::uint32_t clean_scans_ = 0;
-  // How often in a row the disk failed to read the log.
+  // Consecutive I/O errors while reading the log.
   std::uint32_t read_failures_ = 0;
-  // The pause before a log that could not be read is tried again. Grows each time.
+  // The pause before a log that could not be read is retried. Grows each time.
   std::uint32_t pause_ticks_ = LogRepairer::kReopenTicks;
-  // When the last replica took the seat after a repair.
+  // When a replica was last installed after a repair.
   std::optional<std::int64_t> reinstalled_us_;
   // storage::LogEvidence::flushed of the replica that was stopped.
   Index flushed_{};

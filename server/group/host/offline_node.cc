@@ -32,7 +32,7 @@
 
 namespace lignum::server {
 
-// The ports of a node that serves nobody: work is done when its turn comes, messages go nowhere.
+// The Env of an offline node. Work runs in order on the calling thread, and messages are dropped.
 class OfflineNode::InlineEnv final : public Env {
  public:
   InlineEnv(const Deps& deps, std::deque<Task>& tasks) : deps_(deps), tasks_(tasks) {}
@@ -94,10 +94,10 @@ OfflineNode::OfflineNode(Deps deps)
 OfflineNode::~OfflineNode() = default;
 
 Result<std::unique_ptr<OfflineNode>> OfflineNode::open(Deps deps) {
-  // A start would make a new node here.
+  // Without this check, opening the host would create a new node here.
   TRY_ASSIGN(exists, deps.root.exists(storage::kIdentityFileName));
   if (!exists) {
-    return fail(Errc::kNotFound, fmt::format("{}: no node's data is here (there is no file '{}')",
+    return fail(Errc::kNotFound, fmt::format("{}: not a data directory (the file '{}' is missing)",
                                              deps.root.path(), storage::kIdentityFileName));
   }
   std::unique_ptr<OfflineNode> node(new OfflineNode(std::move(deps)));
@@ -128,12 +128,11 @@ Result<bool> OfflineNode::recover(const GroupSurvivor& reported, const raft::Rec
   Replica* const replica = find(reported.group);
   if (std::ranges::find(unread_, reported.group) != unread_.end()) {
     return fail(Errc::kIo,
-                fmt::format("group {} cannot be read now: try again", reported.group.value()));
+                fmt::format("group {} is temporarily unreadable; retry", reported.group.value()));
   }
   if (replica == nullptr) {
     return fail(Errc::kNotFound,
-                fmt::format("group {} cannot be opened here, so its replica cannot survive: take "
-                            "this node's line out of the facts",
+                fmt::format("group {} cannot be opened on this node, so its replica cannot be a survivor; remove this node's line from the report",
                             reported.group.value()));
   }
   const raft::Survivor now =
@@ -143,8 +142,7 @@ Result<bool> OfflineNode::recover(const GroupSurvivor& reported, const raft::Rec
       return false;
     case raft::RecoveryStep::kChanged:
       return fail(Errc::kInvalidArgument,
-                  fmt::format("group {}: the replica of node {} has changed since the facts were "
-                              "written: stop every survivor and write them anew",
+                  fmt::format("group {}: the replica on node {} has changed since the report was written; stop every survivor and write the report again",
                               reported.group.value(), node().value()));
     case raft::RecoveryStep::kTodo:
       break;
@@ -166,7 +164,7 @@ Result<void> OfflineNode::append(storage::Log& log, Entry entry) {
   if (space != storage::SpaceStatus::kReady) {
     const auto& error = log.prepare_error();
     return error ? std::unexpected(*error)
-                 : fail(Errc::kNoSpace, "the log has no room for an entry: make room");
+                 : fail(Errc::kNoSpace, "no disk space for the recovery entry; free some space and retry");
   }
   entry.header.append_time = std::max(deps_.now.wall_us, log.last_append_time() + 1);
   entry.header.previous_chain = log.last_chain();

@@ -1,5 +1,7 @@
 #pragma once
 
+// Offline access to a data directory, for recovery from a lost quorum.
+
 #include <cstdint>
 #include <deque>
 #include <functional>
@@ -22,7 +24,7 @@ namespace lignum::server {
 // The replicas in the data directory of a node that is not running. Shows their state, and recovers
 // groups that have lost their quorum (raft/recovery.h).
 //
-// The directory is opened as at a start, with the same recovery of its logs, but nothing is
+// The directory is opened as at startup, with the same recovery of its logs, but nothing is
 // started: no ticks, no messages, no elections. The caller must hold the directory's lock. For one
 // thread; blocks.
 //
@@ -38,24 +40,26 @@ class OfflineNode {
     std::function<Result<void>()> reset_store;
     SegmentStoreOptions segments;
     Now now;
-    // Reports the findings of open() to the operator.
+    // Reports the warnings and errors of open() to the operator.
     std::function<void(Severity, const std::string&)> report;
   };
-  // kNotFound if there is no node's data. Other errors as for GroupHost::open.
+  // Fails with kNotFound if the directory contains no node data. Other errors are as for
+  // GroupHost::open.
   static Result<std::unique_ptr<OfflineNode>> open(Deps deps);
   ~OfflineNode();
   OfflineNode(const OfflineNode&) = delete;
   OfflineNode& operator=(const OfflineNode&) = delete;
 
-  // The replicas of all groups that could be opened. Damaged ones were reported and cannot survive.
+  // The replicas of all groups that could be opened. Corrupt ones were reported and cannot survive.
   [[nodiscard]] std::vector<GroupSurvivor> survivors();
   // Groups that could not be read this time. Their replicas may have more entries than any other.
   [[nodiscard]] const std::vector<GroupId>& unread() const { return unread_; }
   [[nodiscard]] NodeId node() const { return host_->identity().node; }
 
-  // Does this node's part of `plan`. `told` is the survivor of this node from which the plan was
-  // made. Returns true if the step was done now, false if it was done before. kInvalidArgument if
-  // the replica has changed since, kNotFound if the group cannot be opened here, kIo or kNoSpace.
+  // Executes this node's part of `plan`. `reported` is this node's survivor record, from which the
+  // plan was made. Returns true if the step was executed now, and false if it was executed earlier.
+  // Errors: kInvalidArgument if the replica has changed since the report, kNotFound if the group
+  // cannot be opened here, kIo, kNoSpace.
   Result<bool> recover(const GroupSurvivor& reported, const raft::RecoveryPlan& plan);
 
  private:

@@ -39,13 +39,13 @@ std::string print_hex(Bytes bytes) {
 
 std::uint32_t checksum(std::string_view text) { return crc32c(std::as_bytes(std::span(text))); }
 
-// Takes a line apart, from left to right; what does not fit leaves ok() false.
+// Parses a line from left to right. Any mismatch makes ok() false.
 class Reader {
  public:
   explicit Reader(std::string_view line) : rest_(line) {}
 
   [[nodiscard]] bool ok() const { return ok_; }
-  // The value of the next word, which is "key=value".
+  // Returns the value of the next "key=value" token.
   std::string_view word(std::string_view key) {
     const std::string_view word = rest_.substr(0, rest_.find(' '));
     rest_.remove_prefix(std::min(word.size() + 1, rest_.size()));
@@ -135,13 +135,13 @@ std::string nodes(const std::vector<ReplicaId>& replicas) {
 
 std::string print_one(const raft::RecoveryPlan& plan, const raft::Survivor& survivor) {
   std::string text = fmt::format(
-      "  node {}: log ends at {}/{} (term/entry), committed as far as it knows up to entry {}",
+      "  node {}: log ends at {}/{} (term/entry), known to be committed up to entry {}",
       survivor.self.node.value(), survivor.last.term.value(), survivor.last.index.value(),
       survivor.commit.value());
-  if (survivor.self == plan.seed) return text + "; its log goes on\n";
+  if (survivor.self == plan.seed) return text + "; its log is kept\n";
   const std::uint64_t risk = raft::entries_at_risk(plan, survivor);
   if (risk == 0) return text + '\n';
-  return text + fmt::format("; where its last {} differ from the log of node {} they go\n", risk,
+  return text + fmt::format("; its last {} entries are discarded if they differ from the log of node {}\n", risk,
                             plan.seed.node.value());
 }
 
@@ -170,8 +170,7 @@ Result<std::vector<GroupSurvivor>> parse_survivors(std::string_view text, std::s
     auto found = parse_line(line);
     if (!found) {
       return fail(Errc::kInvalidArgument,
-                  fmt::format("{}:{}: not a line that 'logd recover-group' printed, or it was "
-                              "changed on the way: copy it again, whole",
+                  fmt::format("{}:{}: invalid or altered line; copy the complete output of 'logd recover-group' again",
                               source, number));
     }
     survivors.push_back(*std::move(found));
@@ -182,7 +181,7 @@ Result<std::vector<GroupSurvivor>> parse_survivors(std::string_view text, std::s
 std::string print_plan(GroupId group, const raft::RecoveryPlan& plan,
                        const std::vector<raft::Survivor>& survivors) {
   std::string text =
-      fmt::format("group {}: recovery {}, survivors {}, lost for ever {}\n", group.value(),
+      fmt::format("group {}: recovery {}, survivors {}, permanently lost {}\n", group.value(),
                   plan.membership.recovery, nodes(plan.membership.voters), nodes(plan.lost));
   Index seed_last;
   for (const raft::Survivor& each : survivors) {
@@ -191,12 +190,12 @@ std::string print_plan(GroupId group, const raft::RecoveryPlan& plan,
   }
   if (seed_last > plan.proven) {
     text += fmt::format(
-        "  entries {} to {} of node {} stay, although nothing proves that a majority held them\n",
+        "  entries {} to {} of node {} are kept, although they may not have been committed\n",
         plan.proven.value() + 1, seed_last.value(), plan.seed.node.value());
   }
   text += plan.may_lose_acknowledged
               ? "  ACKNOWLEDGED RECORDS MAY BE LOST: a majority was possible without a survivor\n"
-              : "  nothing acknowledged is lost: every majority had a survivor in it\n";
+              : "  no acknowledged records are lost: every majority included a survivor\n";
   return text + fmt::format("  node {} appends entry {}/{}: voters {}\n", plan.seed.node.value(),
                             plan.entry.term.value(), plan.entry.index.value(),
                             nodes(plan.membership.voters));

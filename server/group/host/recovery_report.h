@@ -1,13 +1,13 @@
 #pragma once
 
-// Prints and parses the facts about a node's replicas that a recovery from a lost quorum needs. The
-// lines of text are copied from each surviving node to all of them, so that every node makes the
-// same plan.
+// Prints and parses the replica report that a recovery from a lost quorum needs. The operator
+// copies the lines from each surviving node to all the others, so that every node computes the same
+// plan.
 //
 //     survivor group=3 incarnation=... replica=1.... term=7 vote=- recovery=0 last=6/120 commit=100
 //              members=... crc=...                                            (one line)
 //
-// Pure functions.
+// All functions are pure.
 
 #include <string>
 #include <string_view>

@@ -38,7 +38,7 @@ Result<void> LocalReplicas::clean_up() {
   for (const std::string& name : names) {
     const auto group = group_of_directory(name);
     if (!group || listed(*group)) continue;
-    // What a full disk keeps is deleted at a later start, or before the next replica of the group.
+    // On a full disk, deletion is deferred to a later start or to the group's next replica.
     const auto deleted = delete_files(*group);
     if (!deleted && deleted.error().code() != Errc::kNoSpace) return deleted;
   }
@@ -46,8 +46,8 @@ Result<void> LocalReplicas::clean_up() {
 }
 
 Result<void> LocalReplicas::add(const storage::LocalReplica& replica) {
-  // There must be a list before there is a directory that is not listed. An earlier attempt may
-  // have left files, too.
+  // The list must exist before an unlisted directory does. An earlier attempt may also have left
+  // files.
   TRY(remove_from_list(replica.group));
   TRY(delete_files(replica.group));
   TRY(shared_.directory.hard_state->make_space(replica.group));
@@ -76,7 +76,7 @@ Result<void> LocalReplicas::remove_from_list(GroupId group) {
 
 Result<void> LocalReplicas::remove(GroupId group) {
   TRY(remove_from_list(group));
-  // The empty state stays, and shows that there was a replica.
+  // The empty hard state remains as evidence that there was a replica.
   if (!had(group)) TRY(shared_.directory.hard_state->store(group, raft::HardState{}));
   return delete_files(group);
 }
@@ -86,8 +86,8 @@ bool LocalReplicas::had(GroupId group) const {
   return !voted || voted->state;
 }
 
-// The large files go first: on a full disk the store has no room before that. The directory of the
-// log goes last: it shows that something is left to delete.
+// Deletes the large files first, because on a full disk the store has no space until then. The log
+// directory goes last, because it marks the deletion as incomplete.
 Result<void> LocalReplicas::delete_files(GroupId group) {
   const std::string name = group_directory_name(group);
   if (had(group)) TRY(shared_.directory.hard_state->store(group, raft::HardState{}));
@@ -143,8 +143,8 @@ void ReplicaReconciler::reconcile() {
   const std::int64_t now = env_->now().monotonic_us;
   const bool soon = !found.unwanted.empty() || !found.missing.empty();
   env_->wake_at(now + (soon ? kTickUs : kSlowTickUs));
-  // An old copy of the catalogue may want a replica again that was deleted since. It would come
-  // back without its votes and records.
+  // Stale metadata may still list a replica that has since been deleted. Recreating it would bring
+  // it back without its votes and records.
   shared_.router.on_meta([this, now](MetaGroup& meta) {
     meta.when_current(now + kTickUs, [this](const Result<void>& current) {
       if (current) return step();
@@ -156,7 +156,7 @@ void ReplicaReconciler::reconcile() {
 ReplicaReconciler::Difference ReplicaReconciler::difference() const {
   const auto table = shared_.router.table();
   const ReplicaId self = shared_.self();
-  // A catalogue that does not know this node says nothing about its replicas.
+  // Metadata that does not list this node says nothing about its replicas.
   const auto known = [&](const net::NodeRoute& node) { return node.replica == self; };
   if (table == nullptr || std::ranges::none_of(table->nodes(), known)) return {};
   const auto here = shared_.router.hosted_groups();
@@ -172,8 +172,8 @@ ReplicaReconciler::Difference ReplicaReconciler::difference() const {
       if (wants && wanted->incarnation != present) found.replaced.push_back(hosted_group->second);
       continue;
     }
-    // A group cannot begin without a majority of its first members. So each of them is made once,
-    // even if the catalogue has moved it since.
+    // A group cannot start without a majority of its initial members. Each of them is therefore
+    // created once, even if the metadata has since moved it.
     const auto first = std::ranges::find(route.first_members, self.node, &ReplicaId::node);
     const bool begins = first != route.first_members.end() && !local_.had(group);
     if (!begins && !wants) continue;
@@ -211,9 +211,9 @@ void ReplicaReconciler::make(const storage::LocalReplica& replica) {
       },
       [this, opened, replica](const Result<void>& outcome) {
         if (outcome && !stopping_) return install_new(opened);
-        // Nobody else knows of the seat.
+        // The hosted group was never published, so it can be destroyed.
         hosted_groups_.pop_back();
-        done(outcome, fmt::format("a replica of group {} cannot be made", replica.group.value()));
+        done(outcome, fmt::format("cannot create a replica of group {}", replica.group.value()));
       });
 }
 
@@ -225,7 +225,7 @@ void ReplicaReconciler::install_new(std::shared_ptr<OpenedGroup> opened) {
       publish(hosted_group->id(), hosted_group);
       hosted_group->start_repair();
       hosted_group->start([] {});
-      done(installed, "a new replica cannot begin");
+      done(installed, "cannot start a new replica");
     });
   });
 }
@@ -236,7 +236,7 @@ void ReplicaReconciler::stop_replica(HostedGroup* hosted_group) {
   hosted_group->stop([this, hosted_group] {
     env_->post([this, hosted_group] {
       if (stopped_) return done({}, {});
-      // A request that had found the seat before has reached it by then, and was refused.
+      // The grace period lets requests that already found the group reach it and be refused.
       stopped_replica_ = hosted_group;
       delete_at_ = env_->now().monotonic_us + kGraceUs;
       env_->wake_at(delete_at_);
@@ -250,12 +250,12 @@ void ReplicaReconciler::delete_files(HostedGroup* hosted_group) {
         Pool::kBackground, [this, hosted_group] { return local_.remove(hosted_group->id()); },
         [this, hosted_group](const Result<void>& outcome) {
           if (!outcome) {
-            // Again, before anything else is made or deleted.
+            // Retry before any other replica is created or deleted.
             stopped_replica_ = hosted_group;
             delete_at_ = env_->now().monotonic_us + kTickUs;
           }
           done(outcome,
-               fmt::format("the files of group {} cannot be deleted", hosted_group->id().value()));
+               fmt::format("cannot delete the files of group {}", hosted_group->id().value()));
         });
   });
 }
@@ -264,12 +264,12 @@ void ReplicaReconciler::done(const Result<void>& outcome, const std::string& wha
   busy_ = stopped_replica_ != nullptr;
   if (!outcome) {
     const std::string text = fmt::format("{}: {}", what, outcome.error().describe());
-    // Other groups use the same files: the votes, and the directories.
+    // Other groups share the affected files: the hard state file and the directories.
     if (outcome.error().code() == Errc::kIo) env_->disk_failed(text);
     if (std::exchange(reported_, text) != text) env_->report(Severity::kError, text);
   }
   if (stopped_) return std::exchange(stopped_, nullptr)();
-  // After a failure not at once.
+  // Continue immediately after a success; back off after a failure.
   if (outcome) return reconcile();
   env_->wake_at(env_->now().monotonic_us + kTickUs);
 }
@@ -291,7 +291,7 @@ void ReplicaReconciler::on_removed() {
 void ReplicaReconciler::stop(Task stopped) {
   env_->post([this, stopped = std::move(stopped)]() mutable {
     stopping_ = true;
-    // Its files stay listed: the next start finds that the replica is not wanted.
+    // A stopped replica stays listed, and the next start finds that it is no longer wanted.
     if (!busy_ || stopped_replica_ != nullptr) return stopped();
     stopped_ = std::move(stopped);
   });

@@ -1,12 +1,6 @@
 #pragma once
 
-// Gives this node the replicas that the catalogue wants here, while it runs.
-//
-// A new replica begins with an empty log and waits for the group's leader to take it in
-// (membership_reconciler.h). A replica that is not wanted any more stays until its group has
-// removed it; then its files are deleted. One replica comes or goes at a time.
-//
-// Owned by the group host. Lives on the lane of the meta group.
+// Creates and deletes local replicas at run time, so that they match the cluster metadata.
 
 #include <cstdint>
 #include <memory>
@@ -24,28 +18,29 @@
 
 namespace lignum::server {
 
-// Makes and deletes the files of replicas while the node runs.
+// Creates and deletes the files of replicas while the node runs.
 //
-// A replica consists of a log, images of its state, its part of the state store, and its term and
-// vote. The list of replicas (storage/node/replica_list.h) decides which of them count: a replica
-// is listed after its files are made, and taken from the list before they are deleted. What a crash
-// leaves behind is deleted at the next start.
+// A replica consists of a log, snapshot files, its part of the state store, and its term and vote.
+// The replica list (storage/node/replica_list.h) is authoritative: a replica is listed after its
+// files are created, and removed from the list before they are deleted. Orphan files left by a
+// crash are deleted at the next start.
 //
-// Owned by the group host. Called by one thread at a time: the booting one, then the background
-// pool.
+// Owned by the group host. Called by one thread at a time: first the startup thread, then the
+// background pool.
 
 class LocalReplicas {
  public:
   // `shared` outlives the object.
   explicit LocalReplicas(HostContext& shared) : shared_(shared) {}
 
-  // Deletes files of replicas that are not listed. At boot, before any group is opened.
+  // Deletes files of replicas that are not listed. At startup, before any group is opened.
   Result<void> clean_up();
-  // Makes the files of a new replica and lists it. All errors leave the list as it was.
+  // Creates the files of a new replica and lists it. On error the list is unchanged.
   Result<void> add(const storage::LocalReplica& replica);
-  // The replica was stopped, and its files are closed.
+  // Deletes a replica. It must be stopped and its files closed.
   Result<void> remove(GroupId group);
-  // There was a replica of the group here, which may have voted, or there is one. From any thread.
+  // True if this node has a replica of the group, or had one that may have voted. May be called
+  // from any thread.
   [[nodiscard]] bool had(GroupId group) const;
 
  private:
@@ -58,34 +53,44 @@ class LocalReplicas {
   std::vector<storage::LocalReplica> replicas_;
 };
 
+// Adds and removes this node's replicas, one at a time.
+//
+// A new replica starts with an empty log and waits for the group's leader to add it
+// (membership_reconciler.h). A replica that is no longer assigned to this node stays until its
+// group has removed it; then its files are deleted.
+//
+// Owned by the group host; runs on the reactor of the metadata group.
 class ReplicaReconciler {
  public:
-  // How often it looks again while something is to be done.
+  // Polling interval while changes are pending.
   static constexpr std::int64_t kTickUs = 1'000'000;
-  // The same, if only such replicas are different that the group may keep.
+  // Polling interval if the only differences are replicas that the group may keep.
   static constexpr std::int64_t kSlowTickUs = 30'000'000;
-  // How soon it asks again after it could not find out whether its catalogue is the newest. Not a
-  // divisor of kTickUs: nodes that ask at the same moments may refuse each other every time.
+  // Retry interval after a failure to confirm that the local metadata is current. It is not a
+  // divisor of kTickUs, because nodes that send requests in lockstep may refuse each other every
+  // time.
   static constexpr std::int64_t kRecheckUs = 300'000;
-  // From the stop of a replica to the deletion of its files.
+  // Delay between stopping a replica and deleting its files.
   static constexpr std::int64_t kGraceUs = 200'000;
 
-  // `local` knows the replicas that are there. Both outlive the keeper. On the booting thread.
+  // `local` tracks the existing replicas. Both arguments must outlive this object. Called on the
+  // startup thread.
   ReplicaReconciler(HostContext& shared, LocalReplicas& local);
 
-  // The catalogue may have changed.
+  // The cluster metadata may have changed.
   void reconcile();
-  // A group has removed its replica here (HostedGroup::removed()). From any thread.
+  // A group has removed its replica here (HostedGroup::removed()). May be called from any thread.
   void on_removed();
-  // Finishes what is under way, then calls `stopped` on the lane. From any thread.
+  // Finishes the change in progress, then calls `stopped` on the reactor. May be called from any
+  // thread.
   void stop(Task stopped);
 
  private:
-  // How the replicas here differ from those that the catalogue wants.
+  // How the replicas here differ from those that the cluster metadata specifies.
   struct Difference {
     std::vector<HostedGroup*> unwanted;
-    // Another replica of one of these groups is wanted here. The group may keep the old one, which
-    // is as good (membership_reconciler.h): then the difference stays.
+    // Groups for which a different replica is assigned to this node. The group may keep the old
+    // one, which is equivalent (membership_reconciler.h); the difference then persists.
     std::vector<HostedGroup*> replaced;
     std::vector<storage::LocalReplica> missing;
     [[nodiscard]] bool empty() const {
@@ -93,24 +98,24 @@ class ReplicaReconciler {
     }
   };
   [[nodiscard]] Difference difference() const;
-  // Begins the next change. The catalogue must be the newest one.
+  // Starts the next change. The local metadata must be current.
   void step();
   void make(const storage::LocalReplica& replica);
   void install_new(std::shared_ptr<OpenedGroup> opened);
   void stop_replica(HostedGroup* hosted_group);
   void delete_files(HostedGroup* hosted_group);
-  // The change under way has ended.
+  // The change in progress has ended.
   void done(const Result<void>& outcome, const std::string& what);
-  // Changes the table of the seats in use.
+  // Updates the router's table of hosted groups.
   void publish(GroupId group, HostedGroup* hosted_group);
 
   HostContext& shared_;
   LocalReplicas& local_;
   const std::unique_ptr<Env> env_;
-  // Every seat that was made here; other threads may still use one that is not in use any more.
+  // Every HostedGroup created here. Other threads may still use one that is no longer active.
   std::vector<std::unique_ptr<HostedGroup>> hosted_groups_;
   bool busy_ = false;
-  // A seat that was stopped, and when its files are deleted.
+  // A hosted group that was stopped, and when its files are deleted.
   HostedGroup* stopped_replica_ = nullptr;
   std::int64_t delete_at_ = 0;
   std::string reported_;

@@ -86,7 +86,8 @@ Result<StreamSettings> requested_settings(const CreateStreamRequest& request, st
 }
 
 // The shards of the streams that were created or changed since `before`. Returns nothing if the
-// groups must compare all their shards with the catalogue: a stream was deleted or a shard moves.
+// groups must compare all their shards with the cluster metadata: a stream was deleted or a shard
+// moves.
 std::optional<GroupShards> changed_shards(const net::RoutingTable& table,
                                           const net::RoutingTable& before) {
   GroupShards shards;
@@ -108,13 +109,13 @@ GroupShards all_shards(const net::RoutingTable& table) {
   return shards;
 }
 
-// A group that another node leads is looked after there; whoever begins to lead it looks again.
+// A group led by another node is reconciled there, and every new leader reconciles again.
 bool led_elsewhere(DataGroup& group) {
   const Replica& replica = group.replica();
   return !replica.admitting() && replica.refusal().code() == Errc::kNotLeader;
 }
 
-// What is left undone here is found by the next round of whoever leads.
+// Treats kNotLeader as success, because the leader's next round does the remaining work.
 Reply<Done> led_elsewhere_is_fine(Reply<Done> reply) {
   return [reply = std::move(reply)](std::expected<Done, Refusal> outcome) mutable {
     const bool elsewhere = !outcome && outcome.error().error.code() == Errc::kNotLeader;
@@ -122,15 +123,16 @@ Reply<Done> led_elsewhere_is_fine(Reply<Done> reply) {
   };
 }
 
-// The catalogue has the stream as it was asked for: this is no failure to make or change it.
+// The error for shards that lag behind the metadata. The stream itself was created or changed as
+// requested.
 std::unexpected<Refusal> unsettled(const Refusal& refusal, std::string_view stream,
                                    std::string_view state) {
   const Error& why = refusal.error;
   return refuse(why.code() == Errc::kHalted ? Errc::kHalted : Errc::kUnknownOutcome,
-                fmt::format("stream '{}' is {} yet: {}", stream, state, why.describe()));
+                fmt::format("stream '{}' was {} yet: {}", stream, state, why.describe()));
 }
 
-// One answer out of several.
+// Combines the replies of several groups.
 struct Gathered {
   std::size_t open = 0;
   std::optional<Refusal> refusal;
@@ -188,10 +190,10 @@ void MetaGroup::begin() {
   reconciled_ = nullptr;
   const auto go_on = [this](const std::expected<Done, Refusal>& outcome) {
     if (!outcome) {
-      // Another leader tries by itself; this one again, as long as it leads.
+      // Retry while this replica leads. A new leader retries on its own.
       if (!std::exchange(begin_failed_, true)) {
         env_.report(Severity::kError,
-                    fmt::format("the cluster is not initialised yet, trying again: {}",
+                    fmt::format("cannot initialize the cluster; retrying: {}",
                                 outcome.error().error.describe()));
       }
       if (replica_.admitting()) {
@@ -224,7 +226,7 @@ void MetaGroup::on_leadership_lost() {
 }
 
 void MetaGroup::on_applied(const Entry& entry) {
-  // A recovery from a lost quorum passes ids over.
+  // A recovery from a lost quorum skips a range of ids.
   if (entry.header.kind == EntryKind::kMembership) publish();
   if (entry.header.kind != EntryKind::kCommand) return;
   publish();
@@ -242,7 +244,7 @@ void MetaGroup::on_applied(const Entry& entry) {
     next_placement_ = 0;
     replica_.wake_by(env_.now().monotonic_us);
   }
-  // Alone, whoever asked for the change sees to the shards.
+  // In a single-node cluster, the request that made the change updates the shards.
   if (!replica_.alone()) reconcile_changes_at(env_.now().monotonic_us + kReconcileSoonUs);
 }
 
@@ -265,7 +267,7 @@ void MetaGroup::reconcile_changes_at(std::int64_t monotonic_us) {
 }
 
 void MetaGroup::when_current(std::int64_t deadline_monotonic_us, ReadWaiters::Callback use) {
-  // Alone, nobody else can have changed it.
+  // In a single-member group, no other node can have changed the metadata.
   if (replica_.leads_alone()) return use({});
   replica_.confirm_read(deadline_monotonic_us, std::move(use));
 }
@@ -324,12 +326,12 @@ void MetaGroup::propose(Payload command, std::int64_t deadline_monotonic_us, Rep
   const auto understood =
       check_command_supported(state_->map().nodes(), command_version_of(command));
   if (!understood) return reply(refuse(understood.error()));
-  if (!replica_.can_wait()) return reply(refuse(Errc::kOverloaded, "too many requests wait"));
+  if (!replica_.can_wait()) return reply(refuse(Errc::kOverloaded, "too many pending requests"));
   const storage::SpaceStatus space = replica_.space(command.size(), use);
   if (space != storage::SpaceStatus::kReady) {
     if (const auto stall = replica_.checkpoint_stall()) return reply(refuse(*stall));
     if (space == storage::SpaceStatus::kPreparing) {
-      return reply(refuse(Errc::kUnavailable, "room for the catalogue is being made; retry"));
+      return reply(refuse(Errc::kUnavailable, "the metadata log is waiting for space; retry"));
     }
     return reply(refuse(replica_.space_error()));
   }
@@ -339,9 +341,9 @@ void MetaGroup::propose(Payload command, std::int64_t deadline_monotonic_us, Rep
       *id, deadline_monotonic_us, [reply = std::move(reply)](ProposalOutcome outcome) mutable {
         if (outcome == ProposalOutcome::kApplied) return reply(Done{});
         if (outcome == ProposalOutcome::kLost) {
-          return reply(refuse(Errc::kNotLeader, "the catalogue was not changed; retry"));
+          return reply(refuse(Errc::kNotLeader, "the cluster metadata was not changed; retry"));
         }
-        reply(refuse(Errc::kUnknownOutcome, "whether the catalogue was changed is not known"));
+        reply(refuse(Errc::kUnknownOutcome, "the metadata change may or may not have been committed"));
       });
   CHECK(waits.has_value());
 }
@@ -353,7 +355,7 @@ void MetaGroup::request_groups(const GroupShards& shards, const GroupRequest& as
   gathered->open = shards.size();
   gathered->done = std::move(done);
   const auto answered = [gathered](std::expected<Done, Refusal> outcome) {
-    // A halted group must not hide that another one wants to be asked again.
+    // A halted group must not mask another group's retryable error.
     const bool open = gathered->refusal && gathered->refusal->error.code() != Errc::kHalted;
     if (!outcome && !open) gathered->refusal = std::move(outcome.error());
     if (--gathered->open > 0) return;
@@ -364,7 +366,7 @@ void MetaGroup::request_groups(const GroupShards& shards, const GroupRequest& as
     }
   };
   for (const auto& [group, settings] : shards) {
-    // Back on this lane before the count is touched.
+    // Return to this reactor before touching the count.
     const auto back = [this, answered,
                        alive = lifetime_.flag()](std::expected<Done, Refusal> outcome) {
       env_.post([answered, alive, outcome = std::move(outcome)]() mutable {
@@ -374,7 +376,7 @@ void MetaGroup::request_groups(const GroupShards& shards, const GroupRequest& as
     const auto sent = router_.on_group(
         group, [ask, settings, back](DataGroup& data_group) { ask(data_group, settings, back); });
     if (sent) continue;
-    // Without a replica here the group is led elsewhere, and looked after there.
+    // A group without a local replica is led and reconciled elsewhere.
     const bool elsewhere = sent.error().error.code() == Errc::kNotLeader;
     back(elsewhere ? std::expected<Done, Refusal>(Done{}) : std::unexpected(sent.error()));
   }
@@ -382,7 +384,7 @@ void MetaGroup::request_groups(const GroupShards& shards, const GroupRequest& as
 
 void MetaGroup::reconcile(std::int64_t deadline_monotonic_us, Reply<Done> done) {
   reconciling_ = true;
-  // What changes from here on asks for another round.
+  // Any change from here on triggers another round.
   dirty_ = false;
   when_current(deadline_monotonic_us,
                [this, deadline_monotonic_us, done = std::move(done)](Result<void> current) mutable {
@@ -399,7 +401,7 @@ void MetaGroup::reconcile_now(std::int64_t deadline_monotonic_us, Reply<Done> do
   auto changed = before != nullptr ? changed_shards(*table, *before) : std::nullopt;
   const bool all = !changed;
   GroupShards shards = all ? all_shards(*table) : *std::move(changed);
-  // A halted group cannot be helped, and must not keep the node busy.
+  // Skip groups that could not be opened, so that they do not cause endless retries.
   std::erase_if(shards, [this](const auto& each) {
     const HostedGroup* const hosted_group = router_.hosted_group(each.first);
     return hosted_group == nullptr || hosted_group->group() == nullptr;
@@ -409,8 +411,8 @@ void MetaGroup::reconcile_now(std::int64_t deadline_monotonic_us, Reply<Done> do
       [deadline_monotonic_us, table, all](
           DataGroup& group, const std::vector<ShardSettings>& wanted, Reply<Done> reply) {
         if (led_elsewhere(group)) return reply(Done{});
-        // One that hands its leadership over refuses too, and is asked again: it may keep it, and
-        // then nobody begins to lead.
+        // A leader that is transferring leadership also refuses, and is retried. The transfer may
+        // fail, and then no new leader would reconcile.
         if (!all) return group.open_shards(wanted, deadline_monotonic_us, std::move(reply));
         group.reconcile(wanted, *table, deadline_monotonic_us, std::move(reply));
       },
@@ -418,7 +420,7 @@ void MetaGroup::reconcile_now(std::int64_t deadline_monotonic_us, Reply<Done> do
        done = std::move(done)](const std::expected<Done, Refusal>& outcome) mutable {
         reconciling_ = false;
         const std::int64_t again = env_.now().monotonic_us + kReconcileIntervalUs;
-        // A group that was halted meanwhile is not asked again.
+        // A group that has halted meanwhile is not retried.
         if (!outcome && outcome.error().error.code() != Errc::kHalted) reconcile_at(again);
         if (state_->table()->epoch() != epoch) reconcile_changes_at(again);
         done(outcome);
@@ -481,7 +483,7 @@ void MetaGroup::created(const CreateStreamRequest& request, bool existed,
                  reply = std::move(reply)](const std::expected<Done, Refusal>& settled) mutable {
                   if (!settled)
                     return reply(unsettled(settled.error(), outcome.stream.name,
-                                           "made, but not all its shards are open"));
+                                           "created, but not all its shards are open"));
                   reply(std::move(outcome));
                 });
 }
@@ -504,7 +506,7 @@ void MetaGroup::settle_shards(const net::StreamRoute& stream, std::int64_t deadl
 
 void MetaGroup::change_stream(const ChangeStreamRequest& request, Reply<net::StreamRoute> reply) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
-  // On a full disk this is how space comes back.
+  // Use the reserve, because lowering retention is how a full disk is freed.
   propose(
       encode_change_stream({.name = request.name,
                             .retention_ms = request.retention_ms,
@@ -522,7 +524,7 @@ void MetaGroup::change_stream(const ChangeStreamRequest& request, Reply<net::Str
                           const std::expected<Done, Refusal>& settled) mutable {
                         if (!settled)
                           return reply(unsettled(settled.error(), stream.name,
-                                                 "changed, but not all its shards"));
+                                                 "changed, but not all its shards are updated"));
                         reply(stream);
                       });
       },
@@ -584,7 +586,7 @@ void MetaGroup::add_node(const AddNodeRequest& request, Reply<JoinOutcome> reply
     if (!same_address || node.replica.incarnation == request.incarnation) continue;
     if (is_responsive(node.replica)) {
       return reply(
-          refuse(Errc::kUnavailable, fmt::format("node {} at {} was heard of a moment ago; retry",
+          refuse(Errc::kUnavailable, fmt::format("node {} at {} was recently active; retry",
                                                  node.replica.node.value(), node.address)));
     }
     replaces = node.replica.node;
@@ -597,7 +599,7 @@ void MetaGroup::add_node(const AddNodeRequest& request, Reply<JoinOutcome> reply
             JoinOutcome joined{.cluster = identity_.cluster,
                                .node = std::get<NodeAdded>(became).id,
                                .first_members = identity_.members};
-            // The identity of a node that began a cluster alone names nobody.
+            // The identity of a node that started a cluster alone lists no members.
             if (joined.first_members.empty()) joined.first_members = {replica_.core().self()};
             reply(std::move(joined));
           });
@@ -612,13 +614,13 @@ std::string MetaGroup::removal_advice(const net::NodeRoute& node) const {
     return voter != node.replica && is_responsive(voter);
   });
   if (2 * static_cast<std::size_t>(others) > voters.size()) {
-    return fmt::format("node {} at {} answers; stop it first", id, node.address);
+    return fmt::format("node {} at {} is still running; stop it first", id, node.address);
   }
   return fmt::format(
-      "node {} at {} answers, and the cluster has no quorum without it; {}, then stop it", id,
+      "node {} at {} is still running, and the cluster has no quorum without it; {}, then stop it", id,
       node.address,
       allocator_.can_drain(node.replica.node) ? fmt::format("run 'logctl node drain {}'", id)
-                                              : "start or replace the nodes that do not answer");
+                                              : "start or replace the unreachable nodes");
 }
 
 void MetaGroup::report_unavailable(const Now& now) {
@@ -639,15 +641,14 @@ void MetaGroup::report_unavailable(const Now& now) {
   if (replica_.core().leader() || replica_.halted()) {
     leaderless_since_.reset();
     if (std::exchange(reported_leaderless_, false) && !replica_.halted())
-      env_.report(Severity::kInfo, "group 0 has a leader again");
+      env_.report(Severity::kInfo, "the metadata group has a leader again");
     return;
   }
   if (!leaderless_since_) leaderless_since_ = now.monotonic_us;
   if (now.monotonic_us - *leaderless_since_ < kLeaderlessUs ||
       std::exchange(reported_leaderless_, true))
     return;
-  env_.report(Severity::kWarn, fmt::format("{}. 'logctl cluster status' shows which nodes "
-                                           "answer, and whether this one is still a member",
+  env_.report(Severity::kWarn, fmt::format("{}. Run 'logctl cluster status' to see which nodes are reachable and whether this one is still a member",
                                            replica_.refusal().message()));
 }
 
@@ -688,8 +689,7 @@ std::optional<std::int64_t> MetaGroup::place_if_due(const Now& now) {
   if (places.size() > kPlacementsPerCommandMax) places.resize(kPlacementsPerCommandMax);
   for (const GroupReplicas& placement : places) {
     if (!placement.stalled) continue;
-    env_.report(Severity::kWarn, fmt::format("group {}: node {} does not answer, so the replica "
-                                             "that it was to receive goes to another node",
+    env_.report(Severity::kWarn, fmt::format("group {}: node {} is not responding; placing its new replica on another node",
                                              placement.group.value(), placement.stalled->value()));
   }
   placing_ = true;
@@ -749,7 +749,7 @@ void MetaGroup::note_node(const net::NodeRoute& hello_route) {
   const auto known =
       std::ranges::find(table->nodes(), hello_route.replica, &net::NodeRoute::replica);
   if (known == table->nodes().end()) {
-    // After a start, nodes say hello before this one has read the catalogue.
+    // After a start, hellos may arrive before this node has applied the metadata.
     const bool may_be_member = !replica_.admitting() && last_hellos_.size() < ClusterMap::kNodesMax;
     if (may_be_member) last_hellos_.insert_or_assign(hello_route.replica.node, hello_route);
     return;
@@ -785,7 +785,7 @@ void MetaGroup::record_token(const Now& now) {
           [this](const std::expected<Done, Refusal>& /*outcome*/) { setting_token_ = false; });
 }
 
-// The ids that group 0 gives out (declared in meta_group.h).
+// ---------------------------------------------------------------- id allocation
 
 std::uint64_t MetaGroup::pick_id() const {
   const Now now = env_.now();
@@ -797,7 +797,7 @@ std::uint64_t MetaGroup::pick_id() const {
 void MetaGroup::new_producer(std::int64_t deadline_monotonic_us, Reply<ProducerId> reply) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
   if (producers_waiting_.size() >= kProducersWaitingMax) {
-    return reply(refuse(Errc::kOverloaded, "too many producers wait for an id; retry"));
+    return reply(refuse(Errc::kOverloaded, "too many producers are waiting for an id; retry"));
   }
   producers_waiting_.push_back(std::move(reply));
   serve_producers();
@@ -816,7 +816,7 @@ void MetaGroup::allocate_producers(std::int64_t deadline_monotonic_us) {
               producers_left_ = block->count;
               next_producer_ = block->first;
               serve_producers();
-              // More may wait than a block holds.
+              // More clients may be waiting than one block can serve.
               return allocate_producers(env_.now().monotonic_us + kOwnDeadlineUs);
             }
             for (auto& waiting : std::exchange(producers_waiting_, {})) {
@@ -826,8 +826,9 @@ void MetaGroup::allocate_producers(std::int64_t deadline_monotonic_us) {
 }
 
 void MetaGroup::serve_producers() {
-  // Another leader has taken a block since: shards that have forgotten ids of that one would refuse
-  // what is left of this one, for they know only how far they have forgotten.
+  // Discard the rest of the block if another leader has since allocated a newer one. Shards track
+  // only the highest evicted id, so after evicting an id of the newer block they would refuse
+  // these.
   if (next_producer_.value() + producers_left_ * kIdsPerProducer !=
       state_->next_producer().value()) {
     producers_left_ = 0;
@@ -845,7 +846,7 @@ void MetaGroup::serve_producers() {
 
 void MetaGroup::change_users(Payload command, std::int64_t deadline_monotonic_us,
                              Reply<Router::UsersPtr> reply) {
-  // A full disk must not keep administrators from taking rights away.
+  // A full disk must not prevent administrators from revoking permissions.
   propose(
       std::move(command), deadline_monotonic_us,
       [this, reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
@@ -859,7 +860,7 @@ void MetaGroup::change_users(Payload command, std::int64_t deadline_monotonic_us
 
 void MetaGroup::change_moves(Payload command, std::int64_t deadline_monotonic_us,
                              Reply<Done> reply) {
-  // Shards can leave a full disk.
+  // Use the reserve, so that shards can be moved off a full disk.
   propose(
       std::move(command), deadline_monotonic_us,
       [this, known = state_->table()->epoch(),

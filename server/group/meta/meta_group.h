@@ -1,5 +1,7 @@
 #pragma once
 
+// The metadata group (group ID 0), which stores the cluster metadata and serves all changes to it.
+
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -36,7 +38,7 @@
 
 namespace lignum::server {
 
-// The settings of a new stream that the request does not give.
+// Default settings for new streams.
 struct MetaDefaults {
   std::uint32_t shards = 4;
   std::int64_t retention_ms = -1;
@@ -49,7 +51,7 @@ struct CreateStreamRequest {
   std::optional<std::int64_t> retention_ms;
   std::optional<std::int64_t> retention_bytes;
   std::int64_t deadline_monotonic_us = 0;
-  // The node makes it for itself, so it may have a reserved name.
+  // True for an internal stream, which may have a reserved name.
   bool internal = false;
   // Topic settings. They take precedence over the retention above.
   ConfigChanges config{};
@@ -89,7 +91,7 @@ struct AddNodeRequest {
   std::int64_t deadline_monotonic_us = 0;
 };
 
-// The facts that a new node needs to create its data directory.
+// The information that a new node needs to create its data directory.
 struct JoinOutcome {
   storage::ClusterId cluster;
   NodeId node;
@@ -97,34 +99,34 @@ struct JoinOutcome {
   std::vector<ReplicaId> first_members;
 };
 
-// Group 0: the catalogue of streams, the placement of their shards, blocks of producer ids, and the
-// users.
+// The Raft group that stores the streams, the placement of their shards, blocks of producer ids,
+// and the users.
 //
-// Owned by the group's seat. Stays on one lane, where every method is called. A change is proposed
-// as a command and decided when the command is applied. The reply shows the catalogue right after
-// that. After each change the router gets the new routing table.
+// Owned by its HostedGroup. All methods are called on one reactor. A change is proposed as a
+// command and decided when the command is applied. The reply reflects the metadata immediately
+// after that. After each change the router gets the new routing table.
 //
-// The meta group starts after the data groups have settled. Without other members, it has settled
-// when the cluster is initialised and the data groups have been reconciled once.
+// The metadata group starts after the data groups have settled. Without other members, it has
+// settled when the cluster is initialized and the data groups have been reconciled once.
 //
-// A stream is created in two steps: the command here, then its shards in their groups. Then the
-// reply is sent. A crash or a full disk may prevent the second step, so the data groups are
-// reconciled: each gets the full list of its shards, opens missing ones and drops those of deleted
-// streams. This happens at every start, and every kReconcileIntervalUs while something is known to
-// be missing. It is idempotent. Halted groups are left alone. If streams were only created or
-// changed since the last round, a round covers only these.
+// A stream is created in two steps before the reply is sent: the command is applied here, then the
+// shards are opened in their groups. A crash or a full disk may prevent the second step, so the
+// data groups are reconciled: each gets the full list of its shards, opens missing ones and drops
+// those of deleted streams. Reconciliation is idempotent and skips halted groups. It runs at every
+// start, and every kReconcileIntervalUs while something is known to be missing. If streams were
+// only created or changed since the last round, a round covers only those.
 //
-// With several nodes, each node reconciles the data groups that it leads, so group 0 need not know
-// their leaders. The node uses its own copy of the catalogue, after a read index has confirmed that
-// it is current. The reply to a create request may come before shards on other leaders are open;
-// until then requests for them get kUnavailable.
+// With several nodes, each node reconciles the data groups that it leads, so the metadata group
+// need not know their leaders. The node uses its local metadata after a read index has confirmed
+// that it is current. The reply to a create request may arrive before shards on other leaders are
+// open; until then requests for them get kUnavailable.
 class MetaGroup final : public Group {
  public:
   static constexpr std::int64_t kReconcileIntervalUs = 1'000'000;
-  // Catalogue changes within this time are reconciled together.
+  // Metadata changes within this time are reconciled together.
   static constexpr std::int64_t kReconcileSoonUs = 20'000;
   static constexpr std::int64_t kBeginRetryUs = 1'000'000;
-  // Group 0 reserves ids for this many producers at once. Ids left at a restart are never used.
+  // Number of producer ids reserved at a time. Ids that remain at a restart are never used.
   static constexpr std::uint32_t kProducerBlock = 1000;
   // Limit for clients that wait until ids are reserved.
   static constexpr std::size_t kProducersWaitingMax = 10'000;
@@ -137,15 +139,15 @@ class MetaGroup final : public Group {
     // The data groups in the data directory, for the first command of a cluster.
     std::vector<GroupId> data_groups;
     MetaDefaults defaults;
-    // See Placer.
+    // See ReplicaAllocator.
     std::int64_t replace_after_us = 0;
     // See GroupHostDeps.
     std::string cluster_key;
     // The sizes of the shards on this node.
     StreamSizes& sizes;
-    // Called on the lane when the replica was halted because its log cannot be read.
+    // Called on the reactor when the replica was halted because its log cannot be read.
     std::function<void()> on_corruption = [] {};
-    // Called on the lane after a start, and when the routing table was replaced.
+    // Called on the reactor after a start, and when the routing table was replaced.
     std::function<void()> metadata_changed = [] {};
   };
   // `router` must outlive the group.
@@ -155,7 +157,7 @@ class MetaGroup final : public Group {
 
   void receive(net::PeerMessage message) override;
 
-  // Initialises the cluster if that was never done, then reconciles the data groups.
+  // Initializes the cluster if that was never done, then reconciles the data groups.
   void begin();
   void start(Task settled) override;
   // Reconciles soon, for example because this node begins to lead a data group.
@@ -169,39 +171,40 @@ class MetaGroup final : public Group {
   void delete_stream(const std::string& name, std::int64_t deadline_monotonic_us,
                      Reply<StreamId> reply);
   // Adds a node without data to the cluster. The same incarnation gets the same id again. If a
-  // member with the same address does not answer, the new node replaces it. Groups use the node
+  // member with the same address does not respond, the new node replaces it. Groups use the node
   // once its address is known. kUnsupported if it runs an older version than all members.
   void add_node(const AddNodeRequest& request, Reply<JoinOutcome> reply);
-  // Removes a node that does not answer. Its replicas stay members until others replace them.
+  // Removes a node that does not respond. Its replicas stay members until others replace them.
   void remove_node(NodeId node, std::int64_t deadline_monotonic_us, Reply<Done> reply);
   // Moves the replicas of a node to other nodes. Replies with the moves. kInvalidArgument unless
   // three other nodes remain, or exactly one: then the cluster shrinks to that node.
   void drain_node(const DrainNodeRequest& request, Reply<std::vector<ReplicaMove>> reply);
-  // A group that this node leads waits for a learner on `node` that does not reply. Passes that on
-  // to the leader of group 0, which places the replica elsewhere.
+  // Reports that a group led by this node is waiting for an unresponsive learner on `node`. The
+  // report is forwarded to the metadata leader, which places the replica elsewhere.
   void note_stalled(GroupId group, NodeId node);
   // Adds data groups. Replies with the new number of data groups.
   void add_groups(std::uint32_t count, std::int64_t deadline_monotonic_us,
                   Reply<std::uint32_t> reply);
-  // Handles the hello of a node. If it is a member and the catalogue differs, the leader updates
-  // the catalogue, and tries again until that succeeds.
+  // Handles the hello of a node. If it is a member and the cluster metadata differs, the leader
+  // updates it, and retries until that succeeds.
   void note_node(const net::NodeRoute& hello_route);
-  // Carries out a command of server/state/meta/user_table.h, and replies with the users right after
-  // it. The errors are those of UserTable::apply().
+  // Executes a command of server/state/meta/user_table.h, and replies with the resulting users. The
+  // errors are those of UserTable::apply().
   void change_users(Payload command, std::int64_t deadline_monotonic_us,
                     Reply<Router::UsersPtr> reply);
-  // Carries out a command of server/state/meta/move_table.h. The errors are those of
+  // Executes a command of server/state/meta/move_table.h. The errors are those of
   // MoveTable::apply().
   void change_moves(Payload command, std::int64_t deadline_monotonic_us, Reply<Done> reply);
   [[nodiscard]] const MoveTable& moves() const { return state_->moves(); }
-  // Decides where replicas lie; the balancer tells it about the disks.
+  // Decides replica placement. The balancer supplies it with disk usage.
   [[nodiscard]] ReplicaAllocator& allocator() { return allocator_; }
-  // Records the hour in which a key was used, unless that is known. Other nodes tell the leader.
+  // Records the hour in which a key was used, unless it is already recorded. Followers forward this
+  // to the leader.
   void note_key_use(const std::string& user, std::uint32_t number);
   // Replies with an id that no producer ever had, not even in a history that was rolled back.
   void new_producer(std::int64_t deadline_monotonic_us, Reply<ProducerId> reply);
 
-  // Calls `use` when the catalogue on this node and the router's table contain everything that was
+  // Calls `use` when the local metadata and the router's table contain everything that was
   // committed on any node before the call. If that cannot be confirmed, calls it with the error.
   void when_current(std::int64_t deadline_monotonic_us, ReadWaiters::Callback use);
 
@@ -225,9 +228,10 @@ class MetaGroup final : public Group {
 
   // Handles the last hellos again, and forgets those of nodes that are not members.
   void note_nodes_again();
-  // True if this node runs with a token that group 0 has not recorded: the first one, or a new one.
+  // True if this node runs with a token that the metadata group has not recorded: the first one, or
+  // a new one.
   [[nodiscard]] bool token_unrecorded() const;
-  // Tries again until all members understand the command.
+  // Retries until all members understand the command.
   void record_token(const Now& now);
   // Proposes a command and replies when it is applied. kUnsupported if a member does not understand
   // the command, because its replica would halt.
@@ -236,19 +240,21 @@ class MetaGroup final : public Group {
   void publish();
   // This leader has heard from the node within the last election timeout.
   [[nodiscard]] bool is_responsive(const ReplicaId& node) const;
-  // Why a node that answers cannot be removed, and what to do first.
+  // Explains why a responsive node cannot be removed, and what to do first.
   [[nodiscard]] std::string removal_advice(const net::NodeRoute& node) const;
-  // Logs once why this node cannot serve: group 0 has no leader, or the node was removed.
+  // Logs once why this node cannot serve: the metadata group has no leader, or the node was
+  // removed.
   void report_unavailable(const Now& now);
   // Sends every data group the list of its shards. Calls `done` when all have replied. Groups that
   // another node leads are reconciled there.
   void reconcile(std::int64_t deadline_monotonic_us, Reply<Done> done);
-  // The same, after the catalogue on this node was confirmed to be current.
+  // Like reconcile(), once the local metadata is confirmed to be current.
   void reconcile_now(std::int64_t deadline_monotonic_us, Reply<Done> done);
   // Schedules a round over all streams, or over those that have changed since the last round.
   void reconcile_at(std::int64_t monotonic_us);
   void reconcile_changes_at(std::int64_t monotonic_us);
-  // Asks several groups and replies once, with a refusal if there was one.
+  // request_groups() sends a request to several groups and replies once, with a refusal if any
+  // group refused.
   using GroupRequest =
       std::function<void(DataGroup&, const std::vector<ShardSettings>&, Reply<Done>)>;
   void request_groups(const std::map<GroupId, std::vector<ShardSettings>>& shards,
@@ -281,18 +287,18 @@ class MetaGroup final : public Group {
   MetaDefaults defaults_;
   const std::string cluster_key_;
   bool setting_token_ = false;
-  // The last hello of each node. A new leader of group 0 records them in the catalogue.
+  // The last hello of each node. A new metadata leader records them in the cluster metadata.
   std::map<NodeId, net::NodeRoute> last_hellos_;
-  // The catalogue could not be updated after a hello.
+  // The cluster metadata could not be updated after a hello.
   bool hello_unrecorded_ = false;
   const std::function<void()> metadata_changed_;
-  // Data groups may differ from the catalogue.
+  // Data groups may differ from the cluster metadata.
   bool dirty_ = true;
-  // The catalogue of the last round. Null: the next round covers all streams.
+  // The routing table of the last round. If null, the next round covers all streams.
   Router::TablePtr reconciled_;
   bool reconciling_ = false;
   std::int64_t next_reconcile_ = 0;
-  // Leader only: when begin() is tried again.
+  // Leader only: when begin() is retried.
   std::optional<std::int64_t> begin_at_;
   bool begin_failed_ = false;
   // Ids from this one on are reserved for `producers_left_` producers.

@@ -84,7 +84,7 @@ std::vector<PlacementNode> ReplicaAllocator::nodes(const std::vector<NodeId>& lo
   std::vector<PlacementNode> nodes;
   for (const net::NodeRoute& node : map_.nodes()) {
     const NodeId id = node.replica.node;
-    // It has joined, and never said hello.
+    // The node has joined but never sent a hello.
     if (node.address.empty() && replicas_on(id) == 0) continue;
     nodes.push_back({.node = id,
                      .zone = node.zone,
@@ -103,7 +103,7 @@ std::vector<NodeId> ReplicaAllocator::lost_nodes(const Now& now) {
   for (const raft::PeerStatus& peer : replica_.core().peers()) {
     const NodeId node = peer.replica.node;
     if (peer.recently_active) continue;
-    // Some have left the cluster, and their successors in group 0 are not there yet.
+    // Skip peers that have left the cluster but are not yet replaced in the metadata group.
     const auto& members = map_.nodes();
     if (std::ranges::find(members, peer.replica, &net::NodeRoute::replica) == members.end())
       continue;
@@ -140,7 +140,8 @@ std::vector<GroupReplicas> ReplicaAllocator::next(const Now& now) {
     }
   }
   const std::vector<PlacementNode> all = nodes(lost);
-  // A node that has not answered would look empty, and get back the replicas that it gave away.
+  // A node that has not reported its disk usage would look empty, and would get back the replicas
+  // that were moved off it.
   const auto is_measured = [this](const PlacementNode& node) {
     return node.leaving || (disks_ && (disks_->complete || disks_->nodes.contains(node.node)));
   };
@@ -160,8 +161,8 @@ std::vector<GroupReplicas> ReplicaAllocator::place_new_groups(std::size_t count)
   }
   std::vector<GroupReplicas> placed = place_replicas(responsive, now);
   std::erase_if(placed, [last](const GroupReplicas& group) { return group.group <= last; });
-  // If one of two voters were lost, the group could not begin. So it begins with one, and gets the
-  // others like every group.
+  // With two voters, losing either would prevent the group from starting. It therefore starts with
+  // one and grows like any other group.
   for (GroupReplicas& group : placed) {
     if (group.nodes.size() < kReplicasPerGroup)
       group.nodes.erase(group.nodes.begin() + 1, group.nodes.end());

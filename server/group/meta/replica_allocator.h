@@ -1,5 +1,7 @@
 #pragma once
 
+// Replica placement on the metadata leader.
+
 #include <cstdint>
 #include <map>
 #include <optional>
@@ -22,23 +24,23 @@ struct ReplicaMove {
   NodeId to;
 };
 
-// What the nodes have last said about their disks.
+// The disk usage last reported by the nodes.
 struct DiskUsage {
-  // Only with `disk_bytes` and `other_bytes`.
+  // Only `disk_bytes` and `other_bytes` are set.
   std::map<NodeId, PlacementNode> nodes;
-  // The largest replica of each group.
+  // The size of the largest replica of each group.
   std::map<GroupId, std::uint64_t> group_bytes;
-  // Full disks give replicas away.
+  // Whether to move replicas off full disks.
   bool relieve_full_disks = true;
-  // Every node has answered.
+  // True if every node has reported.
   bool complete = true;
 };
 
-// Decides on which nodes the replicas of all groups should be, for the leader of group 0.
+// Decides which nodes should host the replicas of each group.
 //
-// The algorithm is in placement.h. This class knows the nodes: which are draining, and
-// which have been silent for so long that their replicas are replaced. Owned by the meta group,
-// called on its lane.
+// The algorithm is in placement.h. This class tracks the nodes: which are draining, and which have
+// been unresponsive for so long that their replicas are replaced. Owned by the metadata group;
+// called on its reactor.
 class ReplicaAllocator {
  public:
   static constexpr std::int64_t kTickUs = 1'000'000;
@@ -46,8 +48,8 @@ class ReplicaAllocator {
   // this long. A restart takes less, so it does not discard the copy.
   static constexpr std::int64_t kRetargetAfterUs = 10'000'000;
 
-  // The replicas of a node that was silent for `replace_after_us` are replaced. Both references
-  // must outlive the placer.
+  // The replicas of a node that has been unresponsive for `replace_after_us` are replaced. Both
+  // references must outlive this object.
   ReplicaAllocator(const Replica& replica, const ClusterMap& map, std::int64_t replace_after_us)
       : replica_(replica), map_(map), replace_after_us_(replace_after_us) {}
 
@@ -57,8 +59,8 @@ class ReplicaAllocator {
     stalled_.clear();
     disks_.reset();
   }
-  // From now on a new leader evens nothing out before set_disks(): it could move replicas back to a
-  // full disk.
+  // Makes a new leader postpone rebalancing until set_disks() is called. Otherwise it could move
+  // replicas back to a full disk.
   void expect_disks() { expects_disks_ = true; }
   void set_disks(DiskUsage disks) { disks_ = std::move(disks); }
   // The leader of `group` waits for a learner on `node` that does not reply.
@@ -70,7 +72,7 @@ class ReplicaAllocator {
   // every kTickUs while active(). If only one node is not drained, it gets the only replica of
   // every group. GroupReplicas::stalled is set where that node is replaced.
   [[nodiscard]] std::vector<GroupReplicas> next(const Now& now);
-  // The nodes for `count` new groups: three nodes that answer, or one if there are fewer.
+  // The nodes for `count` new groups: three responsive nodes, or one if there are fewer.
   [[nodiscard]] std::vector<GroupReplicas> place_new_groups(std::size_t count) const;
   // The moves if `node` were drained. Empty if it has no replicas.
   [[nodiscard]] std::vector<ReplicaMove> moves_without(NodeId node) const;
@@ -85,7 +87,7 @@ class ReplicaAllocator {
   [[nodiscard]] std::size_t replicas_on(NodeId node) const;
   [[nodiscard]] std::vector<PlacementNode> nodes(const std::vector<NodeId>& lost) const;
   [[nodiscard]] std::vector<GroupReplicas> placements() const;
-  // The nodes that should have no replicas because they do not answer: the one that was silent for
+  // The nodes that should have no replicas because they do not respond: the one that was silent for
   // too long, and all silent ones without replicas. No node counts as silent for too long while a
   // second one with replicas is silent, because then the network may be at fault.
   [[nodiscard]] std::vector<NodeId> lost_nodes(const Now& now);

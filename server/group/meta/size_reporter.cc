@@ -45,7 +45,7 @@ void SizeReporter::decide(const Now& now, const StreamLimits::LimitOf& limit_of)
     std::size_t parts = 0;
     for (net::StreamExcess& stream : streams) {
       parts += 1 + stream.cuts.size();
-      // The others are sent once these keep within their limits.
+      // The remaining streams are sent once these are within their limits.
       if (parts > net::kExcessMax) break;
       cuts.streams.push_back(std::move(stream));
     }

@@ -1,5 +1,7 @@
 #pragma once
 
+// Connects local shards to cluster-wide size-based retention.
+
 #include <cstdint>
 #include <optional>
 
@@ -12,15 +14,16 @@
 
 namespace lignum::server {
 
-// Brings the sizes of this node's shards to the leader of group 0, and its decisions back.
+// Reports local shard sizes to the metadata leader and receives the trim points for size-based
+// retention.
 //
-// Owned by the meta group, called on its lane. The leader of group 0 decides for all nodes
-// (server/state/meta/stream_limits.h). Without a leader, no record is deleted because of a size.
+// The metadata leader decides for all nodes (server/state/meta/stream_limits.h), so size-based
+// retention pauses while there is none. Owned by MetaGroup; called on its reactor.
 class SizeReporter {
  public:
   static constexpr std::int64_t kTickUs = 500'000;
 
-  // All references must outlive the keeper.
+  // All references must outlive this object.
   SizeReporter(const Replica& replica, StreamSizes& sizes, Env& env)
       : replica_(replica), sizes_(sizes), env_(env) {}
 

@@ -103,7 +103,7 @@ Result<void> set_levels(const Request& request, ingest::InputOptions& options) {
     if (!options.level) {
       return fail(
           Errc::kInvalidArgument,
-          fmt::format("level: '{}' is no level; use debug, info, warn, error or fatal", *level));
+          fmt::format("level: '{}' is not a valid level; use debug, info, warn, error or fatal", *level));
     }
   }
   if (const auto scale = request.parameter("levels")) {
@@ -142,12 +142,12 @@ Result<ingest::InputOptions> input_options(const Request& request) {
 // Collects the records of a body, and charges their memory.
 class BodyRecords {
  public:
-  // Both outlive this object.
+  // `options` and `memory` must outlive this object.
   BodyRecords(const ingest::InputOptions& options, net::MemoryMeter& memory)
       : raw_(options.raw), ingest_(options, writer_name()), charge_(memory) {}
 
   Result<void> add(const ingest::Item& item) {
-    // A raw item is not parsed, but copied and cut into parts.
+    // A raw item is not parsed, but copied and split into parts.
     TRY(charge_.meter().scratch(raw_ ? 2 * item.text.size() : storage::parser_bytes(item.text)));
     TRY_ASSIGN(taken, ingest_.take(item));
     for (Record& record : taken.records) {
@@ -186,7 +186,7 @@ Result<void> read_lines(std::string_view body, ingest::InputFormat format, BodyR
   }
 }
 
-// How the records of a body are written.
+// The format of the records in a body.
 enum class BodyForm : std::uint8_t { kText, kJson, kJsonLines, kOneRecord };
 
 Result<BodyForm> form_of(std::string_view media) {
@@ -197,13 +197,12 @@ Result<BodyForm> form_of(std::string_view media) {
         "application/x-jsonlines", "application/jsonlines"}) {
     if (media == lines) return BodyForm::kJsonLines;
   }
-  // curl -d says that it sends a form.
+  // `curl -d` declares a form by default.
   if (media.empty() || media.starts_with("text/") || media == "application/x-www-form-urlencoded") {
     return BodyForm::kText;
   }
   return fail(Errc::kUnsupported,
-              fmt::format("Content-Type '{}' is unknown here; send application/json, "
-                          "application/x-ndjson, text/plain or application/octet-stream",
+              fmt::format("Content-Type '{}' is not supported; send application/json, application/x-ndjson, text/plain or application/octet-stream",
                           media));
 }
 
@@ -249,13 +248,13 @@ Reply acknowledged(std::uint64_t records, json::array positions, bool duplicate)
   return {.body = json::serialize(out) + "\n"};
 }
 
-// Set if the client marks its records (docs/http.md, safe retries).
+// Returns the key if the client has sent one (docs/http.md, safe retries).
 Result<std::optional<IdempotencyKey>> idempotency_key_of(const Request& request) {
   TRY_ASSIGN(producer, request.number("producer"));
   TRY_ASSIGN(sequence, request.number("sequence"));
   if (!producer && !sequence) return std::nullopt;
   if (!producer || !sequence) {
-    return fail(Errc::kInvalidArgument, "producer and sequence belong together; give both");
+    return fail(Errc::kInvalidArgument, "producer and sequence must be specified together");
   }
   if (request.parameter("key_field")) {
     return fail(Errc::kInvalidArgument,
@@ -276,7 +275,7 @@ HandlerResult append_records(const Backend& backend, Exchange& exchange) {
   TRY_ASSIGN(idempotency_key, idempotency_key_of(request));
   TRY_ASSIGN(create, request.flag("create", true));
   TRY_ASSIGN(tenant, writing_tenant(request));
-  // Records that are cut into parts need room for this field.
+  // Added before splitting, so that each part of a large record leaves space for this field.
   if (tenant) options.fields.push_back({.name = std::string(kTenantField), .value = *tenant});
   TRY_ASSIGN(records,
              backend.parse_body([&] { return read_body(request, options, backend.memory); }));

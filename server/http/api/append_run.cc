@@ -98,7 +98,7 @@ void AppendRun::on_appended(std::span<const std::uint64_t> tags, const Result<Ap
 Reply failed_append(const Error& error, std::uint64_t appended) {
   Reply reply = reply_to(error);
   if (appended == 0) return reply;
-  // Without its closing brace and newline.
+  // Strip the closing brace and the newline.
   reply.body.resize(reply.body.size() - 2);
   reply.body += fmt::format(",\"appended\":{}}}\n", appended);
   return reply;
@@ -134,7 +134,7 @@ std::size_t bytes_of(const Record& record) {
 }
 
 std::size_t quota_bytes_of(const Record& record) {
-  // The least that the encoding adds. Empty records are not free.
+  // The minimum encoding overhead, so that empty records are not free.
   constexpr std::size_t kFrameBytes = 7;
   return kFrameBytes + (record.key ? record.key->size() : 0) + 2 * record.fields.size() +
          bytes_of(record);
@@ -159,7 +159,7 @@ Result<void> add_record(BatchBuilder& batch, const Record& record) {
 Result<IdempotentAck> append_idempotent(net::AdminClient& client, const std::string& stream,
                                         const IdempotencyKey& idempotency_key,
                                         const std::vector<Record>& records) {
-  // After 2^31 - 1 comes 0.
+  // Sequence numbers wrap to 0 after 2^31 - 1.
   constexpr std::uint64_t kSequences = std::uint64_t{1} << 31U;
   BatchBuilder builder;
   for (const Record& record : records) TRY(add_record(builder, record));

@@ -1,6 +1,6 @@
 #pragma once
 
-// Appends on behalf of one HTTP request: many records as they come, or once only.
+// Appends the records of one HTTP request, either pipelined or as a single idempotent batch.
 
 #include <chrono>
 #include <cstddef>
@@ -21,8 +21,8 @@
 
 namespace lignum::server::http {
 
-// A name that differs between requests and nodes. The ids of records that are stored in parts begin
-// with it.
+// Returns a name that is unique across requests and nodes. It prefixes the IDs of records that are
+// stored in parts.
 [[nodiscard]] std::string writer_name();
 
 // Appends the records of one request, and waits for their outcomes.
@@ -30,7 +30,7 @@ namespace lignum::server::http {
 // Used by one thread; the client's thread reports the outcomes.
 class AppendRun final : public AppendListener {
  public:
-  // Records that lie one after the other in a shard.
+  // A run of consecutive records in a shard.
   struct Position {
     StreamId stream;
     ShardNumber shard;
@@ -40,11 +40,11 @@ class AppendRun final : public AppendListener {
   struct Outcome {
     std::vector<Position> positions;
     std::uint64_t appended = 0;
-    // The first one, if a record was not appended or nobody knows.
+    // The first error, if a record was not appended or its outcome is unknown.
     std::optional<Error> error;
   };
 
-  // The client outlives it.
+  // `client` must outlive this object.
   explicit AppendRun(Client& client) : client_(client) {}
   ~AppendRun() override { static_cast<void>(wait()); }
   AppendRun(const AppendRun&) = delete;
@@ -71,24 +71,25 @@ class AppendRun final : public AppendListener {
 // The reply to a request whose records were not all appended.
 [[nodiscard]] Reply failed_append(const Error& error, std::uint64_t appended);
 
-// How a client marks its records, so that sending them twice appends them once (KIP-98).
+// Identifies a producer's records, so that a retry does not append them twice (KIP-98).
 struct IdempotencyKey {
   ProducerId producer;
   // Number of records that the producer has appended to the stream before.
   std::uint64_t sequence = 0;
-  // Chooses the shard. Without a key, the producer does.
+  // Selects the shard. Without a key, the producer ID does.
   std::optional<std::string> key;
 };
 
 struct IdempotentAck {
   ShardNumber shard;
   Offset offset;
-  // They were in the log already.
+  // True if the records were already in the log.
   bool duplicate = false;
 };
 
-// Appends all records as one batch, or none. kOutOfSequence if records before them are missing,
-// kTooLarge if they do not fit into a batch. After any other error the same call may be repeated.
+// Appends the records atomically as one batch. Fails with kOutOfSequence if preceding records are
+// missing, and with kTooLarge if they do not fit into a batch. After any other error the call may
+// be retried.
 [[nodiscard]] Result<IdempotentAck> append_idempotent(net::AdminClient& client,
                                                       const std::string& stream,
                                                       const IdempotencyKey& idempotency_key,
@@ -96,10 +97,10 @@ struct IdempotentAck {
 
 // The size of a record's message and fields.
 [[nodiscard]] std::size_t bytes_of(const Record& record);
-// What a record counts against a write rate: about its size in an uncompressed batch.
+// The bytes that a record counts against a write quota: about its size in an uncompressed batch.
 [[nodiscard]] std::size_t quota_bytes_of(const Record& record);
 
-// Adds a record to a batch; one without a time happened now. Fails as BatchBuilder::add().
+// Adds a record to a batch. The event time defaults to now. Fails like BatchBuilder::add().
 [[nodiscard]] Result<void> add_record(BatchBuilder& batch, const Record& record);
 
 }  // namespace lignum::server::http

@@ -35,13 +35,13 @@ namespace lignum::server::http {
 namespace {
 
 constexpr std::chrono::milliseconds kCountsWait{250};
-// A chart that comes late is of no use: it shows what was counted until then.
+// The time limit of a chart, which then shows the partial counts.
 constexpr std::chrono::seconds kChartMax{5};
 constexpr std::size_t kChartRowsMax = 10'000;
-// The values of a field that a chart tells apart, unless `limit` says otherwise.
+// The default number of distinct field values in a chart.
 constexpr std::size_t kChartValues = 10;
 
-// What the parameters by, step and of ask for.
+// Parses the parameters `by`, `step` and `of`.
 Result<CountBy> count_by(const Request& request) {
   CountBy by;
   const auto keys = request.parameter("by");
@@ -62,7 +62,7 @@ Result<CountBy> count_by(const Request& request) {
   if (by.interval > 0 || !by.second_field.empty() || (by.level && !by.field.empty()) ||
       !by.of.empty()) {
     return fail(Errc::kInvalidArgument,
-                "step goes with by=level or one field; for more leave it out, as in by=1m,host");
+                "step requires by=level or a single field; for more dimensions omit step, as in by=1m,host");
   }
   by.interval = step->count();
   by.level = by.field.empty();
@@ -95,8 +95,8 @@ boost::json::object chart_json(const CountTable& stats, const CountBy& by, bool 
   return chart;
 }
 
-// Returns false if the chart has not all records: it took too long, would have too many rows, or
-// some cannot be read.
+// Returns false if the chart is incomplete: it timed out, would have too many rows, or some records
+// are unreadable.
 Result<bool> count_chart(Exchange& exchange, Tail& tail, CountTable& stats,
                          net::MemoryCharge& charge) {
   const auto until = std::chrono::steady_clock::now() + kChartMax;
@@ -132,7 +132,7 @@ HandlerResult count_records(const Backend& backend, Exchange& exchange) {
                                                TimeOf::kEvent, backend.memory));
   TRY_ASSIGN(by, count_by(request));
   TRY_ASSIGN(limit, request.number("limit"));
-  // The reply takes several times the memory of the tally.
+  // The reply takes several times the memory of the table.
   CountTable stats(by, *std::move(zone),
                    std::min(CountTable::kBytesMax, backend.memory.limit() / 4));
   net::MemoryCharge charge(backend.memory);
@@ -149,7 +149,7 @@ HandlerResult count_records(const Backend& backend, Exchange& exchange) {
     TRY_ASSIGN(item, tail->next(kCountsWait));
     if (std::holds_alternative<Tail::End>(item)) break;
     if (const auto text = unreadable_text(item)) {
-      return fail(Errc::kCorrupt, *text + "; 'logctl count --skip-gaps' counts the others");
+      return fail(Errc::kCorrupt, *text + "; use 'logctl count --skip-gaps' to count the remaining records");
     }
     TRY(stats.add(counts_in(stats.request(), item)));
     TRY(charge.set(stats.bytes()));

@@ -1,4 +1,4 @@
-// What monitoring asks for: the state of the cluster, and the metrics for Prometheus.
+// Monitoring endpoints: the cluster state, and the Prometheus metrics.
 
 #include <fmt/format.h>
 #include <prometheus/client_metric.h>
@@ -110,9 +110,9 @@ void add_groups(Families& out, const wire::StatReply& stat) {
   using Group = wire::GroupStatus;
   out.begin(MetricType::Gauge, "group_leader", "1 if this node leads the group");
   add_for_groups(out, stat, [](const Group& group) { return group.role() == "leader" ? 1 : 0; });
-  // Others never notice that their leader is gone.
+  // Non-voters never detect the loss of their leader.
   out.begin(MetricType::Gauge, "group_has_leader",
-            "1 if this node knows a leader of the group. Only where the node votes");
+            "1 if this node knows the leader of the group. Reported by voters only");
   for (const Group& group : stat.groups()) {
     const bool votes = std::ranges::count(group.voters(), stat.node_id()) > 0 &&
                        std::ranges::count(group.learners(), stat.node_id()) == 0;
@@ -120,29 +120,29 @@ void add_groups(Families& out, const wire::StatReply& stat) {
     out.add(group.has_leader() ? 1 : 0,
             {{.name = "group", .value = std::to_string(group.group())}});
   }
-  out.begin(MetricType::Gauge, "group_term", "Rises with each election of the group");
+  out.begin(MetricType::Gauge, "group_term", "Current Raft term of the group");
   add_for_groups(out, stat, [](const Group& group) { return group.term(); });
   out.begin(MetricType::Gauge, "group_healthy",
-            "0 if the replica is damaged, or its log cannot grow");
+            "0 if the replica is corrupt or its log cannot be appended to");
   add_for_groups(out, stat, [](const Group& group) {
     return group.corruption().empty() && group.error().empty() ? 1 : 0;
   });
   out.begin(MetricType::Counter, "group_committed_entries_total",
-            "Entries that this node knows to be on a majority");
+            "Entries that this node knows to be committed");
   add_for_groups(out, stat, [](const Group& group) { return group.commit(); });
   out.begin(MetricType::Gauge, "group_unapplied_entries", "Committed entries not yet applied");
   add_for_groups(out, stat, [](const Group& group) {
     return group.commit() - std::min(group.commit(), group.applied());
   });
-  out.begin(MetricType::Gauge, "group_log_bytes", "Size of the log before packing");
+  out.begin(MetricType::Gauge, "group_log_bytes", "Size of the log before segment compression");
   add_for_groups(out, stat, [](const Group& group) { return group.log_bytes(); });
-  out.begin(MetricType::Gauge, "group_disk_bytes", "Size of the log and its finders on disk");
+  out.begin(MetricType::Gauge, "group_disk_bytes", "Size of the log and its search indexes on disk");
   add_for_groups(out, stat, [](const Group& group) { return group.disk_bytes(); });
   out.begin(MetricType::Gauge, "group_waiting_segments",
-            "Segments that still have to get a finder or to be packed");
+            "Segments waiting to be indexed or compressed");
   add_for_groups(out, stat, [](const Group& group) { return group.waiting_segments(); });
   out.begin(MetricType::Counter, "group_deleted_entries_total",
-            "Entries that retention and trims have deleted");
+            "Entries deleted by retention and trims");
   add_for_groups(out, stat, [](const Group& group) {
     return group.log_first() == 0 ? 0 : group.log_first() - 1;
   });
@@ -155,7 +155,7 @@ void add_rejections(Families& out, const Rejections& rejections) {
            {{.name = "reason", .value = "forbidden"}})
       .add(static_cast<double>(rejections.invalid_records.load()),
            {{.name = "reason", .value = "invalid"}});
-  out.counter("http_rate_limited_writes_total", "HTTP writes of users above their write rate",
+  out.counter("http_rate_limited_writes_total", "HTTP writes refused because the user exceeded the write quota",
               static_cast<double>(rejections.rate_limited_requests.load()));
 }
 
@@ -168,13 +168,13 @@ void add_pools(Families& out, const wire::StatReply& stat) {
     }
   };
   add(MetricType::Gauge, "pool_size", "Size of the pool; in bytes for memory", &Pool::size);
-  add(MetricType::Gauge, "pool_used", "The part of the pool that is in use", &Pool::used);
-  add(MetricType::Gauge, "pool_waiting", "Requests that wait for the pool now", &Pool::waiting);
+  add(MetricType::Gauge, "pool_used", "Amount of the pool in use", &Pool::used);
+  add(MetricType::Gauge, "pool_waiting", "Requests currently waiting for the pool", &Pool::waiting);
   add(MetricType::Counter, "pool_waits_total", "Requests that had to wait for the pool",
       &Pool::waits);
-  add(MetricType::Counter, "pool_refusals_total", "Requests that the pool has refused",
+  add(MetricType::Counter, "pool_refusals_total", "Requests refused by the pool",
       &Pool::refusals);
-  out.begin(MetricType::Gauge, "pool_user_used", "What the largest users of the pool hold");
+  out.begin(MetricType::Gauge, "pool_user_used", "Amount of the pool held by its largest users");
   for (const Pool& pool : stat.pools()) {
     for (const wire::PoolAccount& account : pool.largest()) {
       // Addresses would create an unbounded number of series.
@@ -194,9 +194,9 @@ void add_certificate(Families& out, const wire::StatReply& stat) {
   const wire::CertificateStatus& certificate = stat.certificate();
   gauge("certificate_remaining_seconds", "Time until the TLS certificate chain expires",
         static_cast<double>(certificate.remaining_ms()) / 1000);
-  gauge("certificate_valid", "0 if it has expired or is not valid yet",
+  gauge("certificate_valid", "0 if the TLS certificate has expired or is not valid yet",
         certificate.valid() ? 1 : 0);
-  gauge("certificate_trouble", "1 if it is invalid, expires soon, or cannot be reloaded",
+  gauge("certificate_trouble", "1 if the TLS certificate is invalid, expires soon, or cannot be reloaded",
         certificate.error().empty() ? 0 : 1);
 }
 
@@ -207,13 +207,13 @@ void add_backups(Families& out, const wire::StatReply& stat) {
     if (stat.has_backup()) out.add(value);
   };
   const wire::BackupStatus& backup = stat.backup();
-  gauge("backup_age_seconds", "Time since the newest complete backup began",
+  gauge("backup_age_seconds", "Time since the start of the latest complete backup",
         static_cast<double>(backup.age_ms()) / 1000);
-  gauge("backup_interval_seconds", "The setting backup.every",
+  gauge("backup_interval_seconds", "Configured backup interval (backup.every)",
         static_cast<double>(backup.every_ms()) / 1000);
-  gauge("backup_complete", "0 if the newest backup lacks records",
+  gauge("backup_complete", "0 if the latest backup is missing records",
         backup.missing().empty() ? 1 : 0);
-  gauge("backup_trouble", "1 if this node cannot use the store, or its last backup had warnings",
+  gauge("backup_trouble", "1 if this node cannot access the backup store, or its last backup had warnings",
         backup.error().empty() ? 0 : 1);
 }
 
@@ -235,8 +235,8 @@ struct StreamLag {
   bool partial = false;
 };
 
-// Leaves out streams with a shard that cannot be asked: a part of the lag would look like progress.
-// Streams that the caller may not see are added up under an empty name.
+// Omits streams with an unavailable shard, because a partial lag would look like progress. Streams
+// that the caller may not see are summed under an empty name.
 void collect_lags(const ConsumerGroup& group, const StreamFilter& is_visible,
                   std::vector<StreamLag>& lags) {
   const auto name_of = [&is_visible](const ConsumerGroup::Shard& shard) {
@@ -259,7 +259,7 @@ void collect_lags(const ConsumerGroup& group, const StreamFilter& is_visible,
   }
 }
 
-// The values describe the whole cluster, so only the leader of group 0 has them.
+// The values describe the whole cluster, so only the metadata leader reports them.
 void add_consumers(Families& out, const Backend& backend, const Caller& caller,
                    const wire::StatReply& stat) {
   const bool reports = backend.consumers.in_use() &&
@@ -292,7 +292,7 @@ void add_consumers(Families& out, const Backend& backend, const Caller& caller,
   std::erase_if(lags, [](const StreamLag& lag) { return !lag.committed; });
   out.begin(MetricType::Gauge, "consumer_lag_records", "Records after the committed offsets");
   for (const StreamLag& lag : lags) out.add(static_cast<double>(lag.records), lag.labels);
-  out.begin(MetricType::Gauge, "consumer_lag_seconds", "Age of the oldest of these records");
+  out.begin(MetricType::Gauge, "consumer_lag_seconds", "Age of the oldest record after the committed offsets");
   for (const StreamLag& lag : lags) out.add(static_cast<double>(lag.time_us) / 1e6, lag.labels);
   out.begin(MetricType::Gauge, "consumer_lag_known",
             "0 if the lag of a consumer group is missing or partial");
@@ -312,29 +312,29 @@ HandlerResult serve_metrics(const Backend& backend, Exchange& exchange) {
   out.begin(MetricType::Gauge, "build_info", "Always 1")
       .add(1, {{.name = "version", .value = stat.version()},
                {.name = "node", .value = std::to_string(stat.node_id())}});
-  out.gauge("cluster_nodes", "Nodes that belong to the cluster, also those that are down", nodes);
+  out.gauge("cluster_nodes", "Nodes in the cluster, including those that are down", nodes);
   out.gauge("uptime_seconds", "Time since the process started",
             static_cast<double>(stat.uptime_ms()) * kMillisecond);
   out.counter("appended_records_total", "Records appended to the groups of this node",
               static_cast<double>(stat.appended_records()));
-  out.counter("appended_bytes_total", "Bytes of these records",
+  out.counter("appended_bytes_total", "Bytes appended to the groups of this node",
               static_cast<double>(stat.appended_bytes()));
   out.counter("failed_appends_total", "Appends that were refused or failed",
               static_cast<double>(backend.latencies.failed_appends.load()));
-  out.histogram("append_duration_seconds", "From the arrival of an append to its reply",
+  out.histogram("append_duration_seconds", "Time from the arrival of an append to its reply",
                 backend.latencies.append);
-  out.histogram("flush_duration_seconds", "Writing and syncing a log", backend.latencies.flush);
+  out.histogram("flush_duration_seconds", "Time to write and sync a log", backend.latencies.flush);
   out.begin(MetricType::Gauge, "connections", "Open connections")
       .add(stat.connections(), {{.name = "protocol", .value = "lignum"}})
       .add(static_cast<double>(backend.connections()), {{.name = "protocol", .value = "http"}});
-  out.gauge("disk_free_bytes", "Free space where the data is",
+  out.gauge("disk_free_bytes", "Free space on the file system of the data directory",
             static_cast<double>(stat.disk_free_bytes()));
   out.gauge("disk_full", "1 if appends are refused for lack of space", stat.disk_full() ? 1 : 0);
-  out.gauge("memory_resident_bytes", "Memory of the process",
+  out.gauge("memory_resident_bytes", "Resident memory of the process",
             static_cast<double>(stat.resident_bytes()));
-  out.gauge("clock_ahead_seconds", "The node's wall clock, compared with those of the other nodes",
+  out.gauge("clock_ahead_seconds", "Offset of this node's wall clock from those of the other nodes",
             static_cast<double>(stat.clock_ahead_us()) * kMicrosecond);
-  out.counter("cpu_seconds_total", "Processor time of the process",
+  out.counter("cpu_seconds_total", "CPU time of the process",
               static_cast<double>(stat.cpu_us()) * kMicrosecond);
   add_rejections(out, backend.rejections);
   add_pools(out, stat);

@@ -71,11 +71,11 @@ Result<void> set_shard(const Request& request, RecordSelection& selection) {
   TRY_ASSIGN(from, request.number("from"));
   if (from && !shard) {
     return fail(Errc::kInvalidArgument,
-                "from is an offset of one shard; give shard, too, or use since for a time");
+                "from is an offset and requires shard; use since to start at a time");
   }
   if (!shard) return {};
   if (selection.names.size() != 1 || has_pattern(selection.names)) {
-    return fail(Errc::kInvalidArgument, "shard needs the name of one stream");
+    return fail(Errc::kInvalidArgument, "shard requires exactly one stream name");
   }
   if (*shard > UINT32_MAX) {
     return fail(Errc::kInvalidArgument, fmt::format("shard: {} is out of range", *shard));
@@ -93,7 +93,7 @@ Result<void> set_start(const Request& request, std::optional<TimeUs> since,
   TRY_ASSIGN(last, request.number("last"));
   const int starts = (since ? 1 : 0) + (last ? 1 : 0) + (request.parameter("from") ? 1 : 0);
   if (starts > 1) {
-    return fail(Errc::kInvalidArgument, "since, last and from all set the start; use one of them");
+    return fail(Errc::kInvalidArgument, "since, last and from are mutually exclusive; use one of them");
   }
   TailStart& start = selection.options.start;
   if (!after.empty()) {
@@ -125,7 +125,7 @@ Result<std::unique_ptr<Tail>> open_backwards(Client& client, RecordSelection sel
 Result<RecordSelection> parse_record_selection(const Request& request, TimeUs now, TimeOf by,
                                                net::MemoryMeter& memory) {
   RecordSelection selection{.names = split(request.path.at(2)), .options = {}};
-  if (selection.names.empty()) return fail(Errc::kInvalidArgument, "the address names no stream");
+  if (selection.names.empty()) return fail(Errc::kInvalidArgument, "the URL does not name a stream");
   TailOptions& options = selection.options;
   options.skip_gaps = true;
   TRY_ASSIGN(follow, request.flag("follow"));
@@ -140,11 +140,11 @@ Result<RecordSelection> parse_record_selection(const Request& request, TimeUs no
   TRY_ASSIGN(cursor, request.flag("cursor"));
   if (reverse && (follow || cursor || resumes || request.parameter("last"))) {
     return fail(Errc::kInvalidArgument,
-                "reverse shows what is there now; use it without follow, cursor, after and last");
+                "reverse cannot be combined with follow, cursor, after or last");
   }
   std::string text = request.parameter("query").value_or("");
   TRY(memory.add(query::Query::memory_bound(text)));
-  // What is wrong is told of the text that the caller wrote.
+  // Validate the caller's own text first, so that errors refer to it.
   if (const auto valid = query::Query::parse(text); !valid) {
     return fail(Errc::kInvalidArgument, "query: " + valid.error().message());
   }
@@ -199,14 +199,14 @@ namespace {
 
 namespace json = boost::json;
 
-// Records that arrive together leave together.
+// Records that arrive together are sent in one chunk, up to this size.
 constexpr std::size_t kChunkBytes = std::size_t{64} << 10;
-// How often an idle reader looks whether its client is still there.
+// How often an idle reader checks that its client is still connected.
 constexpr std::chrono::milliseconds kIdleWait{250};
-// How often an idle client gets a sign of life, and its newest cursor.
+// How often an idle client is sent a keepalive with the latest cursor.
 constexpr std::chrono::seconds kSignEvery{10};
 
-// The record as a JSON object, as text while that grows, and in a piece.
+// The memory for the record as a JSON object, as growing serialized text, and in a chunk.
 std::size_t json_memory(const ReadRecord& record) {
   const auto bytes_of = [](std::string_view text) {
     constexpr std::size_t kMemberBytes = 64;
@@ -340,7 +340,7 @@ void RecordSender::refuse(const Error& error) {
   options_.events ? exchange_.end() : exchange_.abort();
 }
 
-// Lines end without the last chunk, so that the client knows that something is missing.
+// A line reply ends without the final chunk, so that the client can detect the truncation.
 void RecordSender::fail_with(const Error& error) {
   // A node that stops ends the connection, and the client connects to another one.
   if (!exchange_.is_open()) return exchange_.abort();
@@ -367,7 +367,7 @@ HandlerResult serve_search_hint(const Backend& backend, Exchange& exchange) {
         exchange.caller(), {.permission = Permission::kRead, .name = name}, Freshness::kNewest));
   }
   TRY_ASSIGN(streams, selected_streams(backend.client, selection.names));
-  // With a filter, the tail charges the memory to look into each record.
+  // With a filter, the tail charges the memory needed to inspect each record.
   TailOptions where{.streams = {}, .filter = [](const ReadRecord&) { return true; }};
   for (const auto& [name, id] : streams) where.streams.push_back(name);
   const auto hint = search_hint(backend.client, where, query.queried_fields());

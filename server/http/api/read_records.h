@@ -20,20 +20,20 @@
 
 namespace lignum::server::http {
 
-// Which records a request asks for, from its parameters.
+// The records that a request's parameters select.
 
 struct RecordSelection {
-  // Names and patterns.
+  // Stream names and patterns.
   std::vector<std::string> names;
-  // With the filter, the start and the end; without the streams.
+  // Holds the filter, the start and the end, but not the streams.
   TailOptions options;
-  // The newest first.
+  // Newest first.
   bool reverse = false;
   // Set if the records are ordered by event time, not by append time.
   std::optional<EventTimeTail::Order> event_order = std::nullopt;
 };
 
-// Whose time `since` and `until` are.
+// The timestamp to which `since` and `until` refer.
 enum class TimeOf : std::uint8_t { kEvent, kAppend };
 
 // Reads the names in the path, and the parameters query, since, until, shard, from, last, after,
@@ -41,7 +41,7 @@ enum class TimeOf : std::uint8_t { kEvent, kAppend };
 [[nodiscard]] Result<RecordSelection> parse_record_selection(const Request& request, TimeUs now,
                                                              TimeOf by, net::MemoryMeter& memory);
 
-// Opens what was asked for; blocks until the start is found.
+// Opens a tail for `selection`. Blocks until the start position is resolved.
 [[nodiscard]] Result<std::unique_ptr<Tail>> open_tail(Client& client, RecordSelection selection,
                                                       net::MemoryMeter& memory);
 
@@ -51,18 +51,18 @@ class RecordSender {
  public:
   struct Options {
     bool events = false;
-    // Lines only: the last one is the cursor.
+    // Line format only: send the cursor as the last line.
     bool cursor = false;
     std::optional<std::uint64_t> limit;
-    // Is charged for the JSON of a record.
+    // Charged for the JSON of each record.
     net::MemoryMeter* memory = &net::MemoryMeter::unlimited();
   };
 
-  // Both outlive it.
+  // `exchange` and `tail` must outlive this object.
   RecordSender(Exchange& exchange, Tail& tail, const Options& options)
       : exchange_(exchange), tail_(tail), options_(options) {}
 
-  // Blocks until the tail ends, or nobody reads any more.
+  // Blocks until the tail ends or the client disconnects.
   void run();
 
  private:
@@ -70,14 +70,14 @@ class RecordSender {
 
   [[nodiscard]] Result<void> take(const ReadRecord& record);
   void take(const Gap& gap);
-  // Sends the records so far. A client that loses the connection continues after `cursor`.
+  // Sends the buffered records. A client that loses the connection resumes after `cursor`.
   void flush(std::string_view cursor);
   void send_event(std::string_view event, std::string_view data);
   void rest(const Tail::Idle& idle);
   void fail_with(const Error& error);
   // Ends the reply with an error, and without a new cursor.
   void refuse(const Error& error);
-  // The place of the tail before it returned the gap.
+  // Returns the tail's cursor from before it returned `gap`.
   [[nodiscard]] std::string cursor_before(const Gap& gap) const;
 
   Exchange& exchange_;
@@ -92,8 +92,7 @@ class RecordSender {
 // The wall clock.
 [[nodiscard]] TimeUs wall_time();
 
-// If the item is a gap of records that are lost or damaged, rather than deleted: a sentence about
-// it.
+// Returns a warning if the item is a gap of lost or corrupt records, rather than deleted ones.
 [[nodiscard]] std::optional<std::string> unreadable_text(const Tail::Item& item);
 
 }  // namespace lignum::server::http

@@ -70,7 +70,7 @@ Result<void> take_setting(std::string_view name, const std::string& text, Stream
   if (name == "shards") {
     const auto shards = parse_size(text);
     if (!shards || *shards == 0 || *shards > UINT32_MAX) {
-      return fail(Errc::kInvalidArgument, fmt::format("shards: '{}' is no number of shards", text));
+      return fail(Errc::kInvalidArgument, fmt::format("shards: '{}' is not a valid shard count", text));
     }
     options.shards = static_cast<std::uint32_t>(*shards);
   } else if (name == "retention") {
@@ -93,7 +93,7 @@ Result<void> take_setting(std::string_view name, const std::string& text, Stream
     options.retention_bytes = static_cast<std::int64_t>(bytes);
   } else {
     return fail(Errc::kInvalidArgument,
-                fmt::format("'{}' is no setting; use shards, retention or retention_bytes", name));
+                fmt::format("unknown setting '{}'; use shards, retention or retention_bytes", name));
   }
   return {};
 }
@@ -147,7 +147,7 @@ HandlerResult create_stream(const Backend& backend, Exchange& exchange) {
   TRY_ASSIGN(options, read_settings(body));
   const std::string& name = request.path.at(2);
   const auto stream = backend.client.create_stream(name, options);
-  // Refusals are logged for all requests in one place.
+  // Refusals are logged centrally for all requests.
   if (stream) backend.log.note(exchange.caller(), {.action = "create stream", .name = name});
   if (!stream) return std::unexpected(stream.error());
   return Reply{.body = json::serialize(json_stream(*stream)) + "\n"};

@@ -1,7 +1,7 @@
-// What Loki's API tells about labels, their values, series, volumes and fields.
+// Loki's endpoints for labels, label values, series, volumes and detected fields.
 //
-// Loki has these answers in its index. Here the nodes count the records where they can; the other
-// questions are answered from the lines themselves.
+// Loki serves these from its index. Here the nodes count the records where possible; other requests
+// are served by scanning the lines.
 
 #include <fmt/format.h>
 
@@ -43,9 +43,9 @@ namespace lignum::server::http {
 
 namespace {
 
-// An answer that reaches one of these limits has a warning.
+// A result that reaches one of these limits carries a warning.
 
-// Lines that are read for a question that the nodes cannot answer.
+// Lines scanned for a request that the nodes cannot serve by counting.
 constexpr std::uint64_t kScannedLinesMax = 100'000;
 // Beyond this number of lines, their size is estimated from kSampledLines of them.
 constexpr std::uint64_t kMeasuredLinesMax = 10'000;
@@ -54,7 +54,7 @@ constexpr std::uint64_t kSampledLines = 1'000;
 constexpr std::size_t kGroupsMax = 100'000;
 // In addition to one for each stream.
 constexpr std::size_t kLabelSetsMax = 20'000;
-// Label sets that are larger together lose their widest labels.
+// Above this total size, the labels with the highest cardinality are dropped from the label sets.
 constexpr std::size_t kLabelBytesMax = std::size_t{32} << 20;
 
 // The lines that a request is about.
@@ -128,7 +128,8 @@ class LineStats {
     double bytes = 0;
   };
 
-  // Reader and scope outlive it. Steps begin at the start of the range; 0 means no steps.
+  // `reader` and `scope` must outlive this object. Steps begin at the start of the range; 0 means
+  // no steps.
   LineStats(LokiReader& reader, const Scope& scope, std::vector<std::string> labels, TimeUs step)
       : reader_(reader),
         scope_(scope),
@@ -150,8 +151,8 @@ class LineStats {
     return read();
   }
 
-  // Makes a group for each name of a label, not for values. Without labels of its own, the tally
-  // takes all that the lines have.
+  // Groups by label name instead of by value. If no labels were given, all labels of the lines are
+  // used.
   Result<void> measure_names() {
     return scan(reader_, scope_, [this](const LokiLine& line) {
       for (const LokiLabel& label : line.row.labels.all()) {
@@ -165,7 +166,7 @@ class LineStats {
   [[nodiscard]] const std::map<Group, Volume>& groups() const { return groups_; }
 
  private:
-  // Returns nothing if the nodes cannot tell the groups apart.
+  // Returns nothing if the nodes cannot distinguish the groups.
   [[nodiscard]] std::optional<CountBy> count_by() const {
     if (!scope_.query.stages.empty()) return std::nullopt;
     CountBy by = steps_;
@@ -337,7 +338,7 @@ class LabelSets {
  public:
   using Labels = std::map<std::string, std::string>;
 
-  // The reader outlives it.
+  // `reader` must outlive this object.
   explicit LabelSets(LokiReader& reader) : reader_(reader) {}
 
   Result<void> add(const Scope& scope) {
@@ -548,7 +549,7 @@ Result<std::string> volume(LokiReader& reader) {
   LineStats table(reader, scope, by.labels, step);
   TRY(by.by_name ? table.measure_names() : table.measure());
   std::vector<LokiSeries> all = volume_series(table, by, step, times.end);
-  // Here Loki takes 0 for the default.
+  // For this endpoint, Loki treats 0 as the default.
   keep_first(reader, limit == 0 ? std::nullopt : limit, kSeries, all);
   return step > 0 ? loki_matrix(all) : loki_vector(all);
 }

@@ -43,7 +43,7 @@ std::optional<CountBy> count_plan(const RangeAggregation& aggregation, const Met
   const TimeUs range = aggregation.source.range;
   const TimeUs interval = steps.points() == 1 ? range : std::gcd(range, steps.step);
   if ((steps.end - steps.start + range) / interval > kIntervalsMax) return std::nullopt;
-  // A point is the last moment of an interval.
+  // A point is the last microsecond of an interval.
   const TimeUs origin = (steps.start - aggregation.source.offset + 1) % interval;
   CountBy by{.interval = interval, .origin = origin < 0 ? origin + interval : origin};
   for (const std::string& label : aggregation.by->labels) {
@@ -74,7 +74,7 @@ Result<void> add_counts(const CountBy& by, const Counts& counts, RangeSamples& s
 // Reads the lines of the range aggregations of one request, or has the nodes count them.
 class LokiSampler {
  public:
-  // The references outlive it.
+  // The references must outlive this object.
   LokiSampler(Client& client, Exchange& exchange, const MetricSteps& steps,
               std::set<std::string>& warnings)
       : client_(client), exchange_(exchange), steps_(steps), warnings_(warnings) {}
@@ -117,7 +117,7 @@ class LokiSampler {
     while (tail != nullptr) {
       if (!exchange_.is_open()) {
         return fail(Errc::kUnavailable,
-                    "the node stopped before all lines were counted; ask another node");
+                    "the node stopped before all lines were counted; retry on another node");
       }
       TRY_ASSIGN(item, tail->next(kWait));
       if (std::holds_alternative<Tail::End>(item)) break;

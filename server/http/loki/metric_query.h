@@ -1,6 +1,6 @@
 #pragma once
 
-// The numbers that a LogQL query asks for.
+// Executes LogQL metric queries against the cluster.
 
 #include <set>
 #include <string>
@@ -16,10 +16,10 @@
 
 namespace lignum::server::http {
 
-// Returns the series of a query that has a metric, with points at range.start, one `step` later and
-// so on, up to and including range.end. Blocks until all is counted, or `exchange` is closed.
-// Fails like evaluate_metric() and like a tail; kUnavailable if `exchange` is closed.
-// Adds a sentence to `warnings` for records that cannot be read.
+// Returns the series of a metric query, with a point every `step` from range.start up to and
+// including range.end. Blocks until the query completes or `exchange` is closed. Fails like
+// evaluate_metric() and like a tail, or with kUnavailable if `exchange` is closed. Adds to
+// `warnings` if records are unreadable.
 [[nodiscard]] Result<std::vector<LokiSeries>> loki_metric(const Backend& backend,
                                                           Exchange& exchange,
                                                           const LokiQuery& query,

@@ -30,8 +30,8 @@ namespace lignum::server::http {
 namespace {
 
 constexpr TimeNs kNanosPerSecond = 1'000'000'000;
-// Later and earlier times are taken as these, the years 1827 and 2112, so that the difference of
-// two times fits into 64 bits.
+// Times are clamped to the years 1827 to 2112, so that the difference of two times fits into 64
+// bits.
 constexpr std::int64_t kTimestampSecondsMax = 4'500'000'000;
 
 TimeNs timestamp_of(std::int64_t seconds, TimeNs nanos) {

@@ -17,7 +17,7 @@
 
 namespace lignum::server::http {
 
-// Since 1970.
+// Nanoseconds since the epoch.
 using TimeNs = std::int64_t;
 
 // The timestamps [start, end).
@@ -47,7 +47,7 @@ struct TimestampRange {
 [[nodiscard]] Result<std::chrono::microseconds> loki_step(const Request& request,
                                                           const TimestampRange& range);
 
-// A positive number, if the parameter is there.
+// Returns the parameter as a positive integer, if it is present.
 [[nodiscard]] Result<std::optional<std::uint64_t>> loki_count(const Request& request,
                                                               std::string_view name);
 

@@ -114,10 +114,10 @@ class LokiLines {
 
 std::unexpected<Error> not_a_push() {
   return fail(Errc::kInvalidArgument,
-              "the body is not a push request of Loki in protobuf, or its end is missing");
+              "the body is not a Loki push request in protobuf, or is truncated");
 }
 
-// {app="web", env="a\"b"}. What is not understood becomes the label "labels".
+// Parses {app="web", env="a\"b"}. Text that cannot be parsed is kept in the label "labels".
 std::vector<Field> read_labels(std::string_view text, LokiLines& lines) {
   std::vector<Field> labels;
   if (!lines.memory().scratch(2 * text.size())) return labels;
@@ -196,7 +196,7 @@ Result<void> read_protobuf(std::string_view body, LokiLines& lines) {
   if (!message) {
     const Errc code = message.error().code();
     return fail(code == Errc::kTooLarge ? code : Errc::kInvalidArgument,
-                "the body is not a push request of Loki: " + message.error().message());
+                "the body is not a Loki push request: " + message.error().message());
   }
   ProtoReader in({reinterpret_cast<const char*>(message->data()), message->size()});
   bool known = message->empty();
@@ -266,7 +266,7 @@ Result<void> read_json(std::string_view body, LokiLines& lines) {
   TRY_ASSIGN(parsed, JsonBody::parse(body, lines.memory()));
   if (parsed.root().get_object().empty()) {
     return fail(Errc::kInvalidArgument,
-                "the JSON is not a push request of Loki: it has no member 'streams'");
+                "the JSON is not a Loki push request: it has no member 'streams'");
   }
   const PartList streams = part_list(parsed.root(), "", {"streams"}, {});
   lines.refuse(streams);

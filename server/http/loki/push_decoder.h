@@ -14,14 +14,15 @@
 
 namespace lignum::server::http {
 
-// Decodes a request. JSON may have the form of 2018, too, with `labels` and `entries`. In protobuf,
-// the body is one raw block of snappy, with up to 64 MiB after decompression. `stream`, a valid
-// name, is used for all records; without it the label service_name, app, job or container is.
+// Decodes a request. JSON may also use the legacy format of 2018, with `labels` and `entries`. A
+// protobuf body is one raw Snappy block of up to 64 MiB after decompression. `stream`, if set, must
+// be a valid name and applies to all records; otherwise the label service_name, app, job or
+// container names the stream.
 //
-// Structured metadata and labels become fields. The level is that of the label `level` or
-// `detected_level`, else the one that the line shows. kInvalidArgument if the body is in another
-// format, kTooLarge if it is too large. Charges `memory` as PushBatchBuilder does, and fails with
-// it.
+// Structured metadata and labels become fields. The level comes from the label `level` or
+// `detected_level`, or else is detected in the line. Fails with kInvalidArgument if the body is in
+// another format, and with kTooLarge if it is too large. Charges `memory` and fails like
+// PushBatchBuilder.
 [[nodiscard]] Result<PushBatch> read_loki_push(
     std::string_view body, Encoding encoding, std::optional<std::string_view> stream,
     net::MemoryMeter& memory = net::MemoryMeter::unlimited());

@@ -127,7 +127,7 @@ Result<void> LokiReader::drain(Tail& tail, const std::function<bool(const Tail::
     if (ends) return {};
   }
   return fail(Errc::kUnavailable,
-              "the node stopped before the answer was complete; ask another node");
+              "the node stopped before the query completed; retry on another node");
 }
 
 Result<void> LokiReader::each_line(const LokiQuery& query, const Selection& selection,

@@ -1,6 +1,6 @@
 #pragma once
 
-// The records that a request of Loki's API selects, and the lines that it gets for them.
+// Reads the records that a Loki query selects, and converts them into result lines.
 
 #include <cstdint>
 #include <functional>
@@ -22,7 +22,7 @@
 
 namespace lignum::server::http {
 
-// Event times, which records have in whole milliseconds.
+// A range of event times. Records store them with millisecond precision.
 struct LokiRange {
   TimeUs start = 0;
   // Exclusive.
@@ -39,15 +39,15 @@ struct LokiRange {
 // Names of the existing streams that a query selects.
 [[nodiscard]] Result<std::vector<std::string>> loki_streams(Client& client, const LokiQuery& query);
 
-// No record has such a field. So to count by it lists all fields (Counts::other_fields).
+// A field that no record has. Counting by it lists all fields (Counts::other_fields).
 inline constexpr std::string_view kNoField = "__name__";
 
 struct LokiReading {
   // As TailOptions::count.
   std::optional<CountBy> count = std::nullopt;
 };
-// Opens a tail of the records that match, in the order of their appends, without the stages of the
-// query. Null if the query selects no stream.
+// Opens a tail of the matching records in append order, without running the query's stages. Returns
+// null if the query selects no stream.
 [[nodiscard]] Result<std::unique_ptr<Tail>> open_loki_tail(Client& client, const LokiQuery& query,
                                                            const LokiRange& range,
                                                            LokiReading reading);
@@ -57,17 +57,17 @@ struct LokiReading {
 [[nodiscard]] std::optional<LokiLine> loki_line(const LokiQuery& query, const ReadRecord& record,
                                                 net::MemoryMeter& memory);
 
-// Reads for one request, and collects what its reply has to say about missing data. Used by the
-// thread of the request; every method blocks.
+// Reads records for one request, and collects warnings about missing data. Used by the request's
+// thread; every method blocks.
 class LokiReader {
  public:
-  // The arguments outlive it. Its methods fail once `memory` has refused a charge.
+  // The arguments must outlive the reader. Its methods fail once `memory` has refused a charge.
   LokiReader(Client& client, Exchange& exchange, net::MemoryMeter& memory)
       : client_(client), exchange_(exchange), memory_(memory) {}
 
   struct Selection {
     TimestampRange range;
-    // The newest first.
+    // Newest first.
     bool backward = true;
     std::optional<std::uint64_t> limit = std::nullopt;
     // Leaves out the records for which it returns false.
@@ -80,7 +80,7 @@ class LokiReader {
   // reply are charged until the request ends.
   [[nodiscard]] Result<std::vector<LokiLine>> lines(const LokiQuery& query, Selection selection,
                                                     TimeNs interval = 0);
-  // Has the nodes count the records that match, without the stages of the query.
+  // Counts the matching records on the nodes, without running the query's stages.
   [[nodiscard]] Result<void> each_count(const LokiQuery& query, const TimestampRange& range,
                                         const CountBy& by,
                                         const std::function<void(const Counts&)>& visit);
@@ -91,9 +91,9 @@ class LokiReader {
   [[nodiscard]] Client& client() { return client_; }
   [[nodiscard]] Exchange& exchange() { return exchange_; }
   [[nodiscard]] net::MemoryMeter& memory() { return memory_; }
-  // Sentences about what the answer lacks, including one for each of gaps().
+  // Warnings about incomplete results, including one for each of gaps().
   [[nodiscard]] std::set<std::string>& warnings() { return warnings_; }
-  // The lost or damaged records that were met.
+  // The ranges of lost or corrupt records encountered.
   [[nodiscard]] const std::vector<Gap>& gaps() const { return gaps_; }
 
  private:

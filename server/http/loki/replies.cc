@@ -127,12 +127,12 @@ class JsonWriter {
   JsonWriter& operator=(const JsonWriter&) = delete;
   ~JsonWriter() { out_ += closing_; }
 
-  // Makes room for the next element.
+  // Starts the next element.
   std::string& next() {
     if (!std::exchange(first_, false)) out_ += ',';
     return out_;
   }
-  // The same for the next member.
+  // Starts the next member.
   std::string& next(std::string_view name) {
     append_json(name, next());
     out_ += ':';
@@ -146,7 +146,7 @@ class JsonWriter {
   bool first_ = true;
 };
 
-// Adds the labels that come from there.
+// Adds the labels that have this origin.
 void add_labels(const LokiLine& line, LokiLabel::Origin origin, JsonWriter& out) {
   for (const LokiLabel& label : line.row.labels.all()) {
     if (label.origin == origin) out.add(label.name, label.value);
@@ -248,7 +248,7 @@ std::string query_reply(std::string_view result_type, std::string_view flags, st
 }  // namespace
 
 std::string loki_lines(std::span<const LokiLine> lines, LabelStyle style) {
-  // Grafana reads the result as soon as it comes, so the flags stand before it.
+  // Grafana parses the result as it arrives, so the flags must precede it.
   return query_reply("streams", style_flags(style), streams_of(lines, style));
 }
 
@@ -365,7 +365,7 @@ std::string loki_build_info(std::string_view version) {
     members += ':';
     append_json(name == "version" ? version : "", members);
   }
-  // Loki has the members at the top, Prometheus below "data"; Grafana asks both.
+  // Loki has the members at the top level, Prometheus under "data"; Grafana reads both.
   return fmt::format(R"({{"status":"success",{0},"data":{{{0}}}}})", members);
 }
 

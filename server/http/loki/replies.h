@@ -21,11 +21,11 @@
 
 namespace lignum::server::http {
 
-// What a sample of lines shows about their labels, for Grafana's lists. Pure.
+// A label detected in a sample of lines, for Grafana's field lists.
 
 struct DetectedField {
   std::string name;
-  // string, int, float, duration, bytes or boolean: what all values are.
+  // The type common to all values: string, int, float, duration, bytes or boolean.
   std::string type;
   std::set<std::string> values;
   // The stage that finds the field in the line: json, logfmt, or empty for fields of records.
@@ -43,7 +43,7 @@ struct LokiLine {
   LokiRow row;
 };
 
-// Where the metadata of a line stands. Grafana asks for kCategorized with the request header
+// Where a reply puts the metadata of a line. Grafana requests kCategorized with the header
 // X-Loki-Response-Encoding-Flags: categorize-labels.
 enum class LabelStyle : std::uint8_t {
   kMerged,       // among the labels: lines with different metadata are in different streams
@@ -73,7 +73,7 @@ struct LokiSeries {
 [[nodiscard]] std::size_t reply_memory(const LokiLine& line);
 [[nodiscard]] std::size_t reply_memory(const LokiSeries& series);
 
-// The reply to `query_range` and `index/volume_range` for numbers.
+// The reply to a metric `query_range` and to `index/volume_range`.
 [[nodiscard]] std::string loki_matrix(std::span<const LokiSeries> series);
 // The reply to `query` and `index/volume`: the last point of each series.
 [[nodiscard]] std::string loki_vector(std::span<const LokiSeries> series);
@@ -103,7 +103,7 @@ struct LokiStats {
 
 // The reply to `status/buildinfo`.
 [[nodiscard]] std::string loki_build_info(std::string_view version);
-// Adds sentences to any reply. Grafana shows those of a query beside its result.
+// Adds warnings to any reply. Grafana shows them next to the query result.
 [[nodiscard]] std::string loki_with_warnings(std::string reply,
                                              const std::set<std::string>& warnings);
 // The body of any reply with an error. Grafana shows the message.

@@ -78,11 +78,11 @@ Result<std::vector<LokiLine>> earlier_lines(LokiReader& reader, const LokiQuery&
   return lines;
 }
 
-// Sends the lines of a live tail. It holds each line until its timestamp, or else its arrival, is
-// `delay` ago, so that late lines can be sorted in.
+// Sends the lines of a live tail. Each line is held until `delay` after its timestamp or its
+// arrival, whichever is earlier, so that late lines can be sorted in.
 class LiveSender {
  public:
-  // The socket and the meter outlive it.
+  // `socket` and `memory` must outlive this object.
   LiveSender(WebSocket& socket, LabelStyle style, std::chrono::seconds delay,
              net::MemoryMeter& memory)
       : socket_(socket),
@@ -118,7 +118,7 @@ class LiveSender {
   void send_gap(const Gap& gap) { socket_.send(loki_live_gap(gap, wall_time() * 1000)); }
 
  private:
-  // Beyond it lines are sent before they are due.
+  // Above this limit, lines are sent before they are due.
   static constexpr std::size_t kHeldBytesMax = std::size_t{16} << 20;
 
   Result<void> take(const Tail::Item& item, const LokiQuery& query) {
@@ -173,7 +173,7 @@ HandlerResult follow_loki_lines(const Backend& backend, Exchange& exchange) {
   TRY_ASSIGN(delay, delay_of(request));
   TRY_ASSIGN(query,
              loki_query(backend.client, request.parameter("query").value_or(""), backend.memory));
-  if (query.metric) return fail(Errc::kInvalidArgument, "only lines can be followed, not numbers");
+  if (query.metric) return fail(Errc::kInvalidArgument, "tail requires a log query, not a metric query");
   TRY_ASSIGN(tail, open_live_tail(backend.client, query));
   LokiReader reader(backend.client, exchange, backend.memory);
   TRY_ASSIGN(earlier,

@@ -44,7 +44,7 @@ std::string_view find_field(std::string_view message, int number) {
   return found;
 }
 
-// An id that is all zeros is no id.
+// An all-zero ID is treated as absent.
 std::string id_text(std::string_view id) {
   return std::ranges::all_of(id, [](char c) { return c == '\0'; }) ? "" : hexadecimal(id);
 }
@@ -71,7 +71,7 @@ class ProtobufDecoder {
   static Result<void> complete(const ProtoReader& in) {
     if (!in.corrupt()) return {};
     return fail(Errc::kInvalidArgument,
-                "the body is not an OTLP request in protobuf, or its end is missing");
+                "the body is not an OTLP request in protobuf, or is truncated");
   }
 
   // ResourceLogs { Resource resource = 1; repeated ScopeLogs scope_logs = 2; }
@@ -79,7 +79,7 @@ class ProtobufDecoder {
     records_.begin_resource(attributes(find_field(logs, 1), 1));
     ProtoReader in(logs);
     while (in.next() && !records_.full()) {
-      // 1000 are instrumentation_library_logs, the name of 2021.
+      // Field 1000 is instrumentation_library_logs, the legacy name from 2021.
       if (in.field() == 2 || in.field() == 1000) TRY(read_scope_logs(in.bytes()));
     }
     return complete(in);
@@ -99,7 +99,7 @@ class ProtobufDecoder {
   }
 
   void read_record(std::string_view message) {
-    // Ids become hexadecimal, and a damaged record base64.
+    // IDs are converted to hexadecimal, and a malformed record to base64.
     if (!records_.memory().scratch(3 * message.size())) return;
     OtlpLogRecord log;
     ProtoReader in(message);
@@ -190,7 +190,7 @@ std::string text_member(const json::value& object, Names names) {
   return member == nullptr || member->is_null() ? "" : text_of(*member);
 }
 
-// Hands out the members of an object, and keeps those that nobody takes.
+// Provides the members of an object, and tracks those that were not taken.
 class Members {
  public:
   explicit Members(const json::value& object) : object_(object) {}
@@ -235,7 +235,7 @@ std::optional<std::int64_t> severity_of(const json::value* severity) {
   return static_cast<std::int64_t>(*level) + (has_step ? name.back() - '1' : 0);
 }
 
-// In small letters, as ids in protobuf become. An id that is all zeros is no id.
+// Converts to lowercase, like IDs from protobuf. An all-zero ID is treated as absent.
 std::string id_from(std::string id) {
   for (char& c : id) c = c >= 'A' && c <= 'F' ? static_cast<char>(c - 'A' + 'a') : c;
   return id.find_first_not_of('0') == std::string::npos ? "" : id;
@@ -253,7 +253,7 @@ class JsonDecoder {
       const json::value* const resource = find_member(logs, {"resource"});
       check_object(resource, "resource");
       records_.begin_resource(attributes_of(resource));
-      // The last ones are the names of 2021.
+      // The last two are legacy names from 2021.
       const PartList scopes = part_list(
           logs, "resourceLogs",
           {"scopeLogs", "scope_logs", "instrumentationLibraryLogs", "instrumentation_library_logs"},
@@ -269,7 +269,7 @@ class JsonDecoder {
     records_.refuse(list.error_message + std::string(hint), list.lost);
   }
 
-  // The records are good without it, so the reply has a warning.
+  // The records are valid without it, so the reply only has a warning.
   void check_object(const json::value* value, std::string_view name) {
     if (value == nullptr || value->is_object() || value->is_null()) return;
     records_.refuse(fmt::format("'{}' is not an object, and is left out", name), 0);
@@ -295,7 +295,7 @@ class JsonDecoder {
   }
 
   void read_record(const json::value& log) {
-    // Not a log record, but somebody wanted to log it.
+    // Not a log record, but the client evidently wants it stored.
     if (!log.is_object()) return records_.add({.body = text_of(log)});
     Members in(log);
     const json::value* const body = in.take({"body"});
@@ -332,7 +332,8 @@ class JsonDecoder {
     records_.add(std::move(record));
   }
 
-  // In nanoseconds; 0 if there is none. One that is not understood becomes an attribute.
+  // Returns nanoseconds, or 0 if there is no time. A time that cannot be parsed becomes an
+  // attribute.
   std::uint64_t take_time(Members& in, Names names, OtlpLogRecord& record) {
     PushTime sent = time_of(in.take(names));
     if (!sent.unknown.empty()) {
@@ -347,8 +348,8 @@ class JsonDecoder {
                             : attributes(find_member(*owner, {"attributes"}));
   }
 
-  // [{"key":"user","value":{"stringValue":"ada"}}]. People also write {"user":"ada"}. Anything else
-  // becomes a field "attributes". `list` may be null.
+  // [{"key":"user","value":{"stringValue":"ada"}}], or {"user":"ada"} in hand-written requests.
+  // Anything else becomes a field "attributes". `list` may be null.
   std::vector<Field> attributes(const json::value* list) {
     std::vector<Field> fields;
     if (list == nullptr || list->is_null()) return fields;

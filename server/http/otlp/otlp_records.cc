@@ -101,7 +101,8 @@ void OtlpRecords::add(OtlpLogRecord log) {
 
 Result<PushBatch> OtlpRecords::take() && {
   auto batch = std::move(records_).take();
-  // Two events of one second may well be equal, and be sent in requests of their own.
+  // With whole-second timestamps, two distinct events may be identical and arrive in separate
+  // requests.
   if (batch) batch->repeatable = batch->repeatable && has_fine_times_;
   return batch;
 }

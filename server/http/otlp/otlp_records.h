@@ -1,5 +1,7 @@
 #pragma once
 
+// Maps OpenTelemetry log records to Lignum records. Shared by the protobuf and JSON decoders.
+
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -14,7 +16,7 @@
 
 namespace lignum::server::http {
 
-// A LogRecord of OpenTelemetry, as both encodings have it.
+// An OpenTelemetry LogRecord, independent of its encoding.
 struct OtlpLogRecord {
   // In nanoseconds since 1970; 0 if unknown.
   std::uint64_t time = 0;
@@ -29,11 +31,11 @@ struct OtlpLogRecord {
   std::string event_name = {};
 };
 
-// Turns log records of OpenTelemetry into records of Lignum. The decoders call it in the order of
-// the body: a resource, a scope of it, then the records of that scope.
+// Builds the records of one request. The decoders call it in body order: a resource, one of its
+// scopes, then the records of that scope.
 //
-// The fields of a record are its attributes, then trace_id, span_id and event_name, then those of
-// its scope and its resource. If a name occurs twice, both fields are kept.
+// The fields of a record are its attributes, then trace_id, span_id and event_name, then the
+// attributes of its scope and its resource. If a name occurs twice, both fields are kept.
 class OtlpRecords {
  public:
   // `stream` is used for all records. Without it, the resource's service.name is.
@@ -60,7 +62,7 @@ class OtlpRecords {
   std::string stream_;
   std::vector<Field> resource_;
   std::vector<Field> scope_;
-  // A time has more than whole seconds.
+  // True if any timestamp has a fractional second.
   bool has_fine_times_ = false;
 };
 

@@ -173,7 +173,7 @@ int kind_of(std::string_view member) {
 struct JsonValue {
   int kind = kNothing;
   const json::value* value = nullptr;
-  // This is no AnyValue, or it says more than one thing.
+  // True if this is not an AnyValue, or it has more than one member.
   bool odd = false;
 
   explicit JsonValue(const json::value& any) : odd(!any.is_object() && !any.is_null()) {

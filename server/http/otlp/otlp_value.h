@@ -1,10 +1,10 @@
 #pragma once
 
-// Values of OpenTelemetry (AnyValue) as text: a string as it is, bytes as base64, lists and maps as
-// compact JSON.
+// Converts OpenTelemetry values (AnyValue) to text: strings verbatim, bytes as base64, arrays and
+// maps as compact JSON.
 //
-// No value is refused. One that is damaged, has another form, or has more than 32 lists and maps in
-// one another, is returned as it was sent: protobuf in base64, JSON as JSON.
+// No value is rejected. One that is malformed, has an unknown form, or nests more than 32 levels
+// deep is returned as it was sent: protobuf in base64, JSON as JSON.
 
 #include <boost/json/value.hpp>
 #include <string>

@@ -3,7 +3,7 @@
 #include "server/http/exchange.h"
 #include "server/http/routes.h"
 
-// The file becomes a part of the program; LIGNUM_PAGE is its path.
+// Embeds the file at the path LIGNUM_PAGE in the binary.
 __asm__(
     ".section .rodata\n"
     ".global lignum_page\n"

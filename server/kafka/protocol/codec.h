@@ -1,18 +1,18 @@
 #pragma once
 
-// Kafka's encoding of messages, which before KIP-482 ("flexible versions") is: big-endian
-// numbers, strings with a length of 16 bits, bytes and arrays with one of 32; -1 is null.
+// Kafka's wire encoding. Before KIP-482 ("flexible versions"), numbers are big-endian, strings have
+// a 16-bit length, and bytes and arrays have a 32-bit length; a length of -1 means null.
 //
-// A message is a struct that lists its fields once, in the order of the wire:
+// A message is a struct that lists its fields once, in wire order:
 //
 //     void fields(auto& f) { f(partition), f.since(9, leader_epoch), f(offset); }
 //
-// Reader and Writer both go through that list. A field that a version lacks keeps its default.
+// Reader and Writer both traverse that list. A field that a version lacks keeps its default.
 //
-// A request or response that declares kFlexibleFrom has the flexible encoding from that version on:
-// lengths are varints that count from 1, and every struct ends with tagged fields. So does the
-// header, whose tags are treated as the beginning of the message. Tags are skipped, and none is
-// sent.
+// A request or response that declares kFlexibleFrom uses the flexible encoding from that version
+// on: lengths are varints that count from 1, and every struct ends with tagged fields. So does the
+// header, whose tags are treated as the beginning of the message. Received tags are skipped, and
+// none are sent.
 //
 // Everything here is pure.
 
@@ -127,8 +127,8 @@ class Fields {
   bool flexible_ = false;
 };
 
-// Decodes fields. After the first one that is cut off or invalid, ok() is false and the others keep
-// their defaults. Memory grows with the bytes that are there, not with the lengths that they claim.
+// Decodes fields. After the first truncated or invalid field, ok() is false and the rest keep their
+// defaults. Memory use is proportional to the actual input, not to the lengths that it declares.
 class Reader : public Fields<Reader> {
  public:
   // Limit for the elements of all arrays together: a few bytes on the wire are a struct in memory.
@@ -194,7 +194,7 @@ class Reader : public Fields<Reader> {
   bool ok_ = true;
 };
 
-// Encodes fields. A string is cut at 32,767 bytes.
+// Encodes fields. Strings are truncated to 32,767 bytes.
 class Writer : public Fields<Writer> {
  public:
   explicit Writer(std::int16_t version) : Fields(version) {}
@@ -240,13 +240,13 @@ class Writer : public Fields<Writer> {
   }
   void append(std::string_view text);
 
-  // Begins with room for the length.
+  // Begins with space for the length prefix.
   std::vector<std::byte> bytes_ = std::vector<std::byte>(sizeof(std::int32_t));
   // Records, and the positions in bytes_ at which they belong.
   std::vector<std::pair<std::size_t, Payload>> inserted_;
 };
 
-// What every request begins with, after its length.
+// The header of every request, after the length prefix.
 struct RequestHeader {
   std::int16_t key = 0;
   std::int16_t version = 0;

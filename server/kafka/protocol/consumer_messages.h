@@ -88,14 +88,14 @@ struct SyncGroup {
   };
 };
 
-// How the data of a member of the protocol type "consumer" begins.
+// The prefix of a member's metadata for the protocol type "consumer".
 struct ConsumerSubscription {
   std::int16_t version = 0;
   std::vector<std::string> topics;
   void fields(auto& f) { f(version), f(topics); }
 };
 
-// How an assignment of the protocol type "consumer" begins.
+// The prefix of an assignment for the protocol type "consumer".
 struct ConsumerAssignment {
   std::int16_t version = 0;
   std::vector<TopicOf<std::int32_t>> topics;

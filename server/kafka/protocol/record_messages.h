@@ -14,7 +14,7 @@
 
 namespace lignum::server::kafka {
 
-// "The client has not asked which operations it may do."
+// The value of authorized operations if the client has not requested them.
 inline constexpr std::int32_t kNoOperations = std::numeric_limits<std::int32_t>::min();
 
 struct ApiVersions {

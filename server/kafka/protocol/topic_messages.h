@@ -12,7 +12,7 @@
 
 namespace lignum::server::kafka {
 
-// What a setting belongs to.
+// Resource types of settings.
 inline constexpr std::int8_t kTopicResource = 2;
 inline constexpr std::int8_t kBrokerResource = 4;
 
@@ -180,7 +180,7 @@ struct DescribeConfigs {
   };
 };
 
-// The reply to both ways to change settings.
+// The response to AlterConfigs and IncrementalAlterConfigs.
 struct Altered {
   struct Resource {
     Code error = Code::kNone;

@@ -42,7 +42,7 @@ LogRepairer::LogRepairer(Deps deps)
                [this](const std::optional<storage::LogPosition>& position) { fetched(position); },
            .failed = [this](const Error& error) { fail_with(error); }}) {
   std::erase(deps_.peers, deps_.self);
-  // An answer to a question of an earlier life is none to one of this.
+  // Start from the clock, so that replies to an earlier repairer's requests cannot match.
   number_ = static_cast<std::uint64_t>(deps_.env.now().wall_us);
   first_number_ = number_ + 1;
 }
@@ -71,7 +71,7 @@ void LogRepairer::run(Work work, std::function<void(const Result<void>&)> then, 
 }
 
 void LogRepairer::wait_for_preallocation() {
-  // It takes its work in order.
+  // The pool runs its work in order, so an empty task is a barrier.
   run([]() -> Result<void> { return {}; },
       [this](const Result<void>& outcome) {
         if (!outcome) return fail_with(outcome.error());
@@ -104,7 +104,7 @@ Result<void> LogRepairer::advance(WorkState& work_state, const Deps& deps) {
   work_state.missing = missing;
   const auto state = work_state.state;
   if (!state || work_state.repair->is_rebuilding()) return {};
-  // The log has holes up to it from here on, and no other state fills them.
+  // From here on the log has holes up to this state, which no other state can fill.
   work_state.state.reset();
   const LogId id = state->id;
   TRY_ASSIGN(directory, deps.snapshot_files());
@@ -113,7 +113,7 @@ Result<void> LogRepairer::advance(WorkState& work_state, const Deps& deps) {
                return index == id.index ? std::optional(id) : std::nullopt;
              }));
   if (named) return {};
-  return fail(Errc::kCorrupt, "the state that the log was made anew from is gone");
+  return fail(Errc::kCorrupt, "the snapshot file from which the log was rebuilt is missing");
 }
 
 void LogRepairer::work(std::move_only_function<Result<void>(storage::LogRepair&)> step) {
@@ -164,7 +164,7 @@ void LogRepairer::fail_with(const Error& error) {
   if (error.code() != Errc::kOverloaded &&
       (!warned_at_ || now >= *warned_at_ + kReportIntervalUs)) {
     warned_at_ = now;
-    deps_.env.report(Severity::kWarn, fmt::format("group {}: the repair of its log begins anew: {}",
+    deps_.env.report(Severity::kWarn, fmt::format("group {}: restarting the log repair: {}",
                                                   deps_.group.value(), error.describe()));
   }
   missing_.reset();
@@ -194,10 +194,10 @@ void LogRepairer::send_request() {
 void LogRepairer::try_next_peer() {
   ++peer_;
   if (++refusals_ < deps_.peers.size()) return send_request();
-  // Whoever is silent may have it.
+  // A member that did not reply may still have the entries.
   const bool denied = std::exchange(denied_, false);
   if (!denied || !missing_ || !missing_->end || deps_.peers.empty()) return back_off();
-  // What was added of a log that is made anew is not given up for a round or two.
+  // Do not discard a partially rebuilt log because of a few unsuccessful rounds.
   if (work_state_->repair->is_rebuilding() && ++idle_rounds_ < kRebuildRounds) return back_off();
   ticks_left_.reset();
   fetch_.begin(deps_.peers, missing_->end->index);
@@ -222,7 +222,7 @@ void LogRepairer::fetch_state() {
   state_missing_ = true;
   if (deps_.peers.empty()) return back_off();
   ticks_left_.reset();
-  // One that ends right before the log is enough.
+  // A state that ends immediately before the log is sufficient.
   fetch_.begin(deps_.peers, Index(state_from() - 1));
 }
 
@@ -230,20 +230,20 @@ void LogRepairer::fetched(const std::optional<storage::LogPosition>& position) {
   if (!position) return back_off();
   std::string why;
   if (missing_ && missing_->end) {
-    why = fmt::format("no other member has entries {} to {} of its log any more",
+    why = fmt::format("no other member still has log entries {} to {}",
                       missing_->after.id.index.value() + 1, missing_->end->index.value());
   } else if (missing_) {
-    why = fmt::format("the leader has no entry {} of its log any more",
+    why = fmt::format("the leader no longer has log entry {}",
                       missing_->after.id.index.value() + 1);
   } else {
     CHECK(state_missing_);
-    why = fmt::format("its state does not reach its log, which begins at entry {}", state_from());
+    why = fmt::format("the local state does not reach the log, which begins at entry {}", state_from());
   }
   const bool here = state_missing_ && !deps_.rebuild_log;
   deps_.env.report(
       Severity::kWarn,
-      fmt::format("group {}: {}; it {} the state of another one at entry {}", deps_.group.value(),
-                  why, here ? "takes" : "is made anew from", position->id.index.value()));
+      fmt::format("group {}: {}; the replica {} another member's snapshot file at entry {}", deps_.group.value(),
+                  why, here ? "takes" : "is rebuilt from", position->id.index.value()));
   repaired_ = true;
   if (here) return finish();
   rebuilding_ = std::exchange(state_missing_, false);
@@ -270,14 +270,14 @@ void LogRepairer::receive(net::PeerMessage message) {
 void LogRepairer::on_reply(net::RepairReply reply) {
   const bool requested = reply.number >= first_number_ && reply.number <= number_;
   if (busy_ || !missing_ || !ticks_left_ || !requested || reply.after != missing_->after) return;
-  // A leader of before a recovery knows nothing of what its group has acknowledged since.
+  // A leader from before a recovery does not know what the group has acknowledged since.
   if (!missing_->end && reply.recovery < deps_.recovery) {
     reply.status = RepairStatus::kNothing;
     reply.items.clear();
   }
-  // The late answer to a question with an end says nothing of where the log ends.
+  // A late reply to a bounded request does not tell where the log ends.
   if (!missing_->end && reply.status == RepairStatus::kItems && reply.end == Index()) return;
-  // What is of use is taken also where it comes late.
+  // A useful reply is accepted even if it is late.
   const bool of_leader =
       reply.status == RepairStatus::kEnd || reply.status == RepairStatus::kCleaned;
   const bool of_use = of_leader ? !missing_->end : !reply.items.empty();
@@ -306,7 +306,7 @@ void LogRepairer::add(std::vector<storage::RetainedItem> items) {
       },
       [this, added](const Result<void>& outcome) {
         if (!outcome || *added == storage::LogRepair::Added::kTaken) return on_work_done(outcome);
-        // Whoever is asked next may have it yet.
+        // The next member may still have the entries.
         denied_ = true;
         try_next_peer();
       });
@@ -320,7 +320,7 @@ void LogRepairer::on_request(const net::RepairRequest& request) {
                                                                    .recovery = deps_.recovery,
                                                                    .status = RepairStatus::kNothing,
                                                                    .after = request.after});
-  // Silent where it is not known what is here: "nothing" would be taken for a denial.
+  // Do not reply before the log has been scanned, because kNothing would count as a denial.
   if (!corruption_map_) return;
   if (!request.last) return send(std::move(*reply));
   serving_ = true;
@@ -363,25 +363,24 @@ void LogRepairer::report_missing() {
   if ((!missing_ && !state_missing_) || (reported_at_ && now < *reported_at_ + kReportIntervalUs))
     return;
   reported_at_ = now;
-  deps_.env.report(Severity::kError, fmt::format("group {} stays halted: {}; they are asked again",
+  deps_.env.report(Severity::kError, fmt::format("group {} stays halted: {}; retrying",
                                                  deps_.group.value(), describe_missing()));
 }
 
 std::string LogRepairer::describe_missing() const {
-  if (deps_.peers.empty()) return "no other member has been heard of yet";
+  if (deps_.peers.empty()) return "no other member is known yet";
   if (!missing_) {
     return fmt::format(
-        "its state does not reach its log, which begins at entry {}, and no other "
-        "member gives its own",
+        "the local state does not reach the log, which begins at entry {}, and no other member has supplied a snapshot file",
         state_from());
   }
   const std::uint64_t first = missing_->after.id.index.value() + 1;
   if (missing_->end) {
-    return fmt::format("no other member has entries {} to {} of its log", first,
+    return fmt::format("no other member has log entries {} to {}", first,
                        missing_->end->index.value());
   }
   return fmt::format(
-      "it is not known how far its log reached from entry {} on, and no leader answers", first);
+      "the extent of the log from entry {} on is unknown, and no leader is responding", first);
 }
 
 void LogRepairer::finish() {

@@ -1,5 +1,7 @@
 #pragma once
 
+// Repairs a corrupt log from the other members of its group (the I invariants).
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -21,54 +23,54 @@
 
 namespace lignum::server {
 
-// Repairs the damaged log of a replica with entries from the other members of the group (rules I).
-// storage/log/log_repair.h finds out what is missing; this class asks the members for it, one after
-// the other. Any member can supply entries, even one with a damaged log.
+// Drives the repair of one replica's log. storage/log/log_repair.h determines what is missing; this
+// class requests it from the members, one after the other. Any member can supply entries, even one
+// with a corrupt log.
 //
-//     survey ─► advance ─► ask ─► reply ─► add ─┐       nothing missing ─► whole
-//                  ▲        ▲                   │       (the group is opened again)
-//                  ├────────┴───────────────────┘
-//                  │        no entries, or no reply: ask the next member
-//                  └── a new log from an image ◄── no member has the entries
-//                                                  (snapshot_fetcher.h)
+//     scan ─► advance ─► request ─► reply ─► add ─┐     nothing missing ─► complete
+//                ▲          ▲                     │     (the group is reopened)
+//                ├──────────┴─────────────────────┘
+//                │        no entries, or no reply: try the next member
+//                └── a new log from a snapshot file ◄── no member has the entries
+//                                                       (snapshot_fetcher.h)
 //
-// During the repair the replica does not vote, acknowledge or campaign. It still supplies the sound
-// parts of its log to other members.
+// During the repair the replica does not vote, acknowledge or campaign. It still supplies the
+// intact parts of its log to other members.
 //
-// If the log does not show how far it reached, only a leader can tell its end (repair_source.h).
+// If the log does not show how far it reached, only a leader can determine its end
+// (repair_source.h).
 //
 // If no member has the missing entries any more, because they were cleaned everywhere or never
-// committed, the log is made again from the state of a sound member and the log up to it. A state
-// is also fetched if the log is sound but no state on this node reaches its beginning. If no member
-// has a state, the group stays halted on this node, and the operator is told. The members are asked
-// again for ever, because the one that has it may be down.
+// committed, the log is rebuilt from the state of a healthy member and the log up to that state. A
+// state is also fetched if the log is intact but no local state reaches its beginning. If no member
+// has a state, the group stays halted on this node, and that is logged. The requests are retried
+// indefinitely, because the member that has the data may be down.
 //
-// If the disk failed to read a part of the log, the log is also checked again from time to time,
-// because that problem may pass.
+// If the disk failed to read part of the log, the log is also rescanned periodically, because the
+// error may be transient.
 //
-// Owned by the group host, on the group's lane. Input and output run on its pools, one piece at a
-// time.
+// Owned by the group host; runs on the group's reactor. I/O runs on the pools, one task at a time.
 class LogRepairer {
  public:
-  // Limit for the members that are asked. Further ones are ignored.
+  // Maximum number of members to query. Further ones are ignored.
   static constexpr std::size_t kPeersMax = 16;
   // How long to wait for a reply.
   static constexpr std::uint32_t kReplyTimeoutTicks = 10;
   // Pause after a round in which no member had the missing part, and after a failure.
   static constexpr std::uint32_t kRoundTicks = 10;
-  // Pause before a complete log that could not be opened is tried again. Doubles up to the maximum.
+  // Pause before a complete log that could not be opened is retried. Doubles up to the maximum.
   static constexpr std::uint32_t kReopenTicks = 100;
   static constexpr std::uint32_t kReopenTicksMax = 400;
   // Pause after a failure for lack of disk space.
   static constexpr std::uint32_t kNoSpaceTicks = 100;
-  // While a log is made again from a state: after this many rounds without new entries, a newer
-  // state is fetched.
+  // While a log is being rebuilt from a state, a newer state is fetched after this many rounds
+  // without new entries.
   static constexpr std::uint32_t kRebuildRounds = 20;
   // If the disk failed to read a part of the log: rounds without success before the log is checked
   // again. Doubles each time, because the check reads the whole log.
   static constexpr std::uint32_t kRescanRounds = 5;
   static constexpr std::uint32_t kRescanRoundsMax = 320;
-  // How often the operator is told that a part is still missing.
+  // How often to log that part of the log is still missing.
   static constexpr std::int64_t kReportIntervalUs = 60'000'000;
 
   struct Deps {
@@ -77,9 +79,9 @@ class LogRepairer {
     ReplicaId self;
     // The newest recovery from a lost quorum that this replica knows.
     std::uint64_t recovery = 0;
-    // Set if the log is sound and begins at this entry, but no state on this node reaches it. The
-    // state of another member is fetched and used when the log is opened. With `rebuild_log` the
-    // log is made again from that state, because an earlier one did not help.
+    // Set if the log is intact and begins at this entry, but no local state reaches it. The state
+    // of another member is fetched and used when the log is opened. With `rebuild_log` the log is
+    // rebuilt from that state, because an earlier state did not help.
     std::optional<Index> state_from{};
     bool rebuild_log = false;
     // The known members of the group. Members that send messages are added.
@@ -87,14 +89,14 @@ class LogRepairer {
     Env& env;
     // Checks the log. Runs on the background pool. Empty: the log only has to be opened again.
     std::function<Result<std::unique_ptr<storage::LogRepair>>()> begin;
-    // Opens the directory of the group's images. Runs on the background pool.
+    // Opens the directory of the group's snapshot files. Runs on the background pool.
     std::function<Result<std::shared_ptr<storage::Directory>>()> snapshot_files;
     // Returns the error if a sync of one of the group's directories failed.
     std::function<std::optional<Error>()> sync_error;
     std::int64_t tick_us = 50'000;
     std::size_t chunk_bytes = net::kRepairChunkBytes;
-    // Called once when the log is complete, on the lane, from a posted task. `mended`: something
-    // was repaired.
+    // Called once, from a posted task on the reactor, when the log is complete. `repaired` is true
+    // if anything was repaired.
     std::function<void(bool repaired)> on_complete;
   };
   explicit LogRepairer(Deps deps);
@@ -103,23 +105,23 @@ class LogRepairer {
   void start(std::uint32_t after_ticks = 0);
   // Handles a message from another member.
   void receive(net::PeerMessage message);
-  // Stops the repair. Posts `done` when no work is running. whole() is not called after it.
+  // Stops the repair. Posts `done` when no work is running. `on_complete` is not called afterwards.
   void stop(Task done);
 
  private:
-  // The data that the pool works on, one piece of work at a time.
+  // The data that pool tasks work on, one task at a time.
   struct WorkState {
     std::unique_ptr<storage::LogRepair> repair;
     std::optional<storage::MissingRange> missing;
-    // The staged state that the log is made again from. It becomes an image later.
+    // The staged state from which the log is rebuilt. It later becomes a snapshot file.
     std::optional<storage::LogPosition> state;
   };
-  // Continues the repair. When the log has reached the staged state, that becomes an image.
+  // Continues the repair. When the log has reached the staged state, that becomes a snapshot file.
   [[nodiscard]] static Result<void> advance(WorkState& work_state, const Deps& deps);
 
   void begin();
-  // The preparing thread may still write a segment of the log that was open before, to file names
-  // that the repair uses. Waits for it, then begins.
+  // The preallocation thread may still be writing a segment of the previously open log, under file
+  // names that the repair uses. Waits for that thread, then begins.
   void wait_for_preallocation();
   // Runs `step` on the repair, then continues until something is missing.
   void work(std::move_only_function<Result<void>(storage::LogRepair&)> step);
@@ -127,7 +129,7 @@ class LogRepairer {
   void on_work_done(const Result<void>& outcome);
   void add(std::vector<storage::RetainedItem> items);
   void back_off();
-  // Has the log checked again after this round, if that may help and is due.
+  // Schedules a rescan of the log after this round, if one is due and may help.
   void rescan_if_due();
   void fetch_state();
   void fetched(const std::optional<storage::LogPosition>& position);
@@ -154,7 +156,7 @@ class LogRepairer {
   SnapshotFetcher fetch_;
   std::shared_ptr<WorkState> work_state_ = std::make_shared<WorkState>();
   std::shared_ptr<const storage::CorruptionMap> corruption_map_;
-  // The range that the members are asked for. Used on the lane.
+  // The range that is requested from the members. Used on the reactor.
   std::optional<storage::MissingRange> missing_;
   bool busy_ = false;
   // See wait_for_preallocation().
@@ -162,7 +164,7 @@ class LogRepairer {
   bool serving_ = false;
   // The log is complete, but the state before it is missing.
   bool state_missing_ = false;
-  // The log is being made again from a fetched state.
+  // The log is being rebuilt from a fetched state.
   bool rebuilding_ = false;
   bool repaired_ = false;
   bool finished_ = false;
@@ -172,7 +174,7 @@ class LogRepairer {
   std::size_t refusals_ = 0;
   // At least one of them replied that it has nothing.
   bool denied_ = false;
-  // Rounds without progress while the log is made again.
+  // Rounds without progress while the log is being rebuilt.
   std::uint32_t idle_rounds_ = 0;
   // Rounds until the next check of the log, and until the one after it.
   std::uint32_t rounds_until_rescan_ = kRescanRounds;

@@ -61,7 +61,7 @@ void LogScrubber::on_read(const Result<Index>& reached, Index to) {
     return;
   }
   failed_ = 0;
-  // Nothing is kept of what is left.
+  // No progress means that no entry in the remaining range is retained.
   at_ = *reached > at_ ? *reached : to;
 }
 

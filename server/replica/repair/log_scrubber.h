@@ -1,5 +1,7 @@
 #pragma once
 
+// Background verification of a replica's log.
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -20,31 +22,31 @@ struct ScrubRate {
   std::int64_t pass_interval_us = std::int64_t{86'400} * 1'000'000;
 };
 
-// Reads the whole log of a replica regularly to find damage while other members still have the
-// damaged entries (docs/design/0007-repair-of-damaged-ranges.md).
+// Periodically reads the whole log of a replica, to find corruption while other members still have
+// the affected entries (docs/design/0007-repair-of-damaged-ranges.md).
 //
-// A pass reads everything that is kept and durable, piece by piece with pauses, on the cold
-// readers, and verifies every checksum. A read error is tried again a few times and then counts as
-// damage, because otherwise the rest of the log would never be checked.
+// A pass reads all retained and durable entries in rate-limited chunks on the read pool, and
+// verifies every checksum. A read error counts as corruption after kTriesMax attempts, because
+// otherwise the rest of the log would never be checked.
 //
-// Part of a replica in a group with several members; called from its lane.
+// Part of a replica in a group with several members; called on its reactor.
 class LogScrubber {
  public:
-  // Failed reads of one place before it counts as damaged.
+  // Failed reads of one position before it counts as corrupt.
   static constexpr std::uint32_t kTriesMax = 5;
 
   struct Deps {
     Env& env;
     storage::Log& log;
     ScrubRate pace;
-    // The log is damaged, or cannot be read.
+    // The log is corrupt, or cannot be read.
     std::function<void(const Error&)> on_corruption;
   };
   explicit LogScrubber(Deps deps);
 
-  // Starts to read the next piece if that is due. `now` is the monotonic time in microseconds.
+  // Starts to read the next chunk if that is due. `now` is the monotonic time in microseconds.
   void tick(std::int64_t now);
-  // A piece is being read.
+  // A chunk is being read.
   [[nodiscard]] bool busy() const { return busy_; }
   [[nodiscard]] std::uint64_t passes() const { return passes_; }
 

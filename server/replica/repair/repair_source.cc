@@ -33,7 +33,7 @@ struct SnapshotFileRange {
 
 Result<Source> open_snapshot_file(const RepairSource::Deps& deps, Index least) {
   TRY_ASSIGN(names, storage::list_snapshot_files(deps.snapshot_files));
-  // Its name tells, before all of it is verified.
+  // The file name gives the index, which avoids verifying a file that is too old.
   if (names.empty() || names.front() < storage::snapshot_file_name(least)) return Source();
   TRY_ASSIGN(source, storage::SnapshotFileSource::open_newest(
                          deps.snapshot_files, deps.incarnation, [] {},
@@ -42,13 +42,13 @@ Result<Source> open_snapshot_file(const RepairSource::Deps& deps, Index least) {
   return Source(std::move(source));
 }
 
-// Runs on the pool. `held` is the open image.
+// Runs on the pool. `held` is the open snapshot file.
 Result<void> read_snapshot_file(const RepairSource::Deps& deps,
                                 const net::RepairSnapshotFileRequest& request, const Source& held,
                                 SnapshotFileRange& out) {
   out.source = held;
   const bool of_use = held && held->info().applied.index >= request.least;
-  // Whoever begins, perhaps anew, is given one that is whole now.
+  // A new or restarted transfer gets a freshly verified file.
   const bool started = of_use && request.snapshot_file == held->info().applied;
   if (!started) {
     TRY_ASSIGN(source, open_snapshot_file(deps, request.least));
@@ -58,7 +58,7 @@ Result<void> read_snapshot_file(const RepairSource::Deps& deps,
   net::RepairSnapshotFile& reply = out.reply;
   reply.snapshot_file = out.source->info().applied;
   reply.snapshot_file_bytes = out.source->bytes();
-  // Of another image than was begun, the beginning.
+  // If the file differs from the one that the transfer began with, start at byte 0.
   const bool goes_on = request.snapshot_file == reply.snapshot_file;
   reply.from_byte = goes_on ? std::min(request.from_byte, reply.snapshot_file_bytes) : 0;
   TRY_ASSIGN(bytes, out.source->read(reply.from_byte, deps.chunk_bytes));
@@ -77,7 +77,7 @@ void RepairSource::send(Reply reply) {
 }
 
 void RepairSource::on_request(const net::RepairRequest& request) {
-  // The one before it is answered first; it is asked again.
+  // Serve one request per member at a time. The member retries this one.
   if (busy_.contains(request.from)) return;
   net::RepairReply reply{.from = request.to,
                          .to = request.from,
@@ -99,7 +99,7 @@ void RepairSource::serve(const net::RepairRequest& request, net::RepairReply rep
   const Index to = std::min(request.last.value_or(Index()), deps_.log.durable());
   if (request.after.id.index >= to) return send(std::move(reply));
   auto retained = deps_.log.read_retained(request.after.id.index, to, deps_.chunk_bytes);
-  // Where the range ends inside of a hole nothing of it is kept, and the hole is the answer.
+  // If the range ends inside a hole, none of it is retained, and the reply describes the hole.
   auto hole = deps_.log.read_retained(request.after.id.index, deps_.log.durable(), 1);
   read(std::move(reply),
        [retained = std::move(retained),
@@ -122,7 +122,7 @@ void RepairSource::serve_log_end(net::RepairReply reply) {
     reply.status = RepairStatus::kEnd;
     return send(std::move(reply));
   }
-  // Behind a hole it cannot be told whether the logs part there.
+  // If the position has been cleaned, it is impossible to tell whether the logs diverge there.
   const Index first = deps_.log.first_index();
   if (after.next() < first) {
     reply.status = RepairStatus::kCleaned;
@@ -164,7 +164,7 @@ void RepairSource::read(net::RepairReply reply,
         if (ran && !*outcome && outcome->error().code() == Errc::kCorrupt) {
           deps_.on_corruption(outcome->error());
         }
-        // That it cannot be read now says nothing of whether it is here.
+        // Do not reply after a read error, which does not mean that the entries are absent.
         if (!ran || !*outcome) return;
         if (!out->items.empty()) out->status = RepairStatus::kItems;
         send(std::move(*out));
@@ -173,7 +173,7 @@ void RepairSource::read(net::RepairReply reply,
 
 void RepairSource::on_request(const net::RepairSnapshotFileRequest& request) {
   if (deps_.core.missed_recovery()) return;
-  // It is asked for again.
+  // The member retries the request.
   if (reads_snapshot_file_) return;
   reads_snapshot_file_ = true;
   idle_ticks_ = 0;
@@ -182,7 +182,7 @@ void RepairSource::on_request(const net::RepairSnapshotFileRequest& request) {
                   .to = request.from,
                   .number = request.number,
                   .recovery = deps_.core.recovery()};
-  // In line with the writing of images, which removes old ones.
+  // The background pool serializes this with snapshot file writes, which delete old files.
   deps_.env.run(
       Pool::kBackground,
       [this, request, chunk, held = snapshot_file_] {
@@ -191,7 +191,7 @@ void RepairSource::on_request(const net::RepairSnapshotFileRequest& request) {
       [this, alive = lifetime_.flag(), chunk, least = request.least](const Result<void>& outcome) {
         if (!*alive) return;
         reads_snapshot_file_ = false;
-        // What could not be read now may be readable later.
+        // The error may be transient, so do not reply that there is no file.
         if (!outcome) return;
         snapshot_file_ = chunk->source;
         if (!snapshot_file_) deps_.need_snapshot_file(least);

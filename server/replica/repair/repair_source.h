@@ -1,5 +1,7 @@
 #pragma once
 
+// The serving side of log repair (net/peer/repair_messages.h, the I invariants).
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -18,22 +20,23 @@
 
 namespace lignum::server {
 
-// Sends entries of a sound replica's log, or its newest image, to a member with a damaged log
-// (net/peer/repair_messages.h, rules I).
+// Sends entries from a healthy replica's log, or its newest snapshot file, to a member with a
+// corrupt log.
 //
-// Any replica sends entries. If the damaged member does not know how far its own log reached, only
+// Any replica sends entries. If the corrupt member does not know how far its own log reached, only
 // a leader replies, after a majority has confirmed its leadership since the request. Its log
 // contains everything that was committed, or can still be committed, with the help of the lost
 // entries (docs/design/0007-repair-of-damaged-ranges.md).
 //
-// Snapshots (snapshot_sender.h) read the same way but have their own messages, because only a
-// leader sends one, within a Raft session, and it replaces the log instead of filling its gaps.
+// Snapshots (snapshot_sender.h) are read in the same way but have their own messages, because only
+// a leader sends one, within a Raft session, and it replaces the log instead of filling its gaps.
 //
-// One piece of log is read for each member at a time, and one piece of an image. The image stays
-// open while it is requested, so it cannot disappear. Part of a replica; called from its lane.
+// At most one log chunk per member and one snapshot file chunk are read at a time. The snapshot
+// file stays open while it is requested, so it cannot disappear. Part of a replica; called on its
+// reactor.
 class RepairSource {
  public:
-  // An image is closed after this time without a request.
+  // A snapshot file is closed after this time without a request.
   static constexpr std::uint32_t kIdleTicks = 200;
 
   struct Deps {
@@ -48,7 +51,7 @@ class RepairSource {
     std::function<void(ReadWaiters::Callback)> confirm;
     // This log cannot be read either.
     std::function<void(const Error&)> on_corruption;
-    // No image reaches this entry. Requests a new one if the entry has been applied.
+    // No snapshot file reaches this entry. Requests a new one if the entry has been applied.
     std::function<void(Index)> need_snapshot_file;
   };
   explicit RepairSource(Deps deps);

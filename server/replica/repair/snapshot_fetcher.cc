@@ -21,7 +21,7 @@ namespace lignum::server {
 
 SnapshotFetcher::SnapshotFetcher(Deps deps)
     : deps_(std::move(deps)),
-      // An answer to a question of an earlier life is none to one of this.
+      // Start from the clock, so that replies to an earlier fetcher's requests cannot match.
       number_(static_cast<std::uint64_t>(deps_.env.now().wall_us)) {}
 
 void SnapshotFetcher::begin(std::vector<ReplicaId> peers, Index least) {
@@ -51,7 +51,8 @@ void SnapshotFetcher::send_request() {
 
 void SnapshotFetcher::try_next_peer() {
   tries_ = 0;
-  // Each member makes its own images: what is here of another's is of no use.
+  // Each member writes its own snapshot files, so a partial download cannot be resumed from
+  // another.
   snapshot_file_.reset();
   bytes_ = 0;
   first_number_ = number_ + 1;
@@ -71,7 +72,7 @@ void SnapshotFetcher::end(const std::optional<storage::LogPosition>& position) {
 }
 
 void SnapshotFetcher::receive(const net::RepairSnapshotFile& chunk) {
-  // Also what answers an earlier one of the same questions: opening an image may take long.
+  // Also accept replies to earlier attempts, because opening a snapshot file may be slow.
   const bool requested = chunk.number >= first_number_ && chunk.number <= number_;
   if (!ticks_left_ || !requested || chunk.from != peers_[peer_]) return;
   const bool none = chunk.snapshot_file_bytes == 0 || chunk.bytes.empty() ||
@@ -102,7 +103,7 @@ void SnapshotFetcher::add(const net::RepairSnapshotFile& chunk) {
         if (!outcome && code != Errc::kOverloaded) {
           deps_.env.report(
               Severity::kWarn,
-              fmt::format("group {}: the state of another member could not be taken: {}",
+              fmt::format("group {}: cannot fetch a snapshot file from another member: {}",
                           deps_.group.value(), outcome.error().describe()));
           return try_next_peer();
         }
@@ -130,7 +131,7 @@ Result<void> SnapshotFetcher::add_on_pool(const Deps& deps, Index least, Staged&
                        [](std::string_view, std::string_view) { return Result<void>(); }));
   if (info.group != deps.group || info.incarnation != deps.incarnation ||
       info.applied != chunk.snapshot_file || info.applied.index < least) {
-    return fail(Errc::kCorrupt, "it is not the image that was asked for");
+    return fail(Errc::kCorrupt, "the received snapshot file is not the requested one");
   }
   staged.position = storage::LogPosition{
       .id = info.applied, .chain = info.chain, .append_time = info.append_time};

@@ -1,5 +1,8 @@
 #pragma once
 
+// Downloads a snapshot file during log repair (net/peer/repair_messages.h,
+// docs/design/0007-repair-of-damaged-ranges.md).
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -17,21 +20,20 @@
 
 namespace lignum::server {
 
-// Fetches an image of the group's state from a sound member. Needed if no member has the lost
-// entries of a log any more, or if no state on this node reaches the beginning of the log
-// (net/peer/repair_messages.h, docs/design/0007-repair-of-damaged-ranges.md).
+// Fetches a snapshot file of the group's state from a healthy member. This is needed if no member
+// still has the lost entries of a log, or if no local state reaches the beginning of the log.
 //
-//     begin ─► ask a member ─► piece ─► staged ─┐     complete and verified ─► done(its position)
-//                 ▲    ▲                        │
-//                 │    └────────────────────────┘     no member has an image ─► done(nothing)
-//                 └── no image, or no reply: the next member
+//     begin ─► request ─► chunk ─► staged ─┐     complete and verified ─► done(its position)
+//               ▲   ▲                      │
+//               │   └──────────────────────┘     no member has a file ─► done(nothing)
+//               └── no file, or no reply: try the next member
 //
-// The image is written to the file image.part. It becomes a real image when the log has reached its
-// entry (storage/node/snapshot_file_transfer.h); until then it has no effect. Owned by a
-// LogRepairer, on the group's lane.
+// The data is written to image.part. It becomes a real snapshot file when the log has reached its
+// entry (storage/node/snapshot_file_transfer.h), and has no effect until then. Owned by a
+// LogRepairer; runs on the group's reactor.
 class SnapshotFetcher {
  public:
-  // How long to wait for a reply, and how often one member is asked.
+  // How long to wait for a reply, and the number of attempts per member.
   static constexpr std::uint32_t kReplyTimeoutTicks = 10;
   static constexpr std::uint32_t kTriesMax = 3;
 
@@ -42,18 +44,18 @@ class SnapshotFetcher {
     // The newest recovery from a lost quorum that this replica knows.
     std::uint64_t recovery = 0;
     Env& env;
-    // Opens the directory of the group's images. Runs on the background pool.
+    // Opens the directory of the group's snapshot files. Runs on the background pool.
     std::function<Result<std::shared_ptr<storage::Directory>>()> directory;
-    // Runs work on that pool, one piece at a time. `then` is not called if the owner stops first.
+    // Runs work on that pool, one task at a time. `then` is not called if the owner stops first.
     std::function<void(Work, std::function<void(const Result<void>&)> then)> run;
-    // One of these is called once for each begin(), never during it. `failed`: the image cannot be
-    // stored on this node (kNoSpace, kIo).
+    // One of these is called once for each begin(), never during it. `failed`: the snapshot file
+    // cannot be stored on this node (kNoSpace, kIo).
     std::function<void(const std::optional<storage::LogPosition>&)> done;
     std::function<void(const Error&)> failed;
   };
   explicit SnapshotFetcher(Deps deps);
 
-  // Fetches an image at entry `least` or later. `peers` must not be empty. Precondition: not
+  // Fetches a snapshot file at entry `least` or later. `peers` must not be empty. Precondition: not
   // in_progress().
   void begin(std::vector<ReplicaId> peers, Index least);
   [[nodiscard]] bool in_progress() const { return !peers_.empty(); }
@@ -65,7 +67,7 @@ class SnapshotFetcher {
   struct Staged {
     std::shared_ptr<storage::Directory> directory;
     std::unique_ptr<storage::StagedSnapshotFile> snapshot_file;
-    // The position of the image. Set when it is complete.
+    // The position of the snapshot file. Set when it is complete.
     std::optional<storage::LogPosition> position;
   };
 
@@ -87,7 +89,7 @@ class SnapshotFetcher {
   std::uint32_t tries_ = 0;
   // Empty if no reply is expected.
   std::optional<std::uint32_t> ticks_left_;
-  // The image that is being received, and the number of bytes received.
+  // The snapshot file that is being received, and the number of bytes received.
   std::optional<LogId> snapshot_file_;
   std::uint64_t bytes_ = 0;
   std::shared_ptr<Staged> staged_;

@@ -34,15 +34,15 @@ namespace lignum::server {
 
 namespace {
 
-// What is damaged is done without; that it could not be opened for want of descriptors says nothing
-// of it, and is passed on.
+// Ignores errors such as corruption, for which there is a fallback. A lack of file descriptors says
+// nothing about the file and is propagated.
 template <class T>
 Result<void> lived_with(const Result<T>& read) {
   if (!read && read.error().code() == Errc::kTooManyFiles) return std::unexpected(read.error());
   return {};
 }
 
-// Sorts before every state key, so that a scan meets the mark first.
+// Sorts before every state key, so that a scan returns the applied position first.
 constexpr std::string_view kPositionKey = "!";
 constexpr char kStateKey = 's';
 constexpr std::size_t kPositionBytes = 48;
@@ -62,7 +62,7 @@ std::string encode_position(const AppliedPosition& position, GroupIncarnation in
 
 Result<AppliedPosition> decode_position(std::string_view text, GroupIncarnation incarnation) {
   if (text.size() != kPositionBytes)
-    return fail(Errc::kCorrupt, "the applied mark has a wrong size");
+    return fail(Errc::kCorrupt, "the applied position has an invalid size");
   const Bytes bytes = std::as_bytes(std::span(text.data(), text.size()));
   if (load_le<std::uint64_t>(bytes, 0) != incarnation.value()) {
     return fail(Errc::kCorrupt, "the checkpoint belongs to another group");
@@ -100,7 +100,7 @@ Result<void> Checkpoints::scan_snapshot_files(const std::vector<std::string>& na
     if (info && info->incarnation == incarnation_) {
       retained_.push_back(info->applied.index);
     } else {
-      add_warning(warning, info ? fmt::format("image {} is of another group", name)
+      add_warning(warning, info ? fmt::format("snapshot file {} belongs to another group", name)
                                 : info.error().message());
     }
   }
@@ -110,7 +110,7 @@ Result<void> Checkpoints::scan_snapshot_files(const std::vector<std::string>& na
 
 Result<storage::LogEvidence> Checkpoints::evidence() const {
   storage::LogEvidence found;
-  // What of the store cannot be read is told by restore().
+  // Read errors are ignored here and reported by restore().
   (void)store_.scan(prefix_ + std::string(kPositionKey),
                     [&](std::string_view, std::string_view value) -> Result<void> {
                       const auto position = decode_position(value, incarnation_);
@@ -128,15 +128,16 @@ Result<storage::LogEvidence> Checkpoints::evidence() const {
   for (const std::string& name : names) {
     const auto info = storage::read_snapshot_file_info(*snapshot_files_, name);
     TRY(lived_with(info));
-    // What the disk refuses may be whole, and read well a moment later: until then its name tells.
+    // A file with a read error may be intact and readable later. Until then, trust the index in its
+    // name.
     if (!info && info.error().code() != Errc::kCorrupt &&
         storage::snapshot_file_index(name) > found.index) {
       found = {.index = storage::snapshot_file_index(name),
-               .source = fmt::format("the name of the image {}, which the disk refuses,", name)};
+               .source = fmt::format("the name of the unreadable snapshot file {}", name)};
     }
     if (!info || info->incarnation != incarnation_ || info->applied.index <= found.index) continue;
     found = {.index = info->applied.index,
-             .source = fmt::format("the image {}", name),
+             .source = fmt::format("the snapshot file {}", name),
              .position = storage::LogPosition{
                  .id = info->applied, .chain = info->chain, .append_time = info->append_time}};
   }
@@ -181,7 +182,7 @@ Result<Checkpoints::Restored> Checkpoints::restore(StateMachine& machine, Index 
     checkpoint_ = position->id.index;
     return restored;
   } else if (position && position->id.index > log_last) {
-    // Only what is durable is applied: the log once reached further than it does now.
+    // Only durable entries are applied, so the log once reached further than it does now.
     machine.reset();
     return fail(Errc::kCorrupt,
                 fmt::format("the log ends at entry {}, but the checkpoint has applied entry {}: "
@@ -189,7 +190,7 @@ Result<Checkpoints::Restored> Checkpoints::restore(StateMachine& machine, Index 
                             log_last.value(), position->id.index.value()));
   } else if (position) {
     add_warning(restored.warning,
-                fmt::format("the checkpoint stands at entry {}, before the newest image",
+                fmt::format("the checkpoint at entry {} is older than the newest snapshot file",
                             position->id.index.value()));
     rewrite_ = true;
   }
@@ -205,7 +206,7 @@ Result<Checkpoints::Restored> Checkpoints::restore(StateMachine& machine, Index 
     TRY(lived_with(position));
     add_warning(restored.warning,
                 position
-                    ? fmt::format("the image {} stands at entry {} of a log from {} to {}", name,
+                    ? fmt::format("the snapshot file {} is at entry {}, outside the log's range {} to {}", name,
                                   position->id.index.value(), log_floor.value(), log_last.value())
                     : position.error().message());
   }
@@ -213,7 +214,7 @@ Result<Checkpoints::Restored> Checkpoints::restore(StateMachine& machine, Index 
   if (log_floor <= Index(1)) return restored;
   out_of_reach_ = true;
   return fail(Errc::kCorrupt,
-              fmt::format("the log begins at entry {} and no checkpoint or image reaches it{}",
+              fmt::format("the log begins at entry {} and no checkpoint or snapshot file reaches it{}",
                           log_floor.value(),
                           restored.warning.empty() ? "" : " (" + restored.warning + ")"));
 }
@@ -231,7 +232,7 @@ Result<std::optional<AppliedPosition>> Checkpoints::restore_from_store(
           return {};
         }
         if (!position || key.empty() || key.front() != kStateKey) {
-          return fail(Errc::kCorrupt, "a checkpoint without its mark");
+          return fail(Errc::kCorrupt, "the checkpoint has no applied position");
         }
         return machine.restore(key.substr(1), value);
       });
@@ -255,7 +256,7 @@ Result<AppliedPosition> Checkpoints::restore_from_snapshot_file(StateMachine& ma
   }
   if (info->incarnation != incarnation_) {
     machine.reset();
-    return fail(Errc::kCorrupt, fmt::format("image {} is of another group", name));
+    return fail(Errc::kCorrupt, fmt::format("snapshot file {} belongs to another group", name));
   }
   return AppliedPosition{
       .id = info->applied, .append_time = info->append_time, .chain = info->chain};
@@ -265,9 +266,9 @@ Result<std::string> Checkpoints::settle_snapshot(const storage::EntryLookup& id_
   TRY_ASSIGN(left, snapshot_files_->exists(storage::kSnapshotFilePartName));
   if (!left) return std::string();
   TRY_ASSIGN(index, storage::settle_staged_snapshot_file(*snapshot_files_, incarnation_, id_at));
-  return index ? fmt::format("the image of a snapshot up to entry {} had arrived; it is kept",
+  return index ? fmt::format("kept the fully received snapshot file at entry {}",
                              index->value())
-               : std::string("a snapshot that was being received was given up");
+               : std::string("discarded a partially received snapshot");
 }
 
 void Checkpoints::restored(Index index) {
@@ -294,7 +295,7 @@ void Checkpoints::begin(const AppliedPosition& position, StateMachine& machine,
                 .append_time = position.append_time};
   plan->rewrite = std::exchange(rewrite_, false);
   plan->stored = checkpoint_;
-  // The store is dropped before it is written anew, and the state must survive a crash in between.
+  // A rewrite drops the store first, and the state must survive a crash in between.
   plan->snapshot_file = snapshot_file == SnapshotFile::kNeeded || plan->rewrite;
   plan->batch = machine.take_changes();
   if (plan->rewrite) {
@@ -315,7 +316,7 @@ void Checkpoints::begin(const AppliedPosition& position, StateMachine& machine,
 }
 
 Result<void> Checkpoints::write(Plan& plan) const {
-  // The image first: it is what proves how far the log reached where the store is lost.
+  // Write the snapshot file first. It proves how far the log reached if the store is lost.
   if (plan.snapshot_file) TRY(write_snapshot_file(plan));
   auto stored = write_store(plan);
   plan.store_stale = !stored && stored.error().code() == Errc::kNoSpace;
@@ -350,9 +351,9 @@ Result<void> Checkpoints::write_snapshot_file(const Plan& plan) const {
   };
   if (!plan.rewrite) {
     TRY(store_.scan(prefix_, add_stored));
-    // A batch that was refused for lack of room may be there all the same.
+    // A batch that failed for lack of space may have been written nevertheless.
     if (stored != plan.stored && stored != plan.info.applied.index) {
-      return fail(Errc::kCorrupt, fmt::format("the state store stands at entry {}, not at entry {}",
+      return fail(Errc::kCorrupt, fmt::format("the state store is at entry {}, expected entry {}",
                                               stored.value(), plan.stored.value()));
     }
   }

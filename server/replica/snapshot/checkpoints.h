@@ -1,5 +1,7 @@
 #pragma once
 
+// Durable copies of a group's state: checkpoints in the state store, and snapshot files.
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -21,7 +23,8 @@
 
 namespace lignum::server {
 
-// The position of a state: the last applied entry, its append time, and the group chain after it.
+// The position of a state: the last applied entry, its append time, and the group's hash chain
+// after it.
 struct AppliedPosition {
   LogId id;
   TimeUs append_time = 0;
@@ -29,69 +32,69 @@ struct AppliedPosition {
   friend bool operator==(const AppliedPosition&, const AppliedPosition&) = default;
 };
 
-// Writes and restores the durable copies of a group's state: its pairs in the state store, and two
-// image files.
+// Writes and restores a group's pairs in the state store and its two snapshot files.
 //
 // A checkpoint is one atomic batch with the pairs that changed since the last one, and the applied
-// mark. An image is a file with all pairs at one index, so a damaged state store can be rebuilt
-// from image and log. Two verified images are kept, and the log from the older one on (rules D1 -
-// D3). Neither is ever the only copy of a record.
+// position. A snapshot file contains all pairs at one index, so a corrupt state store can be
+// rebuilt from a snapshot file and the log. Two verified snapshot files are kept, with the log from
+// the older one on (invariants D1 to D3). Neither is ever the only copy of a record.
 //
-// An image is written only on request. Its pairs come from the store and the changes, on the pool,
-// so the lane handles only what has changed. The exception is a store that is not up to date: after
-// a failure, a snapshot or its loss, the lane copies all pairs once.
+// A snapshot file is written only on request. Its pairs are merged from the store and the changes
+// on the pool, so the reactor handles only what has changed. The exception is a stale store: after
+// a failure, a snapshot installation or the loss of the store, the reactor copies all pairs once.
 //
-// An image alone is enough for a start. If the disk has no room for the batch, an image takes its
-// place, and the next checkpoint writes every pair.
+// A snapshot file alone is sufficient for a start. If the disk has no space for the batch, a
+// snapshot file is written instead, and the next checkpoint writes every pair.
 //
-// Owned by a replica; called from its lane. Writes run on the background pool, one at a time. A
+// Owned by a replica; called on its reactor. Writes run on the background pool, one at a time. A
 // failed write is reported, and the next checkpoint writes every pair. Until then the log is kept.
 class Checkpoints {
  public:
-  // `images` is the group's own directory. References must outlive this object.
+  // `snapshot_files` is the group's own directory. References must outlive this object.
   Checkpoints(GroupId group, GroupIncarnation incarnation, storage::StateStore& store,
               std::shared_ptr<storage::Directory> snapshot_files, Env& env);
-  // What the keys of a group in the state store begin with.
+  // Returns the prefix of a group's keys in the state store.
   [[nodiscard]] static std::string prefix_of(GroupId group);
 
-  // Returns the highest entry that a sound checkpoint or image has applied. Only durable entries
-  // are applied, so a log that ends below it has lost entries. Called before the log is opened,
-  // because recovery must not cut the log below this entry. Fails with kIo. Blocks; only called at
-  // a start.
+  // Returns the highest entry that an intact checkpoint or snapshot file has applied. Only durable
+  // entries are applied, so a log that ends below it has lost entries. Called before the log is
+  // opened, because recovery must not cut the log below this entry. Fails with kIo. Blocks; only
+  // called at startup.
   Result<storage::LogEvidence> evidence() const;
   // Returns the members of the group at the last checkpoint. Empty if they are not known. Blocks;
-  // only called at a start.
+  // only called at startup.
   [[nodiscard]] std::vector<ReplicaId> members() const;
 
   struct Restored {
     AppliedPosition position;
-    // A message for the operator: what was damaged, and what was used instead. Empty if nothing
+    // A message for the operator: what was corrupt, and what was used instead. Empty if nothing
     // was.
     std::string warning;
-    // The state store is damaged. Its owner must delete it and call store_was_replaced() for every
+    // The state store is corrupt. Its owner must delete it and call store_was_replaced() for every
     // group that shares it.
     bool store_corrupt = false;
   };
-  // Restores `machine` to the newest sound state within (log_floor - 1 .. log_last), from the state
-  // store if possible, otherwise from an image. If log_floor is 1, an empty machine at index 0 is
-  // valid, too. An image that is newer than the store may belong to a snapshot, together with the
-  // log; then the log need not have the records that the older state shows to readers.
+  // Restores `machine` to the newest intact state within (log_floor - 1 .. log_last), from the
+  // state store if possible, otherwise from a snapshot file. If log_floor is 1, an empty machine at
+  // index 0 is valid, too. A snapshot file that is newer than the store may belong to a snapshot,
+  // together with the log; then the log need not have the records that the older state shows to
+  // readers.
   //
   // Fails with kCorrupt if there is no such state, or if the checkpoint is above log_last, which
-  // means that records are missing. Called once, before begin(). Blocks; only called at a start.
+  // means that records are missing. Called once, before begin(). Blocks; only called at startup.
   Result<Restored> restore(StateMachine& machine, Index log_floor, Index log_last);
   // restore() failed because the log begins after every stored state.
   [[nodiscard]] bool out_of_reach() const { return out_of_reach_; }
 
   // Completes the installation of a snapshot that a crash interrupted after the switch, or removes
   // its staged files. Returns a message for the operator, or an empty text if there was nothing to
-  // do. Called at a start, after the log is opened and before restore().
+  // do. Called at startup, after the log is opened and before restore().
   Result<std::string> settle_snapshot(const storage::EntryLookup& id_at);
 
-  // A snapshot with an image at `index` was installed; all older images are gone. The next
-  // checkpoint writes every pair.
+  // A snapshot at `index` was installed; all older snapshot files are gone. The next checkpoint
+  // writes every pair.
   void restored(Index index);
-  // The directory of the images. Written to on the background pool.
+  // The directory of the snapshot files. Written to on the background pool.
   [[nodiscard]] storage::Directory& snapshot_files() const { return *snapshot_files_; }
 
   // The state store was deleted and is empty. The next checkpoint writes every pair.
@@ -99,37 +102,37 @@ class Checkpoints {
 
   [[nodiscard]] bool busy() const { return busy_; }
   enum class SnapshotFile : std::uint8_t { kNotNeeded, kNeeded };
-  // Writes a checkpoint of `machine`, whose state is that of `mark`, and an image if it is needed.
-  // Takes the changes out of `machine` at once. Calls `done` on the lane when all is durable or has
-  // failed. Precondition: !busy().
+  // Writes a checkpoint of `machine`, whose state is at `position`, and a snapshot file if
+  // requested. Takes the changes out of `machine` immediately. Calls `done` on the reactor when
+  // everything is durable or a write has failed. Precondition: !busy().
   void begin(const AppliedPosition& position, StateMachine& machine, SnapshotFile snapshot_file,
              WorkDone done);
 
-  // The index of the newest durable image; 0 if there is none.
+  // The index of the newest durable snapshot file; 0 if there is none.
   [[nodiscard]] Index newest_snapshot_file() const {
     return retained_.empty() ? Index(0) : retained_.back();
   }
-  // The index up to which the log may be cleaned: that of the older of two durable images, or 0 if
-  // there are fewer.
+  // The index up to which the log may be cleaned: that of the older of two durable snapshot files,
+  // or 0 if there are fewer.
   [[nodiscard]] Index durable_snapshot_file() const;
   // The index of the newest durable checkpoint.
   [[nodiscard]] Index durable_checkpoint() const { return checkpoint_; }
 
  private:
-  // The data that one checkpoint writes. Collected on the lane.
+  // The data that one checkpoint writes. Collected on the reactor.
   struct Plan {
     storage::SnapshotFileInfo info;
-    // With the keys of the store. The mark is the last one.
+    // Uses the keys of the store. The last write is the applied position.
     std::vector<storage::StateWrite> batch;
     // The batch has all pairs. Otherwise the store has the rest, as of entry `stored`.
     bool rewrite = false;
     Index stored;
-    // Also set by write(): both are if the state store has no room for the batch.
+    // write() also sets both flags if the state store has no space for the batch.
     bool snapshot_file = false;
     bool store_stale = false;
   };
 
-  // Finds out which images are sound.
+  // Finds out which snapshot files are intact.
   Result<void> scan_snapshot_files(const std::vector<std::string>& names, std::string& warning);
   Result<std::optional<AppliedPosition>> restore_from_store(StateMachine& machine) const;
   Result<AppliedPosition> restore_from_snapshot_file(StateMachine& machine,
@@ -146,7 +149,7 @@ class Checkpoints {
   storage::StateStore& store_;
   std::shared_ptr<storage::Directory> snapshot_files_;
   Env& env_;
-  // Indexes of the sound image files, ascending.
+  // Indexes of the intact snapshot files, ascending.
   std::vector<Index> retained_;
   Index checkpoint_;
   // The next checkpoint writes every pair, because the changes of a failed one are lost.

@@ -33,7 +33,7 @@ namespace lignum::server {
 
 namespace {
 
-// Of two offers the later one has more.
+// Orders offers: a later one compares greater.
 auto age_of(const net::SnapshotOffer& offer) {
   return std::tuple(offer.term, offer.session, offer.last.id.index);
 }
@@ -61,7 +61,7 @@ void SnapshotReceiver::on_offer(const net::SnapshotOffer& offer, Index commit) {
   if (stopped_) return;
   if (offer_ && age_of(offer) <= age_of(*offer_)) return;
   if (offer.last.id.index <= commit) {
-    // Needless: the core says so to the leader.
+    // The snapshot is not needed, which the core reports to the leader.
     if (!busy_) offer_to_core(offer);
     return;
   }
@@ -135,7 +135,7 @@ void SnapshotReceiver::begin_at(const storage::LogPosition& after) {
   const bool goes_on = staged_->log && staged_->log->position() == after;
   if (!goes_on) {
     const std::vector<storage::LogPosition> ours = deps_.log.boundaries(net::kSnapshotKnownMax);
-    // An answer to an earlier question: the segment is gone, or was never named.
+    // Ignore a reply to an earlier request: the segment is gone, or was never proposed.
     if (after != storage::LogPosition{} && std::ranges::find(ours, after) == ours.end()) return;
     drop_log();
     staged_->log = deps_.log.begin_stage(after);
@@ -192,7 +192,7 @@ void SnapshotReceiver::verify() {
       [this] { verified(); });
 }
 
-// Everything that was staged is durable, and is what the offer names.
+// Makes the staged files durable, and verifies that they match the offer.
 Result<void> SnapshotReceiver::check(Staged& staged, const Deps& deps,
                                      const net::SnapshotOffer& offer) {
   TRY(staged.log->finish());
@@ -208,7 +208,7 @@ Result<void> SnapshotReceiver::check(Staged& staged, const Deps& deps,
       .id = info.applied, .chain = info.chain, .append_time = info.append_time};
   if (info.group != deps.group || info.incarnation != deps.incarnation || end != offer.last ||
       end != staged.log->position() || !config || config->membership != offer.snapshot.membership) {
-    return fail(Errc::kCorrupt, "the image of a snapshot is not that of the log that came with it");
+    return fail(Errc::kCorrupt, "the received snapshot file does not match the log that came with it");
   }
   return {};
 }
@@ -217,11 +217,11 @@ void SnapshotReceiver::verified() {
   CHECK(offer_.has_value());
   const net::SnapshotOffer offer = *offer_;
   offer_.reset();
-  // It comes again.
+  // The leader repeats its offer.
   next_offer_.reset();
   positioned_ = false;
   drop_snapshot_file();
-  // The cleaner may have freed the segment meanwhile behind which the stage begins.
+  // The cleaner may meanwhile have freed the segment after which the staged log begins.
   const storage::LogPosition& after = staged_->log->after();
   const std::vector<storage::LogPosition> ours = deps_.log.boundaries(SIZE_MAX);
   if (after != storage::LogPosition{} && std::ranges::find(ours, after) == ours.end()) {
@@ -231,7 +231,7 @@ void SnapshotReceiver::verified() {
 }
 
 void SnapshotReceiver::give_up(const Error& why) {
-  deps_.env.report(Severity::kWarn, fmt::format("group {}: a snapshot could not be taken: {}",
+  deps_.env.report(Severity::kWarn, fmt::format("group {}: cannot receive a snapshot: {}",
                                                 deps_.group.value(), why.describe()));
   offer_.reset();
   positioned_ = false;
@@ -256,7 +256,7 @@ void SnapshotReceiver::drop_log() {
         log->discard();
         return {};
       },
-      // What is left is debris at the next boot.
+      // Any remaining files are orphans, which the next start deletes.
       [](const Result<void>&) {});
 }
 
@@ -267,7 +267,7 @@ void SnapshotReceiver::tick(Index commit) {
     return;
   }
   if (!offer_) {
-    // The log went on without it.
+    // The log has advanced past the staged entries.
     if (staged_->log && staged_->log->position().id.index <= commit) drop_log();
     return;
   }
@@ -286,7 +286,7 @@ void SnapshotReceiver::offer_to_core(const net::SnapshotOffer& offer) {
   installing_->position = {
       .id = offer.last.id, .append_time = offer.last.append_time, .chain = offer.last.chain};
   deps_.ready(offer);
-  // The core had no use for it: it comes from an earlier term, or the log reaches as far by now.
+  // The core rejected the snapshot: it is from an earlier term, or the log has caught up.
   if (installing() && !installing_->accepted) installing_.reset();
 }
 

@@ -1,5 +1,7 @@
 #pragma once
 
+// The receiving side of snapshots.
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -24,26 +26,27 @@
 
 namespace lignum::server {
 
-// Receives a snapshot on a follower: requests it piece by piece, stages it, verifies it and
-// installs it (rule D3).
+// Receives a snapshot on a follower: requests it in chunks, then stages, verifies and installs it
+// (invariant D3).
 //
-//     offer ── place ── log, piece by piece ── image, piece by piece ── verify ── ready
-//                │            (storage/log/staged_log.h)  (storage/node/snapshot_file_transfer.h)
-//                └─ this log is kept up to the last segment whose end the leader's log has, too
+//     offer ── position ── log chunks ── snapshot file chunks ── verify ── ready
+//                │         (storage/log/staged_log.h, storage/node/snapshot_file_transfer.h)
+//                └─ this log is kept up to the last segment whose end the leader's log also has
 //
-// Lost pieces are requested again; duplicate and late ones are ignored. Staged entries carry the
-// group chain, so the snapshot of another leader can continue after them. Staged files have no
-// effect until the replica switches to them (Log::take_restore). When the snapshot is complete,
+// Lost chunks are requested again; duplicate and late ones are ignored. Staged entries carry the
+// group's hash chain, so the snapshot of another leader can continue after them. Staged files have
+// no effect until the replica switches to them (Log::take_restore). When the snapshot is complete,
 // `ready` passes it to the core, which decides whether to install it. If it does:
 //
 //     accept ── restore_work, as one flush ── finish: the state is that of the snapshot
 //
-// Owned by a replica; called from its lane. A failed write to the staged files ends the transfer.
+// Owned by a replica; called on its reactor. A failed write to the staged files ends the transfer.
 class SnapshotReceiver {
  public:
-  // A piece that has not arrived after this time is requested again.
+  // A chunk that has not arrived after this time is requested again.
   static constexpr std::uint32_t kRetryTicks = 10;
-  // After this time without a message the transfer is given up. The staged part of the log is kept.
+  // After this time without a message the transfer is abandoned. The staged part of the log is
+  // kept.
   static constexpr std::uint32_t kGiveUpTicks = 200;
 
   struct Deps {
@@ -52,14 +55,15 @@ class SnapshotReceiver {
     Env& env;
     storage::Log& log;
     const Checkpoints& checkpoints;
-    // The whole snapshot was received and verified. Called on the lane. During this call the
+    // The whole snapshot was received and verified. Called on the reactor. During this call the
     // replica may call accept(); otherwise the staged log is kept.
     std::function<void(const net::SnapshotOffer&)> ready;
   };
   explicit SnapshotReceiver(Deps deps);
 
-  // Handles an offer or a piece; ignores other messages. `term` and `commit` are those of this
-  // replica. If a snapshot is not above `commit`, no piece is needed and `ready` is called at once.
+  // Handles an offer or a chunk; ignores other messages. `term` and `commit` are those of this
+  // replica. If a snapshot is not above `commit`, no chunk is needed and `ready` is called
+  // immediately.
   void receive(net::PeerMessage message, Term term, Index commit);
   void tick(Index commit);
 
@@ -72,7 +76,7 @@ class SnapshotReceiver {
   void accept(LogId last);
   // From ready() until finish(). Nothing else is received meanwhile.
   [[nodiscard]] bool installing() const { return installing_ != nullptr; }
-  // Returns the work that makes the accepted snapshot durable, in place of log and images.
+  // Returns the work that makes the accepted snapshot durable, in place of log and snapshot files.
   [[nodiscard]] LogWriter::Restore restore_work();
   // After that work: gives `machine` the state of the snapshot, and returns its position. Fails
   // like StateMachine::restore().
@@ -125,7 +129,7 @@ class SnapshotReceiver {
   std::optional<net::SnapshotOffer> offer_;
   // An offer that arrived while work was running.
   std::optional<net::SnapshotOffer> next_offer_;
-  // The leader has told where the staged log begins or continues.
+  // The leader has specified where the staged log begins or continues.
   bool positioned_ = false;
   Index received_;
   bool busy_ = false;

@@ -44,7 +44,7 @@ bool TransferRateLimiter::take(std::size_t bytes, std::int64_t now_us) {
 
 namespace {
 
-// What the pool finds out about the newest image.
+// The result of opening the newest snapshot file on the pool.
 struct OpenedSnapshotFile {
   std::shared_ptr<const storage::SnapshotFileSource> source;
   std::optional<raft::ConfigAt> config;
@@ -98,7 +98,7 @@ void SnapshotSender::open(Transfer& transfer) {
   auto out = std::make_shared<OpenedSnapshotFile>();
   transfer.busy = true;
   ++reads_started_;
-  // In line with the writing of images, which removes old ones.
+  // The background pool serializes this with snapshot file writes, which delete old files.
   env_.run(
       Pool::kBackground,
       [this, out] { return open_snapshot_file(checkpoints_.snapshot_files(), incarnation_, *out); },
@@ -112,7 +112,7 @@ void SnapshotSender::open(Transfer& transfer) {
         if (outcome && out->source && out->config) {
           opened(*mine, std::move(out->source), out->config->membership);
         } else {
-          // Tried again with the next tick.
+          // The next tick retries.
           need_snapshot_file_();
         }
       });
@@ -126,7 +126,7 @@ void SnapshotSender::opened(Transfer& transfer,
   transfer.snapshot_file = std::move(snapshot_file);
   transfer.snapshot = {.id = applied, .membership = membership};
   env_.report(Severity::kInfo,
-              fmt::format("group {}: node {} is sent the state after entry {} and the log before",
+              fmt::format("group {}: sending node {} a snapshot up to entry {}",
                           group_.value(), transfer.request.to.node.value(), applied.index.value()));
 }
 
@@ -235,10 +235,10 @@ void SnapshotSender::send_later(Transfer& transfer, const std::shared_ptr<Body>&
              mine->busy = false;
              if (outcome) return send(std::move(*body));
              if (outcome.error().code() == Errc::kCorrupt) return corrupt_(outcome.error());
-             // The follower asks again.
+             // The follower retries.
              if (outcome.error().code() != Errc::kOverloaded) {
                env_.report(Severity::kWarn,
-                           fmt::format("group {}: no snapshot for node {}: {}", group_.value(),
+                           fmt::format("group {}: cannot send a snapshot to node {}: {}", group_.value(),
                                        body->to.node.value(), outcome.error().describe()));
              }
            });

@@ -36,30 +36,30 @@ class TransferRateLimiter {
   // 0: unlimited.
   explicit TransferRateLimiter(std::uint64_t bytes_per_second) : rate_(bytes_per_second) {}
 
-  // Returns true if `bytes` may be sent now. If false, ask again later. `now_us` is the monotonic
-  // time.
+  // Returns true if `bytes` may be sent now; otherwise the caller retries later. `now_us` is the
+  // monotonic time.
   [[nodiscard]] bool take(std::size_t bytes, std::int64_t now_us);
 
  private:
   static constexpr std::int64_t kBurstUs = 100'000;
 
   const std::uint64_t rate_;
-  // When the bytes sent so far are within the rate.
+  // The time at which the bytes sent so far conform to the rate.
   std::atomic<std::int64_t> paid_at_us_ = 0;
 };
 
-// Sends snapshots to followers: the leader's newest image, and what is left of the log up to it
-// (rule D3). Followers request the pieces (net/peer/snapshot_messages.h). One piece per follower is
-// read at a time, so the memory is bounded by the number of members.
+// Sends snapshots to followers: the leader's newest snapshot file and the retained log up to it
+// (invariant D3). Followers pull the chunks (net/peer/snapshot_messages.h). One chunk per follower
+// is read at a time, so memory use is bounded by the number of members.
 //
-//     want ── open the image ── offer, repeated until the first pull
-//             pull ── read ── piece, within the rate limit of the node (snapshot_sender.h)
+//     want ── open the snapshot file ── offer, repeated until the first pull
+//             pull ── read ── chunk, within the node's rate limit (TransferRateLimiter)
 //
 // A transfer has succeeded when the core has left the state kSnapshot for the follower. It fails
 // after kIdleTicks without a pull; the core then requests it again.
 //
-// During a transfer the log after the image is not cleaned (pinned()), because the follower needs
-// it next. Owned by a replica; called from its lane.
+// During a transfer the log after the snapshot file is not cleaned (pinned()), because the follower
+// needs it next. Owned by a replica; called on its reactor.
 class SnapshotSender {
  public:
   // A transfer fails after this time without a message from the follower.
@@ -75,11 +75,12 @@ class SnapshotSender {
     const Checkpoints& checkpoints;
     std::size_t chunk_bytes = net::kSnapshotChunkBytes;
     TransferRateLimiter& pace;
-    // There is no image, or the log does not reach the newest one. Requests a new image.
+    // There is no snapshot file, or the log does not reach the newest one. Requests a new snapshot
+    // file.
     std::function<void()> need_snapshot_file;
-    // The transfer failed; the core asks again (Core::on_snapshot_sent).
+    // The transfer failed; the core retries (Core::on_snapshot_sent).
     std::function<void(const raft::SendSnapshot&)> failed;
-    // The log is damaged, so this replica must not lead any longer.
+    // The log is corrupt, so this replica must not lead any longer.
     std::function<void(const Error&)> on_corruption;
   };
   explicit SnapshotSender(Deps deps);
@@ -107,7 +108,7 @@ class SnapshotSender {
     std::uint64_t number = 0;
     std::uint32_t idle_ticks = 0;
     bool pulled = false;
-    // A piece is being read, or the image is being opened.
+    // A chunk is being read, or the snapshot file is being opened.
     bool busy = false;
     std::shared_ptr<const storage::SnapshotFileSource> snapshot_file;
     raft::Snapshot snapshot;

@@ -26,7 +26,7 @@ std::unexpected<Error> no_member(NodeId node) {
   return fail(Errc::kNotFound, fmt::format("the cluster has no node {}", node.value()));
 }
 
-// The member that understands the fewest commands. Null if none has said hello.
+// Returns the member with the lowest command version, or null if none has sent a hello.
 const net::NodeRoute* oldest_of(std::span<const net::NodeRoute> members) {
   const net::NodeRoute* oldest = nullptr;
   for (const net::NodeRoute& node : members) {
@@ -92,7 +92,7 @@ Result<NodeId> ClusterMap::add_node(NodeIncarnation incarnation, std::optional<N
   }
   if (nodes_.size() >= kNodesMax) {
     return fail(Errc::kOverloaded,
-                fmt::format("the cluster has {} nodes, and takes no more", nodes_.size()));
+                fmt::format("node limit reached ({} nodes)", nodes_.size()));
   }
   const NodeId id = next_node_;
   next_node_ = NodeId(id.value() + 1);
@@ -137,7 +137,7 @@ Result<std::vector<ReplicaId>> ClusterMap::replicas_on(const GroupReplicas& want
     const net::NodeRoute* const member = find(node);
     if (member == nullptr) return no_member(node);
     ReplicaId replica = member->replica;
-    // A node always has group 0, and always the same replica of it.
+    // A node keeps the same replica of the metadata group for its lifetime.
     if (wanted.group != kMetaGroup) {
       replica.incarnation = NodeIncarnation(replica.incarnation.value() + epoch.value());
     }
@@ -164,7 +164,7 @@ Result<void> ClusterMap::set_replicas(const GroupReplicas& wanted, Epoch epoch) 
 Result<void> ClusterMap::add_group(const GroupReplicas& wanted, Epoch epoch) {
   if (groups_.contains(wanted.group)) {
     return fail(Errc::kAlreadyExists,
-                fmt::format("there is a group {} already", wanted.group.value()));
+                fmt::format("group {} already exists", wanted.group.value()));
   }
   TRY_ASSIGN(replicas, replicas_on(wanted, {}, epoch));
   net::GroupRoute route{.replicas = replicas, .first_members = std::move(replicas)};

@@ -2,9 +2,10 @@
 
 // The nodes of the cluster, and which of them should hold the replicas of each group.
 //
-// Part of group 0's state (meta_state.h): changed only by its commands, so every node has the same
-// map. It says what is wanted; the groups follow (server/group/membership_reconciler.h), and so do
-// the nodes (server/group/host/replica_reconciler.h).
+// Part of the cluster metadata (meta_state.h) and changed only by its commands, so every node has
+// the same map. It describes the desired state, toward which the groups
+// (server/group/membership_reconciler.h) and the nodes (server/group/host/replica_reconciler.h)
+// converge.
 
 #include <cstdint>
 #include <map>
@@ -22,9 +23,9 @@
 
 namespace lignum::server {
 
-// Fails if a member does not understand commands of this version (net::kCommandVersion): its
-// replicas would halt. Members that never said hello do not count, because they have no replicas
-// yet. kUnsupported names the oldest member; kUnavailable: no member is known.
+// Fails if a member does not support commands of this version (net::kCommandVersion), because its
+// replicas would halt. Members that have never sent a hello are ignored, because they have no
+// replicas yet. kUnsupported names the oldest member; kUnavailable means that no member is known.
 [[nodiscard]] Result<void> check_command_supported(std::span<const net::NodeRoute> members,
                                                    std::uint32_t command_version);
 // Fails with kUnsupported if the logs may contain commands that a new member does not understand.
@@ -34,23 +35,23 @@ namespace lignum::server {
 
 class ClusterMap {
  public:
-  // Data groups of one cluster.
+  // Maximum number of data groups in a cluster.
   static constexpr std::size_t kGroupsMax = 10'000;
   static constexpr std::size_t kNodesMax = 1'000;
 
-  // Every node has a replica of every group.
+  // Initializes the map with a replica of every group on every node.
   void begin(const std::vector<net::NodeRoute>& nodes, std::span<const GroupId> data_groups);
 
-  // Returns the id of the node: a new one, or the present one of the same incarnation. The node
-  // `replaces` is forgotten. kOverloaded: there are kNodesMax nodes.
+  // Returns the node's id: a new one, or the existing one of the same incarnation. The node
+  // `replaces` is removed. Fails with kOverloaded if there are already kNodesMax nodes.
   Result<NodeId> add_node(NodeIncarnation incarnation, std::optional<NodeId> replaces);
   // The following methods return kNotFound for a node that is not a member.
   Result<void> remove_node(NodeId node);
-  // Takes address, start and zone from `heard`.
+  // Takes the address, start number and zone from `hello_route`.
   Result<void> set_address(const net::NodeRoute& hello_route);
   Result<void> set_draining(NodeId node, bool draining);
-  // A node that gets a replica gets it with a new incarnation, made from `epoch`: it must not be
-  // taken for the replica that the node may have had before. kInvalidArgument: no such group.
+  // A new replica gets a new incarnation, derived from `epoch`, so that it is not mistaken for an
+  // earlier replica on the same node. Fails with kInvalidArgument if there is no such group.
   Result<void> set_replicas(const GroupReplicas& wanted, Epoch epoch);
   // Adds a group, whose first voters are these replicas.
   Result<void> add_group(const GroupReplicas& wanted, Epoch epoch);
@@ -62,7 +63,7 @@ class ClusterMap {
 
   // Groups that have changed since the last call.
   [[nodiscard]] std::set<GroupId> take_changes();
-  // Brings back what was stored.
+  // These restore the map from a checkpoint or snapshot file.
   void restore_nodes(std::vector<net::NodeRoute> nodes, NodeId next_node);
   void restore_group(GroupId group, net::GroupRoute route);
 
@@ -73,19 +74,19 @@ class ClusterMap {
                                                            Epoch epoch);
 
   std::vector<net::NodeRoute> nodes_;
-  // Never given to a node yet.
+  // The lowest id that has not been assigned.
   NodeId next_node_{1};
   net::GroupRoutes groups_;
   std::set<GroupId> changed_;
 };
 
-// The secret by which the nodes of a cluster know each other. Pure.
+// The cluster token: the secret with which nodes authenticate each other.
 //
-// Each node has it in its data directory (server/process/credentials.h), and the keys of encrypted
-// connections follow from it. Group 0 stores only the public keys of the current token and of the
-// retired ones.
+// Each node stores it in its data directory (server/process/credentials.h), and the TLS keys are
+// derived from it. The metadata group stores only the public keys of the current and retired
+// tokens.
 
-// 64 hexadecimal digits in lower case: 32 random bytes.
+// Returns true for 64 lowercase hexadecimal digits (32 random bytes).
 [[nodiscard]] bool is_cluster_token(std::string_view text);
 
 }  // namespace lignum::server

@@ -1,4 +1,4 @@
-// Commands and pairs of MetaState as bytes; decoding trusts nothing.
+// Encodes and decodes the commands and key-value pairs of MetaState. Decoders validate all input.
 
 #include <fmt/format.h>
 #include <google/protobuf/repeated_ptr_field.h>
@@ -315,7 +315,7 @@ Result<void> MetaState::restore(std::string_view key, std::string_view value) {
   if (key == MoveTable::kKey) return moves_.restore(value);
   if (key.starts_with('u')) return users_.restore(key, value);
   if (key.size() != kStreamKeyBytes || key[0] != 't') {
-    return fail(Errc::kCorrupt, "a key of group 0's state has an unknown form");
+    return fail(Errc::kCorrupt, "a key of the cluster metadata has an unknown format");
   }
   return restore_stream(StreamId(load_be<std::uint64_t>(std::as_bytes(std::span(key)), 1)), value);
 }
@@ -327,7 +327,7 @@ Result<void> MetaState::restore_cluster(std::string_view value) {
   }
   ClusterId id{};
   const bool initialized = !record.cluster_id().empty();
-  // It sorts first: once, and before any stream.
+  // The cluster record sorts first, so it comes once and before any stream.
   if (cluster_ || !streams_.empty() || record.next_stream() == 0 || record.next_producer() < 1 ||
       (initialized && (record.cluster_id().size() != id.size() || record.groups().empty()))) {
     return fail(Errc::kCorrupt, "the cluster's record is out of bounds");

@@ -38,8 +38,8 @@ constexpr std::uint32_t kProducersAtOnceMax = 1'000'000;
 // Beyond this number of rotations, the oldest token is forgotten.
 constexpr std::size_t kClusterKeysMax = 1000;
 
-// After a recovery from a lost quorum entries of this group may be gone, whose ids are in use in
-// others: a producer that got one of them again would be told that its first batch is a duplicate.
+// A recovery from a lost quorum may lose metadata entries whose ids are in use in other groups, so
+// ids are skipped. A producer with a reused id would have its first batch treated as a duplicate.
 constexpr std::uint64_t kStreamsPassedOver = std::uint64_t{1} << 44;
 constexpr std::int64_t kProducersPassedOver = std::int64_t{1} << 52;
 // After a restore: clients that know the old cluster ignore tables with a lower epoch.
@@ -67,13 +67,13 @@ std::vector<GroupReplicas> group_nodes(
 
 }  // namespace
 
-// Without a table: one that is made of nothing says itself that it knows no stream yet.
+// No table is built yet; an empty one already reports that it knows no streams.
 MetaState::MetaState() = default;
 
 Result<void> MetaState::apply(const Entry& entry) {
   if (entry.header.kind == EntryKind::kBatch) {
     return fail(Errc::kCorrupt,
-                fmt::format("entry {} of group 0 is a record batch", entry.header.index.value()));
+                fmt::format("entry {} of the metadata group is a record batch", entry.header.index.value()));
   }
   if (entry.header.kind == EntryKind::kMembership) return note_recovery(entry);
   if (entry.header.kind != EntryKind::kCommand) return {};
@@ -81,7 +81,7 @@ Result<void> MetaState::apply(const Entry& entry) {
   const Bytes bytes = entry.payload.bytes();
   if (!command.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) ||
       command.body_case() == schema::MetaCommand::BODY_NOT_SET) {
-    return fail(Errc::kCorrupt, fmt::format("entry {} of group 0 is not a command this build knows",
+    return fail(Errc::kCorrupt, fmt::format("entry {} of the metadata group is not a command this build knows",
                                             entry.header.index.value()));
   }
   last_outcome_ = execute(command, entry.header.append_time);
@@ -91,7 +91,7 @@ Result<void> MetaState::apply(const Entry& entry) {
 Result<void> MetaState::note_recovery(const Entry& entry) {
   TRY_ASSIGN(membership, raft::decode_membership(entry.payload.bytes()));
   if (membership.recovery <= recovery_) return {};
-  // One that this log does not have may have handed out ids, too.
+  // A recovery that is missing from this log may also have allocated ids.
   const std::uint64_t steps = membership.recovery - recovery_;
   recovery_ = membership.recovery;
   next_stream_ = StreamId(next_stream_.value() + steps * kStreamsPassedOver);
@@ -181,7 +181,7 @@ MetaOutcome MetaState::init_cluster(const schema::InitCluster& command) {
 }
 
 MetaOutcome MetaState::create_stream(const schema::CreateStream& command, TimeUs now) {
-  if (!cluster_) return Error(Errc::kUnavailable, "the cluster is not initialised yet");
+  if (!cluster_) return Error(Errc::kUnavailable, "the cluster is not initialized yet");
   if (auto checked = check_stream_name(command.name()); !checked) return checked.error();
   if (auto checked = check_shard_count(command.shards()); !checked) return checked.error();
   auto wanted = update_stream(
@@ -269,7 +269,7 @@ MetaOutcome MetaState::allocate_producers(std::uint32_t count) {
   const std::int64_t ids = count * kIdsPerProducer;
   if (count == 0 || count > kProducersAtOnceMax ||
       next_producer_.value() > kContentIds.value() - ids) {
-    return Error(Errc::kInvalidArgument, fmt::format("ids for {} producers at once", count));
+    return Error(Errc::kInvalidArgument, fmt::format("cannot allocate ids for {} producers at once", count));
   }
   const ProducerId first = next_producer_;
   next_producer_ = ProducerId(first.value() + ids);
@@ -278,7 +278,7 @@ MetaOutcome MetaState::allocate_producers(std::uint32_t count) {
 }
 
 MetaOutcome MetaState::add_node(const schema::AddNode& command) {
-  if (!cluster_) return Error(Errc::kUnavailable, "the cluster is not initialised yet");
+  if (!cluster_) return Error(Errc::kUnavailable, "the cluster is not initialized yet");
   const std::size_t before = map_.nodes().size();
   const auto added = map_.add_node(
       NodeIncarnation(command.incarnation()),
@@ -292,7 +292,7 @@ MetaOutcome MetaState::add_node(const schema::AddNode& command) {
 MetaOutcome MetaState::set_replicas(const schema::SetReplicas& command) {
   Result<void> outcome;
   for (const GroupReplicas& wanted : group_nodes(command.groups())) {
-    // What was done before a failure stays.
+    // Changes made before a failure are kept.
     outcome = map_.set_replicas(wanted, epoch_.next());
     if (!outcome) break;
   }
@@ -301,7 +301,7 @@ MetaOutcome MetaState::set_replicas(const schema::SetReplicas& command) {
 }
 
 MetaOutcome MetaState::add_groups(const schema::AddGroups& command) {
-  if (!cluster_) return Error(Errc::kUnavailable, "the cluster is not initialised yet");
+  if (!cluster_) return Error(Errc::kUnavailable, "the cluster is not initialized yet");
   std::vector<GroupReplicas> groups = group_nodes(command.groups());
   if (data_groups_.size() + groups.size() > ClusterMap::kGroupsMax) {
     return Error(Errc::kOverloaded, fmt::format("a cluster has at most {} groups; this one has {}",
@@ -310,7 +310,7 @@ MetaOutcome MetaState::add_groups(const schema::AddGroups& command) {
   for (GroupReplicas& wanted : groups) {
     wanted.group = GroupId(data_groups_.back().value() + 1);
     if (const auto added = map_.add_group(wanted, epoch_.next()); !added) {
-      // The groups before it stay.
+      // The groups added so far are kept.
       static_cast<void>(map_changed({}));
       return added.error();
     }
@@ -394,7 +394,7 @@ void MetaState::rebuild_for_restore(const ClusterId& cluster, const net::NodeRou
   cluster_ = cluster;
   map_ = ClusterMap();
   map_.begin({node}, data_groups_);
-  // The new groups have had none.
+  // The new groups have had no recovery.
   recovery_ = 0;
   next_stream_ = StreamId(next_stream_.value() + kStreamsPassedOver);
   next_producer_ = ProducerId(next_producer_.value() + kProducersPassedOver);

@@ -1,15 +1,15 @@
 #pragma once
 
-// The state machine of group 0: the cluster's identity and nodes, the streams and the placement of
-// their shards, the next producer id, and the users.
+// The state machine of the metadata group. It holds the cluster's identity and nodes, the streams
+// and the placement of their shards, the next producer id, and the users.
 //
-// Owned by a MetaGroup; called on its lane. All its decisions (stream ids, placements, the epoch)
-// are a function of the log, so every replica decides alike. A command that cannot be carried out
-// is not an error of apply(); last_outcome() returns its result. After a change of the catalogue
-// table() returns a new snapshot with a higher epoch.
+// Owned by a MetaGroup; called on its reactor. All its decisions (stream ids, placements, the
+// epoch) are a function of the log, so all replicas agree. A rejected command is not an error of
+// apply(); last_outcome() returns its result. After the metadata changes, table() returns a new
+// snapshot with a higher epoch.
 //
-// Pairs: "c" -> ClusterRecord, "g" group (big-endian u32) -> GroupRecord, "m" -> BalanceRecord, "t"
-// stream id (big-endian u64) -> StreamRecord, "u" name -> UserRecord.
+// Key-value pairs: "c" -> ClusterRecord, "g" group (big-endian u32) -> GroupRecord, "m" ->
+// BalanceRecord, "t" stream id (big-endian u64) -> StreamRecord, "u" name -> UserRecord.
 
 #include <array>
 #include <cstddef>
@@ -63,7 +63,7 @@ struct InitClusterCommand {
   ClusterId cluster{};
   ReplicaId node;
   std::vector<GroupId> data_groups;  // ascending, not empty
-  // Further members from the start.
+  // Additional initial members.
   std::vector<ReplicaId> others;
 };
 
@@ -100,7 +100,7 @@ struct ChangeStreamCommand {
 [[nodiscard]] Payload encode_set_draining(NodeId node, bool draining);
 // Up to kPlacementsPerCommandMax groups.
 [[nodiscard]] Payload encode_set_replicas(std::span<const GroupReplicas> groups);
-// Their numbers follow those of the groups that are there.
+// The new groups are numbered after the existing ones.
 [[nodiscard]] Payload encode_add_groups(std::span<const GroupReplicas> groups);
 inline constexpr std::size_t kPlacementsPerCommandMax = 1000;
 [[nodiscard]] Payload encode_set_token(std::string_view cluster_key);
@@ -130,7 +130,7 @@ struct ProducersAllocated {
 struct NodeAdded {
   NodeId id;
 };
-// A node, or the places of replicas or shards were changed.
+// A node, or the placement of replicas or shards, was changed.
 struct MapChanged {};
 struct TokenSet {};
 struct UsersChanged {};
@@ -148,10 +148,10 @@ class MetaState final : public StateMachine {
       const override;
   Result<void> restore(std::string_view key, std::string_view value) override;
   void reset() override;
-  // Turns the restored catalogue of a backup into that of a new cluster, of which `node` is the
-  // only one. No id that the old cluster has given out since the backup is given out again.
+  // Converts metadata restored from a backup into that of a new cluster whose only member is
+  // `node`. Ids that the old cluster has allocated since the backup are never reused.
   void rebuild_for_restore(const ClusterId& cluster, const net::NodeRoute& node);
-  // Also for a restore: the shard, which must exist, has these sections. They are consecutive.
+  // For restores: sets the sections of an existing shard. They must be consecutive.
   void set_sections(ShardKey shard, std::vector<net::Section> sections);
 
   // Returns the result of the newest command. Precondition: a command was applied.
@@ -176,7 +176,8 @@ class MetaState final : public StateMachine {
   [[nodiscard]] MetaOutcome execute(const schema::MetaCommand& command, TimeUs now);
   [[nodiscard]] MetaOutcome init_cluster(const schema::InitCluster& command);
   [[nodiscard]] MetaOutcome create_stream(const schema::CreateStream& command, TimeUs now);
-  // kInvalidArgument if `shards` more would exceed the --max-shards of the user `creator`.
+  // Fails with kInvalidArgument if `shards` additional shards would exceed the --max-shards of the
+  // user `creator`.
   [[nodiscard]] Result<void> check_shard_quota(const std::string& creator,
                                                std::uint32_t shards) const;
   [[nodiscard]] MetaOutcome change_stream(const schema::ChangeStream& command);
@@ -190,7 +191,7 @@ class MetaState final : public StateMachine {
   Result<void> note_recovery(const Entry& entry);
   [[nodiscard]] const net::StreamRoute* find(std::string_view name) const;
   void metadata_changed(StreamId stream);
-  // After a change of map_, if it succeeded.
+  // Finishes a change to map_, if it succeeded.
   [[nodiscard]] MetaOutcome map_changed(const Result<void>& outcome);
   Result<void> restore_cluster(std::string_view value);
   Result<void> restore_group(GroupId group, std::string_view value);
@@ -210,7 +211,7 @@ class MetaState final : public StateMachine {
   std::uint64_t recovery_ = 0;
   std::map<StreamId, net::StreamRoute> streams_;
   std::map<std::string, StreamId, std::less<>> by_name_;
-  // The number of shards in streams_, by their creator. Without entries of 0.
+  // The number of shards in streams_, by creator. Has no zero entries.
   std::map<std::string, std::uint64_t> shards_by_creator_;
   UserTable users_;
   MoveTable moves_;

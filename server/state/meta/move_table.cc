@@ -161,7 +161,7 @@ Result<void> decode_moved(const schema::StreamRecord& record, net::StreamRoute& 
     }
     if (!valid || moved.sections.back().group != stream.shards[each.shard()]) {
       return fail(Errc::kCorrupt,
-                  fmt::format("the sections of stream {} do not fit together", stream.id.value()));
+                  fmt::format("the sections of stream {} are inconsistent", stream.id.value()));
     }
     if (each.planned_group() != 0) {
       moved.plan = {
@@ -247,7 +247,7 @@ Result<void> MoveTable::restore(std::string_view value) {
   schema::BalanceRecord record;
   if (!record.ParseFromArray(value.data(), static_cast<int>(value.size())) ||
       std::cmp_greater(record.moves_size(), kMovesRetained)) {
-    return fail(Errc::kCorrupt, "the record of the balance cannot be read");
+    return fail(Errc::kCorrupt, "the record of the balancer cannot be read");
   }
   off_ = record.off();
   moves_.clear();

@@ -1,5 +1,7 @@
 #pragma once
 
+// The metadata commands and state for moving shards between groups.
+
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -22,8 +24,8 @@ class StreamRecord;
 
 namespace lignum::server {
 
-// Payloads of kCommand entries of group 0; see net/proto/commands.proto. The plan is for the
-// section after the newest one of `stream`.
+// Payloads of the metadata group's kCommand entries; see net/proto/commands.proto. The plan is for
+// the section after the newest one of `stream`.
 [[nodiscard]] Payload encode_plan_move(const net::StreamRoute& stream, ShardNumber shard,
                                        GroupId to, std::string_view reason);
 [[nodiscard]] Payload encode_note_section(ShardKey shard, const net::Section& section);
@@ -32,20 +34,23 @@ namespace lignum::server {
 // True for a NoteSection or ForgetSection, which data groups send.
 [[nodiscard]] bool is_section_report(Bytes payload);
 
-// Fails with a sentence for the user if the shard cannot move to one of the data groups `groups`.
+// Fails with a user-facing message if the shard cannot move to `to`, which must be one of the data
+// groups `groups`.
 [[nodiscard]] Result<void> check_move(const net::StreamRoute& stream, ShardNumber shard, GroupId to,
                                       std::span<const GroupId> groups);
 
-// StreamRoute::moved as a part of the stream's pair. kCorrupt if it does not fit `stream`.
+// Encode and decode StreamRoute::moved as part of the stream's record. Decoding fails with kCorrupt
+// if the result is inconsistent with `stream`.
 void encode_moved(const net::StreamRoute& stream, schema::StreamRecord& record);
 [[nodiscard]] Result<void> decode_moved(const schema::StreamRecord& record,
                                         net::StreamRoute& stream);
 
-// The part of group 0's state machine about moves: it changes the plans and sections of streams,
-// and keeps the last moves and the switch of the balance.
+// The part of the metadata state machine that tracks moves. It updates the plans and sections of
+// streams, and stores the recent moves and whether the balancer is enabled.
 //
-// Owned by MetaState. The data groups know the truth, and this only follows them. Every command
-// names its section, so one that comes late or twice has no effect. Pair: "m" -> BalanceRecord.
+// Owned by MetaState. The data groups are authoritative; this table only mirrors them. Every
+// command names its section, so a late or duplicate one has no effect. Key-value pair: "m" ->
+// BalanceRecord.
 class MoveTable {
  public:
   static constexpr std::string_view kKey = "m";
@@ -60,7 +65,7 @@ class MoveTable {
     std::string reason;
   };
 
-  // Carries out one of the commands above. Returns the stream that it has changed, if any.
+  // Applies one of the commands above. Returns the stream that changed, if any.
   [[nodiscard]] Result<std::optional<StreamId>> apply(const schema::MetaCommand& command,
                                                       TimeUs now,
                                                       std::map<StreamId, net::StreamRoute>& streams,

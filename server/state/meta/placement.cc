@@ -46,7 +46,7 @@ struct Host {
   double disk_bytes = 0;
   double used_bytes = 0;
 
-  // The part of its disk that is used, with `more` bytes. 0 if that is unknown.
+  // Returns the used fraction of its disk after adding `more` bytes, or 0 if that is unknown.
   [[nodiscard]] double fill(double more = 0) const {
     return disk_bytes == 0 ? 0 : (used_bytes + more) / disk_bytes;
   }
@@ -76,8 +76,8 @@ struct Group {
     });
   }
 
-  // Whether the replica may go to `to` only because that has fewer. It must not come back to a disk
-  // that it has left. Disks that are equally full, or shared, are no obstacle.
+  // Whether the replica may move to `to` merely to balance replica counts. It must not return to a
+  // disk that it left for lack of space. Equally full or shared disks are no obstacle.
   [[nodiscard]] bool fits(const Host* from, const Host* to) const {
     constexpr double kEqual = 0.02;
     return to->fill(bytes) <= std::max(kDiskLow, from->fill(-bytes) + kEqual);
@@ -131,14 +131,14 @@ class Placement {
 
   void improve(RebalanceOptions rebalance) {
     for (Group& group : groups_) repair(group);
-    // Replicas that find a new place improve the balance, too. So it is looked at after them.
+    // Replacing replicas also changes the distribution, so rebalancing comes afterwards.
     const bool moved =
         std::ranges::any_of(groups_, &Group::changed) || (rebalance.disks && relieve_disk());
     if (!moved && rebalance.counts) spread_replicas();
     spread_leaders();
   }
 
-  // Of the group at this position of `now`.
+  // Returns the nodes of the group at this position of `now`.
   [[nodiscard]] std::vector<NodeId> nodes(std::size_t group) const {
     std::vector<NodeId> nodes;
     for (const Host* host : groups_[group].members) nodes.push_back(host->node);
@@ -150,8 +150,8 @@ class Placement {
     return hosts_.try_emplace(node, Host{.node = node, .zone = hosts_.size()}).first->second;
   }
 
-  // The best node for another replica of the group, or for that of `leaver`. Null if all staying
-  // nodes have a replica or are silent.
+  // Returns the best node for an additional replica of the group, or for that of `leaver`. Null if
+  // all staying nodes have a replica or are unreachable.
   [[nodiscard]] Host* successor(const Group& group, const Host* leaver = nullptr) const {
     Host* best = nullptr;
     std::tuple<bool, bool, std::size_t> least;

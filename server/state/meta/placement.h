@@ -23,8 +23,8 @@ inline constexpr std::uint64_t kIdsPerStream = std::uint64_t{1} << 20;
 [[nodiscard]] std::vector<GroupId> place_stream(StreamId stream, std::uint32_t shards,
                                                 const std::vector<GroupId>& groups);
 
-// Decides on which nodes the replicas of each group lie. Pure: the same arguments give the same
-// result on every node and in every build.
+// Replica placement. The functions are deterministic: the same arguments give the same result on
+// every node and in every build.
 
 struct PlacementNode {
   NodeId node;
@@ -33,10 +33,10 @@ struct PlacementNode {
   std::string zone{};
   // Its replicas are to be moved elsewhere: it is drained, removed or lost.
   bool leaving = false;
-  // The size of its disk, 0 if unknown, and how much of it is used by other things than replicas.
+  // The size of its disk (0 if unknown), and the bytes used by data other than replicas.
   std::uint64_t disk_bytes = 0;
   std::uint64_t other_bytes = 0;
-  // It does not answer at the moment. It keeps its replicas, but gets no new ones.
+  // The node is currently unreachable. It keeps its replicas, but gets no new ones.
   bool silent = false;
 };
 
@@ -44,18 +44,17 @@ struct GroupReplicas {
   GroupId group;
   // Distinct. The first one is the preferred leader.
   std::vector<NodeId> nodes;
-  // What one replica takes on a disk.
+  // The disk usage of one replica.
   std::uint64_t bytes = 0;
-  // A silent member of `nodes` that has not received its replica yet.
+  // An unreachable member of `nodes` that has not received its replica yet.
   std::optional<NodeId> stalled{};
 };
 
-// Parts of a disk. Above the first one a node gives replicas away, to nodes that stay below the
-// second one.
+// Disk usage watermarks. A node above kDiskHigh moves replicas to nodes that stay below kDiskLow.
 inline constexpr double kDiskHigh = 0.85;
 inline constexpr double kDiskLow = 0.75;
 
-// Which moves are made only to even things out.
+// Selects the moves that are made only for rebalancing.
 struct RebalanceOptions {
   bool disks = true;
   bool counts = true;
@@ -63,21 +62,22 @@ struct RebalanceOptions {
 
 inline constexpr std::size_t kReplicasPerGroup = 3;
 
-// Returns the groups whose replicas should move, with their new places. `now` is in ascending order
-// of group, and so is the result; `nodes` may have any order. A node that `nodes` lacks counts as
-// leaving.
+// Returns the groups whose replicas should move, with their new nodes. `now` is in ascending order
+// of group, and so is the result; `nodes` may have any order. A node that is missing from `nodes`
+// counts as leaving.
 //
-// One result moves at most one replica of a group, except that it fills all empty places. No
-// replica moves for balance while others are replaced. So call this again after the moves, until
-// the result is empty, which takes a few rounds. The rules, the most important first:
+// One result moves at most one replica per group, except that it adds all missing replicas. No
+// replica moves for rebalancing while others are being replaced. The caller therefore repeats the
+// call after the moves until the result is empty, which takes a few rounds. The goals, in order of
+// priority:
 //
-// * A group has replicas on three nodes, or on all if there are fewer. A replica on a leaving node
-//   keeps its place until another node can take it. So does a stalled one.
-// * The replicas of a group lie in as many zones as possible.
-// * No disk is fuller than kDiskHigh. Only one replica of a result moves for that.
-// * All nodes have about as many replicas. One moves only to a node that has at least two fewer,
-//   and whose disk has room or is no fuller.
-// * All nodes are the preferred leader of about as many groups, by the same rule.
+// * A group has replicas on three nodes, or on all if there are fewer. A stalled replica,
+//   or one on a leaving node, stays until another node can take it.
+// * The replicas of a group are spread over as many zones as possible.
+// * No disk is fuller than kDiskHigh. Only one replica per result moves for this reason.
+// * All nodes have about as many replicas. A replica moves only to a node that has at least
+//   two fewer, and whose disk has enough space or is no fuller.
+// * All nodes are the preferred leader of about as many groups, by the same criterion.
 [[nodiscard]] std::vector<GroupReplicas> place_replicas(std::span<const PlacementNode> nodes,
                                                         std::span<const GroupReplicas> now,
                                                         RebalanceOptions rebalance = {});

@@ -17,7 +17,7 @@ namespace lignum::server {
 
 namespace {
 
-// In times the average, but for `least`.
+// Multiples of the average load, except for `least`.
 struct Limits {
   double high;
   double low;
@@ -26,8 +26,8 @@ struct Limits {
 constexpr Limits kToBegin{.high = 1.5, .low = 0.5, .least = kLoadMin};
 // Loads fall while they are spread.
 constexpr Limits kToGoOn{.high = 1.2, .low = 0.8, .least = kLoadMin / 4};
-// Parts of the giving group's load. A smaller shard is not worth a move. The group that takes it
-// must stay below that load by the margin, or the noise of the next measurement would move it back.
+// Fractions of the source group's load. A smaller shard is not worth moving. The target group must
+// stay below that load by the margin, or measurement noise would move the shard back.
 constexpr double kShardLoadMin = 0.001;
 constexpr double kMargin = 0.1;
 
@@ -51,7 +51,7 @@ std::string reason_for(const GroupWeight& group, double average, bool beside_oth
                      group.load / average, beside_others ? " of the groups that can share it" : "");
 }
 
-// Changes the arguments as the move would.
+// Updates the arguments to reflect the move.
 std::optional<BalanceStep> next_step(std::vector<GroupWeight>& groups,
                                      std::map<GroupId, Shards>& shards, const Limits& limits) {
   std::ranges::sort(groups, {}, [](const GroupWeight& each) {

@@ -3,9 +3,9 @@
 // The topic configuration of a stream: Kafka's topic-level settings, their validation, and their
 // effect on the stream's retention (docs/design/0024-topic-configuration.md).
 //
-// A stream stores only the settings that were set explicitly (net::StreamRoute::config). Everything
-// here is pure. The state machine of group 0 calls update_stream(), so accepting a new setting or
-// value needs a new net::kCommandVersion.
+// A stream stores only the settings that were set explicitly (net::StreamRoute::config). All
+// functions are pure. The metadata state machine calls update_stream(), so accepting a new setting
+// or value needs a new net::kCommandVersion.
 
 #include <cstdint>
 #include <functional>

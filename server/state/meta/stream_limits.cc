@@ -104,7 +104,7 @@ std::vector<net::ShardCut> StreamLimits::choose(const Stream& stream, std::uint6
   std::map<ShardNumber, TimeUs> cuts;
   std::uint64_t gone = 0;
   for (const auto& [number, chunk] : chunks) {
-    // A piece that is too large is reported in smaller ones once the excess is smaller.
+    // A chunk that is too large is reported in smaller chunks once the excess has shrunk.
     const bool fits = chunk.one_batch || gone + chunk.bytes <= excess;
     if (gone >= excess || chunk.last > known || !fits) break;
     gone += chunk.bytes;

@@ -29,9 +29,9 @@ namespace lignum::server {
 namespace {
 
 constexpr char kUserKey = 'u';
-// What a rule takes beside its name.
+// The accounted size of a rule, excluding its name.
 constexpr std::size_t kRuleBytes = 8;
-// A damaged record must not lead to a number that was used before.
+// A corrupt record must not cause a key number to be reused.
 constexpr std::uint32_t kKeyNumbersMax = std::uint32_t{1} << 31U;
 
 std::string bytes_of(const net::KeyHash& hash) {
@@ -72,7 +72,7 @@ User read_settings(const schema::UserSettings& settings) {
             .max_shards =
                 settings.has_max_shards() ? std::optional(settings.max_shards()) : std::nullopt};
   for (const schema::RuleRecord& rule : settings.rules()) {
-    // A number that does not fit is no right, either.
+    // An out-of-range number becomes an invalid permission.
     const auto permission = static_cast<Permission>(std::min(rule.permission(), 255U));
     user.rules.push_back({.permission = permission, .names = rule.names()});
   }
@@ -96,20 +96,20 @@ std::string user_record(const User& user) {
 Result<void> check_rule(const Rule& rule) {
   if (rule.permission == Permission::kAdmin) {
     if (rule.names.empty()) return {};
-    return fail(Errc::kInvalidArgument, "the right 'admin' covers everything; it takes no name");
+    return fail(Errc::kInvalidArgument, "the permission 'admin' covers everything; it takes no name");
   }
   if (permission_name(rule.permission).empty()) {
-    return fail(Errc::kInvalidArgument, "a right is read, write, manage, group or admin");
+    return fail(Errc::kInvalidArgument, "a permission must be read, write, manage, group or admin");
   }
   std::string name = rule.names;
-  // "app." is no name, but the beginning of names; so is nothing at all.
+  // "app." and the empty string are valid prefixes, although they are not valid names.
   if (name.ends_with('*')) name.back() = 'x';
   if (name.contains('*')) {
     return fail(Errc::kInvalidArgument, "in a rule, '*' may only be the last character of a name");
   }
   if (rule.permission != Permission::kGroup && is_internal_stream(rule.names)) {
     return fail(Errc::kInvalidArgument,
-                fmt::format("'{}' is internal; only the right 'admin' covers it", rule.names));
+                fmt::format("'{}' is internal; only the permission 'admin' covers it", rule.names));
   }
   return check_name(rule.permission == Permission::kGroup ? "consumer group" : "stream", name);
 }
@@ -135,8 +135,7 @@ Result<void> check_user(const User& user) {
   if (bytes <= kUserBytesMax) return {};
   return fail(
       Errc::kInvalidArgument,
-      fmt::format("the rules of user '{}' take {} bytes; at most {} are kept. Use beginnings "
-                  "of names, such as 'app-*'",
+      fmt::format("the rules of user '{}' take {} bytes; the limit is {}. Use name prefixes, such as 'app-*'",
                   user.name, bytes, kUserBytesMax));
 }
 
@@ -169,15 +168,14 @@ Result<void> UserTable::add(const schema::UserSettings& settings, std::string_vi
   }
   if (users_.size() >= kUsersMax) {
     return fail(Errc::kOverloaded,
-                fmt::format("the cluster has {} users; no more are taken", users_.size()));
+                fmt::format("user limit reached ({} users)", users_.size()));
   }
   TRY_ASSIGN(hash, read_hash(key));
   user.keys.push_back({.number = user.next_key++, .hash = hash, .created = now});
   if (users_.empty() && !is_administrator(user)) {
     return fail(
         Errc::kInvalidArgument,
-        fmt::format("the first user must be an administrator, because from then on everybody "
-                    "has to log in: logctl users add {} --admin",
+        fmt::format("the first user must be an administrator, because all clients must log in from then on: logctl users add {} --admin",
                     user.name));
   }
   put(std::move(user));
@@ -252,8 +250,7 @@ Result<void> UserTable::check_last_administrator(const User& user, bool stays) c
   };
   if (stays || std::ranges::any_of(users_, other)) return {};
   return fail(Errc::kInvalidArgument,
-              fmt::format("user '{}' is the only administrator who can log in; make another one "
-                          "first: logctl users add NAME --admin",
+              fmt::format("user '{}' is the only administrator who can log in; create another one first: logctl users add NAME --admin",
                           user.name));
 }
 

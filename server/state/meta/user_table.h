@@ -1,13 +1,13 @@
 #pragma once
 
-// The users of the cluster, with their rules and the hashes of their keys.
+// The users of the cluster, with their access rules and key hashes.
 //
-// Part of group 0's state (meta_state.h): changed only by its commands, so every node has the same
-// users. Each change is checked again when it is applied, because two administrators may change
-// users at the same time.
+// Part of the cluster metadata (meta_state.h) and changed only by its commands, so every node has
+// the same users. Each change is validated again when it is applied, because administrators may
+// change users concurrently.
 //
-// As soon as there are users, one of them is an administrator with a key. Otherwise only holders of
-// the cluster's token could change anything.
+// If there are any users, at least one is an administrator with a key. Otherwise only holders of
+// the cluster token could change anything.
 
 #include <cstddef>
 #include <cstdint>
@@ -33,15 +33,15 @@ class UserSettings;
 namespace lignum::server {
 
 inline constexpr std::size_t kUsersMax = 1000;
-// Limit for the name and the rules of a user.
+// Maximum total size of a user's name and rules.
 inline constexpr std::size_t kUserBytesMax = 4096;
 inline constexpr std::size_t kKeysPerUserMax = 10;
-// The times of last use are this exact.
+// The granularity of last-use times.
 inline constexpr TimeUs kKeyUseStepUs = TimeUs{3600} * 1'000'000;
 
-// Checks the name, the rules and their size. Names of users follow those of new streams. A rule
-// has a right that can be given to users and a name, or the beginning of names and '*'; `admin` has
-// no name. kInvalidArgument says which rule is wrong.
+// Validates the name, the rules and their size. User names follow the syntax of new stream names. A
+// rule has a grantable permission and either a name or a prefix followed by '*'; `admin` has no
+// name. The kInvalidArgument message identifies the invalid rule.
 [[nodiscard]] Result<void> check_user(const User& user);
 
 // Payloads of kCommand entries. Keys of `user` are ignored.
@@ -54,14 +54,14 @@ inline constexpr TimeUs kKeyUseStepUs = TimeUs{3600} * 1'000'000;
 
 class UserTable {
  public:
-  // Carries out one of the commands above; `now` is the append time of its entry. Changes nothing
-  // if it fails. kInvalidArgument, kAlreadyExists, kNotFound; kOverloaded at a limit.
+  // Applies one of the commands above; `now` is the append time of its entry. Changes nothing on
+  // failure: kInvalidArgument, kAlreadyExists, kNotFound, or kOverloaded at a limit.
   Result<void> apply(const schema::MetaCommand& command, TimeUs now);
 
   // The newest snapshot; never null.
   [[nodiscard]] std::shared_ptr<const AccessTable> table() const;
 
-  // The pairs of the state: "u" and the name -> UserRecord.
+  // Key-value pairs: "u" name -> UserRecord.
   void take_changes(std::vector<storage::StateWrite>& writes);
   void for_each(
       const std::function<void(std::string_view key, std::string_view value)>& visit) const;
@@ -76,7 +76,7 @@ class UserTable {
   Result<void> remove_key(std::string_view name, std::uint32_t number);
   Result<void> note_key_use(std::string_view name, std::uint32_t number, TimeUs now);
   [[nodiscard]] Result<User> find(std::string_view name) const;
-  // Fails if nobody but `user` is an administrator with a key, and the user would no longer be one.
+  // Fails if `user` is the only administrator with a key and would no longer be one.
   [[nodiscard]] Result<void> check_last_administrator(const User& user, bool stays) const;
   void put(User user);
 

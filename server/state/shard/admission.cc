@@ -23,11 +23,11 @@ namespace lignum::server {
 
 namespace {
 
-// Without batches if there is none.
+// Returns a state without batches if the producer is unknown.
 ProducerState applied_session(const Shard& shard, ProducerId producer, Offset retained_from) {
   const ProducerState* const applied = shard.producers.find(producer);
   if (applied == nullptr) return {};
-  // A content whose records were deleted may be appended again.
+  // A content id whose records were deleted may be appended again.
   const Offset retained = shard.start > shard.first ? shard.start : retained_from;
   const bool deleted = is_content_id(producer) && applied->batches.back().base_offset < retained;
   return deleted ? ProducerState() : *applied;
@@ -49,7 +49,7 @@ void Admission::end() {
 
 const Admission::ShardQueue* Admission::queue_of(ShardKey shard) const {
   const auto found = in_flight_.find(shard);
-  // Never an empty one: applied() removes it.
+  // A queue is never empty, because applied() removes empty ones.
   return found == in_flight_.end() ? nullptr : &found->second;
 }
 
@@ -59,10 +59,10 @@ std::span<const Admission::ProducerInFlight> Admission::ShardQueue::of(ProducerI
 }
 
 AdmissionVerdict Admission::decide(const AdmissionRequest& request) const {
-  if (!active_) return Refused{.error = Error(Errc::kNotLeader, "this replica does not admit")};
+  if (!active_) return Refused{.error = Error(Errc::kNotLeader, "this replica is not the active leader")};
   CHECK(request.record_count > 0);
   const Shard* shard = state_.find(request.shard);
-  // A batch behind the drop in the log could not be applied, and would halt the replica.
+  // A batch after the drop in the log could not be applied, and would halt the replica.
   if (shard == nullptr || dropping_.contains(request.shard)) {
     return Refused{.error =
                        Error(Errc::kUnavailable, fmt::format("shard {}/{} is not open here; retry",
@@ -78,7 +78,7 @@ AdmissionVerdict Admission::decide(const AdmissionRequest& request) const {
   const Offset next = shard_queue == nullptr ? shard->next
                                              : shard_queue->queue.back().base_offset +
                                                    shard_queue->queue.back().record_count;
-  // A repeated conditional append is a duplicate first: its own success moved the offset.
+  // Check for duplicates first: a retried conditional append has itself advanced the offset.
   AdmissionVerdict verdict = decide_producer(*shard, shard_queue, request, next);
   if (!std::holds_alternative<Admitted>(verdict)) return verdict;
   if (request.expected_offset && *request.expected_offset != next) {
@@ -95,7 +95,7 @@ AdmissionVerdict Admission::decide(const AdmissionRequest& request) const {
 AdmissionVerdict Admission::decide_producer(const Shard& shard, const ShardQueue* shard_queue,
                                             const AdmissionRequest& request, Offset next) const {
   if (!request.producer) return Admitted{.base_offset = next};
-  // The session as it will be once everything in flight is applied.
+  // The producer state as it will be once all entries in flight are applied.
   ProducerState session = applied_session(shard, request.producer->id, request.retained_from);
   std::optional<LogId> depends_on;
   const std::span<const ProducerInFlight> own = shard_queue == nullptr
@@ -177,7 +177,7 @@ std::size_t Admission::in_flight() const {
 
 void Admission::retire(const Entry& entry) {
   const auto found = in_flight_.find(entry.header.shard);
-  // What a leader admits it sees applied in the same order.
+  // A leader applies entries in the order in which it admitted them.
   CHECK(found != in_flight_.end());
   ShardQueue& shard_queue = found->second;
   CHECK(!shard_queue.queue.empty());

@@ -1,5 +1,7 @@
 #pragma once
 
+// Admission of appends on the leader: deduplication, sequence checks and offset assignment.
+
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -25,7 +27,7 @@ struct AdmissionRequest {
   std::optional<ProducerInfo> producer;
   std::optional<Offset> expected_offset;
   EvictionRecovery eviction_recovery = EvictionRecovery::kNewId;
-  // Of a shard that has moved: the records below it are known to be deleted.
+  // For a shard that has moved: the records below this offset are known to be deleted.
   Offset retained_from{};
 };
 
@@ -50,12 +52,12 @@ struct Refused {
 };
 using AdmissionVerdict = std::variant<Admitted, DuplicateApplied, DuplicateInFlight, Refused>;
 
-// The leader's decision about each append: is it a duplicate, is it in sequence, which offset does
-// it get? The decision considers the applied state and the entries in flight (rule A).
+// Decides whether an append is a duplicate, whether it is in sequence, and which offset it gets.
+// The decision considers the applied state and the entries in flight (invariant A).
 //
-// Owned by a DataGroup; called on its lane. Active from begin() to end(). For each append:
-// decide(), which changes nothing; accepted(), at once after the core has taken the entry;
-// applied(), after the entry is committed and applied.
+// Owned by a DataGroup; called on its reactor. Active from begin() to end(). For each append, the
+// owner calls decide(), which changes nothing; accepted(), immediately after the Raft core has
+// taken the entry; and applied(), after the entry is committed and applied.
 class Admission {
  public:
   // `state` must outlive this object.

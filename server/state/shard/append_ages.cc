@@ -15,10 +15,10 @@ namespace lignum::server {
 
 namespace {
 
-// Shares of an age are compared as multiples of 1/4096, without overflow.
+// Fractions of an age are compared as multiples of 1/4096, without overflow.
 constexpr std::int64_t kShares = 4096;
 constexpr std::int64_t kSpanMax = std::int64_t{1} << 50;
-// No time is further from 0, so no difference of two overflows.
+// Times are clamped to this magnitude, so that their differences cannot overflow.
 constexpr std::int64_t kFarthest = std::int64_t{1} << 60;
 
 std::int64_t within_bounds(std::int64_t time) { return std::clamp(time, -kFarthest, kFarthest); }
@@ -30,7 +30,7 @@ void AppendAges::add(AgeNote note) {
           .confirmed_us = within_bounds(note.confirmed_us)};
   if (!notes_.empty()) {
     if (note.append_time <= notes_.back().append_time) return;
-    // A new leader may have counted less. Younger is safe.
+    // A new leader may have counted less time. Treating records as younger is safe.
     note.confirmed_us = std::max(note.confirmed_us, notes_.back().confirmed_us);
   }
   notes_.push_back(note);
@@ -39,7 +39,7 @@ void AppendAges::add(AgeNote note) {
 
 void AppendAges::add_gap(AgeNote note) {
   // Records after the newest note may have been appended just before the gap, even if that note is
-  // days old. They are taken for as young as possible, and so is what was appended between two
+  // days old. They are treated as being as young as possible, as are records appended between two
   // gaps.
   const TimeUs noted = notes_.empty() ? -kFarthest : notes_.back().append_time;
   add(note);
@@ -52,7 +52,7 @@ void AppendAges::observe_wall(std::int64_t ahead_us) {
 
 void AppendAges::close_gap(std::int64_t wall_ahead_us) {
   wall_ahead_us = within_bounds(wall_ahead_us);
-  // Without a proven distance from before, the length of the gap is not known.
+  // Without an earlier proven offset, the length of the gap is unknown.
   const std::int64_t missed = std::clamp<std::int64_t>(
       wall_ahead_us - wall_ahead_us_.value_or(wall_ahead_us), 0, kFarthest);
   for (AgeNote& note : notes_) {
@@ -72,8 +72,8 @@ std::optional<AgeNote> AppendAges::newest() const {
   return notes_.empty() ? std::nullopt : std::optional(notes_.back());
 }
 
-// Without a note the records that it covers count as appended by the next one. The note goes whose
-// neighbours are the closest together, compared with how old they are.
+// Drops the note whose neighbors are closest together relative to their age. Its records then count
+// as appended by the next note.
 void AppendAges::thin_out() {
   std::size_t least = 1;
   std::int64_t least_share = kShares + 1;

@@ -1,5 +1,7 @@
 #pragma once
 
+// Tracks the age of records for time-based retention, without trusting wall clocks.
+
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -12,27 +14,27 @@
 
 namespace lignum::server {
 
-// All records with stamps up to `stamp` had been appended by the confirmed time `confirmed_us`.
+// All records with append times up to `append_time` had been appended by the confirmed time
+// `confirmed_us`.
 struct AgeNote {
   TimeUs append_time = 0;
   std::int64_t confirmed_us = 0;
   friend bool operator==(const AgeNote&, const AgeNote&) = default;
 };
 
-// The age of a group's records in confirmed time, for retention by age.
+// The age of a group's records in confirmed time.
 //
 // Append times order records, but come from wall clocks, which may be wrong by years. Confirmed
-// time is counted by monotonic clocks (server/replica/clocks.h) and starts at 0 in every
-// group. From time to time the leader commits a note: "all records with stamps up to S were
-// appended by the confirmed time C". The first note that covers a record gives its age. The record
-// may be older than that, so retention may be late by the distance of two notes, but is never
-// early.
+// time is measured by monotonic clocks (server/replica/clocks.h) and starts at 0 in every group.
+// The leader periodically commits a note: "all records with append times up to S were appended by
+// the confirmed time C". The first note that covers a record determines its age. The record may be
+// older than that, so retention may be late by the interval between two notes, but is never early.
 //
-// While all replicas are down, nobody counts confirmed time. The first leader after the outage
-// records the gap. Later the wall clocks may prove its length: they are further ahead of confirmed
-// time than before. Then all records noted before the gap become older by that length. Records that
-// no note covered count as appended after the outage. If a wall clock jumps while a replica counts,
-// somebody has set it, and no record becomes older.
+// Confirmed time stops while all replicas are down. The first leader after the outage records the
+// gap. The wall clocks may later prove its length, by being further ahead of confirmed time than
+// before. All records noted before the gap then age by that length. Records that no note covered
+// count as appended after the outage. A wall clock that jumps while a replica is running has been
+// set, and ages no records.
 //
 // Part of the replicated state of a data group (shard_state.h), so only committed entries change
 // it.
@@ -46,12 +48,12 @@ class AppendAges {
   void add_gap(AgeNote note);
   // While confirmed time was counted, a wall clock was `ahead_us` ahead of it.
   void observe_wall(std::int64_t ahead_us);
-  // The wall clocks are proven to be `wall_ahead_us` ahead of confirmed time. If there is an open
-  // gap, this gives its length; for the next gap it is the value to compare with.
+  // Records that the wall clocks are proven to be `wall_ahead_us` ahead of confirmed time. This
+  // determines the length of an open gap, and is the baseline for the next one.
   void close_gap(std::int64_t wall_ahead_us);
 
-  // Returns the highest stamp S such that all records with stamps up to S had been appended by
-  // `confirmed_us`. Empty if unknown.
+  // Returns the highest append time S such that all records with append times up to S had been
+  // appended by `confirmed_us`. Empty if unknown.
   [[nodiscard]] std::optional<TimeUs> appended_by(std::int64_t confirmed_us) const;
   [[nodiscard]] std::optional<AgeNote> newest() const;
   [[nodiscard]] bool has_gap() const { return gap_.has_value(); }
@@ -68,7 +70,7 @@ class AppendAges {
 
   // Ascending in both members.
   std::deque<AgeNote> notes_;
-  // The stamp of the newest note before the open gap.
+  // The append time of the newest note before the open gap.
   std::optional<TimeUs> gap_;
   std::optional<std::int64_t> wall_ahead_us_;
 };

@@ -28,12 +28,12 @@ namespace lignum::server {
 namespace {
 
 constexpr char kConsumersKeyPrefix = 't';
-// What a consumer group counts by itself, without its name.
+// The fixed accounted size of a consumer group, excluding its name.
 constexpr std::size_t kConsumersBytes = 256;
 
 using OffsetList = google::protobuf::RepeatedPtrField<schema::CommittedOffset>;
 
-// The key of the shard with another letter, and then the name.
+// Returns the shard's key with a different prefix, followed by the name.
 std::string consumers_key_text(const ConsumerKey& key) {
   std::string text = shard_key_text(key.home);
   text.front() = kConsumersKeyPrefix;
@@ -294,7 +294,7 @@ Result<const ConsumerTable::Groups::value_type*> ConsumerTable::restore(std::str
   const auto [at, fresh] =
       groups_.emplace(ConsumerKey{.home = *home, .name = std::string(key.substr(kShardKeyBytes))},
                       std::move(stored));
-  if (!fresh) return fail(Errc::kCorrupt, "the record of a consumer group is there twice");
+  if (!fresh) return fail(Errc::kCorrupt, "duplicate record of a consumer group");
   count(at->first, at->second);
   return &*at;
 }

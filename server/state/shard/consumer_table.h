@@ -1,5 +1,7 @@
 #pragma once
 
+// The replicated state of consumer groups: committed offsets and members.
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -27,7 +29,7 @@ inline constexpr std::uint32_t kConsumersShards = 16;
 // The first net::kCommandVersion that has the commands below.
 inline constexpr std::uint32_t kConsumersCommandVersion = 3;
 
-// A consumer group, and the shard that keeps it.
+// A consumer group, and the shard that stores it.
 struct ConsumerKey {
   ShardKey home;
   std::string name;
@@ -38,7 +40,7 @@ struct ConsumerKey {
 struct Committed {
   // The next offset to read. Clients may store any number.
   std::int64_t offset = 0;
-  // Whatever the client stores with it.
+  // Opaque metadata of the client.
   std::string text{};
   // The leader epoch of the last record read, as the client has sent it (KIP-320). -1: none.
   std::int32_t leader_epoch = -1;
@@ -46,16 +48,16 @@ struct Committed {
 };
 using CommittedOffsets = std::map<ShardKey, Committed>;
 
-// What is stored of a consumer group.
+// The stored state of a consumer group.
 struct StoredConsumers {
   // By the id of the stream, so a new stream with an old name has no offsets.
   CommittedOffsets offsets;
   // An encoded schema::ConsumerMembers, as of the last rebalance. Empty if the consumer group has
   // never had members.
   std::string members;
-  // Stamp of the last commit or rebalance.
+  // Append time of the last commit or rebalance.
   TimeUs active = 0;
-  // About the size of `offsets`.
+  // The approximate size of `offsets`.
   std::size_t offset_bytes = 0;
   // The first user that has stored something in it. Empty in a cluster without users.
   std::string creator{};
@@ -87,25 +89,25 @@ struct StoredConsumers {
 // Pairs: 't' stream u64 shard u32 name -> ConsumersRecord. They sort after those of the shards.
 class ConsumerTable {
  public:
-  // Limit for the offsets of one consumer group, and for its members. So its pair fits into an
-  // image and into a message.
+  // Size limit for the offsets of one consumer group, and separately for its members, so that its
+  // key-value pair fits into a snapshot file and a message.
   static constexpr std::size_t kPartBytesMax = std::size_t{4} << 20;
-  // Default limit for the memory of all consumer groups of one shard. The leader puts its own into
-  // each command, so all replicas decide alike. Those of one creator may grow only while they take
-  // no more than remains free (the rule of net/wire/budget.h).
+  // Default memory limit for all consumer groups of one shard. The leader puts its own limit into
+  // each command, so all replicas agree. The consumer groups of one creator may grow only while
+  // they use no more than remains free (see net/wire/budget.h).
   static constexpr std::size_t kShardBytesMax = std::size_t{16} << 20;
-  // What an offset counts, without its text.
+  // The accounted size of an offset, excluding its metadata.
   static constexpr std::size_t kOffsetBytes = 48;
   // What an offset takes in memory beyond that. It does not count against kPartBytesMax.
   static constexpr std::size_t kOffsetOverheadBytes = 64;
 
   using Groups = std::map<ConsumerKey, StoredConsumers>;
 
-  // `stamp` is the append time of the command's entry.
+  // `append_time` is that of the command's entry.
   void apply(const schema::ConsumerCommand& command, TimeUs append_time);
   // False if the last command would have exceeded a limit.
   [[nodiscard]] bool last_fitted() const { return last_fitted_; }
-  // The shard is gone.
+  // Deletes all consumer groups of a dropped shard.
   void drop(ShardKey home);
 
   // Null if nothing is stored. Valid until the next change.
@@ -126,13 +128,14 @@ class ConsumerTable {
   [[nodiscard]] static std::optional<std::string> without_members(std::string_view value);
 
  private:
-  // Both return false, and change nothing, if the result would be more than `room` bytes larger.
+  // Both return false, and change nothing, if the result would grow by more than `space` bytes.
   [[nodiscard]] static bool commit(const schema::ConsumerCommand& command, std::size_t space,
                                    StoredConsumers& stored);
   [[nodiscard]] static bool set_members(const std::string& members, std::size_t space,
                                         StoredConsumers& stored);
 
-  // Returns by how many bytes a consumer group may grow. It must not be counted at the moment.
+  // Returns by how many bytes a consumer group may grow. It must currently be excluded from the
+  // totals (uncount()).
   [[nodiscard]] std::size_t growth_limit(const ConsumerKey& key, const StoredConsumers& stored,
                                          std::size_t shard_bytes_max) const;
   // Add a consumer group to the sizes below, and remove it.
@@ -142,7 +145,7 @@ class ConsumerTable {
   Groups groups_;
   // The sizes of the consumer groups in each shard.
   std::map<ShardKey, std::size_t> bytes_;
-  // The same by shard and creator. Without entries of 0.
+  // bytes_ by shard and creator. Has no zero entries.
   std::map<std::pair<ShardKey, std::string>, std::size_t> creator_bytes_;
   std::set<ConsumerKey> changed_;
   bool last_fitted_ = true;

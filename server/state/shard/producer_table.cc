@@ -23,7 +23,7 @@ std::int32_t last_sequence_of(std::int32_t first, std::uint32_t records) {
   return static_cast<std::int32_t>((std::int64_t{first} + records - 1) % kSequences);
 }
 
-// For a producer without a session.
+// Checks a batch of a producer that has no state in this shard.
 ProducerVerdict check_unknown_producer(std::optional<ProducerId> evicted,
                                        const ProducerInfo& producer_info,
                                        EvictionRecovery eviction_recovery) {
@@ -37,8 +37,7 @@ ProducerVerdict check_unknown_producer(std::optional<ProducerId> evicted,
   if (evicted && producer_info.id <= *evicted) {
     return Error(
         Errc::kUnknownProducer,
-        fmt::format("this shard may have forgotten producer {} (it has forgotten producers up to "
-                    "{}), so the batch may be a duplicate; request a new producer id",
+        fmt::format("this shard may have evicted producer {} (it has evicted producers up to {}), so the batch may be a duplicate; request a new producer id",
                     producer_info.id.value(), evicted->value()));
   }
   return ProducerAccepts{};

@@ -1,5 +1,7 @@
 #pragma once
 
+// Producer state for idempotent appends (KIP-98).
+
 #include <algorithm>
 #include <array>
 #include <cstddef>
@@ -30,13 +32,13 @@ struct ProducedBatch {
 // Returns `sequence` + `records`. Wraps from 2^31 - 1 to 0.
 [[nodiscard]] std::int32_t sequence_after(std::int32_t sequence, std::uint32_t records);
 
-// What a shard remembers of one producer.
+// The state that a shard keeps for one producer.
 struct ProducerState {
   // Number of batches remembered. A client has at most this many batches in flight.
   static constexpr std::size_t kBatchesMax = 5;
 
   std::int16_t epoch = 0;
-  // Index of the producer's last entry. Only for images that older versions read.
+  // Index of the producer's last entry. Used only in snapshot files for older versions.
   Index last_index;
   // Oldest first, at least one.
   std::vector<ProducedBatch> batches;
@@ -51,46 +53,45 @@ struct ProducerDuplicate {
 };
 using ProducerVerdict = std::variant<ProducerAccepts, ProducerDuplicate, Error>;
 
-// What a producer does after a shard has forgotten it.
+// How a producer recovers after a shard has evicted its state.
 enum class EvictionRecovery : std::uint8_t {
   kNewId,
-  // Kafka clients: the same id, with a higher epoch and from sequence 0. A batch is stored twice if
-  // its reply is lost and the producer is forgotten before the retry.
+  // Kafka clients keep the id, raise the epoch and restart at sequence 0. A batch is stored twice
+  // if its reply is lost and the producer is evicted before the retry.
   kNewEpoch,
 };
 
-// Checks a batch of `records` records against the producer's session. `session` is null if there is
-// none; then the id must be higher than `evicted`, unless `comeback` allows its epoch. A batch with
-// a content id is accepted if there is no session, else it is a duplicate.
+// Checks a batch of `records` records against the producer's state. `session` is null if there is
+// none; the id must then be higher than `evicted`, unless `eviction_recovery` allows its epoch. A
+// batch with a content id is accepted if there is no state, and is a duplicate otherwise.
 [[nodiscard]] ProducerVerdict check_producer_batch(
     const ProducerState* session, std::optional<ProducerId> evicted,
     const ProducerInfo& producer_info, std::uint32_t records,
     EvictionRecovery eviction_recovery = EvictionRecovery::kNewId);
 
-// The sessions of the idempotent producers of one shard.
+// The state of the idempotent producers of one shard.
 //
-// A producer numbers its records. A batch that is sent again is found among the producer's last
-// five batches, and the reply has its original offsets (KIP-98). The table is part of the
-// replicated state: only applied entries change it and evict sessions, so it is the same on every
-// replica and after every replay.
+// A producer numbers its records. A retried batch is found among the producer's last five batches,
+// and the reply has its original offsets (KIP-98). The table is part of the replicated state: only
+// applied entries change it and cause evictions, so it is the same on every replica and after every
+// replay.
 //
-// A producer without a session must start at sequence 0, and its id must be higher than every
-// evicted id. The cluster allocates ids in ascending order, so a producer with a lower id may have
-// had a session that was evicted. It is refused with kUnknownProducer and asks for a new id
+// An unknown producer must start at sequence 0, and its id must be higher than every evicted id.
+// The cluster allocates ids in ascending order, so a producer with a lower id may have been
+// evicted. It is refused with kUnknownProducer and requests a new id
 // (docs/design/0006-evicted-producers.md).
 //
-// Content ids have sessions of their own, with one batch each, and a limit of their own, so that
-// they evict no producer. One that was evicted is as good as new.
+// Content ids have separate entries, with one batch each, and a separate limit, so that they evict
+// no producer. An evicted content id is treated as new.
 class ProducerTable {
  public:
-  // Limit for the sessions of a shard. Above it the session that was used least recently is
-  // evicted.
+  // Maximum number of producers per shard. Above it, the least recently used one is evicted.
   static constexpr std::size_t kSessionsMax = 10'000;
   // The same for content ids.
   static constexpr std::size_t kContentsMax = 2'000;
 
-  // `sessions_max` is at least 1 and must be the same on all replicas for the whole life of the
-  // group, because evictions are a function of the log. Tests use fewer sessions.
+  // `sessions_max` is at least 1 and must be the same on all replicas for the lifetime of the
+  // group, because evictions are a function of the log. Tests use a lower limit.
   explicit ProducerTable(std::size_t sessions_max = kSessionsMax)
       : producers_{.sessions_max = sessions_max},
         contents_{.sessions_max = std::min(sessions_max, kContentsMax)} {}
@@ -105,17 +106,17 @@ class ProducerTable {
   // Records an applied batch. Returns the producer that was evicted for it, if any.
   std::optional<ProducerId> record(const ProducerInfo& producer_info, const ProducedBatch& batch,
                                    Index index);
-  // Adds a session from a checkpoint or image. kCorrupt if the table cannot have contained it: its
-  // id or its last batch is already there, or there are too many sessions.
+  // Adds a producer from a checkpoint or snapshot file. Fails with kCorrupt if its id or its last
+  // batch is already present, or the table is full.
   Result<void> restore(ProducerId id, ProducerState session);
   void restore_evicted(std::optional<ProducerId> evicted) { evicted_ = evicted; }
-  // Evicts every session.
+  // Evicts every producer.
   void evict_all();
 
   friend bool operator==(const ProducerTable&, const ProducerTable&) = default;
 
  private:
-  // Sessions that compete for the same places, ordered by the offset of their last batch.
+  // Entries that share one limit, ordered by the offset of their last batch.
   struct LruList {
     std::size_t sessions_max;
     std::map<Offset, ProducerId> by_offset = {};

@@ -14,7 +14,7 @@ Offset age_limit_start(const Shard& shard, const RetentionView& view) {
   if (shard.retention_ms < 0) return shard.start;
   const auto old = view.appended_before(shard.retention_ms);
   if (!old) return shard.start;
-  // No record that young: all of them go. Entries in flight lie at and above `next`.
+  // If no record is that young, all are deleted. Entries in flight are at or above `next`.
   const Offset young = view.find_time(*old + 1).value_or(shard.next);
   return std::max(shard.start, std::min(young, shard.next));
 }
@@ -23,14 +23,14 @@ std::optional<Offset> retention_start(const Shard& shard, const RetentionView& v
   if (shard.start == shard.next) return std::nullopt;
   Offset start = age_limit_start(shard, view);
   start = std::max(start, view.fitting);
-  // Entries in flight lie at and above `next`; they are not judged yet.
+  // Entries in flight are at or above `next`, and are not subject to retention yet.
   start = std::min(start, shard.next);
   return start > shard.start ? std::optional(start) : std::nullopt;
 }
 
 namespace {
 
-// The end of the first batch with which the shard has more than `bytes`; there is one.
+// Returns the end of the first batch with which the shard exceeds `bytes`. One must exist.
 std::optional<Offset> end_above(std::uint64_t bytes, const SizeView& view) {
   Offset low = view.start;
   Offset high = view.next;
@@ -47,7 +47,7 @@ std::optional<Offset> end_above(std::uint64_t bytes, const SizeView& view) {
   return low;
 }
 
-// The end of the last batch that lies in the first `bytes` of the shard; there is one.
+// Returns the end of the last batch within the first `bytes` of the shard. One must exist.
 std::optional<Offset> end_within(std::uint64_t bytes, const SizeView& view) {
   const auto beyond = end_above(bytes, view);
   if (!beyond) return std::nullopt;

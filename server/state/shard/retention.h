@@ -1,6 +1,6 @@
 #pragma once
 
-// Where retention cuts a shard, by age and by size. Pure functions.
+// Computes a shard's trim point for time-based and size-based retention. Pure functions.
 
 #include <cstdint>
 #include <functional>
@@ -12,10 +12,10 @@
 
 namespace lignum::server {
 
-// The facts about one shard that retention needs.
+// The information about one shard that retention needs.
 struct RetentionView {
-  // Returns the highest stamp of the records that are at least this old (append_ages.h). Empty if
-  // unknown.
+  // Returns the highest append time of the records that are at least this old (append_ages.h).
+  // Empty if unknown.
   std::function<std::optional<TimeUs>(std::int64_t age_ms)> appended_before;
   // Returns the first offset appended at or after this time. Empty if every record is older.
   std::function<std::optional<Offset>(TimeUs)> find_time;
@@ -31,23 +31,22 @@ struct RetentionView {
 // Returns the new first offset of the shard, or nothing if no record must be deleted.
 [[nodiscard]] std::optional<Offset> retention_start(const Shard& shard, const RetentionView& view);
 
-// A part of a shard, and the facts about it that the measurement needs.
+// An offset range of a shard, with the lookups that measure_shard() needs.
 struct SizeView {
-  // Begins with a batch. An empty part has two equal offsets.
+  // `start` is at a batch boundary. The offsets are equal for an empty range.
   Offset start;
   Offset next;
-  // Returns the bytes of the entries from `start` up to an offset, without an entry that contains
-  // the offset. Empty if the log cannot tell now.
+  // Returns the bytes of the entries from `start` up to an offset, excluding the entry that
+  // contains the offset. Empty if that is currently unknown.
   std::function<std::optional<std::uint64_t>(Offset)> bytes_below;
   // Returns the append time of the entry that contains an offset.
   std::function<std::optional<TimeUs>(Offset)> time_at;
 };
 
-// Measures a part of a shard. ShardSize::oldest covers all but the newest `kept` bytes, and at most
-// one batch more, but has no more than net::kOldChunksMax pieces. Each piece is at most an eighth
-// of what follows, down to single batches. So pieces can be chosen that add up to any amount that
-// must be deleted. If the log cannot tell the size, it counts as 0, so that nothing is deleted
-// because of a guess.
+// Measures a range of a shard. ShardSize::oldest covers all but the newest `retained` bytes, and at
+// most one batch more, in at most net::kOldChunksMax chunks. Each chunk is at most an eighth of
+// what follows, down to single batches, so chunks can be chosen that add up to any amount that must
+// be deleted. An unknown size counts as 0, so that nothing is deleted because of a guess.
 [[nodiscard]] net::ShardSize measure_shard(std::uint64_t retained, const SizeView& view);
 
 }  // namespace lignum::server

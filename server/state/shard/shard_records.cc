@@ -1,4 +1,4 @@
-// The commands (declared in shard_state.h) and the pairs of ShardState as bytes.
+// Encodes and decodes the commands (declared in shard_state.h) and key-value pairs of ShardState.
 
 #include "server/state/shard/shard_records.h"
 
@@ -194,7 +194,7 @@ Result<StateKey> parse_state_key(std::string_view text) {
                .producer = std::nullopt};
   if (!is_producer) return key;
   const auto producer = load_be<std::int64_t>(raw, kProducerAt);
-  // Big-endian bytes sort as numbers only where there is no sign.
+  // Big-endian keys sort numerically only for non-negative values.
   if (producer < 0) return fail(Errc::kCorrupt, "a state key names a negative producer");
   key.producer = ProducerId(producer);
   return key;

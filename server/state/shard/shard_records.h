@@ -2,9 +2,9 @@
 
 // Encodes and decodes the key-value pairs of ShardState. Values are protobuf messages.
 //
-// Key: 's' stream u64 shard u32; for a producer's session followed by producer i64. All numbers are
-// big-endian, so keys sort like the numbers and a shard comes before its sessions. The decoders
-// return kCorrupt for every invalid input.
+// Key: 's' stream u64 shard u32, followed by producer i64 for producer state. All numbers are
+// big-endian, so keys sort numerically and a shard precedes its producers. The decoders return
+// kCorrupt for every invalid input.
 
 #include <cstddef>
 #include <optional>
@@ -35,7 +35,7 @@ struct StateKey {
 [[nodiscard]] Result<StateKey> parse_state_key(std::string_view text);
 
 [[nodiscard]] std::string encode_shard_record(const Shard& shard);
-// Fills everything but the sessions of producers.
+// Fills in everything except producer state.
 [[nodiscard]] Result<void> decode_shard_record(std::string_view bytes, Shard& shard);
 
 void encode_section(const net::Section& section, schema::SectionRecord& record);

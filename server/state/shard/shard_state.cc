@@ -251,7 +251,7 @@ Result<Shard> ShardState::taken(const schema::TakeShard& body) const {
               .after = body.after_us(),
               .before_first = body.last_append_us(),
               .event_time_lead = body.event_lead_us()};
-  const auto wrong = [] { return fail(Errc::kCorrupt, "a shard comes with a wrong producer"); };
+  const auto wrong = [] { return fail(Errc::kCorrupt, "a moved shard has an invalid producer"); };
   if (body.evicted_producer() < 0) return wrong();
   if (body.has_evicted_producer()) {
     shard.producers.restore_evicted(ProducerId(body.evicted_producer()));
@@ -343,7 +343,7 @@ void ShardState::for_each(
 Result<void> ShardState::restore_consumers(ShardKey home, std::string_view key,
                                            std::string_view value) {
   if (!shards_.contains(home)) {
-    return fail(Errc::kCorrupt, "the record of a consumer group stands without its shard's");
+    return fail(Errc::kCorrupt, "the record of a consumer group has no shard record");
   }
   TRY_ASSIGN(added, consumers_.restore(key, value));
   newest_batch_ = std::max(newest_batch_.value_or(0), added->second.active);
@@ -365,7 +365,7 @@ Result<void> ShardState::restore(std::string_view key, std::string_view value) {
   TRY_ASSIGN(parsed, parse_state_key(key));
   const auto found = shards_.find(parsed.shard);
   if (!parsed.producer) {
-    if (found != shards_.end()) return fail(Errc::kCorrupt, "a shard's record is there twice");
+    if (found != shards_.end()) return fail(Errc::kCorrupt, "duplicate shard record");
     Shard shard;
     shard.producers = ProducerTable(sessions_max_);
     TRY(decode_shard_record(value, shard));
@@ -376,7 +376,7 @@ Result<void> ShardState::restore(std::string_view key, std::string_view value) {
     return {};
   }
   if (found == shards_.end()) {
-    return fail(Errc::kCorrupt, "a producer's record stands without its shard's");
+    return fail(Errc::kCorrupt, "a producer's record has no shard record");
   }
   TRY_ASSIGN(session, decode_producer_record(value));
   return found->second.producers.restore(*parsed.producer, std::move(session));

@@ -1,5 +1,7 @@
 #pragma once
 
+// The commands and the replicated state machine of a data group.
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -36,7 +38,7 @@ struct ShardSettings {
   ShardKey key;
   Offset start;
   Hash128 chain;
-  std::int64_t retention_ms = -1;     // -1: for ever
+  std::int64_t retention_ms = -1;     // -1: forever
   std::int64_t retention_bytes = -1;  // -1: unlimited; of the whole stream
   // Only for a later section; as in net::Section.
   TimeUs after = 0;
@@ -58,7 +60,8 @@ struct Shard {
   TimeUs before_first = 0;
   // The largest event_time_lead() of any batch so far, also in older sections.
   TimeUs event_time_lead = 0;
-  // Set once it is sealed. It begins at `next`, unless a recovery has lost the records between.
+  // Set once this section is sealed. The successor begins at `next`, unless a recovery has lost the
+  // records in between.
   std::optional<net::Section> successor{};
   friend bool operator==(const Shard&, const Shard&) = default;
 };
@@ -85,15 +88,15 @@ struct Shard {
 
 // The state machine of a data group: the applied state of its shards.
 //
-// Owned by a DataGroup; called on its lane. A shard exists from its OpenShard entry to its
-// DropShard entry in this group's log, whatever the routing table says (rule G2). Applying a batch
-// does not parse its records; it only advances the shard's next offset by the record count. If a
-// batch does not start at the shard's next offset, apply() fails with kCorrupt and the replica
-// halts (rule A1).
+// Owned by a DataGroup; called on its reactor. A shard exists from its OpenShard entry to its
+// DropShard entry in this group's log, regardless of the routing table (invariant G2). Applying a
+// batch does not parse its records; it only advances the shard's next offset by the record count.
+// If a batch does not start at the shard's next offset, apply() fails with kCorrupt and the replica
+// halts (invariant A1).
 //
-// Pairs (server/base/state_machine.h): "ages" -> AgeRecord, "compared" -> decimal number, "s"
-// stream shard -> ShardRecord, "s" stream shard producer -> ProducerRecord (shard_records.h), and
-// those of consumer_table.h.
+// Key-value pairs (server/base/state_machine.h): "ages" -> AgeRecord, "compared" -> decimal number,
+// "s" stream shard -> ShardRecord, "s" stream shard producer -> ProducerRecord (shard_records.h),
+// and those of consumer_table.h.
 class ShardState final : public StateMachine {
  public:
   // Limit for the shards of one group. Further OpenShard commands are refused before they are
@@ -116,14 +119,14 @@ class ShardState final : public StateMachine {
   [[nodiscard]] const std::map<ShardKey, Shard>& shards() const { return shards_; }
   [[nodiscard]] const AppendAges& ages() const { return ages_; }
   [[nodiscard]] const ConsumerTable& consumers() const { return consumers_; }
-  // The last recovery from a lost quorum after which the group has compared its sections with the
-  // catalogue.
+  // The number of the last lost-quorum recovery after which the group has compared its sections
+  // with the cluster metadata.
   [[nodiscard]] std::uint64_t compared() const { return compared_; }
-  // Checks a TakeShard from another node. Returns the section that it opens, and the time after
-  // which its entry must be stamped. kInvalidArgument if apply() would fail.
+  // Validates a TakeShard from another node. Returns the section that it opens, and the time that
+  // its entry's append time must exceed. Fails with kInvalidArgument if apply() would fail.
   [[nodiscard]] Result<std::pair<ShardKey, TimeUs>> check_take(Bytes payload) const;
-  // Append time of the newest applied batch of all shards, or of a later change of a consumer
-  // group: these age, too. Empty if there was none.
+  // Append time of the newest applied batch of any shard, or of a later change to a consumer group,
+  // because those also expire. Empty if there was none.
   [[nodiscard]] std::optional<TimeUs> newest_batch() const { return newest_batch_; }
 
  private:
@@ -138,7 +141,7 @@ class ShardState final : public StateMachine {
   [[nodiscard]] Result<Shard> taken(const schema::TakeShard& body) const;
   Result<void> take(const schema::TakeShard& body);
   void forget_producers(ShardKey key);
-  // Its pair and those of its producers.
+  // Marks the key-value pairs of the shard and its producers as changed.
   void note_changed(ShardKey key, const Shard& shard);
 
   const std::size_t sessions_max_;

@@ -134,12 +134,12 @@ TEST_F(Users, AreListedWithARowForEachKey) {
   ASSERT_TRUE(run({"key", "add", "shop"}).outcome);
   client_.users.at("shop").keys.front().used = 1'764'000'000'000'000;
   EXPECT_EQ(run({"ls"}).out,
-            "USER  KEY  LAST USED     WRITES      READS  RIGHTS\n"
+            "USER  KEY  LAST USED     WRITES      READS  PERMISSIONS\n"
             "ada   1    never         -           -      admin\n"
             "shop  1    Nov 24 16:00  10.0 MiB/s  -      write app-*\n"
             "      2    never\n");
   EXPECT_THAT(run({"ls", "-o", "json"}).out,
-              HasSubstr(R"({"name":"shop","rights":[{"right":"write","names":"app-*"}],)"
+              HasSubstr(R"({"name":"shop","permissions":[{"permission":"write","names":"app-*"}],)"
                         R"("write_rate":10485760,"keys":[{"number":1,"created":")"));
 }
 

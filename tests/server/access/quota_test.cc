@@ -1,4 +1,4 @@
-// Rates of users, and the lines about who did what.
+// Tests per-user quotas and the access log.
 
 #include <fcntl.h>
 #include <gmock/gmock.h>
@@ -32,19 +32,19 @@ using Flow = RateLimits::Flow;
 
 constexpr std::int64_t kSecond = 1'000'000;
 
-TEST(RateLimits, HoldAUserToItsRateOverAnyTime) {
+TEST(RateLimits, EnforcesQuotaOverTime) {
   RateLimits limits;
   std::uint64_t passed = 0;
   constexpr std::uint64_t kRate = 1000;
   for (std::int64_t now = 0; now < 100 * kSecond; now += kSecond / 50) {
     if (limits.admit("ada", Flow::kWrite, kRate, 200, now) == 0) passed += 200;
   }
-  // And what a full bucket had at the start.
+  // The upper bound includes the initially full bucket.
   EXPECT_GE(passed, 100 * kRate);
   EXPECT_LE(passed, 101 * kRate + 200);
 }
 
-TEST(RateLimits, ALargeBatchPassesAndTheNextOnesWait) {
+TEST(RateLimits, LargeBatchPassesAndDelaysLaterBatches) {
   RateLimits limits;
   EXPECT_EQ(limits.admit("ada", Flow::kWrite, 1000, 3500, 0), 0);
   EXPECT_EQ(limits.admit("ada", Flow::kWrite, 1000, 1, 0), 2'500'000);
@@ -52,7 +52,7 @@ TEST(RateLimits, ALargeBatchPassesAndTheNextOnesWait) {
   EXPECT_EQ(limits.admit("ada", Flow::kWrite, 1000, 1, 2'500'000), 0);
 }
 
-TEST(RateLimits, DelayedRequestsAreCountedAndRefusedOnesAreNot) {
+TEST(RateLimits, ChargesDelayedButNotRejectedRequests) {
   RateLimits limits;
   const auto admit = [&] { return limits.admit("ada", Flow::kWrite, 1000, 2000, 0, 4 * kSecond); };
   EXPECT_EQ(admit(), 0);
@@ -62,7 +62,7 @@ TEST(RateLimits, DelayedRequestsAreCountedAndRefusedOnesAreNot) {
   EXPECT_EQ(admit(), 5 * kSecond);
 }
 
-TEST(RateLimits, UsersAndDirectionsDoNotShare) {
+TEST(RateLimits, UsersAndDirectionsHaveSeparateQuotas) {
   RateLimits limits;
   limits.charge("ada", Flow::kRead, 10, 1000, 0);
   EXPECT_GT(limits.admit("ada", Flow::kRead, 10, 0, 0), 0);
@@ -110,7 +110,7 @@ class AccessLogTest : public ::testing::Test {
                  }};
 };
 
-TEST_F(AccessLogTest, SaysWhoDidWhat) {
+TEST_F(AccessLogTest, LogsUserActionAndOutcome) {
   log_.note_at(0, ada(51234), {.action = "delete stream", .name = "app"});
   log_.note_at(0, {.address = "10.0.0.8:1"},
                {.action = "read", .name = "a\nb", .failure = "log in first", .refused = true});
@@ -144,14 +144,14 @@ TEST_F(AccessLogTest, AnonymousFailuresAreLimitedAndDoNotHideThoseOfUsers) {
   EXPECT_THAT(lines(), ElementsAre(HasSubstr("user=ada")));
 }
 
-TEST_F(AccessLogTest, EqualLinesAppearOnceAMinuteWithTheirNumber) {
+TEST_F(AccessLogTest, RepeatedLinesAreAggregatedPerMinute) {
   for (int i = 0; i < 1000; ++i) log_.note_at(i, ada(i), {.action = "login", .changes = false});
   EXPECT_THAT(lines(), ElementsAre(EndsWith("action=login outcome=done")));
   log_.note_at(AccessLog::kMinuteUs, ada(), {.action = "login", .changes = false});
   EXPECT_THAT(lines(), ElementsAre(EndsWith("outcome=done count=999"), EndsWith("outcome=done")));
 }
 
-TEST_F(AccessLogTest, StrangersCannotFillTheDisk) {
+TEST_F(AccessLogTest, LimitsLinesFromUnauthenticatedClients) {
   for (int i = 0; i < 10'000; ++i) {
     log_.note_at(0, {.address = fmt::format("10.0.{}.{}:1", i / 250, i % 250)},
                  {.action = "login", .failure = "wrong", .refused = true});

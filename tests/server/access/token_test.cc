@@ -1,4 +1,4 @@
-// The secret by which nodes know each other, and commands that older nodes do not understand.
+// Tests the cluster token, and commands that older nodes do not support.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -29,7 +29,7 @@ class Token : public testing::NodeTest {
  protected:
   Token() { cell.cluster_key = "first"; }
 
-  // With time for the first leader to give the cluster its token.
+  // Starts the node and waits for the first leader to register the cluster token.
   void serve() {
     start();
     node->world.advance(100'000);
@@ -40,7 +40,7 @@ class Token : public testing::NodeTest {
     request.mutable_join()->set_command_version(joins_with);
     return node->call(request);
   }
-  // The node says hello to itself, as at every start.
+  // Makes the node register itself, as it does at every start.
   void greet(std::uint64_t start, std::uint32_t command_version) {
     node->host().router().on_meta([&, self = cell.self](MetaGroup& meta) {
       meta.note_node({.replica = self,
@@ -53,7 +53,7 @@ class Token : public testing::NodeTest {
     node->world.advance(1'000'000);
   }
 
-  // The time up to which the group with this shard knows the age of its records.
+  // Returns the newest age note of the group that holds shard 0 of `stream`.
   std::optional<AgeNote> newest_note(std::uint64_t stream) {
     std::optional<AgeNote> note;
     EXPECT_TRUE(node->host().router().on_group(
@@ -96,7 +96,7 @@ TEST_F(Token, JoinWithoutTokenIsLocalAndGetsOnlyThePathOfTheFile) {
   EXPECT_EQ(join()->response.join().node(), 2U);
 }
 
-TEST_F(Token, ADataGroupProposesOnlyCommandsThatAllNodesUnderstand) {
+TEST_F(Token, DataGroupProposesOnlyCommandsAllNodesSupport) {
   serve();
   greet(1, net::kCommandVersion);
   greet(2, 0);
@@ -109,20 +109,20 @@ TEST_F(Token, ADataGroupProposesOnlyCommandsThatAllNodesUnderstand) {
   EXPECT_NE(newest_note(stream), std::nullopt);
 }
 
-TEST_F(Token, ANodeThatIsOlderThanAllMembersCannotJoin) {
+TEST_F(Token, NodeOlderThanAllMembersCannotJoin) {
   serve();
   joins_with = net::kCommandVersion - 1;
   const auto refused = join();
   EXPECT_EQ(code_of(refused), Errc::kUnsupported);
   EXPECT_THAT(refused->response.failure().message(), HasSubstr("install the version"));
   EXPECT_EQ(node->host().router().table()->nodes().size(), 1U);
-  // During an upgrade it may be as old as the oldest one.
+  // During an upgrade, a joining node may be as old as the oldest member.
   greet(1, net::kCommandVersion);
   greet(2, joins_with);
   EXPECT_EQ(join()->response.join().node(), 2U);
 }
 
-TEST_F(Token, ANodeThatJoinedBeforeAnUpgradeAndIsHeardOfAfterItIsNotTakenIn) {
+TEST_F(Token, OutdatedNodeIsNotRegisteredAfterUpgrade) {
   serve();
   greet(1, net::kCommandVersion);
   ASSERT_EQ(join()->response.join().node(), 2U);

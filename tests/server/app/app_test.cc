@@ -1,4 +1,5 @@
-// The whole process but main: threads, sockets, a real directory; driven by the client library.
+// Tests the server process, except main(), with real threads, sockets and files, through the client
+// library.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -85,7 +86,7 @@ class AppTest : public ::testing::Test {
   Settings settings;
 };
 
-TEST_F(AppTest, ServesManyClientsAndKeepsEverythingOverARestart) {
+TEST_F(AppTest, ServesConcurrentClientsAndSurvivesRestart) {
   constexpr int kClients = 4;
   constexpr int kRecords = 500;
   {
@@ -144,7 +145,7 @@ TEST_F(AppTest, StopsWhileReadersWait) {
   reader.join();
 }
 
-TEST_F(AppTest, AClientWaitsForAChangeOfTheCatalogue) {
+TEST_F(AppTest, ClientWaitsForMetadataChange) {
   auto app = serve();
   auto client = connect(*app);
   const auto before = client->wait_for_change(Epoch(0));
@@ -156,12 +157,12 @@ TEST_F(AppTest, AClientWaitsForAChangeOfTheCatalogue) {
   EXPECT_GT(*after, *before);
 }
 
-TEST_F(AppTest, ConnectionsThatCloseMakeRoomForOtherWatchers) {
+TEST_F(AppTest, ClosedConnectionsReleaseWatcherSlots) {
   const auto app = serve();
   const auto known = connect(*app)->wait_for_change(Epoch(0));
   ASSERT_TRUE(known);
   wire::Request request;
-  // Far above: a young cluster still changes its catalogue, which would answer those who wait.
+  // A new cluster still changes its metadata, so wait for an epoch far in the future.
   request.mutable_cluster()->set_above_epoch(known->value() + 1000);
   net::RawClient many(app->port());
   ASSERT_TRUE(many.handshake());
@@ -170,7 +171,7 @@ TEST_F(AppTest, ConnectionsThatCloseMakeRoomForOtherWatchers) {
     request.set_deadline_ms(300'000);
     ASSERT_TRUE(many.send(request));
   }
-  // The last one is too many. Its answer says that all others wait.
+  // The last request exceeds the limit. Its reply shows that all earlier ones are waiting.
   const auto last = many.receive();
   ASSERT_TRUE(last);
   EXPECT_EQ(last->response.id(), request.id());
@@ -188,7 +189,7 @@ TEST_F(AppTest, ConnectionsThatCloseMakeRoomForOtherWatchers) {
   while (refused()) ASSERT_LT(std::chrono::steady_clock::now(), end);
 }
 
-TEST_F(AppTest, ANewClusterMakesATokenThatOnlyItsOwnerMayRead) {
+TEST_F(AppTest, NewClusterCreatesOwnerOnlyTokenFile) {
   auto app = serve();
   EXPECT_TRUE(is_cluster_token(token_of(settings)));
   using std::filesystem::perms;
@@ -196,7 +197,7 @@ TEST_F(AppTest, ANewClusterMakesATokenThatOnlyItsOwnerMayRead) {
             perms::owner_read | perms::owner_write);
 }
 
-TEST_F(AppTest, ANewClusterTakesTheTokenThatItIsGiven) {
+TEST_F(AppTest, NewClusterUsesSuppliedToken) {
   const std::string token(64, '3');
   settings.options.token_file = directory + "/given";
   std::ofstream(settings.options.token_file) << "no token\n";
@@ -210,7 +211,7 @@ TEST_F(AppTest, ANewClusterTakesTheTokenThatItIsGiven) {
   EXPECT_EQ(token_of(settings), token);
 }
 
-TEST_F(AppTest, ATokenThatTheOperatorHasReplacedStays) {
+TEST_F(AppTest, KeepsTokenReplacedByOperator) {
   auto app = serve();
   app->watch_directory();
   const std::string before = token_of(settings);
@@ -218,13 +219,13 @@ TEST_F(AppTest, ATokenThatTheOperatorHasReplacedStays) {
   const std::string renewed(64, '4');
   std::ofstream(settings.options.data + "/token") << renewed << "\n";
   app = serve();
-  // What the main thread does every second.
+  // The main thread calls this every second.
   app->watch_directory();
   EXPECT_EQ(token_of(settings), renewed);
   EXPECT_NE(renewed, before);
 }
 
-TEST_F(AppTest, RefusesATokenThatEverybodyKnows) {
+TEST_F(AppTest, RejectsPubliclyKnownToken) {
   settings.options.token_file = directory + "/given";
   std::ofstream(settings.options.token_file)
       << "7b1d1f0c5a0e4f0f9a3c2e6d8b4a1975c3e0f2d4b6a8978675645342312010ff";
@@ -267,11 +268,11 @@ TEST_F(AppTest, WritesThePortFileAndChangesItsLogLevel) {
   EXPECT_FALSE(std::filesystem::exists(settings.options.port_file));
 }
 
-// What a killed process left would send a script to a port where nobody serves.
-TEST_F(AppTest, RemovesAStalePortFileButNotThatOfWhoServes) {
+// A port file left by a killed process would direct scripts to a dead port.
+TEST_F(AppTest, RemovesStalePortFileButKeepsLiveOne) {
   settings.options.port_file = directory + "/port";
   std::ofstream(settings.options.port_file) << "1\n";
-  // Its start ends once it has the directory.
+  // Make startup fail after the data directory is locked.
   std::filesystem::create_directories(settings.options.data);
   std::ofstream(settings.options.data + "/identity") << "none";
   EXPECT_FALSE(App(settings).start());
@@ -282,7 +283,7 @@ TEST_F(AppTest, RemovesAStalePortFileButNotThatOfWhoServes) {
   EXPECT_TRUE(std::filesystem::exists(settings.options.port_file));
 }
 
-TEST(ConnectionsWithin, LeaveFilesToStorage) {
+TEST(ConnectionsWithin, ReservesFileDescriptorsForStorage) {
   EXPECT_EQ(connections_within(1 << 20, 4096), 4096U);
   EXPECT_EQ(connections_within(8192, 4096), 4096U);
   EXPECT_EQ(connections_within(10'000, 65'536), 5904U);
@@ -303,8 +304,8 @@ TEST_F(AppTest, LeavesThePortFileOfAnotherLogd) {
   EXPECT_FALSE(std::filesystem::exists(path));
 }
 
-// Standard output is a file here, as behind '>'.
-TEST_F(AppTest, WritesThePortBehindWhatStandardOutputHolds) {
+// Standard output is a file here, as with shell redirection.
+TEST_F(AppTest, AppendsPortToRedirectedStdout) {
   testing::internal::CaptureStdout();
   std::cout << "before\n" << std::flush;
   PortFile file("/dev/stdout");

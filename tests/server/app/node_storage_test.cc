@@ -1,4 +1,4 @@
-// The state store of a node whose database is lost while it serves.
+// Tests the state store of a node whose database is lost while it is running.
 
 #include "server/app/startup.h"
 
@@ -26,9 +26,9 @@ std::map<std::string, std::string> all(storage::StateStore& store) {
   return pairs;
 }
 
-// Else a group's next checkpoint would hold what has changed since the last one, and claim to be
-// its whole state.
-TEST(NodeStorage, InADatabaseMadeAnewAGroupBeginsWithAllOfItsState) {
+// Otherwise a group's next checkpoint would hold only the changes since the previous one, yet pass
+// for its complete state.
+TEST(NodeStorage, RecreatedDatabaseRequiresFullCheckpoint) {
   const TemporaryDirectory temporary;
   const auto opened = NodeStorage::open(temporary.path() + "/data");
   ASSERT_TRUE(opened) << opened.error().describe();
@@ -36,7 +36,7 @@ TEST(NodeStorage, InADatabaseMadeAnewAGroupBeginsWithAllOfItsState) {
   ASSERT_TRUE(store.write({{.key = "1/a", .value = "x"}}));
   ASSERT_TRUE(store.write({{.key = "2/a", .value = "x"}}));
   std::filesystem::remove_all(temporary.path() + "/data/state");
-  // LevelDB notices with the next file that it makes.
+  // LevelDB detects the loss when it next creates a file.
   Result<void> written;
   for (int i = 0; i < 100 && written; ++i) {
     written = store.write({{.key = "1/b", .value = std::string(100'000, 'x')}});

@@ -1,5 +1,5 @@
-// `logd recover-group` on a real directory: the facts, the plan, the deed; and logd goes on with
-// it.
+// Tests `logd recover-group` on a real directory: the report, the plan, the recovery, and the
+// following start of logd.
 
 #include "server/app/recover_command.h"
 
@@ -45,7 +45,7 @@ class RecoverCommand : public ::testing::Test {
   }
   ~RecoverCommand() override { std::filesystem::remove_all(directory); }
 
-  // The data of node 1 of three.
+  // Creates the data directory of node 1 in a three-node cluster.
   void make_node() const {
     const auto storage = NodeStorage::open(data);
     ASSERT_TRUE(storage) << storage.error().message();
@@ -56,7 +56,7 @@ class RecoverCommand : public ::testing::Test {
     const auto made = open_data_directory((*storage)->root(), options, make_segmented_log({}));
     ASSERT_TRUE(made) << made.error().message();
   }
-  // Empty where it succeeds; `out` is what it printed.
+  // Returns the error, if any, and stores the command's output in `out`.
   std::optional<Error> run(const RecoverRequest& request) {
     out.clear();
     const auto done = recover_groups(
@@ -79,7 +79,7 @@ class RecoverCommand : public ::testing::Test {
   std::string out;
 };
 
-TEST_F(RecoverCommand, OneOfThreeGoesOn) {
+TEST_F(RecoverCommand, RecoversWithOneOfThreeNodes) {
   make_node();
   ASSERT_EQ(run({}), std::nullopt);
   EXPECT_THAT(out, HasSubstr("survivor group=0 "));
@@ -115,7 +115,7 @@ TEST_F(RecoverCommand, OneOfThreeGoesOn) {
   EXPECT_TRUE(app.stop());
 }
 
-TEST_F(RecoverCommand, SaysWhatIsWrong) {
+TEST_F(RecoverCommand, ReportsInvalidInput) {
   const auto nothing = run({});
   ASSERT_TRUE(nothing);
   EXPECT_EQ(nothing->code(), Errc::kNotFound);
@@ -134,14 +134,14 @@ TEST_F(RecoverCommand, SaysWhatIsWrong) {
   EXPECT_THAT(run({.survivors = {directory + "/none"}}).value().message(),
               HasSubstr("file of facts"));
   EXPECT_THAT(run({.survivors = {changed}}).value().message(), HasSubstr("changed:3:"));
-  // Every group of the files is planned before the first is touched.
+  // All groups are planned before any of them is modified.
   const auto twice = run({.survivors = {facts, facts}});
   EXPECT_THAT(twice.value().message(), HasSubstr("named twice"));
   ASSERT_EQ(run({.survivors = {facts}, .dry_run = true}), std::nullopt);
 }
 
-// A plan made without it could choose a shorter log.
-TEST_F(RecoverCommand, AGroupThatCannotBeReadNowIsNotLeftOutInSilence) {
+// A plan that omits the unreadable replica could choose a shorter log.
+TEST_F(RecoverCommand, FailsIfGroupIsTemporarilyUnreadable) {
   make_node();
   ASSERT_EQ(run({}), std::nullopt);
   const std::string facts = write("node1.facts", out);
@@ -159,7 +159,7 @@ TEST_F(RecoverCommand, AGroupThatCannotBeReadNowIsNotLeftOutInSilence) {
   EXPECT_EQ(run({}), std::nullopt);
 }
 
-TEST_F(RecoverCommand, ANodeThatIsAloneNeedsNone) {
+TEST_F(RecoverCommand, RejectsRecoveryOfSingleNodeCluster) {
   {
     const auto storage = NodeStorage::open(data);
     ASSERT_TRUE(storage);

@@ -1,4 +1,4 @@
-// Backups by the setting backup.to, and the places where they are kept.
+// Tests scheduled backups (backup.to) and backup stores.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -51,7 +51,7 @@ class Schedule : public ::testing::Test {
     ASSERT_TRUE(client_->append_wait("app", {.value = to_bytes("a record")}));
   }
   NodeBackupStat status() { return client_->stat()->backup.value_or(NodeBackupStat()); }
-  // Plays the main thread of logd.
+  // Polls `is_so` while doing the work of logd's main thread.
   bool wait_for(const std::function<bool()>& is_so) {
     for (int i = 0; i < 3000; ++i, interruptible_sleep(std::chrono::milliseconds(20))) {
       app_->watch_directory();
@@ -77,7 +77,7 @@ TEST_F(Schedule, MakesOneBackupWhenItIsDue) {
   append();
   ASSERT_TRUE(wait_for([this] { return status().exists; })) << status().error;
   const std::vector<std::string> first = backups();
-  // The store remembers it, not the node.
+  // The time of the last backup comes from the store, so it survives a restart.
   client_.reset();
   app_.reset();
   start();
@@ -86,7 +86,7 @@ TEST_F(Schedule, MakesOneBackupWhenItIsDue) {
   EXPECT_EQ(first.size(), 1U);
 }
 
-TEST_F(Schedule, SaysWhyItCannotAndGoesOnLater) {
+TEST_F(Schedule, ReportsErrorAndRetries) {
   settings_.options.backup_every = std::chrono::seconds(1);
   settings_.options.backup_keep = std::chrono::seconds(1);
   start();
@@ -100,7 +100,7 @@ TEST_F(Schedule, SaysWhyItCannotAndGoesOnLater) {
   EXPECT_TRUE(wait_for([&] { return backups().back() != oldest; })) << "it never expires";
 }
 
-TEST(DirectoryStore, KeepsObjects) {
+TEST(DirectoryStore, StoresListsAndRemovesObjects) {
   const TemporaryDirectory home;
   storage::DirectoryStore store(home.path());
   EXPECT_THAT(*store.list("a/data"), IsEmpty());
@@ -123,7 +123,7 @@ TEST(DirectoryStore, KeepsObjects) {
   EXPECT_THAT(*store.list("a/data"), IsEmpty());
 }
 
-TEST(DirectoryStore, WhatRootWritesBelongsToTheOwner) {
+TEST(DirectoryStore, FilesWrittenByRootBelongToDirectoryOwner) {
   constexpr uid_t kNobody = 65534;
   const TemporaryDirectory home;
   if (::chown(home.path().c_str(), kNobody, kNobody) != 0) GTEST_SKIP() << "needs root";
@@ -135,8 +135,9 @@ TEST(DirectoryStore, WhatRootWritesBelongsToTheOwner) {
   }
 }
 
-// Otherwise the backup would fill the disk below it, and all objects would count as lost.
-TEST(DirectoryStore, ADiskThatIsGoneIsNotEmpty) {
+// Otherwise the backup would fill the disk under the mount point, and all objects would count as
+// lost.
+TEST(DirectoryStore, MissingDirectoryIsUnavailableNotEmpty) {
   const TemporaryDirectory home;
   storage::DirectoryStore store(home.path() + "/gone");
   EXPECT_EQ(store.list("a/data").error().code(), Errc::kUnavailable);
@@ -147,7 +148,7 @@ TEST(DirectoryStore, ADiskThatIsGoneIsNotEmpty) {
   EXPECT_EQ(storage::open_store(home.path() + "/gone", stop).error().code(), Errc::kNotFound);
 }
 
-TEST(StoreUrl, HasNothingThatStoresSignDifferently) {
+TEST(StoreUrl, RejectsUnsupportedOrAmbiguousUrls) {
   for (const char* const url : {"/mnt/my backups", "file:///mnt", "s3://b", "s3://b.c/x_1/y-2/"}) {
     EXPECT_TRUE(storage::check_store_url(url)) << url;
   }

@@ -1,4 +1,4 @@
-// Backups of a cluster in a simulated world: what they have, what they copy, and what is noticed.
+// Tests backups of a simulated cluster: contents, incremental copies, verification and expiry.
 
 #include "net/client/backup/backup_job.h"
 
@@ -68,7 +68,7 @@ class BackupTest : public ClusterTest {
     stream = created->response.create_stream().stream().id();
     ASSERT_TRUE(append(1));
   }
-  // Each node leads some shards.
+  // Tries every node, because any of them may lead the shard.
   bool append(std::uint32_t records, std::uint32_t shard = 0, const std::string& text = "record ") {
     for (int i = 0; i < 200; ++i) {
       for (std::size_t node = 0; node < cluster.size(); ++node) {
@@ -81,7 +81,7 @@ class BackupTest : public ClusterTest {
     }
     return false;
   }
-  // All that was acknowledged.
+  // Returns all acknowledged batches of the shard.
   std::vector<std::byte> known(std::uint32_t shard = 0, std::uint64_t start = 0) {
     std::vector<std::byte> bytes;
     auto read = read_request(stream, shard, start);
@@ -97,7 +97,7 @@ class BackupTest : public ClusterTest {
     }
   }
 
-  // As a client: tries again, and finds the leader.
+  // Retries and finds the leader, like a client.
   net::CallResult ask(const wire::Request& request) {
     if (meanwhile) meanwhile();
     return ask_any(request);
@@ -177,7 +177,7 @@ class BackupTest : public ClusterTest {
     EXPECT_EQ(restored(*outcome), known(0, start));
     expect_intact();
   }
-  // Their names in the store.
+  // Returns the object names of the backup's bundles.
   std::vector<std::string> bundles_of(const BackupResult& outcome) {
     net::BackupRepository repository(store, net::cluster_name(outcome.backup.cluster_id()),
                                      genuine_keys());
@@ -233,7 +233,7 @@ class BackupTest : public ClusterTest {
   std::function<void()> meanwhile;
 };
 
-TEST_F(BackupTest, HasEveryRecordOnce) {
+TEST_F(BackupTest, ContainsEveryRecordOnce) {
   for (std::uint32_t i = 0; i < 40; ++i) ASSERT_TRUE(append(20, i % kShards));
   const auto outcome = back_up();
   ASSERT_TRUE(outcome) << outcome.error().message();
@@ -246,7 +246,7 @@ TEST_F(BackupTest, HasEveryRecordOnce) {
   expect_intact();
 }
 
-TEST_F(BackupTest, HasWhatWasAcknowledgedWhileNodesFail) {
+TEST_F(BackupTest, ContainsAcknowledgedRecordsDespiteNodeFailures) {
   for (std::uint64_t seed = 1; seed <= 20; ++seed) {
     Random random(seed, "backup");
     std::vector<std::vector<std::byte>> before;
@@ -260,7 +260,7 @@ TEST_F(BackupTest, HasWhatWasAcknowledgedWhileNodesFail) {
       const std::size_t victim = random.below(cluster.size());
       cluster.kill(victim);
       ASSERT_TRUE(append(1, shard));
-      // It serves later.
+      // The node may not serve immediately.
       (void)cluster.start(victim);
     };
     const auto outcome = back_up();
@@ -271,7 +271,7 @@ TEST_F(BackupTest, HasWhatWasAcknowledgedWhileNodesFail) {
     for (std::uint32_t shard = 0; shard < kShards; ++shard) {
       const auto copied = restored(*outcome, shard);
       const auto now = known(shard);
-      // All that was acknowledged before, and no more than there is.
+      // The backup holds all previously acknowledged records and is a prefix of the shard.
       ASSERT_GE(copied.size(), before[shard].size()) << "seed " << seed << " shard " << shard;
       ASSERT_LE(copied.size(), now.size()) << "seed " << seed << " shard " << shard;
       EXPECT_TRUE(std::equal(copied.begin(), copied.end(), now.begin())) << "seed " << seed;
@@ -280,7 +280,7 @@ TEST_F(BackupTest, HasWhatWasAcknowledgedWhileNodesFail) {
   expect_intact();
 }
 
-TEST_F(BackupTest, CopiesOnlyWhatIsNew) {
+TEST_F(BackupTest, CopiesOnlyNewRecords) {
   options.bundle_bytes = 64 << 10;
   const auto add = [this](int batches) {
     for (int i = 0; i < batches; ++i) {
@@ -299,7 +299,7 @@ TEST_F(BackupTest, CopiesOnlyWhatIsNew) {
   expect_intact();
 }
 
-TEST_F(BackupTest, SmallBundlesAreJoined) {
+TEST_F(BackupTest, MergesSmallBundles) {
   int most = 0;
   for (int i = 0; i < 20; ++i) {
     ASSERT_TRUE(append(1));
@@ -315,7 +315,7 @@ TEST_F(BackupTest, SmallBundlesAreJoined) {
   expect_intact();
 }
 
-TEST_F(BackupTest, EveryChangedByteIsFound) {
+TEST_F(BackupTest, VerifyDetectsEveryChangedByte) {
   ASSERT_TRUE(append(3));
   ASSERT_TRUE(back_up());
   const auto sound = store.objects;
@@ -354,7 +354,7 @@ TEST_F(BackupTest, LostObjectsAreCopiedAgain) {
   EXPECT_EQ(restored(*outcome), known());
 }
 
-TEST_F(BackupTest, DeletedRecordsAreLeftOut) {
+TEST_F(BackupTest, OmitsDeletedRecords) {
   ASSERT_TRUE(append(10));
   ASSERT_TRUE(append(10));
   ASSERT_TRUE(back_up());
@@ -367,7 +367,7 @@ TEST_F(BackupTest, DeletedRecordsAreLeftOut) {
   expect_intact();
 }
 
-TEST_F(BackupTest, RecordsDeletedMeanwhileDoNotMatter) {
+TEST_F(BackupTest, ToleratesConcurrentTrim) {
   for (int i = 0; i < 10; ++i) ASSERT_TRUE(append(10));
   store.fault = [&](StoreCall call, const std::string& name) {
     // After the states were read.
@@ -381,7 +381,7 @@ TEST_F(BackupTest, RecordsDeletedMeanwhileDoNotMatter) {
   expect_intact();
 }
 
-TEST_F(BackupTest, AnInterruptedOneIsContinued) {
+TEST_F(BackupTest, ResumesInterruptedBackup) {
   options.bundle_bytes = 1 << 10;
   for (int i = 0; i < 100; ++i) ASSERT_TRUE(append(20));
   // The first request returns everything: what counts is the list in open/.
@@ -405,7 +405,7 @@ TEST_F(BackupTest, AnInterruptedOneIsContinued) {
   expect_intact();
 }
 
-TEST_F(BackupTest, AGroupThatCannotBeReadKeepsItsPart) {
+TEST_F(BackupTest, UnreadableGroupKeepsPreviousBackupData) {
   ASSERT_TRUE(append(10));
   const auto before = known();
   ASSERT_TRUE(back_up());
@@ -424,12 +424,12 @@ TEST_F(BackupTest, AGroupThatCannotBeReadKeepsItsPart) {
   expect_intact();
 }
 
-TEST_F(BackupTest, ALogThatWasPutBackIsCopiedAsAWhole) {
+TEST_F(BackupTest, ChainMismatchTriggersFullCopy) {
   ASSERT_TRUE(append(10));
   const auto first = back_up();
   ASSERT_TRUE(first);
   ASSERT_TRUE(append(10));
-  // The chain of the group is not that of the backup.
+  // Make the group's hash chain differ from the backup's.
   net::ClusterReader reader([this](const wire::Request& request) {
     net::CallResult result = ask(request);
     schema::GroupState state;
@@ -446,12 +446,12 @@ TEST_F(BackupTest, ALogThatWasPutBackIsCopiedAsAWhole) {
   });
   const auto outcome = net::make_backup(reader, store, options);
   ASSERT_TRUE(outcome);
-  // It is wrong from the first record on, so the last backup is kept.
+  // The full copy mismatches too, so the previous backup is kept.
   EXPECT_FALSE(outcome->complete());
   EXPECT_THAT(outcome->warnings, ::testing::ElementsAre(::testing::HasSubstr("as a whole")));
 }
 
-TEST_F(BackupTest, AnIdleClusterGetsANewMoment) {
+TEST_F(BackupTest, BackupTimeAdvancesOnIdleCluster) {
   const auto first = back_up();
   cluster.advance(60'000'000);
   const auto second = back_up();
@@ -460,7 +460,7 @@ TEST_F(BackupTest, AnIdleClusterGetsANewMoment) {
   EXPECT_EQ(second->copied.records_done, 0U);
 }
 
-TEST_F(BackupTest, AnInterruptionIsNoIncompleteBackup) {
+TEST_F(BackupTest, InterruptionLeavesNoIncompleteBackup) {
   for (int answered = 0;; ++answered) {
     int left = answered;
     net::ClusterReader reader([&](const wire::Request& request) -> net::CallResult {
@@ -475,8 +475,9 @@ TEST_F(BackupTest, AnInterruptionIsNoIncompleteBackup) {
   EXPECT_THAT(check().incomplete, ::testing::IsEmpty());
 }
 
-// Any call of the store may fail. That must never pass for damage, which is copied around.
-TEST_F(BackupTest, AFailingStoreEndsTheBackup) {
+// Any store call may fail. A failure must not be mistaken for corruption, which causes data to be
+// copied again.
+TEST_F(BackupTest, StoreFailureIsNotTreatedAsCorruption) {
   ASSERT_TRUE(back_up());
   ASSERT_TRUE(append(3));
   for (int calls = 0, left = -1; left < 0; ++calls) {
@@ -493,7 +494,7 @@ TEST_F(BackupTest, AFailingStoreEndsTheBackup) {
   }
 }
 
-TEST_F(BackupTest, ObjectsMayBeListedLate) {
+TEST_F(BackupTest, ToleratesDelayedObjectListing) {
   store.lists_late = true;
   const auto first = back_up();
   ASSERT_TRUE(first) << first.error().message();
@@ -502,7 +503,7 @@ TEST_F(BackupTest, ObjectsMayBeListedLate) {
   expect_intact();
 }
 
-TEST_F(BackupTest, AnObjectThatDisappearsMeanwhileIsCopiedAgain) {
+TEST_F(BackupTest, RecopiesObjectDeletedDuringBackup) {
   const auto first = back_up();
   ASSERT_TRUE(first);
   const std::string bundle = bundles_of(*first).front();
@@ -518,7 +519,7 @@ TEST_F(BackupTest, AnObjectThatDisappearsMeanwhileIsCopiedAgain) {
   EXPECT_EQ(restored(*second), known());
 }
 
-TEST_F(BackupTest, AnObjectThatWasOverwrittenIsCopiedAgain) {
+TEST_F(BackupTest, RecopiesOverwrittenObject) {
   const auto first = back_up();
   ASSERT_TRUE(first);
   const std::string bundle = bundles_of(*first).front();
@@ -531,7 +532,7 @@ TEST_F(BackupTest, AnObjectThatWasOverwrittenIsCopiedAgain) {
 }
 
 // The offsets after the last backup begin before its end.
-TEST_F(BackupTest, ALogThatWasPutBackAndHasGrownIsCopiedAsAWhole) {
+TEST_F(BackupTest, RolledBackAndRegrownLogIsCopiedInFull) {
   Disks before = copy_disks();
   ASSERT_TRUE(append(10, 0, "forgotten "));
   ASSERT_TRUE(back_up());
@@ -540,7 +541,7 @@ TEST_F(BackupTest, ALogThatWasPutBackAndHasGrownIsCopiedAsAWhole) {
   expect_complete_copy();
 }
 
-TEST_F(BackupTest, RecordsAreCopiedThatAreBackAfterATrim) {
+TEST_F(BackupTest, CopiesRecordsRestoredByRollbackOfTrim) {
   Disks before = copy_disks();
   trim(0, 1);
   ASSERT_TRUE(back_up());
@@ -549,7 +550,7 @@ TEST_F(BackupTest, RecordsAreCopiedThatAreBackAfterATrim) {
 }
 
 // Both histories end at the same offset, and no chain reaches there.
-TEST_F(BackupTest, AnUnfinishedBackupOfAnotherHistoryIsNotTakenOver) {
+TEST_F(BackupTest, DoesNotResumeBackupOfAnotherHistory) {
   options.bundle_bytes = 1;
   trim(0, 1);
   Disks forked = copy_disks();
@@ -566,7 +567,7 @@ TEST_F(BackupTest, AnUnfinishedBackupOfAnotherHistoryIsNotTakenOver) {
   expect_complete_copy(1);
 }
 
-TEST_F(BackupTest, AStreamThatIsDeletedMeanwhileIsInItOrItIsOfALaterTime) {
+TEST_F(BackupTest, ConcurrentStreamDeletionAdvancesBackupTime) {
   wire::Request remove;
   remove.mutable_delete_stream()->set_name("app");
   TimeUs deleted = 0;
@@ -585,7 +586,7 @@ TEST_F(BackupTest, AStreamThatIsDeletedMeanwhileIsInItOrItIsOfALaterTime) {
   EXPECT_GT(outcome->backup.moment_us(), deleted);
 }
 
-TEST_F(BackupTest, TheLastOneIsTheNewestWhateverTheClocksSaid) {
+TEST_F(BackupTest, LatestBackupSortsFirstDespiteClockSkew) {
   const auto first = back_up();
   ASSERT_TRUE(first);
   net::BackupRepository repository(store, directory_name());
@@ -600,8 +601,8 @@ TEST_F(BackupTest, TheLastOneIsTheNewestWhateverTheClocksSaid) {
   expect_intact();
 }
 
-// All hashes fit, but the records are not those of the cluster.
-TEST_F(BackupTest, AWrongChainIsFound) {
+// All object hashes match, but the records differ from the cluster's.
+TEST_F(BackupTest, VerifyDetectsWrongHashChain) {
   const auto outcome = back_up();
   ASSERT_TRUE(outcome);
   net::BackupRepository repository(store, directory_name());
@@ -697,7 +698,7 @@ TEST_F(ForgedBackup, UnfinishedPlaintextBackupIsNotContinuedWithAKey) {
   EXPECT_EQ(outcome->copied.records_done, outcome->backup.records());
 }
 
-TEST_F(ForgedBackup, IsRefusedInTheFolderOfAnotherCluster) {
+TEST_F(ForgedBackup, IsRejectedInDirectoryOfAnotherCluster) {
   const auto outcome = back_up();
   ASSERT_TRUE(outcome);
   const std::string other(32, '7');
@@ -742,8 +743,8 @@ TEST_F(ForgedBackup, RotatedKeyIsNotNeededOnceItsBackupsHaveExpired) {
   expect_intact();
 }
 
-// Two streams with other retentions share their bundles.
-TEST_F(BackupTest, LittleIsWrittenAgainAfterDeletions) {
+// Shards with different retention share bundles.
+TEST_F(BackupTest, RewritesAfterDeletionsAreBounded) {
   options.bundle_bytes = 16 << 10;
   std::uint64_t again = 0;
   std::uint64_t deleted = 0;
@@ -771,7 +772,7 @@ TEST_F(BackupTest, LittleIsWrittenAgainAfterDeletions) {
   expect_intact();
 }
 
-TEST_F(BackupTest, OldBackupsExpireWithWhatOnlyTheyNeed) {
+TEST_F(BackupTest, ExpiryRemovesOldBackupsAndUnreferencedObjects) {
   std::vector<std::size_t> objects;
   for (std::uint64_t day = 1; day <= 12; ++day) {
     store.clock += kDay;
@@ -787,7 +788,7 @@ TEST_F(BackupTest, OldBackupsExpireWithWhatOnlyTheyNeed) {
   EXPECT_EQ(objects.back(), objects[objects.size() - 3]);
 }
 
-TEST_F(BackupTest, NothingExpiresThatMayBeNeeded) {
+TEST_F(BackupTest, ExpiryKeepsObjectsThatMayBeReferenced) {
   const auto first = back_up();
   ASSERT_TRUE(first);
   const std::string bundle = bundles_of(*first).front();
@@ -797,7 +798,7 @@ TEST_F(BackupTest, NothingExpiresThatMayBeNeeded) {
   ASSERT_TRUE(second);
   const auto sound = store.objects;
 
-  // Nobody knows what a damaged backup needs.
+  // The objects that a corrupt backup references are unknown.
   store.objects[directory_name() + "/backups/" + first->name].pop_back();
   EXPECT_THAT(expire(*second, 30 * kDay).error, ::testing::HasSubstr("damaged"));
   EXPECT_TRUE(store.objects.contains(bundle));
@@ -820,9 +821,9 @@ TEST_F(BackupTest, NothingExpiresThatMayBeNeeded) {
   EXPECT_TRUE(store.objects.contains(bundle));
 }
 
-// A slow backup takes over a bundle. Meanwhile a second one no longer needs it, and expires the
-// first.
-TEST_F(BackupTest, ExpiryLeavesWhatARunningBackupTakesOver) {
+// A slow backup reuses a bundle. Meanwhile a second backup no longer needs it, and expires the
+// original backup.
+TEST_F(BackupTest, ExpiryKeepsBundlesReusedByRunningBackup) {
   const auto first = back_up();
   ASSERT_TRUE(first);
   const std::string bundle = bundles_of(*first).front();
@@ -842,7 +843,7 @@ TEST_F(BackupTest, ExpiryLeavesWhatARunningBackupTakesOver) {
   expect_intact();
 }
 
-TEST(BackupAges, SayWhenTheNextOneIsDue) {
+TEST(BackupAges, ComputesNextDueTime) {
   constexpr TimeUs kNow = 100 * kDay;
   constexpr TimeUs kHour = kDay / 24;
   const auto due = [](std::optional<TimeUs> newest, std::optional<TimeUs> complete) {
@@ -854,8 +855,8 @@ TEST(BackupAges, SayWhenTheNextOneIsDue) {
   EXPECT_LE(due(kNow + 365 * kDay, kNow + 365 * kDay), kNow) << "the clock was ahead";
 }
 
-// Whoever adds a kind of pair decides whether backups have it: backup_value().
-TEST_F(BackupTest, HasTheseKindsOfPairs) {
+// When adding a kind of state pair, decide in backup_value() whether backups include it.
+TEST_F(BackupTest, ContainsExpectedKindsOfStatePairs) {
   wire::Request init;
   init.mutable_init_producer();
   ASSERT_TRUE(cluster.call(*cluster.leader(kMetaGroup), init));

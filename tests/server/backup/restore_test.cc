@@ -1,4 +1,4 @@
-// Restoring a backup: what comes back, what begins anew, and a restore that is killed.
+// Tests restoring a backup: what is preserved, what is reset, and crashes during the restore.
 
 #include "server/backup/restore.h"
 
@@ -151,7 +151,7 @@ class RestoreTest : public ClusterTest {
     EXPECT_TRUE(restored->start(0)) << restored->node(0).error;
     return restored;
   }
-  // All batches up to the moment of the backup, with everything that is said of them.
+  // Returns all batches up to the backup time, with their entry headers.
   std::vector<Entry> batches_of(SimCluster& from, GroupId group) {
     std::vector<Entry> all;
     net::ClusterReader reader = reader_of(from);
@@ -169,7 +169,7 @@ class RestoreTest : public ClusterTest {
     const auto state = reader_of(from).state(group);
     EXPECT_TRUE(state) << state.error().message();
     for (const schema::ShardEnd& shard : state->state.shards()) {
-      // One that nobody has written to is opened by the first append.
+      // An empty shard is only opened by its first append.
       if (shard.next() > 0) shards.push_back(shard.SerializeAsString());
     }
     return shards;
@@ -186,7 +186,7 @@ class RestoreTest : public ClusterTest {
         EXPECT_EQ(after[i].header, before[i].header) << "group " << number << " batch " << i;
         EXPECT_TRUE(std::ranges::equal(after[i].payload.bytes(), before[i].payload.bytes()));
       }
-      // Offsets, times and chains.
+      // Compare offsets, times and hash chains.
       EXPECT_EQ(shards_of(restored, group), shards_of(cluster, group)) << "group " << number;
     }
     EXPECT_GT(batches, 0U);
@@ -196,7 +196,7 @@ class RestoreTest : public ClusterTest {
   schema::BackupRecord backup;
 };
 
-TEST_F(RestoreTest, EveryRecordIsAsBefore) {
+TEST_F(RestoreTest, RestoresEveryRecordUnchanged) {
   trim(5);
   back_up();
   auto disk = std::make_shared<jepsen::SimDisk>();
@@ -206,14 +206,14 @@ TEST_F(RestoreTest, EveryRecordIsAsBefore) {
   EXPECT_EQ(outcome->streams, 1U);
   const auto restored = serve(disk);
   expect_same(*restored);
-  // Its own image and log are as good.
+  // The restored snapshot file and log also survive a restart.
   ASSERT_EQ(append(*restored, 0, 1), std::nullopt);
   ASSERT_TRUE(restored->stop(0));
   ASSERT_TRUE(restored->start(0)) << restored->node(0).error;
   EXPECT_EQ(append(*restored, 0, 1), std::nullopt);
 }
 
-TEST_F(RestoreTest, NoIdIsGivenOutTwice) {
+TEST_F(RestoreTest, DoesNotReuseProducerOrStreamIds) {
   ProducerInfo old = new_producer(cluster);
   ASSERT_EQ(append(cluster, 0, 1, old), std::nullopt);
   back_up();
@@ -222,7 +222,7 @@ TEST_F(RestoreTest, NoIdIsGivenOutTwice) {
   auto disk = std::make_shared<jepsen::SimDisk>();
   ASSERT_TRUE(restore(*disk));
   const auto restored = serve(disk);
-  // Those that live on are told so: what they sent since the backup is not here.
+  // Surviving producers are rejected, because their appends since the backup are missing.
   old.base_sequence = 1;
   EXPECT_EQ(append(*restored, 0, 1, old), Errc::kUnknownProducer);
   EXPECT_EQ(append(*restored, 3, 1, old), Errc::kUnknownProducer) << "an empty shard";
@@ -247,7 +247,7 @@ TEST_F(RestoreTest, ConsumerGroupsKeepTheirOffsetsAndLoseTheirMembers) {
   back_up();
   auto disk = std::make_shared<jepsen::SimDisk>();
   ASSERT_TRUE(restore(*disk));
-  // The seven days begin again, as the retention of records does.
+  // The seven-day expiry restarts, like record retention.
   const auto restored = serve(disk, std::int64_t{30} * 24 * 3'600'000'000);
   // Long enough for idle consumer groups to be looked for.
   restored->advance(130'000'000);
@@ -256,7 +256,7 @@ TEST_F(RestoreTest, ConsumerGroupsKeepTheirOffsetsAndLoseTheirMembers) {
   EXPECT_EQ(first_of(call(*restored, kafka::commit_of(6))).error, Code::kNone);
 }
 
-TEST_F(RestoreTest, MayBeKilledAtAnyWrite) {
+TEST_F(RestoreTest, SurvivesCrashAtAnyWrite) {
   back_up();
   jepsen::SimDisk whole;
   ASSERT_TRUE(restore(whole));
@@ -276,7 +276,7 @@ TEST_F(RestoreTest, MayBeKilledAtAnyWrite) {
       ++refused;
       ASSERT_TRUE(restore(*disk));
     } else if (disk->files().empty()) {
-      // It had not begun.
+      // The restore had not written anything.
       ASSERT_TRUE(restore(*disk));
     }
     expect_same(*serve(disk));
@@ -285,7 +285,7 @@ TEST_F(RestoreTest, MayBeKilledAtAnyWrite) {
   EXPECT_GT(refused, 50);
 }
 
-TEST_F(RestoreTest, ReplacesNothing) {
+TEST_F(RestoreTest, RejectsNonEmptyDirectory) {
   back_up();
   jepsen::SimDisk disk;
   ASSERT_TRUE(restore(disk));
@@ -295,8 +295,8 @@ TEST_F(RestoreTest, ReplacesNothing) {
   EXPECT_THAT(again.error().message(), HasSubstr("not empty"));
 }
 
-// Whatever `logctl backup verify` finds, a restore finds too.
-TEST_F(RestoreTest, DamageIsRefused) {
+// A restore detects the same corruption as `logctl backup verify`.
+TEST_F(RestoreTest, RejectsCorruptBackup) {
   back_up();
   const auto sound = store.objects;
   int corrupt = 0;
@@ -324,8 +324,8 @@ TEST_F(RestoreTest, DamageIsRefused) {
   EXPECT_TRUE(restore(disk));
 }
 
-// The wall clock proves how old the backup is, which must not count.
-TEST_F(RestoreTest, RecordsLiveForOneMorePeriod) {
+// The age of the backup must not count toward retention.
+TEST_F(RestoreTest, RetentionPeriodRestartsAfterRestore) {
   constexpr std::int64_t kMinute = 60'000'000;
   stream = make_stream("short", 20 * kMinute / 1000);
   ASSERT_EQ(append(cluster, 0, 5), std::nullopt);
@@ -343,8 +343,8 @@ TEST_F(RestoreTest, RecordsLiveForOneMorePeriod) {
   EXPECT_EQ(start(), 5U);
 }
 
-// A place that a reader has kept since: it must not read on in other records.
-TEST_F(RestoreTest, PlacesBeyondTheBackupAreRefused) {
+// A reader whose position is past the backup must not continue in different records.
+TEST_F(RestoreTest, RejectsReadPositionBeyondBackup) {
   const auto last = [this](std::uint64_t from) {
     auto read = read_request(stream, 0, from);
     return ask(cluster, read).response.read();
@@ -367,7 +367,7 @@ TEST_F(RestoreTest, PlacesBeyondTheBackupAreRefused) {
   EXPECT_EQ(read_on(beyond), Errc::kOtherHistory);
 }
 
-// `logd restore` on real directories, and logd goes on with what it made.
+// Runs `logd restore` on real directories and starts logd on the result.
 class RestoreCommand : public RestoreTest {
  protected:
   RestoreCommand() {
@@ -391,7 +391,7 @@ class RestoreCommand : public RestoreTest {
       ASSERT_EQ(append(cluster, 0, 1), std::nullopt);
     }
   }
-  // Empty if it succeeds; `out` is what it printed.
+  // Returns the error, if any, and stores the command's output in `out`.
   std::optional<Error> run(RestoreRequest request, const std::string& token_file = {}) {
     out.clear();
     request.url = directory + "/backups";
@@ -413,7 +413,7 @@ class RestoreCommand : public RestoreTest {
   std::string out;
 };
 
-TEST_F(RestoreCommand, LogdStartsFromIt) {
+TEST_F(RestoreCommand, LogdStartsFromRestoredDirectory) {
   ASSERT_EQ(run({.dry_run = true}), std::nullopt);
   EXPECT_THAT(out, HasSubstr("nothing was changed"));
   EXPECT_FALSE(std::filesystem::exists(directory + "/data"));
@@ -438,8 +438,8 @@ TEST_F(RestoreCommand, LogdStartsFromIt) {
   EXPECT_EQ(run({}).value().code(), Errc::kAlreadyExists);
 }
 
-TEST_F(RestoreCommand, TakesTheBackupThatIsAskedFor) {
-  // As somebody would copy it from the list, without the fraction.
+TEST_F(RestoreCommand, SelectsRequestedBackup) {
+  // Omit the fraction of a second, as in the backup list.
   const std::string between = rfc3339(moments[0] - moments[0] % 1'000'000, Zone::kUtc);
   ASSERT_EQ(run({.at = between}), std::nullopt);
   EXPECT_THAT(out, HasSubstr(fmt::format("restored {} records", records[0])));
@@ -455,7 +455,7 @@ TEST_F(RestoreCommand, TakesTheBackupThatIsAskedFor) {
   EXPECT_FALSE(std::filesystem::exists(directory + "/data"));
 }
 
-TEST_F(RestoreCommand, LogdRefusesHalfOfIt) {
+TEST_F(RestoreCommand, LogdRejectsIncompleteRestore) {
   std::filesystem::create_directory(directory + "/data");
   std::ofstream(directory + "/data/restoring") << "";
   Settings settings;

@@ -1,14 +1,14 @@
-// Random histories of one consumer group: members join, leave, fall silent and lose their
-// connections, saves fail or take effect late, and new coordinators continue with what is stored.
+// Random histories of one consumer group: members join, leave, time out and lose their connections,
+// saves fail or take effect late, and new coordinators resume from the stored state.
 // LIGNUM_STRESS=full runs many more seeds; LIGNUM_SEED runs one.
 //
-// What must hold whatever happens:
+// Invariants:
 //   - every request gets exactly one reply;
 //   - a member learns only the assignment that is stored for it and its generation;
 //   - only members of the newest generation commit, and only after it is assigned;
-//   - a stable group loses a member if its session has ended, and no other;
+//   - a stable group loses a member if and only if its session has expired;
 //   - nothing is due before deadline();
-//   - when the faults end, the group becomes stable with exactly the members that are alive.
+//   - when the faults end, the group becomes stable with exactly the live members.
 
 #include <fmt/format.h>
 #include <gtest/gtest.h>
@@ -69,7 +69,7 @@ class ConsumersHistory {
     std::shared_ptr<std::atomic<bool>> closed;
   };
   using Next = Consumer::Next;
-  // A member was certainly heard at `surely`, and not after `at_most`.
+  // The member's last contact was between `surely` and `at_most`.
   struct Heard {
     std::int64_t surely = 0;
     std::int64_t at_most = 0;
@@ -306,7 +306,7 @@ class ConsumersHistory {
     generation_ = 0;
   }
 
-  // The timer rings at each deadline, and a moment before it.
+  // Advances time, firing the timer at each deadline and just before it.
   void pass(std::int64_t duration) {
     const std::int64_t end = now_ + duration;
     for (int rings = 0; rings < 100; ++rings) {
@@ -353,7 +353,7 @@ class ConsumersHistory {
       reconnect(each);
       each.next = Next::kNothing;
     }
-    // Time for a dead member to be counted in, to be missed, and for the rebalance after that.
+    // Allow time for a dead member to be included, to time out, and for the resulting rebalance.
     for (int round = 0; round < 40; ++round) {
       for (Consumer& each : consumers_) {
         if (each.next != Next::kNothing) act(each);
@@ -379,12 +379,12 @@ class ConsumersHistory {
   std::int64_t now_ = kSecondUs;
   std::uint64_t serial_ = 0;
   std::array<Consumer, 4> consumers_;
-  // All that consumers ever had.
+  // Every identity that a consumer has ever had.
   std::vector<MemberIdentity> claims_ = {MemberIdentity()};
   // Requests without a reply.
   std::set<std::uint64_t> open_;
   std::map<std::string, Heard> heard_;
-  // The newest generation that this coordinator has told of, or has found stored.
+  // The newest generation that this coordinator has announced or loaded.
   std::int32_t generation_ = 0;
   std::string leader_;
   std::set<std::string> in_generation_;
@@ -396,7 +396,7 @@ class ConsumersHistory {
   ConsumerMembership members_;
 };
 
-TEST(MembershipHistory, KeepsItsRulesAndBecomesStable) {
+TEST(MembershipHistory, PreservesInvariantsAndStabilizes) {
   const char* const stress = std::getenv("LIGNUM_STRESS");
   const char* const only = std::getenv("LIGNUM_SEED");
   const std::uint64_t runs =

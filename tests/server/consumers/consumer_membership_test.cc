@@ -75,7 +75,7 @@ TEST_F(MembershipTest, MembersThatStartTogetherShareOneRebalance) {
   EXPECT_EQ(joined.at("c").value().protocol, "sticky");
 }
 
-TEST_F(MembershipTest, AssignmentsAreToldAfterTheyAreStored) {
+TEST_F(MembershipTest, AssignmentsAreSentAfterBeingStored) {
   join("a");
   join("b");
   pass(ConsumerMembership::kFirstJoinUs);
@@ -100,7 +100,7 @@ TEST_F(MembershipTest, ANewCoordinatorContinuesWithoutARebalance) {
   EXPECT_EQ(synced.at("b"), "1");
 }
 
-TEST_F(MembershipTest, AReplacementThatWasNotStoredIsNotFencedByANewCoordinator) {
+TEST_F(MembershipTest, NewCoordinatorDoesNotFenceUnstoredReplacement) {
   JoinParams first = join_request_of("");
   first.member.set_instance("pod");
   join("old", first);
@@ -129,7 +129,7 @@ TEST_F(MembershipTest, ASilentMemberIsRemovedAndCannotCommit) {
   EXPECT_EQ(members.check_commit(old, now), std::unexpected(CoordinatorError::kOtherGeneration));
 }
 
-TEST_F(MembershipTest, HeartbeatsDoNotHoldUpARebalanceForEver) {
+TEST_F(MembershipTest, HeartbeatsCannotDelayRebalanceForever) {
   make_stable();
   join("a", join_request_of("a"));
   for (int second = 0; second < 30; ++second) {
@@ -145,7 +145,7 @@ TEST_F(MembershipTest, HeartbeatsDoNotHoldUpARebalanceForEver) {
   EXPECT_EQ(members.phase(), ConsumerMembership::Phase::kEmpty);
 }
 
-TEST_F(MembershipTest, AStaticMemberReplacesItsFormerSelf) {
+TEST_F(MembershipTest, StaticMemberFencesPreviousInstance) {
   JoinParams wish = join_request_of("");
   wish.member.set_instance("web1");
   join("old", wish);
@@ -166,7 +166,7 @@ TEST_F(MembershipTest, ANewMemberWithAClosedConnectionGetsNoShards) {
   EXPECT_EQ(joined.at("b").value().peers.size(), 1U);
 }
 
-TEST_F(MembershipTest, ARefusedJoinDisturbsNobody) {
+TEST_F(MembershipTest, RejectedJoinDoesNotTriggerRebalance) {
   make_stable();
   const auto denial = [this](JoinParams wish) {
     join("x", std::move(wish));
@@ -187,7 +187,7 @@ TEST_F(MembershipTest, ARefusedJoinDisturbsNobody) {
   EXPECT_EQ(members.phase(), ConsumerMembership::Phase::kStable);
 }
 
-TEST_F(MembershipTest, TheProtocolTypeIsShort) {
+TEST_F(MembershipTest, RejectsOverlongProtocolType) {
   JoinParams wish = join_request_of("");
   wish.protocol_type = std::string(30'000, 'x');
   join("a", wish);

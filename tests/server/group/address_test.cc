@@ -1,4 +1,4 @@
-// The addresses of the nodes in the catalogue, which clients and 'logctl cluster status' are given.
+// Tests the node addresses in the cluster metadata, which clients and 'logctl cluster status' use.
 
 #include <gtest/gtest.h>
 
@@ -19,7 +19,7 @@ namespace {
 
 class MetadataAddresses : public testing::ClusterTest {
  protected:
-  // Node `from` says hello to node `to`, as at its start number `start`.
+  // Delivers the hello that node `from` sends to node `to` at its start number `start`.
   void greet(std::size_t from, std::size_t to, std::uint64_t start) {
     const net::NodeRoute hello{.replica = cluster.cell(from).self,
                                .address = address(from, start),
@@ -27,7 +27,7 @@ class MetadataAddresses : public testing::ClusterTest {
                                .command_version = net::kCommandVersion};
     cluster.node(to).host().router().on_meta([hello](MetaGroup& meta) { meta.note_node(hello); });
   }
-  // The nodes exchange their addresses at every start.
+  // The nodes swap addresses at every start.
   static std::string address(std::size_t node, std::uint64_t start) {
     return "sim:" + std::to_string((node + start) % 3);
   }
@@ -36,7 +36,7 @@ class MetadataAddresses : public testing::ClusterTest {
       for (std::size_t to = 0; to < cluster.size(); ++to) greet(from, to, start);
     }
   }
-  // The leader's catalogue has the address of this node's start.
+  // Returns whether the leader's metadata has the node's address for this start.
   bool recorded(std::size_t node, std::uint64_t start) {
     const auto leader = cluster.leader(kMetaGroup);
     if (!leader) return false;
@@ -52,7 +52,7 @@ class MetadataAddresses : public testing::ClusterTest {
   }
 };
 
-TEST_F(MetadataAddresses, AHelloCountsThatCameBeforeTheCatalogueWasRead) {
+TEST_F(MetadataAddresses, RecordsHelloReceivedBeforeMetadataIsLoaded) {
   serve();
   greet_all(1);
   ASSERT_TRUE(all_recorded(1));
@@ -63,7 +63,7 @@ TEST_F(MetadataAddresses, AHelloCountsThatCameBeforeTheCatalogueWasRead) {
   EXPECT_TRUE(all_recorded(2));
 }
 
-TEST_F(MetadataAddresses, AHelloThatFoundNoRoomIsRecordedLater) {
+TEST_F(MetadataAddresses, RecordsHelloAfterDiskSpaceIsFreed) {
   serve();
   greet_all(1);
   ASSERT_TRUE(all_recorded(1));

@@ -1,4 +1,4 @@
-// Retention by age under wrong clocks: one node, restarts, and leaders of several.
+// Tests age-based retention with wrong clocks, across restarts and leader changes.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -66,7 +66,7 @@ class NodeAge : public NodeTest {
   }
   void pass(std::int64_t time_us) { node->world.advance(time_us); }
   void set_clock(std::int64_t by_us) { node->world.now.wall_us += by_us; }
-  // The process is killed; nobody counts for `time_us`, and the wall clock is set by `clock_us`.
+  // Kills the node, and restarts it after `time_us` with the wall clock shifted by `clock_us`.
   void restart_after(std::int64_t time_us, std::int64_t clock_us = 0) {
     cell.wall_us = node->world.now.wall_us + time_us + clock_us;
     restart_after_kill();
@@ -75,7 +75,7 @@ class NodeAge : public NodeTest {
   std::uint64_t stream = 0;
 };
 
-TEST_F(NodeAge, RecordsGoWhenTheyAreOldEnoughAndTheLogSaysWhy) {
+TEST_F(NodeAge, DeletesExpiredRecordsAndLogsReason) {
   serve(kDay);
   append_one();
   pass(kHour);
@@ -91,7 +91,7 @@ TEST_F(NodeAge, RecordsGoWhenTheyAreOldEnoughAndTheLogSaysWhy) {
   EXPECT_EQ(deleted(), 2U);
 }
 
-TEST_F(NodeAge, AShortTimeIsKeptToTheSecond) {
+TEST_F(NodeAge, ShortRetentionIsAccurateToSeconds) {
   serve(5 * kSecond);
   for (int i = 0; i < 20; ++i) {
     append_one();
@@ -103,7 +103,7 @@ TEST_F(NodeAge, AShortTimeIsKeptToTheSecond) {
   EXPECT_EQ(deleted(), 20U);
 }
 
-TEST_F(NodeAge, AClockThatIsWrongForLessThanAnHourDeletesNothing) {
+TEST_F(NodeAge, ClockErrorUnderOneHourDeletesNothing) {
   serve(7 * kDay);
   append_one();
   pass(2 * kHour);
@@ -123,15 +123,15 @@ TEST_F(NodeAge, AClockThatIsWrongForLessThanAnHourDeletesNothing) {
   }
 }
 
-// No battery: the clock is right only once the network is there.
-TEST_F(NodeAge, SettingTheClockMakesNoRecordOlder) {
+// Without a clock battery, the time is correct only after the network is up.
+TEST_F(NodeAge, ClockStepDoesNotAgeRecords) {
   cell.wall_us -= kYear / 2;
   serve(7 * kDay);
   append_one();
   pass(5 * kHour);
   set_clock(kYear / 2);
   pass(10 * kMinute);
-  // Those who set a clock like to start the machine again.
+  // Operators often reboot after setting the clock.
   restart_after(kMinute);
   pass(5 * kHour);
   EXPECT_EQ(deleted(), 0U);
@@ -139,7 +139,7 @@ TEST_F(NodeAge, SettingTheClockMakesNoRecordOlder) {
   EXPECT_EQ(deleted(), 1U);
 }
 
-TEST_F(NodeAge, AStartWithAClockThatIsAheadDeletesNothing) {
+TEST_F(NodeAge, StartWithClockAheadDeletesNothing) {
   serve(7 * kDay);
   append_one();
   pass(2 * kHour);
@@ -155,7 +155,7 @@ TEST_F(NodeAge, AStartWithAClockThatIsAheadDeletesNothing) {
   EXPECT_EQ(deleted(), 0U);
 }
 
-TEST_F(NodeAge, ALongDowntimeCountsAfterAnHour) {
+TEST_F(NodeAge, LongDowntimeCountsAfterOneHour) {
   serve(7 * kDay);
   append_one();
   pass(2 * kHour);
@@ -171,7 +171,7 @@ TEST_F(NodeAge, ALongDowntimeCountsAfterAnHour) {
   EXPECT_EQ(deleted(), 2U);
 }
 
-TEST_F(NodeAge, RecordsBetweenRestartsAreAsYoungAsTheyCanBe) {
+TEST_F(NodeAge, RecordsBetweenRestartsGetMinimumAge) {
   serve(7 * kDay);
   append_one();
   pass(2 * kHour);
@@ -186,7 +186,7 @@ TEST_F(NodeAge, RecordsBetweenRestartsAreAsYoungAsTheyCanBe) {
   EXPECT_EQ(deleted(), 1U);
 }
 
-TEST_F(NodeAge, RecordsOfAWrongClockGoInTimeAndHoldUpNoOthers) {
+TEST_F(NodeAge, RecordsWithWrongAppendTimeExpireOnSchedule) {
   for (const std::int64_t by : {kHour, 10 * kYear}) {
     for (const std::int64_t signed_by : {by, -by}) {
       cell.disk = std::make_shared<jepsen::SimDisk>();
@@ -210,7 +210,7 @@ TEST_F(NodeAge, RecordsOfAWrongClockGoInTimeAndHoldUpNoOthers) {
   }
 }
 
-TEST(ConfirmedClock, ALeaderThatHasLostItsCountMakesItsFollowersForgetTheirs) {
+TEST(ConfirmedClock, FollowerResetsWhenLeaderHasLostItsCount) {
   const auto at = [](std::int64_t us) { return Now{.monotonic_us = us}; };
   ConfirmedClock clock(ConfirmedClock::kProofUs, at(0));
   clock.follow(Term(1), 5000, at(0));
@@ -218,13 +218,13 @@ TEST(ConfirmedClock, ALeaderThatHasLostItsCountMakesItsFollowersForgetTheirs) {
   EXPECT_FALSE(clock.unbroken());
   EXPECT_EQ(clock.at(at(100)), 0);
   clock.follow(Term(2), 3000, at(200));
-  // A message of that leader that was on its way for longer.
+  // A delayed message from the same leader.
   clock.follow(Term(2), std::nullopt, at(300));
   EXPECT_TRUE(clock.unbroken());
   EXPECT_EQ(clock.at(at(300)), 3100);
 }
 
-TEST_F(NodeAge, AnIdleNodeWritesNothing) {
+TEST_F(NodeAge, IdleNodeWritesNothing) {
   serve(7 * kDay);
   append_one();
   pass(3 * kHour);
@@ -233,7 +233,7 @@ TEST_F(NodeAge, AnIdleNodeWritesNothing) {
   EXPECT_EQ(disks.at(group_of(stream, 0))->entries.size(), entries);
 }
 
-// The proof takes ten seconds here.
+// Confirming the clock takes ten seconds here.
 class ClusterAge : public ClusterTest {
  protected:
   ClusterAge() {
@@ -261,7 +261,7 @@ class ClusterAge : public ClusterTest {
   }
 };
 
-TEST_F(ClusterAge, AFollowerWhoseClockWasAlwaysAheadDeletesNothingWhenItLeads) {
+TEST_F(ClusterAge, NewLeaderWithClockAheadDeletesNothing) {
   ASSERT_TRUE(cluster.start_all());
   cluster.node(0).world.now.wall_us += 10 * kYear;
   begin(60 * kSecond);
@@ -288,7 +288,7 @@ TEST_F(ClusterAge, AnIdleLeaderWhoseClockIsAheadWritesNothing) {
   EXPECT_EQ(leading_replica().log().last(), last);
 }
 
-TEST_F(ClusterAge, OneWrongClockDoesNotSayHowLongAllWereDown) {
+TEST_F(ClusterAge, SingleWrongClockDoesNotDetermineDowntime) {
   ASSERT_TRUE(cluster.start_all());
   begin(60 * kSecond);
   cluster.advance(20 * kSecond);
@@ -300,7 +300,7 @@ TEST_F(ClusterAge, OneWrongClockDoesNotSayHowLongAllWereDown) {
   EXPECT_EQ(deleted(), 0U);
 }
 
-TEST_F(ClusterAge, AMajorityThatAgreesSaysHowLongAllWereDown) {
+TEST_F(ClusterAge, MajorityOfClocksDeterminesDowntime) {
   ASSERT_TRUE(cluster.start_all());
   begin(60 * kSecond);
   cluster.advance(20 * kSecond);

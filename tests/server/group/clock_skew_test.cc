@@ -1,4 +1,4 @@
-// What readers get when clocks were wrong: one node, and several.
+// Tests reads after clock errors, on one node and in a cluster.
 
 #include <gtest/gtest.h>
 
@@ -37,7 +37,7 @@ using testing::read_request;
 constexpr std::int64_t kHour = 3'600'000'000;
 constexpr std::int64_t kYear = kHour * 24 * 365;
 
-// What a merging reader sends to a shard that it has nothing of.
+// The request that a merging reader sends to a shard with no pending records.
 wire::Request close_request(std::uint64_t stream, std::uint32_t shard, TimeUs target) {
   wire::Request request = read_request(stream, shard, 0);
   request.mutable_read()->set_wait_ms(1'000);
@@ -57,7 +57,7 @@ class NodeClock : public NodeTest {
   std::uint64_t stream = 0;
 };
 
-TEST_F(NodeClock, TimeThatWasStampedAheadIsClosedInEveryGroup) {
+TEST_F(NodeClock, FutureAppendTimeCanBeClosedInEveryGroup) {
   start();
   make_stream();
   node->world.now.wall_us += kHour;
@@ -71,7 +71,7 @@ TEST_F(NodeClock, TimeThatWasStampedAheadIsClosedInEveryGroup) {
   EXPECT_GE(closed->response.read().closed_time_us(), stamp);
 }
 
-TEST_F(NodeClock, ARestartKnowsTheHighestStampOfItsLogs) {
+TEST_F(NodeClock, RestartRecoversMaxAppendTime) {
   start();
   make_stream();
   node->world.now.wall_us += kYear;
@@ -83,7 +83,7 @@ TEST_F(NodeClock, ARestartKnowsTheHighestStampOfItsLogs) {
   ASSERT_TRUE(closed && closed->response.has_read()) << closed->response.failure().message();
 }
 
-TEST_F(NodeClock, NoReaderMovesTimeBeyondWhatWasStamped) {
+TEST_F(NodeClock, ReaderCannotCloseTimeFarBeyondMaxAppendTime) {
   start();
   make_stream();
   const auto latest = append(stream, 0, 1)->response.append().append_time_us();
@@ -91,7 +91,7 @@ TEST_F(NodeClock, NoReaderMovesTimeBeyondWhatWasStamped) {
     const auto refused = node->call(close_request(stream, 1, latest + ahead));
     EXPECT_EQ(code_of(refused), Errc::kSkew);
   }
-  // Asked again and again for as much as it may, time moves no further than that.
+  // Repeated requests for the maximum lead do not accumulate.
   for (int i = 0; i < 100; ++i) {
     node->send(close_request(stream, 1, node->world.now.wall_us + 500'000));
     node->world.advance(1'000);
@@ -121,7 +121,7 @@ class ClusterClock : public ClusterTest {
 
 // One node leads a group with a clock that is a year ahead; a reader merges it with a group that
 // another node leads.
-TEST_F(ClusterClock, AGroupLedElsewhereClosesTimeThatItHeardOf) {
+TEST_F(ClusterClock, RemoteGroupClosesAppendTimeSeenOnOtherNode) {
   const GroupId ahead(1);
   const GroupId other(2);
   ASSERT_TRUE(cluster.start_all());
@@ -153,9 +153,9 @@ TEST_F(ClusterClock, AGroupLedElsewhereClosesTimeThatItHeardOf) {
   EXPECT_GE(closed->response.read().closed_time_us(), *stamp);
 }
 
-// The callback of a read runs while the replica takes the output of its core, so the change is
-// staged only after the proposal. With the later stamp on it, every follower would halt.
-TEST_F(ClusterTest, AChangeOfMembersIsStampedBeforeTheProposalThatFollowsIt) {
+// A read callback runs while the replica drains its Raft core, so the change is staged only after
+// the proposal. If the change got the later append time, every follower would halt.
+TEST_F(ClusterTest, MembershipChangeGetsAppendTimeBeforeNextProposal) {
   ASSERT_NO_FATAL_FAILURE(serve());
   ASSERT_TRUE(settle());
   const std::size_t leader = *cluster.leader(testing::kData);

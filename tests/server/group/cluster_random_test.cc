@@ -1,8 +1,7 @@
-// Random lives of three nodes: kills, stops, cut links, disks that stand still, while a producer
-// appends. In some the shard is trimmed, so that who was away needs a snapshot, and messages are
-// lost, doubled and late. At the end the links are whole: every node must come to hold the same
-// bytes, everything that was acked among them, at the offsets that were acked. The same seed gives
-// the same life.
+// Randomized runs of three nodes with kills, stops, partitions and stalled disks while a producer
+// appends. Some runs trim the shard, so that lagging nodes need a snapshot, and drop, duplicate and
+// delay messages. After the network heals, all nodes must hold the same bytes, including every
+// acknowledged batch at its acknowledged offset. Runs are deterministic for a seed.
 
 #include <gtest/gtest.h>
 #include <cstddef>
@@ -125,7 +124,7 @@ class Life {
   }
 
   void append() {
-    // To whoever believes to lead, sometimes to anybody.
+    // Send to every node that believes it is the leader, and occasionally to other nodes.
     for (std::size_t i = 0; i < cluster_.size(); ++i) {
       if (!cluster_.up(i)) continue;
       const bool leads = cluster_.status_of(i, kData).role == raft::Role::kLeader;
@@ -246,7 +245,7 @@ class Life {
   std::map<std::uint64_t, std::string> acked_;
 };
 
-TEST(ClusterRandomTest, NothingAckedIsLostAndEveryNodeHoldsTheSame) {
+TEST(ClusterRandomTest, ReplicasConvergeWithoutLosingAckedRecords) {
   const std::uint64_t seeds = std::getenv("LIGNUM_STRESS") == nullptr ? 30 : 3000;
   for (std::uint64_t seed = 1; seed <= seeds; ++seed) {
     SCOPED_TRACE("seed " + std::to_string(seed));
@@ -255,7 +254,7 @@ TEST(ClusterRandomTest, NothingAckedIsLostAndEveryNodeHoldsTheSame) {
   }
 }
 
-TEST(ClusterRandomTest, AndSoWhereFollowersAreSentSnapshots) {
+TEST(ClusterRandomTest, ReplicasConvergeThroughSnapshots) {
   const std::uint64_t seeds = std::getenv("LIGNUM_STRESS") == nullptr ? 20 : 2000;
   std::uint64_t snapshots = 0;
   for (std::uint64_t seed = 1; seed <= seeds; ++seed) {

@@ -1,4 +1,5 @@
-// Groups of three voters over whole nodes: who leads, what is acked, what every replica holds.
+// Tests groups of three voters on simulated nodes: leadership, acknowledgments and replica
+// contents.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -61,7 +62,7 @@ TEST_F(ClusterTest, OneLeaderIsElectedInEveryGroup) {
 }
 
 // As when many groups, or nodes, start at one moment.
-TEST_F(ClusterTest, NodesWithTheSameSeedDoNotCampaignInStep) {
+TEST_F(ClusterTest, NodesWithSameSeedStillElectLeader) {
   cluster.seed_alike();
   ASSERT_TRUE(cluster.start_all());
   cluster.advance(4 * kElectionUs);
@@ -69,7 +70,7 @@ TEST_F(ClusterTest, NodesWithTheSameSeedDoNotCampaignInStep) {
   EXPECT_TRUE(cluster.leader(kData).has_value());
 }
 
-TEST_F(ClusterTest, WhatComesFromAnotherClusterIsNotHeard) {
+TEST_F(ClusterTest, IgnoresMessagesFromAnotherCluster) {
   cluster.on_deliver([](net::PeerMessage& message) {
     message.incarnation = GroupIncarnation(message.incarnation.value() + 1);
     return true;
@@ -82,13 +83,13 @@ TEST_F(ClusterTest, WhatComesFromAnotherClusterIsNotHeard) {
   EXPECT_TRUE(elect());
 }
 
-TEST_F(ClusterTest, WhatIsAppendedIsTheSameEverywhere) {
+TEST_F(ClusterTest, ReplicasHoldIdenticalRecords) {
   serve();
   for (int i = 0; i < 20; ++i) ASSERT_TRUE(append(3));
   expect_same_bytes();
 }
 
-TEST_F(ClusterTest, NewsOfACommitGoesWithTheNextEntriesOrSoonAfter) {
+TEST_F(ClusterTest, CommitIndexIsPiggybackedOrSentPromptly) {
   serve();
   ASSERT_TRUE(settle());
   std::size_t without_entries = 0;
@@ -112,7 +113,7 @@ TEST_F(ClusterTest, NewsOfACommitGoesWithTheNextEntriesOrSoonAfter) {
   cluster.on_deliver(nullptr);
 }
 
-TEST_F(ClusterTest, ANodeOnANewDiskSaysNothingForTheMemberThatItWas) {
+TEST_F(ClusterTest, WipedNodeDoesNotActAsItsFormerReplica) {
   serve();
   const std::size_t wiped = (*cluster.leader(kData) + 1) % 3;
   const ReplicaId was = cluster.cell(wiped).self;
@@ -129,7 +130,7 @@ TEST_F(ClusterTest, ANodeOnANewDiskSaysNothingForTheMemberThatItWas) {
   });
   ASSERT_TRUE(cluster.start(wiped));
   ASSERT_TRUE(append(1));
-  // Nobody leads any more, and candidates ask for its vote.
+  // There is no leader now, so candidates request the wiped node's vote.
   cluster.kill(*cluster.leader(kData));
   cluster.advance(10'000'000);
   EXPECT_FALSE(cluster.leader(kData));
@@ -137,7 +138,7 @@ TEST_F(ClusterTest, ANodeOnANewDiskSaysNothingForTheMemberThatItWas) {
   EXPECT_EQ(said, 0U);
 }
 
-TEST_F(ClusterTest, AFollowerSaysWhoLeads) {
+TEST_F(ClusterTest, FollowerRedirectsToLeader) {
   serve();
   const std::size_t leader = *cluster.leader(kData);
   const std::size_t follower = (leader + 1) % 3;
@@ -162,7 +163,7 @@ TEST_F(ClusterTest, NothingIsAckedBeforeAMajorityHasFlushed) {
   EXPECT_TRUE((*pending)->response.has_append());
 }
 
-TEST_F(ClusterTest, TheLeadersOwnDiskIsNotWaitedFor) {
+TEST_F(ClusterTest, CommitDoesNotWaitForLeaderFlush) {
   serve();
   ASSERT_TRUE(settle());
   const std::size_t leader = *cluster.leader(kData);
@@ -170,7 +171,7 @@ TEST_F(ClusterTest, TheLeadersOwnDiskIsNotWaitedFor) {
   const Pending pending =
       cluster.node(leader).send(append_request(stream, 0), make_batch(1, std::nullopt));
   cluster.advance(200'000);
-  // Committed by the two others; but only what is durable here is applied here.
+  // The two followers commit the entry, but the leader applies only locally durable entries.
   EXPECT_FALSE(pending->has_value());
   EXPECT_GT(cluster.status_of(leader, kData).commit, cluster.status_of(leader, kData).durable);
   cluster.node(leader).world.hold_flushes(false);
@@ -179,7 +180,7 @@ TEST_F(ClusterTest, TheLeadersOwnDiskIsNotWaitedFor) {
 }
 
 // A tail that read from a follower can be ahead of the leader's own disk.
-TEST_F(ClusterTest, ALeaderWithASlowDiskDoesNotDenyAnOffsetThatExists) {
+TEST_F(ClusterTest, LeaderWithSlowDiskDoesNotRejectCommittedOffset) {
   serve();
   ASSERT_TRUE(settle());
   const std::size_t leader = *cluster.leader(kData);
@@ -202,7 +203,7 @@ TEST_F(ClusterTest, ALeaderWithASlowDiskDoesNotDenyAnOffsetThatExists) {
   EXPECT_EQ(code_of(*above), Errc::kOffsetOutOfRange);
 }
 
-TEST_F(ClusterTest, TheOthersGoOnWithoutTheLeader) {
+TEST_F(ClusterTest, GroupSurvivesLeaderFailure) {
   serve();
   for (int i = 0; i < 5; ++i) ASSERT_TRUE(append(2));
   const std::size_t first = *cluster.leader(kData);
@@ -215,7 +216,7 @@ TEST_F(ClusterTest, TheOthersGoOnWithoutTheLeader) {
   expect_same_bytes();
 }
 
-TEST_F(ClusterTest, ARestartOfAllLosesNothing) {
+TEST_F(ClusterTest, FullRestartLosesNothing) {
   serve();
   for (int i = 0; i < 10; ++i) ASSERT_TRUE(append(2));
   ASSERT_TRUE(settle());
@@ -235,7 +236,7 @@ TEST_F(ClusterTest, ARestartOfAllLosesNothing) {
   expect_same_bytes();
 }
 
-TEST_F(ClusterTest, ALateFollowerIsServedFromTheDisk) {
+TEST_F(ClusterTest, LaggingFollowerCatchesUpFromDisk) {
   serve();
   ASSERT_TRUE(settle());
   const std::size_t late = (*cluster.leader(kData) + 1) % 3;
@@ -249,7 +250,7 @@ TEST_F(ClusterTest, ALateFollowerIsServedFromTheDisk) {
   expect_same_bytes();
 }
 
-TEST_F(ClusterTest, ATailThatNobodyElseHasIsCut) {
+TEST_F(ClusterTest, UncommittedTailIsTruncated) {
   serve();
   ASSERT_TRUE(settle());
   const std::size_t old = *cluster.leader(kData);
@@ -267,14 +268,14 @@ TEST_F(ClusterTest, ATailThatNobodyElseHasIsCut) {
   for (std::size_t i = 0; i < lost.size(); ++i) ASSERT_TRUE(append(1));
   cluster.heal();
   expect_same_bytes();
-  // They were replaced, and provably never happened.
+  // The entries were overwritten, so the appends definitely failed.
   for (const Pending& pending : lost) {
     ASSERT_TRUE(pending->has_value());
     EXPECT_EQ(code_of(*pending), Errc::kNotLeader);
   }
 }
 
-TEST_F(ClusterTest, ALeaderThatIsCutOffAnswersNoLinearizableRead) {
+TEST_F(ClusterTest, PartitionedLeaderRejectsLinearizableRead) {
   serve();
   ASSERT_TRUE(settle());
   const std::size_t old = *cluster.leader(kData);
@@ -290,8 +291,8 @@ TEST_F(ClusterTest, ALeaderThatIsCutOffAnswersNoLinearizableRead) {
   EXPECT_THAT(code_of(refused), ::testing::AnyOf(Errc::kTimeout, Errc::kNotLeader));
 }
 
-// The one message that tells the last voter to lead is lost, as with a connection that breaks.
-TEST_F(ClusterTest, AGroupThatShrinksToOneVoterGoesOn) {
+// The TimeoutNow message to the last voter is lost, as on a broken connection.
+TEST_F(ClusterTest, GroupShrunkToOneVoterStaysAvailable) {
   serve();
   ASSERT_TRUE(settle());
   const std::size_t heir = (*cluster.leader(kData) + 1) % 3;
@@ -309,9 +310,9 @@ TEST_F(ClusterTest, AGroupThatShrinksToOneVoterGoesOn) {
   EXPECT_TRUE(append(1));
 }
 
-// It has the configuration in which it is alone, and an append behind it that the leader of before
-// has acknowledged, but has not heard that either is committed.
-TEST_F(ClusterTest, TheLastVoterAnswersNoLinearizableReadBeforeItLeads) {
+// The last voter has the single-voter configuration and a later append that the previous leader
+// acknowledged, but does not know that either is committed.
+TEST_F(ClusterTest, LastVoterDefersLinearizableReadUntilElected) {
   serve();
   ASSERT_TRUE(settle());
   const std::size_t old = *cluster.leader(kData);
@@ -370,8 +371,8 @@ TEST_F(ClusterTest, EveryNodeHasTheRoutingTable) {
   }
 }
 
-// Long before an election timeout, and what was asked for is answered.
-TEST_F(ClusterTest, ALeaderThatStopsGivesItsGroupAwayFirst) {
+// The transfer takes far less than an election timeout, and pending requests get replies.
+TEST_F(ClusterTest, StoppingLeaderTransfersLeadership) {
   serve();
   ASSERT_TRUE(settle());
   const std::size_t old = *cluster.leader(kData);
@@ -398,8 +399,8 @@ TEST_F(ClusterTest, ALeaderThatStopsGivesItsGroupAwayFirst) {
   expect_same_bytes();
 }
 
-// Whoever is asked first does not answer: the next one is.
-TEST_F(ClusterTest, ALeaderThatStopsAsksAnotherWhereOneIsSilent) {
+// If the first transfer target does not respond, the leader tries the next.
+TEST_F(ClusterTest, StoppingLeaderSkipsUnresponsiveTransferTarget) {
   serve();
   ASSERT_TRUE(settle());
   const std::size_t old = *cluster.leader(kData);
@@ -409,8 +410,8 @@ TEST_F(ClusterTest, ALeaderThatStopsAsksAnotherWhereOneIsSilent) {
   EXPECT_EQ(cluster.leader(kData), (old + 2) % 3);
 }
 
-// Nobody is there to lead: the stop does not wait for long.
-TEST_F(ClusterTest, ALeaderThatNobodyCanFollowStopsAllTheSame) {
+// No transfer target is reachable, so the stop waits only briefly.
+TEST_F(ClusterTest, IsolatedLeaderStopsWithoutTransfer) {
   serve();
   const std::size_t old = *cluster.leader(kData);
   cluster.cut_off(old);
@@ -419,18 +420,18 @@ TEST_F(ClusterTest, ALeaderThatNobodyCanFollowStopsAllTheSame) {
   EXPECT_TRUE(*stopped);
 }
 
-// Rule F1 of the contract: another's clock may be right.
-TEST_F(ClusterTest, ALeaderWhoseClockStepsGivesItsGroupAway) {
+// Invariant F1 of the contract: another node's clock may be correct.
+TEST_F(ClusterTest, LeaderTransfersLeadershipAfterClockStep) {
   serve();
   ASSERT_TRUE(settle());
   const std::size_t old = *cluster.leader(kData);
-  // A busy one, too.
+  // This also applies to a busy leader.
   const Pending busy =
       cluster.node(old).send(append_request(stream, 0), make_batch(1, std::nullopt));
   cluster.advance(1);
   const TimeUs stamped = leading_replica().last_append_time();
   cluster.node(old).world.now.wall_us += 3'600'000'000;
-  // Nor is time closed up to what the clock says now.
+  // The leader does not close time up to the new clock value either.
   Entry mark;
   mark.header.kind = EntryKind::kNoOp;
   EXPECT_FALSE(leading_replica().propose_at_least(stamped + 1, std::move(mark)));
@@ -440,15 +441,15 @@ TEST_F(ClusterTest, ALeaderWhoseClockStepsGivesItsGroupAway) {
   ASSERT_NE(cluster.leader(kData), old);
   EXPECT_TRUE(busy->has_value() && (*busy)->response.has_append());
   ASSERT_TRUE(append(1));
-  // No entry has the time that it stepped to.
+  // No entry carries the stepped time.
   EXPECT_GT(leading_replica().last_append_time(), stamped);
   EXPECT_LT(leading_replica().last_append_time(), stamped + 60'000'000);
   expect_same_bytes();
 }
 
-// What is left of a block when a later one has been taken would be refused by shards that have
-// forgotten ids of that one. The leader hears that it has its block when others have theirs.
-TEST_F(ClusterTest, ProducerIdsRiseWhoeverLeadsAgain) {
+// After a later ID block is allocated, shards that evicted IDs of that block would reject the rest
+// of an earlier one. Here a leader learns of its block only after other leaders allocated theirs.
+TEST_F(ClusterTest, ProducerIdsIncreaseAcrossLeaderChanges) {
   serve();
   const auto ask = [&](std::size_t node) -> std::int64_t {
     wire::Request init;

@@ -1,6 +1,6 @@
-// A node whose log is damaged while it serves, whose next segment cannot be made, and whose files
-// are taken away: what is whole is served, nothing is acknowledged that would be lost, and whoever
-// asks is told.
+// Tests a running node whose log is corrupted, whose next segment cannot be created, or whose files
+// are removed. It serves intact data, acknowledges nothing that would be lost, and reports the
+// error to clients.
 
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -63,7 +63,7 @@ class CorruptionTest : public ::testing::Test {
     node = std::make_unique<SimNode>(cell);
     ASSERT_TRUE(node->start()) << node->error;
   }
-  // Reads come from the disk afterwards.
+  // Restarts the node, so that reads come from disk.
   void restart() {
     ASSERT_TRUE(node->stop());
     node.reset();
@@ -125,7 +125,7 @@ class CorruptionTest : public ::testing::Test {
   std::uint64_t stream = 0;
 };
 
-TEST_F(CorruptionTest, AReadEndsBeforeItAndOneThatBeginsThereIsRefused) {
+TEST_F(CorruptionTest, ReadStopsBeforeCorruptionAndFailsAtIt) {
   fill(20);
   restart();
   corrupt_record(3);
@@ -146,8 +146,8 @@ TEST_F(CorruptionTest, AReadEndsBeforeItAndOneThatBeginsThereIsRefused) {
   EXPECT_EQ(behind->response.read().next_offset(), 20U);
 }
 
-// Known damage, though its reader got what it asked for.
-TEST_F(CorruptionTest, TheGroupIsHaltedByTheReadThatMeetsItAndSaysWhatToDo) {
+// The group halts even though the read that found the corruption succeeded.
+TEST_F(CorruptionTest, ReadOfCorruptDataHaltsGroupWithInstructions) {
   fill(20);
   restart();
   corrupt_record(3);
@@ -159,16 +159,16 @@ TEST_F(CorruptionTest, TheGroupIsHaltedByTheReadThatMeetsItAndSaysWhatToDo) {
   EXPECT_THAT(refused->response.failure().message(),
               AllOf(HasSubstr("group 1 is halted on node 1"), HasSubstr(".seg: byte "),
                     HasSubstr("offsets 3 to 3"), HasSubstr("logctl verify")));
-  // The time of a group that takes nothing more stands still: nobody waits for it.
+  // A halted group's closed time cannot advance, so the read fails instead of waiting.
   auto close = read_request(stream, 0, 21);
   close.mutable_read()->set_wait_ms(1000);
   close.mutable_read()->set_close_us(node->world.now.wall_us + 400'000);
   EXPECT_EQ(code_of(node->call(close)), Errc::kHalted);
-  // Everything else goes on.
+  // Other reads still succeed.
   EXPECT_EQ(read(4)->response.read().next_offset(), 21U);
 }
 
-TEST_F(CorruptionTest, AGroupThatIsDamagedAtTheStartSaysTheSame) {
+TEST_F(CorruptionTest, CorruptionAtStartupHaltsGroupWithInstructions) {
   fill(20);
   ASSERT_TRUE(node->stop());
   node.reset();
@@ -181,8 +181,8 @@ TEST_F(CorruptionTest, AGroupThatIsDamagedAtTheStartSaysTheSame) {
       AllOf(HasSubstr("group 1 is halted on node 1"), HasSubstr("manifest"), HasSubstr("verify")));
 }
 
-// The catalogue has the stream, so the error must not say that it was not made.
-TEST_F(CorruptionTest, AStreamWhoseShardsCannotBeOpenedIsReportedAsMade) {
+// The stream exists in the metadata, so the error must not claim that creation failed.
+TEST_F(CorruptionTest, StreamWithUnopenableShardsIsReportedAsCreated) {
   ASSERT_TRUE(node->stop());
   node.reset();
   cell.disk->erase("groups/1/manifest");
@@ -194,14 +194,14 @@ TEST_F(CorruptionTest, AStreamWhoseShardsCannotBeOpenedIsReportedAsMade) {
   EXPECT_NE(node->host().router().table()->find("late"), nullptr);
 }
 
-TEST(HaltedReplica, OfSeveralAnotherOneMayTakeItsPlace) {
+TEST(HaltedReplica, ErrorIsRetryableIfOtherReplicasExist) {
   const HaltedReplica halted{
       .node = NodeId(2), .group = GroupId(3), .corruption = "x", .alone = false};
   EXPECT_EQ(halted_error(halted).code(), Errc::kNotLeader);
   EXPECT_TRUE(halted_error(halted).may_retry());
 }
 
-TEST_F(CorruptionTest, ASegmentThatCannotBeMadeIsToldBeforeItIsNeededAndHeals) {
+TEST_F(CorruptionTest, PreallocationFailureIsReportedEarlyAndRecovers) {
   cell.disk->fail({.op = DiskOp::kCreate,
                    .error = Errc::kIo,
                    .span = FaultSpan::kUntilCleared,
@@ -214,7 +214,7 @@ TEST_F(CorruptionTest, ASegmentThatCannotBeMadeIsToldBeforeItIsNeededAndHeals) {
     if (!answer || !answer->response.has_append()) break;
     if (error.empty()) error = state().status.error;
   }
-  // Known while appends still went on.
+  // The error was reported while appends still succeeded.
   EXPECT_THAT(error, HasSubstr("injected fault"));
   ASSERT_EQ(code_of(answer), Errc::kUnavailable);
   EXPECT_THAT(answer->response.failure().message(),
@@ -228,14 +228,14 @@ TEST_F(CorruptionTest, ASegmentThatCannotBeMadeIsToldBeforeItIsNeededAndHeals) {
   EXPECT_FALSE(state().disk_full);
   ASSERT_FALSE(node->world.dead) << node->world.death;
   cell.disk->clear_faults();
-  // Without an append that asks for it.
+  // Preallocation is retried without an append.
   node->world.advance(3'000'000);
   EXPECT_THAT(state().status.error, IsEmpty());
   EXPECT_EQ(reports_of("can be prepared again").size(), 1U);
   EXPECT_TRUE(append(taken)->response.has_append());
 }
 
-TEST_F(CorruptionTest, AFullDiskSaysHowMuchIsMissingAndIsNotCalledFullForLonger) {
+TEST_F(CorruptionTest, FullDiskReportsRequiredSpaceAndRecovers) {
   cell.disk->set_capacity(cell.disk->used_bytes());
   std::optional<ServiceReply> answer;
   for (int i = 0; i < 20; ++i) {
@@ -255,7 +255,7 @@ TEST_F(CorruptionTest, AFullDiskSaysHowMuchIsMissingAndIsNotCalledFullForLonger)
   EXPECT_TRUE(append(100)->response.has_append());
 }
 
-TEST_F(CorruptionTest, NothingIsAcknowledgedInFilesThatWereTakenAway) {
+TEST_F(CorruptionTest, DoesNotAcknowledgeWritesToRemovedFiles) {
   for (const char* const gone : {"groups", "groups/1", "groups/1/0000000000000001.seg"}) {
     SCOPED_TRACE(gone);
     fill(1);

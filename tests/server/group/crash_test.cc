@@ -1,11 +1,11 @@
-// The whole node dies at every call that changes the disk, and is started again from what a power
-// cut may leave; and dies again while it recovers.
+// Crashes a node at every disk-modifying call, restarts it from a state that a power failure could
+// leave, and crashes it again during recovery.
 //
-// The workload goes through dispatch() as clients would: streams are made, batches appended (also
-// by an idempotent producer), trimmed, segments rolled, checkpointed and cleaned, a stream deleted.
-// After every crash: the node starts, every acknowledged batch that was not trimmed is there once,
-// at its offset, with its bytes; nothing that was never sent is there; appends go on at the next
-// offset. The quick version strikes a sample of the calls; LIGNUM_STRESS=full strikes them all.
+// The workload goes through dispatch() like a client: it creates streams, appends and trims
+// batches, and deletes a stream, while segments are rolled, checkpointed and cleaned. After every
+// crash the node must start, hold every acknowledged and untrimmed batch exactly once at its
+// offset, hold nothing that was never sent, and accept appends. By default the test samples the
+// calls; LIGNUM_STRESS=full covers all of them.
 
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -88,7 +88,7 @@ class Workload {
       for (std::uint32_t i = 0; i < 6; ++i) append(client_history_.streams[0], i % kShards, 9000);
       append(client_history_.streams[1], 0, 100);
       trim(client_history_.streams[0], 0, 2 * static_cast<std::uint64_t>(round + 1));
-      // Markers, retention, checkpoints, cleaning.
+      // Let sync markers, retention, checkpoints and cleaning run.
       node_.world.advance(6'000'000);
     }
     remove("doomed", client_history_.streams[1]);
@@ -165,7 +165,7 @@ std::map<std::uint64_t, std::string> read_shard(SimNode& node, std::uint64_t str
 
 using Batches = std::map<std::uint64_t, std::string>;
 
-// Every acknowledged batch is at its offset, or was trimmed.
+// Checks that every acknowledged batch is at its offset or was trimmed.
 std::string missing(const Batches& found, const Batches& acked, std::uint64_t start) {
   for (const auto& [offset, text] : acked) {
     if (offset < start) continue;
@@ -177,7 +177,7 @@ std::string missing(const Batches& found, const Batches& acked, std::uint64_t st
   return "";
 }
 
-// What is there was sent, and is there once.
+// Checks that every stored batch was sent and is stored once.
 std::string stray(const Batches& found, const ClientHistory& client_history) {
   std::map<std::string, int> seen;
   for (const auto& [offset, batch] : found) {
@@ -233,7 +233,7 @@ Outcome live(Cell& cell, std::uint64_t seed) {
   return outcome;
 }
 
-// The node on the disk that the crash left; the state store keeps what was written to it.
+// Starts and checks a node on the crashed disk. The state store keeps all its writes.
 ::testing::AssertionResult recover(Cell& cell, ClientHistory& client_history) {
   SimNode node(cell);
   if (!node.start()) return ::testing::AssertionFailure() << "no start: " << node.error;
@@ -264,7 +264,7 @@ constexpr CrashModel kCrashImages[] = {
     {.data = Survival::kRandom, .names = Survival::kNone, .tear_last_sector = true},
     {.data = Survival::kNone, .names = Survival::kAll}};
 
-TEST(NodeCrash, AtEveryCallAndAgainDuringRecovery) {
+TEST(NodeCrash, SurvivesCrashAtEveryCallAndDuringRecovery) {
   Cell whole = make_cell();
   Outcome all = live(whole, 1);
   ASSERT_EQ(all.client_history.streams.size(), 2U);
@@ -308,8 +308,8 @@ TEST(NodeCrash, AtEveryCallAndAgainDuringRecovery) {
   fmt::print("{} calls, {} crashes\n", calls, crashes);
 }
 
-// What must not survive the proof: acknowledging before the flush.
-TEST(NodeCrash, AnAckBeforeItsFlushIsFound) {
+// The checks above must detect an acknowledgment that precedes the flush.
+TEST(NodeCrash, DetectsAckBeforeFlush) {
   bool found = false;
   for (std::uint64_t at = 40; at < 400 && !found; at += 7) {
     Cell cell = make_cell();
@@ -319,7 +319,7 @@ TEST(NodeCrash, AnAckBeforeItsFlushIsFound) {
       ASSERT_TRUE(node.start());
       client_history.streams.push_back(
           node.call(create_request("app"))->response.create_stream().stream().id());
-      // Sent, and taken for acknowledged at once.
+      // Treat the append as acknowledged as soon as it is sent.
       node.world.hold_flushes(true);
       const std::string text = fmt::format("early {}/", at);
       client_history.sent[text] = 0;

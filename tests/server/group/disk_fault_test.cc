@@ -1,11 +1,10 @@
-// A node whose disk fails, or is full, at every single call.
+// Injects an I/O error or a full disk at every disk call of a node.
 //
-// A failed write or sync of live data stops the process: what was acknowledged before is there
-// after a power cut, and nothing else was acknowledged. A failure in the background (a segment that
-// is prepared, a checkpoint, a cleaning) costs nothing but time. A full disk refuses appends with
-// kNoSpace and nothing else: reads, trims and deletions go on, and appends do as soon as there is
-// space again. The quick version strikes a sample of the calls; LIGNUM_STRESS=full strikes them
-// all.
+// A failed write or sync of live data stops the process; acknowledged data must survive a power
+// failure. A background failure (segment preallocation, checkpoint, cleaning) only causes delay. A
+// full disk rejects appends with kNoSpace, while reads, trims and deletions continue; appends
+// resume when space is available. By default the test samples the calls; LIGNUM_STRESS=full covers
+// all of them.
 
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -63,7 +62,7 @@ struct Known {
   std::uint64_t stream = 0;
   // By base offset, of one record each.
   std::map<std::uint64_t, std::string> acked;
-  // Asked for, acknowledged or not.
+  // The highest trim offset requested, whether acknowledged or not.
   std::uint64_t trimmed = 0;
   int next = 0;
   // How appends failed.
@@ -95,7 +94,7 @@ class Client {
     ++known_.refused[code_of(answer)];
     return false;
   }
-  // The first one may still be refused, and makes the log look for space again.
+  // The first append may still fail; it makes the log check for space again.
   bool append_after_error(std::size_t bytes) { return append(bytes) || append(bytes); }
   bool trim(std::uint64_t before) {
     if (known_.acked.empty()) return true;
@@ -173,7 +172,7 @@ struct Struck {
   std::string wrong;
 };
 
-// `boot`: the disk fails from the start of the process on, else once it serves.
+// Injects `fault` from process start if `boot` is set, otherwise once the node serves.
 Struck run_with(const DiskFault& fault, bool boot) {
   Cell cell = make_cell();
   Known known;
@@ -188,7 +187,7 @@ Struck run_with(const DiskFault& fault, bool boot) {
     struck.faults = cell.disk->faults_injected();
     struck.stopped = node.world.dead;
     if (started && !node.world.dead && known.stream != 0) {
-      // It survived, so it heals.
+      // The node survived, so it must recover.
       cell.disk->clear_faults();
       node.world.advance(30'000'000);
       Client client(node, known);
@@ -206,7 +205,7 @@ struct Tally {
   std::uint64_t refused_starts = 0;
 };
 
-// Strikes one call after the other, until the node makes no more.
+// Injects the fault at successive calls until the node makes no more.
 void inject_everywhere(DiskFault fault, bool boot, Tally& tally) {
   for (fault.nth = 1;; fault.nth += full_stress() ? 1 : 9) {
     const Struck struck = run_with(fault, boot);
@@ -219,7 +218,7 @@ void inject_everywhere(DiskFault fault, bool boot, Tally& tally) {
   }
 }
 
-TEST(DiskFaults, AtEveryCallNothingAcknowledgedIsLost) {
+TEST(DiskFaults, FaultAtAnyCallLosesNoAcknowledgedRecord) {
   Tally tally;
   for (const Errc error : {Errc::kIo, Errc::kNoSpace}) {
     for (const FaultSpan span : {FaultSpan::kOnce, FaultSpan::kUntilCleared}) {
@@ -235,9 +234,9 @@ TEST(DiskFaults, AtEveryCallNothingAcknowledgedIsLost) {
              tally.calls, tally.stops, tally.refused_starts, survived);
 }
 
-// Of which directory, and whatever for: nobody goes on with names that may be lost. (Where the
-// preparation of a segment was given up that nobody needs, whoever syncs next hears of it.)
-TEST(DiskFaults, ADirectoryThatCannotBeSyncedEndsTheProcess) {
+// The process must not continue with directory entries that may be lost, whichever directory
+// failed. (If an unneeded preallocation was abandoned, the next sync reports the error.)
+TEST(DiskFaults, DirectorySyncFailureStopsProcess) {
   for (const bool boot : {true, false}) {
     std::uint64_t calls = 0;
     std::uint64_t ended = 0;
@@ -253,8 +252,8 @@ TEST(DiskFaults, ADirectoryThatCannotBeSyncedEndsTheProcess) {
   }
 }
 
-// Nobody else is needed to read it again.
-TEST(DiskFaults, AGroupThatCouldNotBeReadAtTheStartServesAMomentLater) {
+// The retry needs no other replica.
+TEST(DiskFaults, GroupUnreadableAtStartupRecoversLater) {
   Cell cell = make_cell();
   cell.logs.repair = repair_segmented_log({});
   Known known;
@@ -287,7 +286,7 @@ class FullDisk : public ::testing::Test {
     for (int i = 0; i < 3; ++i) ASSERT_TRUE(client->append(5000));
     cell.disk->set_capacity(cell.disk->used_bytes() + free);
   }
-  // What a full disk owes to everybody.
+  // Checks the guarantees that hold on a full disk.
   void expect_only_appends_refused(std::size_t bytes) {
     for (int i = 0; i < 1000 && client->append(bytes); ++i) {
     }
@@ -314,7 +313,7 @@ class FullDisk : public ::testing::Test {
   std::optional<Client> client;
 };
 
-TEST_F(FullDisk, RefusesLargeAppendsOnlyAndHeals) {
+TEST_F(FullDisk, RejectsOnlyLargeAppendsAndRecovers) {
   for (std::uint64_t free = 0; free <= 40 * kBlock; free += (full_stress() ? 1 : 5) * kBlock) {
     SCOPED_TRACE(free);
     cell = make_cell();
@@ -327,7 +326,7 @@ TEST_F(FullDisk, RefusesLargeAppendsOnlyAndHeals) {
 }
 
 // Small records fill a segment to its very end.
-TEST_F(FullDisk, RefusesSmallAppendsOnlyAndHeals) {
+TEST_F(FullDisk, RejectsOnlySmallAppendsAndRecovers) {
   for (std::uint64_t free = 0; free <= 40 * kBlock; free += (full_stress() ? 1 : 10) * kBlock) {
     SCOPED_TRACE(free);
     cell = make_cell();
@@ -339,10 +338,10 @@ TEST_F(FullDisk, RefusesSmallAppendsOnlyAndHeals) {
   }
 }
 
-TEST_F(FullDisk, TakesDeletionsAndRefusesWhatIsTooMuch) {
+TEST_F(FullDisk, AcceptsDeletionAfterTrimsExhaustReserve) {
   fill(0);
   expect_only_appends_refused(20);
-  // Trims end before the node's own last reserve does: refused, and not the end of the process.
+  // Trims are rejected before the node's last reserve is used up, so the process survives.
   std::uint64_t before = 11;
   while (client->trim(before) && before < 500) ++before;
   EXPECT_GT(before, 20U);

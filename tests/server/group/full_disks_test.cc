@@ -1,5 +1,5 @@
-// Groups whose nodes all run out of room at once, as equal disks do, and what else a group must
-// live through while it serves: a change of members among appends, readers that wait at a follower.
+// Tests groups whose disks all fill at once, as equally sized disks do. Also covers membership
+// changes between appends, and readers that wait on a follower.
 
 #include <gtest/gtest.h>
 
@@ -35,8 +35,8 @@ using testing::kElectionUs;
 using testing::make_batch;
 using testing::read_request;
 
-// Else nobody could ever make room again.
-TEST_F(ClusterTest, FullDisksTakeANewLeaderAndTrims) {
+// Otherwise space could never be freed.
+TEST_F(ClusterTest, FullDisksAllowElectionAndTrims) {
   serve();
   ASSERT_TRUE(settle());
   for (std::size_t i = 0; i < cluster.size(); ++i) {
@@ -68,14 +68,14 @@ TEST_F(ClusterTest, FullDisksTakeANewLeaderAndTrims) {
   EXPECT_TRUE(settle());
 }
 
-// To take entries back needs another segment.
-TEST_F(ClusterTest, ATruncationWithoutRoomWaitsUntilThereIsSome) {
+// Truncating the log needs a new segment.
+TEST_F(ClusterTest, TruncationWaitsForDiskSpace) {
   serve();
   ASSERT_TRUE(settle());
   const std::size_t old = *cluster.leader(kData);
   cluster.cut_off(old);
   (void)cluster.node(old).send(append_request(stream, 0), make_batch(1, {}));
-  // Until an idle log has given back its prepared segment.
+  // Wait until the idle log releases its preallocated segment.
   cluster.advance(15'000'000);
   ASSERT_NE(cluster.leader(kData), old);
   ASSERT_TRUE(append(1));
@@ -93,7 +93,7 @@ TEST_F(ClusterTest, ATruncationWithoutRoomWaitsUntilThereIsSome) {
   expect_same_bytes();
 }
 
-TEST(FullDiskSnapshotFiles, AnImageThatFoundNoRoomTakesNone) {
+TEST(FullDiskSnapshotFiles, FailedSnapshotFileLeavesNoFiles) {
   jepsen::SimDisk disk({.capacity_bytes = std::uint64_t{64} << 10U});
   const auto root = disk.root();
   auto writer = storage::SnapshotFileWriter::create(*root, {.applied = {.index = Index(7)}});
@@ -105,8 +105,8 @@ TEST(FullDiskSnapshotFiles, AnImageThatFoundNoRoomTakesNone) {
   EXPECT_TRUE(disk.files().empty());
 }
 
-// Its entry comes first, and so does its time.
-TEST_F(ClusterTest, AnEntryRightBehindAChangeOfMembersFollowsIt) {
+// The membership change comes first in both index and append time.
+TEST_F(ClusterTest, EntryAfterMembershipChangeIsOrderedAfterIt) {
   serve();
   ASSERT_TRUE(settle());
   const std::size_t other = (*cluster.leader(kData) + 1) % cluster.size();
@@ -121,8 +121,8 @@ TEST_F(ClusterTest, AnEntryRightBehindAChangeOfMembersFollowsIt) {
   expect_same_bytes();
 }
 
-// Only the leader ends an idle time: whoever waits for that elsewhere would wait for ever.
-TEST_F(ClusterTest, AReaderThatNeedsTheTimeClosedIsSentToTheLeader) {
+// Only the leader closes time, so a reader on a follower would wait forever.
+TEST_F(ClusterTest, ReadThatClosesTimeIsRedirectedToLeader) {
   serve();
   ASSERT_TRUE(settle());
   const std::size_t leads = *cluster.leader(kData);

@@ -1,4 +1,4 @@
-// Who leads a group when nothing is wrong.
+// Tests the preferred leader of a healthy group.
 
 #include <gtest/gtest.h>
 
@@ -26,7 +26,7 @@ class Spread : public ClusterTest {
     while (cluster.cell(node).self != wanted) ++node;
     return node;
   }
-  // Somebody else than `node` leads.
+  // Moves leadership to a node other than `node`.
   [[nodiscard]] bool take_from(std::size_t node) {
     const std::size_t other = (node + 1) % cluster.size();
     return cluster.wait([&] {
@@ -39,7 +39,7 @@ class Spread : public ClusterTest {
   }
 };
 
-TEST(PreferredLeader, EveryVoterIsPreferredByAsManyGroups) {
+TEST(PreferredLeader, SpreadsGroupsEvenlyOverVoters) {
   raft::Membership members;
   for (const std::uint32_t node : {1U, 2U, 3U}) {
     members.voters.push_back({.node = NodeId(node), .incarnation = NodeIncarnation(7)});
@@ -49,7 +49,7 @@ TEST(PreferredLeader, EveryVoterIsPreferredByAsManyGroups) {
   }
 }
 
-TEST_F(Spread, APreferredLeaderThatIsReadyLeadsAfterAPauseThatDoubles) {
+TEST_F(Spread, PreferredLeaderReturnsWithExponentialBackoff) {
   serve();
   const std::size_t wanted = preferred();
   for (const std::int64_t pause : {30, 60}) {
@@ -62,7 +62,7 @@ TEST_F(Spread, APreferredLeaderThatIsReadyLeadsAfterAPauseThatDoubles) {
   EXPECT_TRUE(append(1));
 }
 
-TEST_F(Spread, APreferredLeaderThatIsDownIsWaitedFor) {
+TEST_F(Spread, PreferredLeaderReturnsAfterRestart) {
   serve();
   const std::size_t wanted = preferred();
   ASSERT_TRUE(take_from(wanted));

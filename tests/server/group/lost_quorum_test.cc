@@ -1,5 +1,5 @@
-// Groups that lost a majority of their voters for ever: recovered on what is left, whatever crashes
-// meanwhile; and those that were lost come back.
+// Tests recovery of groups that permanently lost a majority of voters, including crashes during
+// recovery and the return of lost nodes.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -53,7 +53,7 @@ const SegmentStoreOptions kSegments{.segment_bytes_min = 64 << 10, .segment_byte
 
 using SurvivorsByGroup = std::map<GroupId, std::vector<raft::Survivor>>;
 
-// A data directory that nobody serves.
+// A data directory opened offline.
 class Opened {
  public:
   explicit Opened(jepsen::SimDisk& disk, storage::MemoryStateStore& store) : root_(disk.root()) {
@@ -124,7 +124,7 @@ class LostQuorum {
     return bytes;
   }
 
-  // What the nodes that are left say, as it arrives after a way as text.
+  // Returns the reports of the surviving nodes, checking that they round-trip as text.
   SurvivorsByGroup facts_of(const std::vector<std::size_t>& left) {
     SurvivorsByGroup facts;
     for (const std::size_t i : left) {
@@ -139,7 +139,7 @@ class LostQuorum {
     }
     return facts;
   }
-  // One node's part, in every group. False: it was done before.
+  // Recovers all groups on one node. Returns false if that was already done.
   Result<bool> recover_on(std::size_t i, const SurvivorsByGroup& facts) {
     return recover(*cluster.cell(i).disk, *cluster.cell(i).store, i, facts);
   }
@@ -158,7 +158,7 @@ class LostQuorum {
     }
     return anything;
   }
-  // Of the data group's log on node `i`: the segment that is appended to.
+  // Deletes the active segment of the data group's log on node `i`.
   void lose_active_segment(std::size_t i) {
     std::string found;
     for (const auto& file : cluster.cell(i).disk->files()) {
@@ -180,7 +180,7 @@ class LostQuorum {
   std::uint64_t stream = 0;
 };
 
-// The third node hears nothing of one group while shard 0 moves, and is the only one that is left.
+// The third node misses all messages of one group while shard 0 moves, and is the only survivor.
 class ForgottenMove : public ::testing::Test {
  protected:
   void play(bool old_group_forgets, bool metadata_forgets) {
@@ -231,9 +231,9 @@ class ForgottenMove : public ::testing::Test {
   std::optional<testing::InternalClients> clients;
 };
 
-TEST_F(ForgottenMove, AGroupThatHasForgottenItsSealTakesNoAppend) {
+TEST_F(ForgottenMove, GroupThatLostItsSealRejectsAppends) {
   ASSERT_NO_FATAL_FAILURE(play(true, true));
-  // The catalogue has not heard of the new section again yet.
+  // The metadata group has not yet rediscovered the new section.
   EXPECT_THAT(append(kData, 1).failure().message(), HasSubstr("was recovered"));
   advance(15);
   EXPECT_EQ(append(kData, 1).append().base_offset(), 9U);
@@ -260,14 +260,14 @@ TEST_F(ForgottenMove, ATimeAmongLostRecordsFindsTheStartOfTheGap) {
   EXPECT_EQ(offset_at(after_gap), 5U);
 }
 
-TEST_F(ForgottenMove, AGroupThatHasForgottenItsSectionOpensItAgain) {
+TEST_F(ForgottenMove, GroupThatLostItsSectionReopensIt) {
   ASSERT_NO_FATAL_FAILURE(play(false, false));
   advance(15);
   EXPECT_EQ(append(kData, 1).append().base_offset(), 5U);
   EXPECT_EQ(read(0).read().next_offset(), 5U);
 }
 
-TEST(LostQuorum, ThreeReplicasLoseTwoAndOneGoesOn) {
+TEST(LostQuorum, RecoversWithOneOfThreeReplicas) {
   LostQuorum trial(3);
   SimCluster& cluster = trial.cluster;
   trial.serve();
@@ -296,7 +296,7 @@ TEST(LostQuorum, ThreeReplicasLoseTwoAndOneGoesOn) {
   ASSERT_GT(after.size(), before.size());
   EXPECT_TRUE(std::equal(before.begin(), before.end(), after.begin())) << "nothing is lost";
 
-  // The lost ones come back, and are a majority of what they know.
+  // The lost nodes return, and form a majority of their old configuration.
   ASSERT_TRUE(cluster.start(1));
   ASSERT_TRUE(cluster.start(2));
   cluster.advance(30'000'000);
@@ -310,7 +310,7 @@ TEST(LostQuorum, ThreeReplicasLoseTwoAndOneGoesOn) {
   }
   EXPECT_EQ(cluster.leader(kData), 0U);
   ASSERT_TRUE(trial.append(1));
-  // What they were told they do not forget.
+  // They remember the recovery across a restart.
   for (const std::size_t old : {1U, 2U}) cluster.kill(old);
   cluster.cut_off(0);
   ASSERT_TRUE(cluster.start(1));
@@ -321,7 +321,7 @@ TEST(LostQuorum, ThreeReplicasLoseTwoAndOneGoesOn) {
   }
 }
 
-TEST(LostQuorum, FiveReplicasLoseThreeAndTwoGoOnWithTheLongerLog) {
+TEST(LostQuorum, RecoversWithTwoOfFiveReplicasUsingLongerLog) {
   LostQuorum trial(5);
   SimCluster& cluster = trial.cluster;
   trial.serve();
@@ -367,8 +367,9 @@ TEST(LostQuorum, FiveReplicasLoseThreeAndTwoGoOnWithTheLongerLog) {
   EXPECT_EQ(trial.bytes_of(seed), trial.bytes_of(other));
 }
 
-// A survivor that wrote the number down does not help those that come back before the seed does.
-TEST(LostQuorum, ASurvivorHelpsNoMajorityOfThePast) {
+// A survivor that recorded the recovery number must not support lost nodes that return before the
+// seed.
+TEST(LostQuorum, SurvivorDoesNotJoinStaleMajority) {
   LostQuorum trial(5);
   SimCluster& cluster = trial.cluster;
   trial.serve();
@@ -388,9 +389,9 @@ TEST(LostQuorum, ASurvivorHelpsNoMajorityOfThePast) {
   EXPECT_TRUE(cluster.leader(kData) == seed || cluster.leader(kData) == other);
 }
 
-// One of five did its part, then the lost disks turn up: no log has the recovery, so that whoever
-// has written it down keeps it to itself, and the others are a majority.
-TEST(LostQuorum, ARecoveryThatWasBrokenOffSilencesNobodyElse) {
+// One node of five is recovered, then the lost disks return. No log contains the recovery, so that
+// node must not spread it, and the others form a majority.
+TEST(LostQuorum, AbortedRecoveryDoesNotBlockOtherNodes) {
   LostQuorum trial(5);
   SimCluster& cluster = trial.cluster;
   trial.serve();
@@ -416,7 +417,7 @@ TEST(LostQuorum, ARecoveryThatWasBrokenOffSilencesNobodyElse) {
   }
 }
 
-TEST(LostQuorum, FactsThatAreOldAreRefused) {
+TEST(LostQuorum, RejectsStaleSurvivorReport) {
   LostQuorum trial(3);
   trial.serve();
   ASSERT_TRUE(trial.same_applied());
@@ -433,10 +434,9 @@ TEST(LostQuorum, FactsThatAreOldAreRefused) {
   EXPECT_THAT(done.error().message(), HasSubstr("changed since"));
 }
 
-// Four of seven are lost and come back as a group of the past. A survivor that does not know any
-// more how far its log went asks them: their word would cost what the others have acknowledged with
-// it.
-TEST(LostQuorum, ADamagedSurvivorTakesNoWordOfALeaderOfThePast) {
+// Four of seven nodes are lost and return as a stale group. A survivor that lost the end of its log
+// queries them. Trusting their reply would lose entries that it acknowledged.
+TEST(LostQuorum, CorruptSurvivorIgnoresStaleLeader) {
   LostQuorum trial(7);
   SimCluster& cluster = trial.cluster;
   trial.serve();
@@ -462,7 +462,7 @@ TEST(LostQuorum, ADamagedSurvivorTakesNoWordOfALeaderOfThePast) {
   cluster.advance(10'000'000);
   ASSERT_TRUE(cluster.start(behind));
   cluster.advance(30'000'000);
-  // With the one that has it all the damaged one becomes whole.
+  // The corrupt replica is repaired from the one that has all entries.
   ASSERT_TRUE(cluster.start(leads));
   cluster.advance(30'000'000);
   ASSERT_TRUE(trial.append(1));
@@ -471,8 +471,7 @@ TEST(LostQuorum, ADamagedSurvivorTakesNoWordOfALeaderOfThePast) {
   EXPECT_TRUE(std::equal(acknowledged.begin(), acknowledged.end(), after.begin()));
 }
 
-// Power goes at every call that changes the disk: the old state or the new one, and done in the
-// end.
+// Cuts power at every disk-modifying call. The recovery is atomic, and a retry completes it.
 TEST(LostQuorum, ACrashLeavesTheOldStateOrTheNewOne) {
   LostQuorum trial(3);
   trial.serve();
@@ -514,7 +513,7 @@ TEST(LostQuorum, ACrashLeavesTheOldStateOrTheNewOne) {
   EXPECT_GT(new_states, 3U);
 }
 
-TEST(LostQuorum, NoDataDirectoryIsMade) {
+TEST(LostQuorum, DoesNotCreateDataDirectory) {
   jepsen::SimDisk disk;
   storage::MemoryStateStore store;
   const Opened opened(disk, store);
@@ -523,7 +522,7 @@ TEST(LostQuorum, NoDataDirectoryIsMade) {
   EXPECT_EQ(disk.operations(), 0U);
 }
 
-TEST(RecoveryReportTest, ALineThatWasChangedIsRefused) {
+TEST(RecoveryReportTest, RejectsModifiedLine) {
   const raft::Survivor survivor{
       .self = {.node = NodeId(3), .incarnation = NodeIncarnation(0xABC)},
       .group = GroupIncarnation(0xDEF),

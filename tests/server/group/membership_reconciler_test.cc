@@ -1,4 +1,4 @@
-// The steps from the members that a group has to those that it should have.
+// Tests the steps from a group's current membership to its desired one.
 
 #include "server/group/membership_reconciler.h"
 
@@ -38,8 +38,8 @@ TEST(MembershipReconciler, NewNodesBeginAsLearners) {
   for (const auto& change : changes) EXPECT_EQ(change.role, raft::MemberRole::kLearner);
 }
 
-// It was moved away from node 3 and back, before the group had followed.
-TEST(MembershipReconciler, AReplicaThatIsAMemberIsAsGoodAsANewOneOnTheSameNode) {
+// The replica was moved off node 3 and back before the group applied the change.
+TEST(MembershipReconciler, KeepsExistingMemberOnSameNode) {
   const ReplicaId recreated{.node = NodeId(3), .incarnation = NodeIncarnation(77)};
   const DesiredMembers wanted{.voters = {replica(1), replica(2), recreated}, .learners = {}};
   const raft::Membership before{.voters = {replica(1), replica(2), replica(3)}};
@@ -48,7 +48,7 @@ TEST(MembershipReconciler, AReplicaThatIsAMemberIsAsGoodAsANewOneOnTheSameNode) 
   EXPECT_EQ(keep_members(wanted, after, {}).voters.back(), recreated);
 }
 
-TEST(MembershipReconciler, OfTwoNodesOneVotes) {
+TEST(MembershipReconciler, TwoNodesHaveOneVoter) {
   const raft::Membership two{.voters = {replica(1)}, .learners = {replica(2)}};
   EXPECT_TRUE(next(two, {replica(1), replica(2)}, {peer(2, 1000)}).empty());
 }
@@ -63,15 +63,15 @@ TEST(MembershipReconciler, OneGrowsToThreeVotersAtOnceWhenBothHaveCaughtUp) {
   for (const auto& change : changes) EXPECT_EQ(change.role, raft::MemberRole::kVoter);
 }
 
-// The group has so few entries that nobody lacks too many.
-TEST(MembershipReconciler, WhoNeverRepliedGetsNoVote) {
+// The log is so short that no learner exceeds the lag limit.
+TEST(MembershipReconciler, DoesNotPromoteLearnerThatNeverReplied) {
   const raft::Membership now{.voters = {replica(1)}, .learners = {replica(2), replica(3)}};
   const std::vector<raft::PeerStatus> peers = {peer(2, 10), peer(3, 0)};
   const DesiredMembers wanted{.voters = {replica(1), replica(2), replica(3)}, .learners = {}};
   EXPECT_TRUE(next_member_changes(now, wanted, peers, Index(10), kLagMax).empty());
 }
 
-TEST(MembershipReconciler, ALostVoterKeepsItsSeatUntilItsSuccessorVotes) {
+TEST(MembershipReconciler, KeepsLostVoterUntilReplacementIsPromoted) {
   const std::vector<ReplicaId> wanted = {replica(1), replica(2), replica(4)};
   const raft::Membership before{.voters = {replica(1), replica(2), replica(3)}};
   const auto first = next(before, wanted, {peer(2, 1000), peer(3, 0, false)});
@@ -90,7 +90,7 @@ TEST(MembershipReconciler, ALostVoterKeepsItsSeatUntilItsSuccessorVotes) {
   EXPECT_EQ(last[1].role, raft::MemberRole::kNone);
 }
 
-TEST(MembershipReconciler, AReplicaStaysIfItsNodeIsChosenAgainBeforeItHasLeft) {
+TEST(MembershipReconciler, KeepsReplicaIfItsNodeIsChosenAgain) {
   const raft::Membership now{.voters = {replica(1), replica(2), replica(3)}};
   const ReplicaId again{.node = NodeId(3), .incarnation = NodeIncarnation(30)};
   EXPECT_TRUE(next(now, {replica(1), replica(2), again}, {peer(2, 1000), peer(3, 1000)}).empty());
@@ -106,7 +106,7 @@ TEST(MembershipReconciler, AReplicaStaysIfItsNodeIsChosenAgainBeforeItHasLeft) {
   EXPECT_EQ(changes[0].replica, again);
 }
 
-TEST(MembershipReconciler, NobodyGoesWhileTheCatalogueNamesFewerThanThree) {
+TEST(MembershipReconciler, RemovesNoVoterIfFewerThanThreeAreDesired) {
   const raft::Membership now{.voters = {replica(1), replica(2), replica(3)}};
   EXPECT_TRUE(next(now, {replica(1), replica(2)}, {peer(2, 1000)}).empty());
 }

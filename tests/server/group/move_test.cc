@@ -1,4 +1,4 @@
-// Shards that move between groups, by hand and by the balance, on whole nodes.
+// Tests manual and automatic shard moves between groups on simulated nodes.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -116,7 +116,7 @@ class Moves : public ::testing::Test {
   GroupId first, other;
 };
 
-TEST_F(Moves, AShardContinuesElsewhereAndBackAndIsReadAsOne) {
+TEST_F(Moves, ShardMovedAwayAndBackIsReadAsOneSequence) {
   ASSERT_NO_FATAL_FAILURE(serve());
   const TimeUs early = append(3).append_time_us();
   const wire::MoveShardReply done = move(other).response.shards().move();
@@ -149,7 +149,7 @@ TEST_F(Moves, ACursorOfAnotherHistoryIsRefusedAtTheBeginningOfASection) {
   EXPECT_EQ(code_of(inner().call(leader(other), request)), Errc::kOtherHistory);
 }
 
-TEST_F(Moves, TheOldGroupSendsClientsOnWithoutNamingALeaderForItself) {
+TEST_F(Moves, OldGroupRedirectsClientsToNewGroup) {
   ASSERT_NO_FATAL_FAILURE(serve());
   ASSERT_NE(leader(first), leader(other));
   ASSERT_NO_FATAL_FAILURE(bounce());
@@ -160,7 +160,7 @@ TEST_F(Moves, TheOldGroupSendsClientsOnWithoutNamingALeaderForItself) {
   EXPECT_FALSE(refusal.has_leader());
 }
 
-TEST_F(Moves, ARepeatedBatchIsKnownInTheNewGroup) {
+TEST_F(Moves, NewGroupDetectsDuplicateBatch) {
   ASSERT_NO_FATAL_FAILURE(serve());
   wire::Request request;
   request.mutable_init_producer();
@@ -188,7 +188,7 @@ TEST_F(Moves, TheSealWakesAWaitingReader) {
   EXPECT_EQ(waiting->value_or(ServiceReply()).response.failure().group(), other.value());
 }
 
-TEST_F(Moves, AppendsContinueBeforeTheCatalogueKnows) {
+TEST_F(Moves, AppendsContinueBeforeMetadataIsUpdated) {
   ASSERT_NO_FATAL_FAILURE(serve());
   append(2);
   inner().loses = [](const wire::Request& request) { return request.group() == 0; };
@@ -204,7 +204,7 @@ TEST_F(Moves, AppendsContinueBeforeTheCatalogueKnows) {
   EXPECT_EQ(group(), other);
 }
 
-TEST_F(Moves, TrimsGoThroughTheSectionsAndMakeRoomForMore) {
+TEST_F(Moves, TrimSpansSectionsAndAllowsFurtherMoves) {
   ASSERT_NO_FATAL_FAILURE(serve());
   for (int i = 0; i < 8; ++i) {
     append(2);
@@ -224,7 +224,7 @@ TEST_F(Moves, TrimsGoThroughTheSectionsAndMakeRoomForMore) {
   EXPECT_THAT(bases(0, 5), ElementsAre(4, 6, 8, 10, 12, 14));
 }
 
-TEST_F(Moves, WhatCannotMoveIsRefusedInASentence) {
+TEST_F(Moves, RejectsInvalidMovesWithExplanation) {
   ASSERT_NO_FATAL_FAILURE(serve());
   const auto why = [this](const std::string& name, std::uint32_t shard, std::uint32_t to) {
     return ask(testing::move_request(name, shard, GroupId(to))).response.failure().message();
@@ -274,7 +274,7 @@ class Balance : public Moves {
   std::vector<std::uint32_t> busy;
 };
 
-TEST_F(Balance, SaysWhatItWouldDoThenDoesItAndStops) {
+TEST_F(Balance, ReportsPlanThenRebalancesAndStops) {
   ASSERT_NO_FATAL_FAILURE(serve(32));
   load_for(30);
   ASSERT_EQ(busy.size(), 4U);
@@ -356,7 +356,7 @@ TEST_F(Balance, APlanOfMoreThan300MovesIsMarkedAsPartial) {
   EXPECT_THAT(beyond.warnings(), Contains(remark));
 }
 
-TEST_F(Balance, WithdrawsAMoveThatDoesNotHappen) {
+TEST_F(Balance, WithdrawsStalledMove) {
   ASSERT_NO_FATAL_FAILURE(serve());
   int offers = 0;
   inner().loses = [&offers](const wire::Request& request) {

@@ -1,5 +1,5 @@
-// When the replicas of a silent node are replaced. One node at a time, and only after it was silent
-// for a whole GroupHostDeps::replace_after_us. Also drains, and shrinking to one node.
+// Tests replacing the replicas of unresponsive nodes: one node at a time, and only after
+// GroupHostDeps::replace_after_us without contact. Also covers drains and shrinking to one node.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -59,7 +59,7 @@ class ReplicaAllocatorTest : public ClusterTest {
     }));
     cluster.advance(10 * kSecond);
   }
-  // Each node tells the leader of group 0 its address, as with each connection.
+  // Reports each node's address to the metadata leader, as a new connection does.
   void greet() {
     const auto leader = cluster.leader(kMetaGroup);
     if (!leader) return;
@@ -83,14 +83,14 @@ class ReplicaAllocatorTest : public ClusterTest {
     return nodes;
   }
   bool has_replica(std::size_t node) { return std::ranges::count(replicas(), node) > 0; }
-  // A node with a replica of the data group that does not lead group 0.
+  // Returns a node that has a replica of the data group and is not the metadata leader.
   std::size_t victim() {
     const std::vector<std::size_t> nodes = replicas();
     return nodes.front() == cluster.leader(kMetaGroup) ? nodes.back() : nodes.front();
   }
 
   using Meta = std::function<void(MetaGroup&, std::int64_t deadline, Reply<Done>)>;
-  // Runs a command on the leader of group 0. Returns "ok", or the message of the refusal.
+  // Runs a command on the metadata leader. Returns "ok" or the error message.
   std::string command(const Meta& send) {
     const auto outcome = std::make_shared<std::string>();
     EXPECT_TRUE(cluster.wait([&] {
@@ -141,7 +141,7 @@ class ReplicaAllocatorTest : public ClusterTest {
     }
     return nullptr;
   }
-  // The node that the catalogue has chosen since it named `before`.
+  // Waits for the metadata to assign a node that is not in `before`, and returns it.
   std::size_t newcomer(const std::vector<std::size_t>& before) {
     std::vector<std::size_t> added;
     EXPECT_TRUE(cluster.wait([&] {
@@ -152,11 +152,11 @@ class ReplicaAllocatorTest : public ClusterTest {
   }
 };
 
-TEST_F(ReplicaAllocatorTest, ANodeThatIsAwayNowAndThenKeepsItsReplicas) {
+TEST_F(ReplicaAllocatorTest, IntermittentlyUnreachableNodeKeepsReplicas) {
   ASSERT_NO_FATAL_FAILURE(begin());
   const std::vector<std::size_t> before = replicas();
   const std::size_t away = victim();
-  // Together it is away for longer than the limit.
+  // The total downtime exceeds the limit.
   for (int i = 0; i < 3; ++i) {
     cluster.cut_off(away);
     cluster.advance(kReplaceAfter * 6 / 10);
@@ -171,8 +171,8 @@ TEST_F(ReplicaAllocatorTest, ANodeThatIsAwayNowAndThenKeepsItsReplicas) {
   EXPECT_EQ(replicas().size(), kReplicasPerGroup);
 }
 
-// Or the cluster could help itself only once.
-TEST_F(ReplicaAllocatorTest, ANodeThatWasReplacedDoesNotKeepTheNextOneFromIt) {
+// Otherwise the cluster could replace only one node.
+TEST_F(ReplicaAllocatorTest, ReplacedNodeDoesNotBlockNextReplacement) {
   ASSERT_NO_FATAL_FAILURE(begin());
   const std::size_t first = victim();
   cluster.cut_off(first);
@@ -206,7 +206,7 @@ TEST_F(DrainTest, AReplicaWhoseTargetDiesGoesToAnotherNode) {
   ASSERT_TRUE(cluster.wait([&] { return replica_of(drained) == nullptr; }));
   const std::vector<std::size_t> after = replicas();
   EXPECT_FALSE(has_replica(target));
-  // The balance does not return the replica to the idle, dead node.
+  // Rebalancing does not return the replica to the idle, dead node.
   cluster.advance(60 * kSecond);
   EXPECT_EQ(replicas(), after);
 }
@@ -239,11 +239,11 @@ TEST_F(FourNodes, ADelayedLeaveReplyDoesNotDeleteAReplicaThatVotesAgain) {
   ASSERT_EQ(drain(node), "ok");
   ASSERT_TRUE(cluster.wait([&] { return !delayed.empty(); }));
   ASSERT_EQ(drain(node, false), "ok");
-  // The balance may have returned the replica already.
+  // Rebalancing may have returned the replica already.
   const std::vector<std::size_t> holders = replicas();
   ASSERT_EQ(drain(holders.front() == node ? holders.back() : holders.front()), "ok");
   ASSERT_TRUE(cluster.wait([&] { return has_replica(node); }));
-  // A leader whose catalogue is a moment old adds the old replica again, and the group keeps it.
+  // A leader with slightly stale metadata adds the old replica again, and the group keeps it.
   const std::array again = {raft::MemberChange{.replica = old, .role = raft::MemberRole::kLearner}};
   ASSERT_TRUE(cluster.wait(
       [&] { return data_leader() != nullptr && data_leader()->change_membership(again); }));

@@ -1,5 +1,5 @@
-// A node that runs short of something: it refuses what it cannot do, serves the rest, and goes on
-// by itself when there is enough again. What is short is never taken for a failed disk.
+// Tests a node that runs out of disk space or file descriptors. It rejects what it cannot do,
+// serves the rest, and recovers automatically. Exhaustion is never mistaken for a disk failure.
 
 #include <gtest/gtest.h>
 
@@ -49,7 +49,7 @@ class ResourceExhaustionTest : public ::testing::Test {
   }
   // Another program writes until nothing is left.
   void take_the_rest() { cell.disk->set_capacity(cell.disk->used_bytes()); }
-  // None: it was acknowledged.
+  // Returns the error code, or nullopt if the append was acknowledged.
   std::optional<Errc> append() {
     const auto pending =
         node->send(append_request(stream, 0), make_batch(1, {}, std::string(8000, 'x')));
@@ -98,8 +98,8 @@ class ResourceExhaustionTest : public ::testing::Test {
   std::uint64_t next = 0;
 };
 
-// Beside a program that takes every byte as soon as it is free.
-TEST_F(ResourceExhaustionTest, AKilledNodeStartsOnAFullDiskAndATrimGivesSpaceBackEveryTime) {
+// Another program consumes every byte as soon as it is freed.
+TEST_F(ResourceExhaustionTest, RestartsOnFullDiskAndTrimFreesSpace) {
   std::uint64_t first = 0;
   for (int round = 0; round < 8; ++round) {
     SCOPED_TRACE(round);
@@ -125,16 +125,16 @@ TEST_F(ResourceExhaustionTest, AKilledNodeStartsOnAFullDiskAndATrimGivesSpaceBac
   }
 }
 
-TEST_F(ResourceExhaustionTest, WithoutDescriptorsAppendsAreRefusedUntilThereAreSome) {
+TEST_F(ResourceExhaustionTest, RejectsAppendsWhileOutOfFileDescriptors) {
   for (int round = 0; round < 3; ++round) {
     SCOPED_TRACE(round);
     for (int i = 0; i < 30; ++i) ASSERT_EQ(append(), std::nullopt);
-    // So that old records are on the disk alone.
+    // Restart, so that old records are only on disk.
     node.reset();
     ASSERT_NO_FATAL_FAILURE(start());
     cell.disk->set_files_max(0);
     ASSERT_EQ(append_until_refused(), Errc::kTooManyFiles);
-    // What is not in memory has to wait.
+    // Reads from disk fail.
     EXPECT_EQ(code_of(node->call(read_request(stream, 0, 0))), Errc::kTooManyFiles);
     EXPECT_EQ(read_all(next - 1), next);
     node->world.advance(20 * kSecondUs);

@@ -1,5 +1,5 @@
-// A data directory is put back to an earlier copy, as docs/operating/running.md tells, while
-// clients live on: what the lost history gave out must not pass for something of the new one.
+// Rolls a data directory back to an earlier copy (docs/operating/running.md) while clients keep
+// running. IDs and positions from the lost history must not be valid in the new one.
 
 #include <gtest/gtest.h>
 
@@ -95,7 +95,7 @@ class RollbackTest : public ::testing::Test {
     return node->call(request);
   }
 
-  // How far the clock moves on between two lives.
+  // How far the clock advances at each restart.
   TimeUs way_back_us = 1'000'000;
   Cell cell;
   std::unique_ptr<SimNode> node;
@@ -103,7 +103,7 @@ class RollbackTest : public ::testing::Test {
   storage::MemoryStateStore copied_store;
 };
 
-TEST_F(RollbackTest, NoHistoryGivesOutTheIdsOfAnother) {
+TEST_F(RollbackTest, DoesNotReuseIdsOfLostHistory) {
   way_back_us = 1;
   new_producer();
   create("before");
@@ -143,7 +143,7 @@ TEST_F(RollbackTest, AProducerOfALostHistoryIsRefused) {
   EXPECT_EQ(code_of(batch(lost, 3)), Errc::kUnknownProducer);
 }
 
-TEST_F(RollbackTest, AReaderOfALostHistoryIsRefusedWhateverTheLogHasGrownTo) {
+TEST_F(RollbackTest, RejectsReaderOfLostHistoryAsLogGrows) {
   const std::uint64_t stream = create("app");
   const std::string text(4000, 'x');
   const auto fill = [&](int batches) {
@@ -154,7 +154,7 @@ TEST_F(RollbackTest, AReaderOfALostHistoryIsRefusedWhateverTheLogHasGrownTo) {
   fill(20);
   copy();
   fill(20);
-  // By offset: what a reader knows that has read so far. Places lie at the ends of batches.
+  // Maps offsets to the append time that a reader holds at that position.
   std::map<std::uint64_t, TimeUs> places;
   for (std::uint64_t from = 0; from < 120;) {
     const auto answer = read(stream, from);

@@ -1,4 +1,4 @@
-// A limit on bytes counts for a whole stream, though its shards lie in several groups.
+// Tests size-based retention, whose limit covers a stream with shards in several groups.
 
 #include <gtest/gtest.h>
 
@@ -58,7 +58,7 @@ class Model {
   }
   // Another node leads the shard; the one before reports it for another second.
   void move(std::size_t shard, std::size_t node) { leaders_.at(shard) = node; }
-  // Another node leads group 0.
+  // Simulates a change of the metadata leader.
   void forget() {
     limits_.clear();
     for (StreamSizes& node : nodes_) node.resend_all();
@@ -134,7 +134,7 @@ std::vector<Batch> run_of(TimeUs first, std::size_t count, TimeUs step = 1) {
   return batches;
 }
 
-TEST(StreamSize, OneShardMayHaveAllOfIt) {
+TEST(StreamSize, OneShardMayUseEntireLimit) {
   Model model({{}, run_of(1, 50), {}, {}});
   model.settle(500);
   EXPECT_EQ(model.bytes(1), 500U);
@@ -150,15 +150,15 @@ TEST(StreamSize, EvenlySpreadRecordsStayEvenlySpread) {
 }
 
 // As when a producer without keys was started again, and got another shard.
-TEST(StreamSize, TheOldestOfTheStreamGoFirst) {
+TEST(StreamSize, DeletesOldestRecordsAcrossShardsFirst) {
   Model model({run_of(1, 60), run_of(1000, 80)});
   model.settle(1000);
   EXPECT_EQ(model.bytes(0), 200U);
   EXPECT_EQ(model.bytes(1), 800U);
 }
 
-// Messages are lost, shards and group 0 get other leaders, and records arrive.
-TEST(StreamSize, NoMoreGoesThanHasTo) {
+// Messages are lost, shard and metadata leaders change, and records arrive.
+TEST(StreamSize, DeletesNoMoreThanNecessary) {
   Random random(5, "sizes");
   for (int round = 0; round < 60; ++round) {
     SCOPED_TRACE(round);
@@ -192,8 +192,8 @@ net::SizeReport::Shard shard_of(std::uint32_t number, std::uint64_t bytes, net::
           .size = {.bytes = bytes, .oldest = {oldest}}};
 }
 
-// The leader of a shard answers nobody any more: its records do not count.
-TEST(StreamSize, ASilentShardTakesNothingFromTheOthers) {
+// The records of a shard whose leader stopped reporting do not count.
+TEST(StreamSize, UnreportedShardDoesNotCountTowardLimit) {
   StreamLimits limits;
   const auto limit = [](StreamId) { return std::optional<std::uint64_t>(100); };
   const net::OldChunk all{.last = 5, .bytes = 90, .one_batch = true};
@@ -205,7 +205,7 @@ TEST(StreamSize, ASilentShardTakesNothingFromTheOthers) {
 
 // Shard 0 may have deleted its records already, though its report is late. If older ones of shard 1
 // took their place, both would be gone.
-TEST(StreamSize, ADecisionStandsUntilItWasCarriedOut) {
+TEST(StreamSize, DecisionIsKeptUntilApplied) {
   StreamLimits limits;
   const auto cuts = [&] {
     const auto limit = [](StreamId) { return std::optional<std::uint64_t>(100); };
@@ -227,7 +227,7 @@ TEST(StreamSize, ADecisionStandsUntilItWasCarriedOut) {
 }
 
 // The newer section counts its records as deleted, but may delete them only after the older ones.
-TEST(StreamSize, AnOlderSectionThatReportsLateIsCutToo) {
+TEST(StreamSize, TrimsOlderSectionThatReportsLate) {
   StreamLimits limits;
   const auto limit = [](StreamId) { return std::optional<std::uint64_t>(100); };
   net::SizeReport::Shard newer = shard_of(10'000, 80, {.last = 90, .bytes = 80});
@@ -242,7 +242,7 @@ TEST(StreamSize, AnOlderSectionThatReportsLateIsCutToo) {
   EXPECT_TRUE(limits.decide(limit, 0).empty());
 }
 
-TEST(StreamSize, ALogThatCannotTellItsSizeLosesNothing) {
+TEST(StreamSize, UnknownLogSizeDeletesNothing) {
   const SizeView view{.start = Offset(0),
                       .next = Offset(9),
                       .bytes_below = [](Offset) { return std::nullopt; },
@@ -250,7 +250,7 @@ TEST(StreamSize, ALogThatCannotTellItsSizeLosesNothing) {
   EXPECT_TRUE(measure_shard(0, view).oldest.empty());
 }
 
-TEST(StreamSize, ANodeKeepsWhatWasAskedForInOneShard) {
+TEST(StreamSize, NodeRetainsUpToLimitInOneShard) {
   constexpr std::int64_t kLimit = 200'000;
   const SegmentStoreOptions options{.segment_bytes_min = std::size_t{64} << 10,
                                     .segment_bytes_max = std::size_t{64} << 10};

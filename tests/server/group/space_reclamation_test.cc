@@ -1,4 +1,4 @@
-// Space is given back: after trims, after deletions, and also when the node died in between.
+// Tests that disk space is reclaimed after trims and deletions, also across restarts.
 
 #include <gtest/gtest.h>
 
@@ -75,7 +75,7 @@ class SpaceTest : public ::testing::Test {
   std::unique_ptr<SimNode> node;
 };
 
-TEST_F(SpaceTest, OfTrimmedRecords) {
+TEST_F(SpaceTest, ReclaimsTrimmedRecords) {
   start();
   const auto stream = create("app");
   fill(stream);
@@ -90,12 +90,12 @@ TEST_F(SpaceTest, OfTrimmedRecords) {
   EXPECT_EQ(node->call(read_request(stream, 0, 60))->response.read().next_offset(), 64U);
 }
 
-TEST_F(SpaceTest, OfADeletedStreamAlsoAfterAKill) {
+TEST_F(SpaceTest, ReclaimsDeletedStreamAfterRestart) {
   start();
   const auto stream = create("app");
   fill(stream);
   remove("app");
-  // The checkpoint holds the deletion, the space is not given back yet.
+  // The checkpoint holds the deletion, but the space is not reclaimed yet.
   EXPECT_TRUE(node->stop());
   node.reset();
   start();
@@ -104,8 +104,8 @@ TEST_F(SpaceTest, OfADeletedStreamAlsoAfterAKill) {
   EXPECT_LE(bytes(), 3 * kSegment);
 }
 
-// What is dropped may be what makes the room.
-TEST_F(SpaceTest, AShardThatFindsNoneKeepsNoOtherFromBeingDropped) {
+// Dropping a shard may be what frees the space.
+TEST_F(SpaceTest, DropsShardEvenIfOpeningOthersLacksSpace) {
   start();
   const auto stream = create("app");
   cell.disk->set_capacity(cell.disk->used_bytes());
@@ -141,7 +141,7 @@ TEST_F(SpaceTest, AShardThatFindsNoneKeepsNoOtherFromBeingDropped) {
   node->world.run();
 }
 
-TEST_F(SpaceTest, ByRetentionOfBytes) {
+TEST_F(SpaceTest, ReclaimsRecordsBeyondSizeLimit) {
   start();
   const auto stream = create("app", 100'000);
   fill(stream);
@@ -152,7 +152,7 @@ TEST_F(SpaceTest, ByRetentionOfBytes) {
   EXPECT_GT(read->response.read().start_offset(), 40U);
 }
 
-TEST(RetentionLog, TheFirstLineSaysThatItMayNotBeTheLastOne) {
+TEST(RetentionLog, FirstReportAnnouncesHourlySummaries) {
   testing::ManualWorld world;
   const auto env = world.make_env();
   RetentionLog news(GroupId(1), *env, [](StreamId) { return "app"; });

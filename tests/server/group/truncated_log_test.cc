@@ -1,5 +1,5 @@
-// A log that ends below what a checkpoint or an image has applied is damaged, not torn: its group
-// is halted, and not a byte of it is changed.
+// A log that ends before the position of a checkpoint or snapshot file is corrupt, not torn. Its
+// group halts and the log is left unmodified.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -51,11 +51,11 @@ class TruncatedLogTest : public ::testing::Test {
       node.world.advance(1'000);
       ASSERT_TRUE(*pending && (*pending)->response.has_append());
     }
-    // Stops with a checkpoint and an image of everything.
+    // A clean stop writes a checkpoint and a snapshot file.
     ASSERT_TRUE(node.stop());
   }
 
-  // Spoils the last entry and forgets what was written after it, as a power cut may.
+  // Tears the last entry and zeroes everything after it, as a power failure may.
   void tear_the_last_entry() {
     std::vector<std::byte> bytes = cell.disk->contents(kActive);
     std::vector<std::size_t> entries;
@@ -97,14 +97,14 @@ TEST_F(TruncatedLogTest, ACheckpointAboveTheEndOfTheLogHaltsTheGroup) {
   expect_halted("the checkpoint proves that entry");
 }
 
-TEST_F(TruncatedLogTest, SoDoesAnImageWithoutACheckpoint) {
+TEST_F(TruncatedLogTest, SnapshotFileBeyondEndOfLogHaltsGroup) {
   *cell.store = storage::MemoryStateStore();
   tear_the_last_entry();
   expect_halted("the image");
 }
 
-// It may well be whole: by the time the disk reads it again, the tail would have been cut.
-TEST_F(TruncatedLogTest, AnImageThatTheDiskRefusesProvesItByItsName) {
+// The file may be intact, and by the time it is readable again the tail would have been truncated.
+TEST_F(TruncatedLogTest, NameOfUnreadableSnapshotFileHaltsGroup) {
   *cell.store = storage::MemoryStateStore();
   tear_the_last_entry();
   for (const auto& file : cell.disk->files()) {
@@ -115,8 +115,8 @@ TEST_F(TruncatedLogTest, AnImageThatTheDiskRefusesProvesItByItsName) {
   expect_halted("the name of the image");
 }
 
-// The same bytes without a witness are a torn write.
-TEST_F(TruncatedLogTest, WithoutEitherTheTailIsCutAndTold) {
+// Without a checkpoint or snapshot file, the same bytes are a torn write.
+TEST_F(TruncatedLogTest, TornTailIsTruncatedAndReported) {
   *cell.store = storage::MemoryStateStore();
   for (const auto& file : cell.disk->files()) {
     if (file.path.starts_with("images/1/")) cell.disk->put(file.path, {});

@@ -59,7 +59,7 @@ class Certificate(HttpCase):
         if warning is None:
             return self.assertNotIn("certificate", status.stdout)
         self.assertRegex(status.stdout, f"node 1: .*tls.certificate .* {warning} 2")
-        return self.assertEqual((self.folder / "log").read_text().count(node["certificate"]["trouble"]), 1)
+        return self.assertEqual((self.folder / "log").read_text().count(node["certificate"]["error"]), 1)
 
     def test_each_state_is_reported_and_renewal_clears_it(self):
         self.expect(-2, "expired at", valid=False)

@@ -84,8 +84,8 @@ def check(node, stream, lost):
 
 def main():
     # In a packed segment hurt() would not find the records.
-    os.environ["LOGD_PACK"] = "false"
-    os.environ["LOGD_FINDERS"] = "false"
+    os.environ["LOGD_COMPRESS_SEGMENTS"] = "false"
+    os.environ["LOGD_SEARCH_INDEX"] = "false"
     with tempfile.TemporaryDirectory() as root:
         node = Node(sys.argv[1], pathlib.Path(root))
         try:

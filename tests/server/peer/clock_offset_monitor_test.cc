@@ -1,4 +1,4 @@
-// Which clock is wrong, as far as the nodes can know.
+// Tests how nodes determine whose clock is wrong.
 
 #include "server/peer/clock_offset_monitor.h"
 
@@ -20,7 +20,7 @@ namespace {
 constexpr std::int64_t kSecond = 1'000'000;
 constexpr std::int64_t kHour = 3600 * kSecond;
 
-// Nodes whose clocks are ahead of the true time by so much, and messages that take a while.
+// Nodes with given offsets from the true time, which exchange delayed messages.
 class Clocks : public testing::Test {
  protected:
   void make(const std::vector<std::int64_t>& ahead_us) {
@@ -61,7 +61,7 @@ class Clocks : public testing::Test {
   std::vector<std::unique_ptr<ClockOffsetMonitor>> watches_;
 };
 
-TEST_F(Clocks, TheOneThatIsWrongIsNamedByAll) {
+TEST_F(Clocks, AllNodesIdentifyWrongClock) {
   make({0, kHour, 20'000});
   exchange();
   exchange();
@@ -72,7 +72,7 @@ TEST_F(Clocks, TheOneThatIsWrongIsNamedByAll) {
   EXPECT_NEAR(static_cast<double>(own(1)), kHour, 50'000);
   EXPECT_LT(own(0), 50'000);
 
-  // So that its records get the right time meanwhile.
+  // The node uses this offset to correct its append times.
   EXPECT_EQ(watches_[1]->own_error(now(1)), own(1));
   EXPECT_EQ(watches_[0]->own_error(now(0)), std::nullopt);
 
@@ -84,7 +84,7 @@ TEST_F(Clocks, TheOneThatIsWrongIsNamedByAll) {
   EXPECT_EQ(watches_[1]->own_error(now(1)), std::nullopt);
 }
 
-TEST_F(Clocks, ASecondIsTooMuch) {
+TEST_F(Clocks, ReportsOffsetAboveOneSecond) {
   make({0, 0, -kSecond - 100'000});
   exchange();
   exchange();
@@ -92,7 +92,7 @@ TEST_F(Clocks, ASecondIsTooMuch) {
   EXPECT_TRUE(lines(2).contains("behind those of the other nodes"));
 }
 
-TEST_F(Clocks, ASlowNetworkIsNoWrongClock) {
+TEST_F(Clocks, NetworkDelayIsNotReportedAsOffset) {
   make({0, 0, 0});
   for (int i = 0; i < 5; ++i) {
     exchange(4 * kSecond);
@@ -100,7 +100,7 @@ TEST_F(Clocks, ASlowNetworkIsNoWrongClock) {
   }
 }
 
-TEST_F(Clocks, OfTwoThatDifferBothMayBeWrong) {
+TEST_F(Clocks, TwoNodesCannotIdentifyWrongClock) {
   make({0, kHour});
   exchange();
   exchange();
@@ -112,7 +112,7 @@ TEST_F(Clocks, OfTwoThatDifferBothMayBeWrong) {
   EXPECT_EQ(watches_[0]->own_error(now(0)), std::nullopt) << "nobody knows which one is wrong";
 }
 
-TEST_F(Clocks, ANodeThatIsSilentSaysNothingAboutTheTime) {
+TEST_F(Clocks, IgnoresStaleReadings) {
   make({0, kHour});
   exchange();
   exchange();

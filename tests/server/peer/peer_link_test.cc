@@ -1,5 +1,5 @@
-// Connections that a node opens to others, over real sockets: what is sent before the other side
-// has shown its key.
+// Tests outbound peer connections over real sockets: what is sent before the peer has proved its
+// key.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -40,7 +40,7 @@ using ::testing::HasSubstr;
 
 constexpr NodeId kOther(2);
 
-// Reads a node's hello, and says nothing or only `reply`.
+// Reads a node's hello and sends only `reply`, which may be empty.
 class SilentSession final : public net::Session {
  public:
   explicit SilentSession(std::vector<std::byte> reply) : reply_(std::move(reply)) {}
@@ -161,7 +161,7 @@ TEST_F(PeerLinkTest, ANodeOfAnotherClusterGetsNoHello) {
   EXPECT_FALSE(guest());
 }
 
-TEST_F(PeerLinkTest, TheAttemptAfterAnotherKeyIsToldSo) {
+TEST_F(PeerLinkTest, RetryKnowsAboutKeyMismatch) {
   greet('b', [](const DialedNode& to) -> std::shared_ptr<const net::TlsClient> {
     if (to.had_other_key) return nullptr;
     return std::make_shared<const net::TlsClient>(*keys_of('a'));
@@ -171,7 +171,7 @@ TEST_F(PeerLinkTest, TheAttemptAfterAnotherKeyIsToldSo) {
 }
 
 // One of them may not know yet that the cluster has users.
-TEST_F(PeerLinkTest, ANodeThatRefusesPlainTextGetsProof) {
+TEST_F(PeerLinkTest, RetriesWithTlsIfPeerRejectsPlaintext) {
   wants_proof_ = true;
   greet('a', [](const DialedNode& to) -> std::shared_ptr<const net::TlsClient> {
     if (!to.wants_proof) return nullptr;
@@ -181,7 +181,7 @@ TEST_F(PeerLinkTest, ANodeThatRefusesPlainTextGetsProof) {
   EXPECT_EQ(report(), "");
 }
 
-TEST_F(PeerLinkTest, WhereNothingMayBeSentNothingIs) {
+TEST_F(PeerLinkTest, SendsNothingIfProtectionFails) {
   greet('a',
         [](const DialedNode&) { return fail(Errc::kPermissionDenied, "plain text is refused"); });
   ASSERT_TRUE(eventually([this] { return !report().empty(); }));
@@ -189,7 +189,7 @@ TEST_F(PeerLinkTest, WhereNothingMayBeSentNothingIs) {
   EXPECT_FALSE(guest());
 }
 
-TEST_F(PeerLinkTest, WithoutProtectionItIsPlainText) {
+TEST_F(PeerLinkTest, UsesPlaintextWithoutProtection) {
   greet('a', [](const DialedNode&) { return nullptr; });
   ASSERT_TRUE(eventually([this] { return guest().has_value(); }));
   EXPECT_FALSE(guest()->encrypted);

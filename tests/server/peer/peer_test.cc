@@ -1,4 +1,4 @@
-// Links between nodes without their sockets: who is let in, and in which order messages leave.
+// Tests peer links without sockets: admission, addresses and message order.
 
 #include <gtest/gtest.h>
 
@@ -66,7 +66,7 @@ net::PeerMessage entries(std::size_t bytes) {
               .body = raft::AppendEntries{.term = Term(1), .entries = {std::move(entry)}}}};
 }
 
-// Takes everything that waits, in pieces of at most `step` bytes, and cuts it into messages.
+// Drains the queue in chunks of at most `step` bytes and decodes the messages.
 std::vector<net::PeerMessage> drain(PeerQueue& queue, std::size_t step = 1000) {
   net::MessageReader reader(net::kPeerLimits);
   std::vector<net::PeerMessage> all;
@@ -99,7 +99,7 @@ bool is_heartbeat(const net::PeerMessage& message) {
   return std::holds_alternative<raft::Heartbeat>(raft.body);
 }
 
-TEST(PeerQueue, HeartbeatsOvertakeEntriesThatHaveNotBegunToLeave) {
+TEST(PeerQueue, HeartbeatsOvertakeQueuedEntries) {
   PeerQueue queue;
   for (int i = 0; i < 5; ++i) ASSERT_TRUE(queue.push(entries(100'000)));
   ASSERT_TRUE(queue.push(heartbeat()));
@@ -110,7 +110,7 @@ TEST(PeerQueue, HeartbeatsOvertakeEntriesThatHaveNotBegunToLeave) {
   EXPECT_TRUE(queue.empty());
 }
 
-TEST(PeerQueue, WhenFullItRefusesTheNewestAndKeepsHeartbeatsMoving) {
+TEST(PeerQueue, FullQueueRejectsEntriesButAcceptsHeartbeats) {
   PeerQueue queue;
   std::size_t taken = 0;
   while (queue.push(entries(8'000'000))) ++taken;
@@ -136,7 +136,7 @@ class PeerHello : public testing::Test {
   std::vector<net::NodeRoute> members = {one};
 };
 
-TEST_F(PeerHello, AMemberIsLetIn) {
+TEST_F(PeerHello, AcceptsMember) {
   const auto greeted = greet(one);
   ASSERT_TRUE(greeted) << greeted.error().describe();
   EXPECT_EQ(*greeted, one);
@@ -160,7 +160,7 @@ TEST_F(PeerHello, AnOldCopyIsRefused) {
   EXPECT_EQ(refused(greet(copy)), Errc::kCorrupt);
 }
 
-TEST_F(PeerHello, ANodeThatIsTooOldForTheClusterIsRefusedAtItsFirstHello) {
+TEST_F(PeerHello, RejectsOutdatedNodeAtFirstHello) {
   members[0].command_version = 3;
   net::NodeRoute joined{.replica = {.node = NodeId(3), .incarnation = NodeIncarnation(33)}};
   members.push_back(joined);
@@ -176,7 +176,7 @@ TEST_F(PeerHello, ANodeThatIsTooOldForTheClusterIsRefusedAtItsFirstHello) {
   EXPECT_TRUE(greet(one));
 }
 
-TEST(StartNumber, GoesOnAfterTheDamageOfOneFile) {
+TEST(StartNumber, SurvivesCorruptionOfOneFile) {
   jepsen::SimDisk disk;
   const auto root = disk.root();
   EXPECT_EQ(count_start(*root, 7).value().number, 1U);
@@ -189,7 +189,7 @@ TEST(StartNumber, GoesOnAfterTheDamageOfOneFile) {
   EXPECT_EQ(count_start(*root, 7).value().number, 4U);
 }
 
-TEST(AddressFile, KeepsWhatMakesSense) {
+TEST(AddressFile, SkipsMalformedLines) {
   jepsen::SimDisk disk;
   const auto root = disk.root();
   const NodeAddresses addresses = {{NodeId(2), "10.0.0.2:7400"}, {NodeId(3), "[::1]:7400"}};
@@ -204,13 +204,13 @@ TEST(AddressFile, KeepsWhatMakesSense) {
 
 constexpr NodeId kThree{3};
 
-TEST(AddressTable, TheAddressOfTheLatestStartIsRight) {
+TEST(AddressTable, PrefersAddressOfLatestStart) {
   AddressTable book;
   EXPECT_TRUE(book.learn({.node = kThree, .address = "old:1", .start = 4}));
   EXPECT_TRUE(book.learn({.node = kThree, .address = "new:1", .start = 5}));
   // A node that was away passes on what it knew.
   EXPECT_FALSE(book.learn({.node = kThree, .address = "old:1", .start = 4}));
-  // Started again at the same place.
+  // The node restarted at the same address.
   EXPECT_FALSE(book.learn({.node = kThree, .address = "new:1", .start = 6}));
   EXPECT_EQ(book.find(kThree), "new:1");
   EXPECT_EQ(book.candidates(kThree), std::vector<std::string>{"new:1"});
@@ -251,7 +251,7 @@ TEST(AddressTable, TheHelloOfANodeReplacesAGuess) {
   EXPECT_EQ(told.candidates(kThree), std::vector<std::string>{"new:1"});
 }
 
-TEST(AddressTable, TwoWithTheSameAddressesHaveTheSameHash) {
+TEST(AddressTable, EqualAddressesHaveEqualHash) {
   AddressTable one;
   AddressTable two;
   static_cast<void>(one.learn({.node = kThree, .address = "a:1", .start = 4}));
@@ -261,7 +261,7 @@ TEST(AddressTable, TwoWithTheSameAddressesHaveTheSameHash) {
   EXPECT_EQ(one.hash(), two.hash());
 }
 
-// What an inlet tells its node, and functions to talk to it.
+// Records the callbacks of an InboundSession, and feeds it bytes.
 struct Listener {
   Listener() {
     shared.identity.node = kTwo.node;
@@ -304,7 +304,7 @@ std::vector<std::byte> hello_to(NodeId node) {
   return net::encode_message(peer_hello({}, {.replica = kOne, .address = "one:1"}, node), {});
 }
 
-TEST(InboundSession, ANodeThatLooksForAnotherOneIsRefusedButHeard) {
+TEST(InboundSession, MisdirectedHelloIsRejectedButRecorded) {
   Listener here;
   InboundSession inbound(here.shared, {.peer = "here:1", .local = true});
   Listener::feed(inbound, hello_to(kThree));
@@ -313,11 +313,11 @@ TEST(InboundSession, ANodeThatLooksForAnotherOneIsRefusedButHeard) {
   EXPECT_EQ(here.received, 0);
   EXPECT_EQ(here.greeted, std::vector<std::string>{"one:1"});
   EXPECT_EQ(here.lost, std::vector<NodeId>{kOne.node});
-  // That is no trouble.
+  // This is not reported as an error.
   EXPECT_EQ(here.report, "");
 }
 
-TEST(InboundSession, NewsDoNotGoToTheGroups) {
+TEST(InboundSession, GossipIsNotDeliveredToGroups) {
   Listener here;
   InboundSession inbound(here.shared, {.peer = "here:1", .local = true});
   Listener::feed(inbound, hello_to(kTwo.node));
@@ -335,7 +335,7 @@ TEST(InboundSession, NewsDoNotGoToTheGroups) {
   EXPECT_EQ(here.received, 0);
 }
 
-TEST(InboundSession, NothingIsHeardBeforeAHelloThatIsAccepted) {
+TEST(InboundSession, RejectsMessagesBeforeAcceptedHello) {
   Listener here;
   InboundSession::Shared& shared = here.shared;
   const auto feed = Listener::feed;
@@ -361,7 +361,7 @@ TEST(InboundSession, NothingIsHeardBeforeAHelloThatIsAccepted) {
   EXPECT_TRUE(here.report.contains("no token")) << here.report;
   EXPECT_EQ(here.greeted.size(), 1U);
 
-  // In the name of another node than the one that said hello.
+  // The sender differs from the node that sent the hello.
   net::PeerMessage forged = heartbeat();
   std::get<raft::Message>(forged.body).from = kTwo;
   feed(polite, net::encode_peer_message(forged).head);
@@ -369,8 +369,8 @@ TEST(InboundSession, NothingIsHeardBeforeAHelloThatIsAccepted) {
   EXPECT_EQ(here.received, 1);
 }
 
-// A node that is told so ends if it has just begun a cluster.
-TEST(InboundSession, OnlyANodeThatIsLetInSaysThatThisOneIsOfTheWrongCluster) {
+// On this notification, a node that has just created a cluster exits.
+TEST(InboundSession, OnlyAuthenticatedPeerTriggersWrongCluster) {
   Listener here;
   here.shared.identity.cluster.bytes[0] = std::byte{1};
   InboundSession stranger(here.shared, {.peer = "there:1", .local = false});

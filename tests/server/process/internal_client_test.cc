@@ -1,4 +1,4 @@
-// The client inside a node.
+// Tests the client that a node uses to call other nodes.
 
 #include <gtest/gtest.h>
 
@@ -17,8 +17,8 @@
 namespace lignum::server {
 namespace {
 
-// A node that relays a read asks again from the callback. A client that is destroyed there would
-// wait for its own thread.
+// A node that relays a read retries from the callback. A client destroyed there would join its own
+// thread.
 TEST(InternalClients, AClientMayBeReplacedFromItsOwnThread) {
   Router router;
   const ServiceContext node{.router = router, .access = {.reachable = true}};

@@ -1,4 +1,4 @@
-// The node's log on a pipe: what a reader gets, and what happens while there is none.
+// Tests the node's log on a pipe, with and without a reader.
 
 #include <fcntl.h>
 #include <gmock/gmock.h>
@@ -47,7 +47,7 @@ class LoggingTest : public ::testing::Test {
   std::array<int, 2> ends{};
 };
 
-TEST_F(LoggingTest, LinesThatNobodyReadsAreCountedAndHoldNothingUp) {
+TEST_F(LoggingTest, FullPipeDropsAndCountsLinesWithoutBlocking) {
   Logging logging({.format = LogFormat::kLogfmt, .fd = ends[1]});
   constexpr int kLines = 2000;
   for (int i = 0; i < kLines; ++i) {
@@ -64,7 +64,7 @@ TEST_F(LoggingTest, LinesThatNobodyReadsAreCountedAndHoldNothingUp) {
   EXPECT_THAT(second, HasSubstr("somebody reads again"));
 }
 
-TEST_F(LoggingTest, ALineLongerThanThePipeIsCutAndTheNextBeginsAnew) {
+TEST_F(LoggingTest, NextLineStartsCleanlyAfterPartialWrite) {
   Logging logging({.format = LogFormat::kHuman, .fd = ends[1]});
   const int room = ::fcntl(ends[1], F_SETPIPE_SZ, 8192);
   if (room != 8192) GTEST_SKIP() << "the smallest pipe takes every line";
@@ -95,13 +95,13 @@ TEST_F(LoggingTest, LongTextIsTruncated) {
   EXPECT_THAT(line, ::testing::EndsWith("... (truncated)\n"));
 }
 
-TEST_F(LoggingTest, ColoursGoAroundTheLevel) {
+TEST_F(LoggingTest, ColorsOnlyTheLevel) {
   Logging logging({.color = true, .fd = ends[1]});
   logging.write(Severity::kWarn, "mind");
   EXPECT_THAT(read_pipe(), HasSubstr("\x1B[33m\x1B[1mwarning\x1B[m mind\n"));
 }
 
-// As logd is set up.
+// Fails a CHECK with logd's fatal message writer while standard error is a full pipe.
 void break_an_invariant_while_nobody_reads() {
   std::array<int, 2> full{};
   static_cast<void>(::pipe2(full.data(), O_CLOEXEC | O_NONBLOCK));
@@ -115,7 +115,7 @@ void break_an_invariant_while_nobody_reads() {
   CHECK(false);
 }
 
-TEST(FatalMessageDeathTest, WaitForNobody) {
+TEST(FatalMessageDeathTest, AbortsEvenIfStderrIsBlocked) {
   EXPECT_EXIT(break_an_invariant_while_nobody_reads(), ::testing::KilledBySignal(SIGABRT), "");
 }
 

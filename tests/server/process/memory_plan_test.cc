@@ -1,4 +1,4 @@
-// What memory a process may use, as control groups say, and how it is shared out.
+// Tests reading the memory limit from cgroups, and dividing it into budgets.
 
 #include "server/process/resources.h"
 
@@ -31,13 +31,13 @@ class MemoryLimitTest : public ::testing::Test {
   const std::filesystem::path root_ = scratch_.path();
 };
 
-TEST_F(MemoryLimitTest, IsTheMachinesWithoutControlGroups) {
+TEST_F(MemoryLimitTest, UsesPhysicalMemoryWithoutCgroups) {
   EXPECT_EQ(limit(), 1024U);
   std::filesystem::remove_all(root_ / "proc");
   EXPECT_EQ(memory_limit(root_), 0U);
 }
 
-TEST_F(MemoryLimitTest, OfVersion2IsTheLowestOnTheWayUp) {
+TEST_F(MemoryLimitTest, CgroupV2UsesLowestAncestorLimit) {
   write("proc/self/cgroup", "0::/system.slice/logd.service\n");
   write("proc/self/mountinfo", "30 23 0:26 / /sys/fs/cgroup rw,nosuid - cgroup2 cgroup2 rw\n");
   write("sys/fs/cgroup/system.slice/logd.service/memory.max", "max\n");
@@ -50,7 +50,7 @@ TEST_F(MemoryLimitTest, OfVersion2IsTheLowestOnTheWayUp) {
   EXPECT_EQ(limit(), 128U);
 }
 
-TEST_F(MemoryLimitTest, OfVersion1IsReadWhereTheControllerIsMounted) {
+TEST_F(MemoryLimitTest, CgroupV1UsesMemoryControllerMount) {
   write("proc/self/cgroup", "9:cpu,cpuacct:/elsewhere\n4:memory:/one/two\n0::/\n");
   write("proc/self/mountinfo",
         "36 32 0:33 / /sys/fs/cgroup/memory rw,relatime - cgroup cgroup rw,memory\n"
@@ -61,8 +61,8 @@ TEST_F(MemoryLimitTest, OfVersion1IsReadWhereTheControllerIsMounted) {
   EXPECT_EQ(limit(), 200U);
 }
 
-// The path is the one outside, and the mount shows what lies below it.
-TEST_F(MemoryLimitTest, InsideAContainerIsFoundUnderAnotherName) {
+// The cgroup path is the host's, and the mount exposes only its subtree.
+TEST_F(MemoryLimitTest, ResolvesCgroupPathInsideContainer) {
   write("proc/self/cgroup", "4:memory:/docker/abc\n");
   write("proc/self/mountinfo",
         "36 32 0:33 /docker/abc /sys/fs/cgroup/memory ro - cgroup cgroup rw,memory\n");

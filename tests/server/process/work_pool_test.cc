@@ -1,4 +1,4 @@
-// Threads for work, and lines of work that keep their order.
+// Tests worker pools and serial queues.
 
 #include "server/process/work_pool.h"
 
@@ -24,7 +24,7 @@ namespace {
 void submit(WorkPool& pool, WorkPool::Item item) { ASSERT_TRUE(pool.submit(item)); }
 void submit(SerialQueue& line, WorkPool::Item item) { ASSERT_TRUE(line.submit(item)); }
 
-TEST(WorkPool, RunsWhatWasSubmittedBeforeItEnds) {
+TEST(WorkPool, DrainsQueueOnDestruction) {
   std::atomic<int> ran = 0;
   {
     WorkPool pool({.threads = 3});
@@ -33,7 +33,7 @@ TEST(WorkPool, RunsWhatWasSubmittedBeforeItEnds) {
   EXPECT_EQ(ran, 100);
 }
 
-TEST(WorkPool, RefusesBeyondItsQueue) {
+TEST(WorkPool, RejectsWorkWhenQueueIsFull) {
   std::latch free(1);
   std::latch busy(1);
   WorkPool pool({.threads = 1, .queue_max = 2});
@@ -50,7 +50,7 @@ TEST(WorkPool, RefusesBeyondItsQueue) {
   free.count_down();
 }
 
-// While it lives there is room for the stacks of a few more threads.
+// Limits the address space, during its lifetime, to the stacks of a few more threads.
 class FewThreads {
  public:
   FewThreads() {
@@ -69,7 +69,7 @@ class FewThreads {
   rlimit before_{};
 };
 
-TEST(Threads, OneThatCannotBeMadeEndsTheOthersAndNotTheProcess) {
+TEST(Threads, CreationFailureThrowsWithoutAborting) {
   if (kSanitized) GTEST_SKIP() << "sanitizers need more address space than there is";
   const FewThreads few;
   EXPECT_THROW(const WorkPool pool({.threads = 100}), std::system_error);
@@ -79,7 +79,7 @@ TEST(Threads, OneThatCannotBeMadeEndsTheOthersAndNotTheProcess) {
 TEST(SerialQueue, KeepsItsOrderAndNeverOverlaps) {
   std::atomic<int> inside = 0;
   std::atomic<int> overlaps = 0;
-  std::vector<int> order;  // Unguarded on purpose: TSan would see two pieces at once.
+  std::vector<int> order;  // Deliberately unguarded, so TSan detects overlaps.
   {
     WorkPool pool({.threads = 4});
     SerialQueue line(pool);
@@ -96,7 +96,7 @@ TEST(SerialQueue, KeepsItsOrderAndNeverOverlaps) {
   for (int i = 0; i < 1000; ++i) EXPECT_EQ(order.at(static_cast<std::size_t>(i)), i);
 }
 
-TEST(SerialQueue, OneThatNeverRunsDryLetsOthersRun) {
+TEST(SerialQueue, BusyQueueDoesNotStarveOthers) {
   constexpr int kChunks = 100;
   std::atomic<int> ran = 0;
   std::atomic<int> ran_before_other = -1;
@@ -112,7 +112,7 @@ TEST(SerialQueue, OneThatNeverRunsDryLetsOthersRun) {
     submit(busy, piece);
     submit(other, [&] { ran_before_other = ran.load(); });
     submitted.count_down();
-    // The pool ends when its queue is empty, which the line that goes on prevents.
+    // Keep the pool alive while the busy queue still submits work.
     while (ran < kChunks) std::this_thread::yield();
   }
   EXPECT_LE(ran_before_other, SerialQueue::kItemsPerTurn);

@@ -17,8 +17,8 @@
 namespace lignum::server {
 namespace {
 
-// A reader that is refused waits for the disk; one whose entries were cut off waits for nobody.
-TEST(CatchUp, WhatIsCutOffIsNoLongerRead) {
+// Tests that a rejected catch-up read is retried, unless its entries were truncated.
+TEST(CatchUp, AbandonsReadOfTruncatedEntries) {
   testing::ManualWorld world;
   const auto env = world.make_env();
   testing::MemoryLog log(std::make_shared<testing::MemoryDisk>());

@@ -1,5 +1,5 @@
-// When checkpoints cannot be written, log piles up to a bound and no further: then appends are
-// refused, what gives space back is not, and all goes on as soon as a checkpoint succeeds.
+// Tests the bound on log growth while checkpoints fail. At the bound, appends are rejected but
+// operations that free space are not. Appends resume when a checkpoint succeeds.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -62,7 +62,7 @@ class BacklogTest : public ::testing::Test {
     for (int i = 0; i < 100 && !*pending; ++i) node->world.advance(1'000);
     return *pending;
   }
-  // Appends until it is refused; returns how much was taken.
+  // Appends until rejected, and returns the number of bytes accepted.
   std::size_t fill(std::optional<ServiceReply>& refusal) {
     for (std::size_t taken = 0;; taken += kBatch) {
       auto answer = append();
@@ -78,7 +78,7 @@ class BacklogTest : public ::testing::Test {
   std::uint64_t stream = 0;
 };
 
-TEST_F(BacklogTest, IsBoundedAndGoesByItself) {
+TEST_F(BacklogTest, IsBoundedAndClearsAutomatically) {
   break_checkpoints(Errc::kIo);
   std::optional<ServiceReply> refusal;
   const std::size_t taken = fill(refusal);
@@ -96,15 +96,15 @@ TEST_F(BacklogTest, IsBoundedAndGoesByItself) {
   const auto trimmed = node->call(trim);
   EXPECT_TRUE(trimmed && trimmed->response.has_trim());
 
-  // Without anybody asking.
+  // The checkpoint is retried without any request.
   cell.disk->clear_faults();
   node->world.advance(2 * Replica::kCheckpointRetryUs);
   const auto answer = append();
   EXPECT_TRUE(answer && answer->response.has_append());
 }
 
-// What it said of the try before is no answer to this one.
-TEST_F(BacklogTest, ATryThatIsNeverAnsweredMakesAStuckDisk) {
+// The error of the previous attempt does not count as a response to this one.
+TEST_F(BacklogTest, HangingCheckpointIsReportedAsStuckDisk) {
   break_checkpoints(Errc::kIo);
   std::optional<ServiceReply> refusal;
   fill(refusal);
@@ -126,15 +126,15 @@ TEST_F(BacklogTest, ATryThatIsNeverAnsweredMakesAStuckDisk) {
   EXPECT_TRUE(stuck());
 }
 
-TEST_F(BacklogTest, SaysThatTheDiskIsFullWhereThatIsTheReason) {
+TEST_F(BacklogTest, ReportsNoSpaceIfDiskIsFull) {
   break_checkpoints(Errc::kNoSpace);
   std::optional<ServiceReply> refusal;
   fill(refusal);
   EXPECT_EQ(code_of(refusal), Errc::kNoSpace);
 }
 
-// It is found again in the log at the next start.
-TEST_F(BacklogTest, HoldsOverAKill) {
+// The next start recomputes the backlog from the log.
+TEST_F(BacklogTest, LimitPersistsAcrossCrash) {
   break_checkpoints(Errc::kIo);
   std::optional<ServiceReply> refusal;
   fill(refusal);

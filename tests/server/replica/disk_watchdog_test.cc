@@ -1,3 +1,5 @@
+// Tests when DiskWatchdog considers a disk stuck.
+
 #include "server/replica/disk_watchdog.h"
 
 #include <gtest/gtest.h>
@@ -12,7 +14,7 @@ namespace {
 constexpr raft::Ticks kElection = 10;
 constexpr raft::Ticks kLeast = DiskWatchdog::kLimitMin * kElection;
 
-// Whether something that takes so long is called stuck on its way.
+// Returns whether an operation that takes `ticks` is reported as stuck.
 bool stuck_within(DiskWatchdog& watch, raft::Ticks ticks, DiskWait what = DiskWait::kFlush) {
   DiskWaits waits;
   for (raft::Ticks i = 0; i < ticks; ++i) waits.count(what);
@@ -28,18 +30,18 @@ TEST(DiskWatchdog, AFlushIsStuckAfterTwoElections) {
   EXPECT_TRUE(stuck_within(other, kLeast));
 }
 
-TEST(DiskWatchdog, ADiskThatIsSlowAgainAndAgainIsNotCalledStuckAgainAndAgain) {
+TEST(DiskWatchdog, ConsistentlySlowDiskIsReportedOnce) {
   DiskWatchdog watch(kElection);
   constexpr raft::Ticks kSlow = kLeast + 5;
   EXPECT_TRUE(stuck_within(watch, kSlow));
   for (int i = 0; i < 1000; ++i) {
     EXPECT_FALSE(stuck_within(watch, kSlow));
-    // What is quick in between proves nothing yet.
+    // A single fast completion does not reset the limit.
     EXPECT_FALSE(stuck_within(watch, 1));
   }
 }
 
-TEST(DiskWatchdog, ItsPatienceHasABoundAndIsForgotten) {
+TEST(DiskWatchdog, LimitIsCappedAndResetByFastCompletions) {
   DiskWatchdog watch(kElection);
   EXPECT_TRUE(stuck_within(watch, 100'000));
   EXPECT_TRUE(stuck_within(watch, DiskWatchdog::kLimitMax * kElection));
@@ -49,7 +51,7 @@ TEST(DiskWatchdog, ItsPatienceHasABoundAndIsForgotten) {
   EXPECT_TRUE(stuck_within(watch, kLeast));
 }
 
-TEST(DiskWatchdog, QuickFlushesSayNothingOfCheckpoints) {
+TEST(DiskWatchdog, FastFlushesDoNotResetOtherLimits) {
   DiskWatchdog watch(kElection);
   constexpr raft::Ticks kSlow = kLeast + 5;
   EXPECT_TRUE(stuck_within(watch, kSlow, DiskWait::kDiskSpace));
@@ -59,7 +61,7 @@ TEST(DiskWatchdog, QuickFlushesSayNothingOfCheckpoints) {
   EXPECT_TRUE(stuck_within(watch, kSlow));
 }
 
-TEST(DiskWatchdog, ItIsStuckForAsLongAsItIsForOne) {
+TEST(DiskWatchdog, StaysStuckWhileAnyReplicaIsStuck) {
   DiskWatchdog watch(kElection);
   watch.begin_stuck();
   watch.begin_stuck();

@@ -1,5 +1,5 @@
-// The repair of a log while something else goes wrong: answers that come late, a disk that refuses
-// a read for a moment, a second damage.
+// Tests log repair under further faults: late replies, transient read errors and a second
+// corruption.
 
 #include <gtest/gtest.h>
 
@@ -29,9 +29,9 @@ using testing::kGroup;
 using testing::make_batch;
 using testing::RepairTest;
 
-// A question that had an end may be answered when the question is another one, after a second
-// damage: what the answer brings is of use, but does not end the log.
-TEST_F(RepairTest, TheLateAnswerToAnotherQuestionDoesNotEndTheLog) {
+// The reply to a bounded request may arrive after a second corruption has changed the request. Its
+// entries are usable, but it must not determine the end of the log.
+TEST_F(RepairTest, LateReplyToEarlierRequestDoesNotEndLog) {
   fill(20);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   const std::size_t leads = *leader();
@@ -109,9 +109,9 @@ TEST_F(RepairTest, ALeaderWhoseFlushHangsDoesNotEndTheLogTooEarly) {
   for (std::size_t i = 0; i < 3; ++i) expect_all(i);
 }
 
-// The question waits until the leader has confirmed that it leads, which fails. The next question
-// must get an answer.
-TEST_F(RepairTest, ALeaderThatDoesNotLeadForAMomentAnswersLater) {
+// The request waits for the leader to confirm its leadership, which fails. The next request must
+// get a reply.
+TEST_F(RepairTest, LeaderRepliesAfterRegainingLeadership) {
   fill(20);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   const std::size_t leads = *leader();
@@ -120,7 +120,7 @@ TEST_F(RepairTest, ALeaderThatDoesNotLeadForAMomentAnswersLater) {
   cluster.kill(victim);
   cluster.cell(victim).disk->erase(segment(victim, "1", true));
   int asked = 0;
-  // Only `leads` is asked.
+  // Deliver requests only to `leads`.
   cluster.on_deliver([&](const net::PeerMessage& message) {
     if (!std::holds_alternative<net::RepairRequest>(message.body)) return true;
     if (message.to() == cluster.cell(other).self) return false;
@@ -144,8 +144,8 @@ TEST_F(RepairTest, ALeaderThatDoesNotLeadForAMomentAnswersLater) {
   for (std::size_t i = 0; i < 3; ++i) expect_all(i);
 }
 
-// Whoever cannot read what a follower needs cannot lead; the others have it.
-TEST_F(RepairTest, ALeaderWhoseSnapshotMeetsRottenBytesIsRepaired) {
+// A replica that cannot read what a follower needs must not lead; the others have the data.
+TEST_F(RepairTest, LeaderThatFindsCorruptionInSnapshotIsRepaired) {
   fill(60);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   const std::size_t leads = *leader();
@@ -163,8 +163,8 @@ TEST_F(RepairTest, ALeaderWhoseSnapshotMeetsRottenBytesIsRepaired) {
   for (std::size_t i = 0; i < 3; ++i) expect_all(i, 80);
 }
 
-// Opening it again and again does not help; the others have what stood there.
-TEST_F(RepairTest, APlaceThatNoStartCanReadIsRepaired) {
+// Reopening the log does not help, but the other replicas have the data.
+TEST_F(RepairTest, PermanentReadErrorAtStartupIsRepaired) {
   fill(60);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   const std::size_t victim = (*leader() + 1) % 3;

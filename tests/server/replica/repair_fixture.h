@@ -1,6 +1,6 @@
 #pragma once
 
-// The fixture of tests over three nodes whose logs are damaged: one data group, small segments.
+// Fixture for log repair tests: three nodes, one data group and small segments.
 
 #include <algorithm>
 #include <cstddef>
@@ -78,7 +78,7 @@ class RepairTest : public ::testing::Test {
     }
     return std::nullopt;
   }
-  // Every node that is up has applied the same of every group.
+  // Returns whether there is a leader and all running nodes have applied the same entries.
   bool settled() {
     std::map<GroupId, std::set<Index>> applied;
     for (std::size_t i = 0; i < cluster.size(); ++i) {
@@ -101,7 +101,7 @@ class RepairTest : public ::testing::Test {
     }
     return found;
   }
-  // None that is up has what comes right behind `index` any more.
+  // Waits until no running node has the entry after `index`.
   bool wait_until_cleaned(Index index) {
     return cluster.wait([&] {
       for (std::size_t i = 0; i < cluster.size(); ++i) {
@@ -110,8 +110,8 @@ class RepairTest : public ::testing::Test {
       return true;
     });
   }
-  // Damages what can be told to be damage: a batch that is followed by others.
-  // How its text ends: looking for all of its zeros among zeros would take long.
+  // Corrupts a batch. It must be followed by others, or it would pass for a torn write. Searches
+  // only for the end of its text, because matching its many leading zeros is slow.
   void corrupt_record(std::size_t i, int number) { corruption(i, fmt::format("{:08}/", number)); }
   void corruption(std::size_t i, const std::string& text) {
     for (const auto& file : cluster.cell(i).disk->files()) {

@@ -1,6 +1,6 @@
-// A replica whose log is damaged is repaired from the other members and joins again: found at a
-// start or by a read, whoever leads, also where every replica is damaged somewhere. Until then it
-// has no vote, and nothing that was acknowledged is lost.
+// Tests repairing a corrupt log from other members: at startup or after a read, on leaders and
+// followers, and when all replicas are corrupt. The replica does not vote until it is repaired, and
+// no acknowledged entry is lost.
 
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -47,12 +47,12 @@ using testing::kGroup;
 using testing::kSegment;
 using testing::RepairTest;
 
-TEST_F(RepairTest, DamageThatAStartFindsIsRepaired) {
+TEST_F(RepairTest, RepairsCorruptionFoundAtStartup) {
   fill(60);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   const std::size_t victim = (*leader() + 1) % 3;
   cluster.kill(victim);
-  // In the active segment, and a whole sealed one.
+  // Corrupt the active segment and delete a sealed one.
   corrupt_record(victim, 57);
   cluster.cell(victim).disk->erase(segment(victim, "1", false));
   ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
@@ -62,7 +62,7 @@ TEST_F(RepairTest, DamageThatAStartFindsIsRepaired) {
   fill(5);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   for (std::size_t i = 0; i < 3; ++i) expect_all(i);
-  // And it stays so.
+  // The repair survives a restart.
   ASSERT_TRUE(cluster.stop(victim));
   ASSERT_TRUE(cluster.start(victim));
   EXPECT_EQ(cluster.node(victim).report.halted, 0U);
@@ -70,8 +70,8 @@ TEST_F(RepairTest, DamageThatAStartFindsIsRepaired) {
   expect_all(victim);
 }
 
-// Whichever read of the repair, or of the start after it, fails this once.
-TEST_F(RepairTest, ADiskThatCannotBeReadForAMomentHoldsNothingUpForGood) {
+// Fails each read of the repair, or of the following start, once.
+TEST_F(RepairTest, TransientReadErrorDoesNotBlockRepair) {
   fill(60);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   const std::size_t victim = (*leader() + 1) % 3;
@@ -90,13 +90,13 @@ TEST_F(RepairTest, ADiskThatCannotBeReadForAMomentHoldsNothingUpForGood) {
     disk.clear_faults();
     expect_all(victim);
   }
-  // The last one was beyond all reads; one of the others met the start.
+  // The last fault came after all reads; an earlier one hit the start.
   EXPECT_FALSE(struck);
   EXPECT_TRUE(again);
 }
 
-// The read that failed hid the damage, which the next look finds.
-TEST_F(RepairTest, ADamagedLogThatCannotBeReadAtOnceIsRepairedAfterwards) {
+// The failed read hides the corruption, which the next attempt finds.
+TEST_F(RepairTest, RepairsCorruptLogAfterTransientReadError) {
   fill(60);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   const std::size_t victim = (*leader() + 1) % 3;
@@ -116,7 +116,7 @@ TEST_F(RepairTest, ADamagedLogThatCannotBeReadAtOnceIsRepairedAfterwards) {
   EXPECT_TRUE(again);
 }
 
-TEST_F(RepairTest, ReplicasThatAreAllDamagedHealOneAnotherWithoutALeader) {
+TEST_F(RepairTest, CorruptReplicasRepairEachOtherWithoutLeader) {
   fill(60);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   for (std::size_t i = 0; i < 3; ++i) cluster.kill(i);
@@ -131,7 +131,7 @@ TEST_F(RepairTest, ReplicasThatAreAllDamagedHealOneAnotherWithoutALeader) {
   for (std::size_t i = 0; i < 3; ++i) expect_all(i);
 }
 
-TEST_F(RepairTest, DamageThatAReadFindsIsRepaired) {
+TEST_F(RepairTest, RepairsCorruptionFoundByRead) {
   fill(60);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   const std::size_t victim = (*leader() + 1) % 3;
@@ -152,8 +152,8 @@ TEST_F(RepairTest, DamageThatAReadFindsIsRepaired) {
   expect_all(victim);
 }
 
-// Or a late answer to the replica that was there before would let it read what is not all.
-TEST_F(RepairTest, AReplicaThatReplacesAnotherNamesItsReadsAnew) {
+// Otherwise a late reply to the previous replica could allow a stale read.
+TEST_F(RepairTest, ReplacementReplicaUsesFreshReadIds) {
   fill(60);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   const std::size_t victim = (*leader() + 1) % 3;
@@ -181,8 +181,8 @@ TEST_F(RepairTest, AReplicaThatReplacesAnotherNamesItsReadsAnew) {
   EXPECT_EQ(std::set<std::uint64_t>(ids.begin(), ids.end()).size(), ids.size());
 }
 
-// It would make its new list of segments under the name that the log writes its own to.
-TEST_F(RepairTest, ALogIsOpenedAnewOnlyWhenItsLastPreparationIsOver) {
+// Otherwise both logs would write their segment list to the same file.
+TEST_F(RepairTest, ReopensLogOnlyAfterPreallocationFinishes) {
   fill(20);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   const std::size_t victim = (*leader() + 1) % 3;
@@ -200,7 +200,7 @@ TEST_F(RepairTest, ALogIsOpenedAnewOnlyWhenItsLastPreparationIsOver) {
   world.hold_preparations(false);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   expect_all(victim);
-  // The segment was begun, and nothing followed.
+  // The segment was created but never written.
   std::vector<jepsen::DiskCall> calls = cluster.cell(victim).disk->calls();
   calls.erase(calls.begin(), calls.begin() + static_cast<std::ptrdiff_t>(before));
   const auto made = std::ranges::find_if(calls, [](const jepsen::DiskCall& each) {
@@ -212,7 +212,7 @@ TEST_F(RepairTest, ALogIsOpenedAnewOnlyWhenItsLastPreparationIsOver) {
   }));
 }
 
-TEST_F(RepairTest, DamageThatNobodyReadsIsFoundAllTheSame) {
+TEST_F(RepairTest, ScrubberFindsUnreadCorruption) {
   fill(60);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   const std::size_t victim = (*leader() + 1) % 3;
@@ -229,14 +229,14 @@ TEST_F(RepairTest, DamageThatNobodyReadsIsFoundAllTheSame) {
   expect_all(victim);
 }
 
-TEST_F(RepairTest, ALeaderThatCannotReadItsLogIsRepairedToo) {
+TEST_F(RepairTest, RepairsLeaderThatCannotReadItsLog) {
   fill(60);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   const std::size_t victim = *leader();
   const std::size_t away = (victim + 1) % 3;
   cluster.kill(away);
   fill(60);
-  // It can be sent neither from memory.
+  // Corrupt a record that the lagging follower needs.
   corrupt_record(victim, 70);
   ASSERT_TRUE(cluster.start(away));
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
@@ -246,8 +246,8 @@ TEST_F(RepairTest, ALeaderThatCannotReadItsLogIsRepairedToo) {
   }
 }
 
-// Nothing is damaged: another look at the log finds it whole.
-TEST_F(RepairTest, ALeaderWhoseDiskDoesNotAnswerForAMomentTakesPartAgain) {
+// Nothing is corrupt, so reopening the log finds it intact.
+TEST_F(RepairTest, LeaderRejoinsAfterTransientReadError) {
   fill(3);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   const std::size_t away = (*leader() + 1) % 3;
@@ -273,9 +273,9 @@ TEST_F(RepairTest, ALeaderWhoseDiskDoesNotAnswerForAMomentTakesPartAgain) {
   for (std::size_t i = 0; i < 3; ++i) expect_all(i);
 }
 
-// Where the log ends only a leader could say, and nobody can lead without this replica: it has to
-// look again itself.
-TEST_F(RepairTest, AnErrorThatPassesEndsAlsoWhereNobodyCanLead) {
+// Only a leader could supply the end of the log, and none can be elected without this replica. It
+// must retry reading its own log.
+TEST_F(RepairTest, RecoversFromTransientErrorWithoutLeader) {
   fill(20);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   const std::size_t victim = (*leader() + 1) % 3;
@@ -294,7 +294,7 @@ TEST_F(RepairTest, AnErrorThatPassesEndsAlsoWhereNobodyCanLead) {
              .byte = static_cast<std::uint64_t>(newest.begin() - bytes.begin())});
   replica(victim)->halt_unreadable(Error(Errc::kIo, "a read failed"));
   ASSERT_TRUE(cluster.wait([&] { return reported(victim, "not known how far its log reached"); }));
-  // The next look comes too early.
+  // The first retry happens while the fault persists.
   cluster.advance(10'000'000);
   EXPECT_EQ(replica(victim), nullptr);
   disk.clear_faults();
@@ -303,9 +303,9 @@ TEST_F(RepairTest, AnErrorThatPassesEndsAlsoWhereNobodyCanLead) {
   expect_all(victim);
 }
 
-// What cannot be read once is tried again; what never can be is damage, of which others have more
-// than this disk.
-TEST_F(RepairTest, APlaceThatStaysUnreadableIsFoundThoughNobodyReadsIt) {
+// A failed read is retried. A persistent failure counts as corruption and is repaired from other
+// replicas.
+TEST_F(RepairTest, ScrubberFindsPersistentReadError) {
   fill(60);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   const std::size_t victim = (*leader() + 1) % 3;
@@ -332,7 +332,7 @@ TEST_F(RepairTest, APlaceThatStaysUnreadableIsFoundThoughNobodyReadsIt) {
   expect_all(victim);
 }
 
-// Its files are deleted by now, and would take room for as long as they are open.
+// Its files are deleted, and would occupy disk space for as long as they are open.
 TEST_F(RepairTest, AReplicaThatWasReplacedKeepsNoFilesOpen) {
   fill(60);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
@@ -368,7 +368,7 @@ TEST_F(RepairTest, AReplicaThatWasReplacedKeepsNoFilesOpen) {
   expect_all(victim);
 }
 
-TEST_F(RepairTest, TheCatalogueIsRepairedBeforeAnythingIsServed) {
+TEST_F(RepairTest, RepairsMetadataBeforeServing) {
   fill(10);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   const std::size_t victim = (*leader() + 1) % 3;
@@ -382,8 +382,8 @@ TEST_F(RepairTest, TheCatalogueIsRepairedBeforeAnythingIsServed) {
   expect_all(victim);
 }
 
-// Only a leader may say how far a log reached whose end is gone; until one does it has no vote.
-TEST_F(RepairTest, ALogWhoseEndIsLostWaitsForALeadersWord) {
+// Only a leader can supply the lost end of a log. Until then the replica does not vote.
+TEST_F(RepairTest, LogWithLostEndWaitsForLeader) {
   fill(20);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   const std::size_t leads = *leader();
@@ -401,21 +401,21 @@ TEST_F(RepairTest, ALogWhoseEndIsLostWaitsForALeadersWord) {
   EXPECT_EQ(replica(victim), nullptr);
   EXPECT_FALSE(leader().has_value());
   EXPECT_TRUE(reported(victim, "stays halted: it is not known how far its log reached"));
-  // With it the entries come back.
+  // The old leader still has the entries.
   ASSERT_TRUE(cluster.start(leads));
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   for (std::size_t i = 0; i < 3; ++i) expect_all(i);
 }
 
-// The bytes alone are those of a log before its first flush into that segment; what this replica
-// has acknowledged and not applied no checkpoint proves.
-TEST_F(RepairTest, ARunningLogThatIsBlankSuddenlyHasNoVoteBeforeALeadersWord) {
+// The zeroed segment looks as if it was never flushed, and no checkpoint covers the entries that
+// this replica acknowledged but has not applied.
+TEST_F(RepairTest, ReplicaWithZeroedSegmentWaitsForLeader) {
   fill(60);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   const std::size_t victim = (*leader() + 1) % 3;
   for (std::size_t i = 0; i < 3; ++i) cluster.kill(i);
   cluster.cell(victim).scrub = {.chunk_interval_us = 50'000, .pass_interval_us = 500'000};
-  // Alone it hears of no commit.
+  // Alone, the replica learns of no commit.
   ASSERT_TRUE(cluster.start(victim));
   const Index had = replica(victim)->log().durable();
   ASSERT_LT(replica(victim)->applied().index, had);
@@ -434,8 +434,8 @@ TEST_F(RepairTest, ARunningLogThatIsBlankSuddenlyHasNoVoteBeforeALeadersWord) {
   expect_all(victim);
 }
 
-// It may have been replaced meanwhile, by one that has more.
-TEST_F(RepairTest, ALeaderThatCannotConfirmItselfSaysNothingOfTheEnd) {
+// It may have been replaced by a leader with a longer log.
+TEST_F(RepairTest, UnconfirmedLeaderDoesNotReportEndOfLog) {
   fill(20);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   const std::size_t leads = *leader();
@@ -469,9 +469,9 @@ TEST_F(RepairTest, ALeaderThatCannotConfirmItselfSaysNothingOfTheEnd) {
   cluster.on_deliver([](const net::PeerMessage&) { return true; });
 }
 
-// What it lost was trimmed and cleaned by all the others while it was away: their state makes up
-// for it, and what they kept of the log.
-TEST_F(RepairTest, WhatOthersHaveCleanedIsMadeUpForByTheirState) {
+// All other replicas have trimmed and cleaned the corrupt entries, so the replica is rebuilt from
+// their state and retained log.
+TEST_F(RepairTest, RebuildsFromSnapshotIfEntriesWereCleaned) {
   fill(60);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   const std::size_t victim = (*leader() + 1) % 3;
@@ -491,7 +491,7 @@ TEST_F(RepairTest, WhatOthersHaveCleanedIsMadeUpForByTheirState) {
   ASSERT_TRUE(status && status->response.has_failure());
   EXPECT_EQ(static_cast<Errc>(status->response.failure().code()), Errc::kTrimmed);
   for (std::size_t i = 0; i < 3; ++i) expect_all(i, 100);
-  // And it stays so.
+  // The repair survives a restart.
   ASSERT_TRUE(cluster.stop(victim));
   ASSERT_TRUE(cluster.start(victim));
   EXPECT_EQ(cluster.node(victim).report.halted, 0U);
@@ -499,8 +499,8 @@ TEST_F(RepairTest, WhatOthersHaveCleanedIsMadeUpForByTheirState) {
   expect_all(victim, 100);
 }
 
-// Neither does anything tell how far it reached: the leader does, whose log begins behind that.
-TEST_F(RepairTest, AnEndThatTheLeaderHasCleanedIsMadeUpForByTheState) {
+// The end of the log is lost too, and the leader's log begins after it.
+TEST_F(RepairTest, RebuildsFromSnapshotIfLostEndWasCleaned) {
   fill(60);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   const std::size_t victim = (*leader() + 1) % 3;
@@ -518,7 +518,7 @@ TEST_F(RepairTest, AnEndThatTheLeaderHasCleanedIsMadeUpForByTheState) {
   for (std::size_t i = 0; i < 3; ++i) expect_all(i, 100);
 }
 
-// Its log is sound, and begins where its state no longer reaches: both copies of that are gone.
+// The log is intact, but the state that precedes it is lost: both checkpoint and snapshot file.
 TEST_F(RepairTest, AStateThatIsLostIsFetchedFromAnotherMember) {
   fill(120);
   trim(100);
@@ -533,7 +533,7 @@ TEST_F(RepairTest, AStateThatIsLostIsFetchedFromAnotherMember) {
   const auto lose_state = [&] {
     cluster.kill(victim);
     *cluster.cell(victim).store = storage::MemoryStateStore();
-    // Not the same twice, or it would be whole again.
+    // Flip a different byte each time, or the second flip would undo the first.
     const std::uint64_t byte = lost++ == 0 ? 40 : 41;
     for (const auto& file : cluster.cell(victim).disk->files()) {
       const bool snapshot_file = file.path.starts_with("images/1/");
@@ -548,7 +548,7 @@ TEST_F(RepairTest, AStateThatIsLostIsFetchedFromAnotherMember) {
   fill(5);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   for (std::size_t i = 0; i < 3; ++i) expect_all(i, 100);
-  // Nobody gives one: it says so, and goes on when somebody does.
+  // If no member supplies a state, the replica reports it and continues when one does.
   cluster.cut_off(victim);
   lose_state();
   ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
@@ -560,9 +560,9 @@ TEST_F(RepairTest, AStateThatIsLostIsFetchedFromAnotherMember) {
   expect_all(victim, 100);
 }
 
-// A power cut came before the image of a snapshot had its name, and the log was damaged: that its
-// segments do not begin or end where the image stands does not make it useless.
-TEST_F(RepairTest, AStateWithoutANameIsKeptWhileTheLogIsRepaired) {
+// Power failed before a received snapshot file was renamed, and the log is corrupt. The file stays
+// usable although the segments do not line up with it.
+TEST_F(RepairTest, KeepsUnrenamedSnapshotFileDuringRepair) {
   fill(120);
   trim(100);
   ASSERT_TRUE(cluster.wait([&] {
@@ -592,8 +592,8 @@ TEST_F(RepairTest, AStateWithoutANameIsKeptWhileTheLogIsRepaired) {
   for (std::size_t i = 0; i < 3; ++i) expect_all(i, 100);
 }
 
-// The members that a node's identity names are those of the first day.
-TEST(GrownGroupRepairTest, ANodeThatBeganAloneAsksThoseWhoJoined) {
+// A node's identity file lists only the initial members.
+TEST(GrownGroupRepairTest, FoundingNodeRepairsFromLaterMembers) {
   SimCluster cluster{3};
   const ReplicaId first = cluster.cell(0).self;
   cluster.cell(0).members.clear();
@@ -632,9 +632,9 @@ TEST(GrownGroupRepairTest, ANodeThatBeganAloneAsksThoseWhoJoined) {
   ASSERT_TRUE(cluster.wait([&] { return replica(kMetaGroup) && replica(kGroup); }));
 }
 
-// What an old leader had appended alone was never committed; the others have other entries there,
-// and give those. No repair leads to what was lost, and nothing of it is needed.
-TEST_F(RepairTest, AHistoryThatLostIsMadeUpForByTheStateOfTheOthers) {
+// Entries that an isolated leader appended were never committed, and the other replicas have
+// different entries at those indexes. They cannot be repaired, and are not needed.
+TEST_F(RepairTest, RebuildsDivergedLogFromSnapshot) {
   fill(20);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   const std::size_t victim = *leader();
@@ -659,8 +659,8 @@ TEST_F(RepairTest, AHistoryThatLostIsMadeUpForByTheStateOfTheOthers) {
   for (std::size_t i = 0; i < 3; ++i) expect_all(i);
 }
 
-// Nobody else has it: it stays as it is, and says so.
-TEST_F(RepairTest, WhatNobodyHasKeepsTheGroupHalted) {
+// No replica has an intact copy, so the logs stay unchanged and the error is reported.
+TEST_F(RepairTest, GroupStaysHaltedWithoutIntactCopy) {
   fill(30);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   for (std::size_t i = 0; i < 3; ++i) cluster.kill(i);

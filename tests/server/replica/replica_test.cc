@@ -1,4 +1,4 @@
-// The replica driver over a hand-run world: who is told what, and when.
+// Tests the replica driver in a ManualWorld: which callbacks run, and when.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -150,7 +150,7 @@ class ReplicaTest : public ::testing::Test {
     world->run();
     EXPECT_TRUE(done);
   }
-  // Proposes a batch and notes its fate.
+  // Proposes an entry and records its outcome.
   LogId propose(std::uint32_t mask = 1) {
     Entry entry;
     entry.header.kind = EntryKind::kCommand;
@@ -202,7 +202,7 @@ TEST_F(ReplicaTest, AdmitsNothingBeforeItsOwnNoOpIsApplied) {
   EXPECT_EQ(votes.back().vote, kSelf);
 }
 
-TEST_F(ReplicaTest, NobodyIsToldBeforeTheFlush) {
+TEST_F(ReplicaTest, AcknowledgesNothingBeforeFlush) {
   serve();
   world->hold_flushes(true);
   const LogId first = propose();
@@ -212,7 +212,7 @@ TEST_F(ReplicaTest, NobodyIsToldBeforeTheFlush) {
   EXPECT_TRUE(fates.empty());
   EXPECT_EQ(replica->applied().index, Index(1));
   EXPECT_EQ(disk->entries.size(), 1U);
-  // The second one gathers behind the first flush: one is out at a time.
+  // Only one flush is in progress at a time, so the second entry waits.
   EXPECT_EQ(world->flushes_waiting(), 1U);
   world->hold_flushes(false);
   world->run();
@@ -222,7 +222,7 @@ TEST_F(ReplicaTest, NobodyIsToldBeforeTheFlush) {
   EXPECT_THAT(owner.applied, ElementsAre(1, 2, 3));
 }
 
-TEST_F(ReplicaTest, EverythingThatWaitsSharesAFlush) {
+TEST_F(ReplicaTest, PendingEntriesShareOneFlush) {
   serve();
   world->hold_flushes(true);
   for (int i = 0; i < 10; ++i) propose();
@@ -244,8 +244,8 @@ TEST_F(ReplicaTest, AFailedFlushAcknowledgesNothing) {
   EXPECT_FALSE(replica->admitting());
 }
 
-// Nobody could take its place: all that helps is to say so, once.
-TEST_F(ReplicaTest, AStuckDiskIsToldToTheOperator) {
+// No other replica can take over, so the only action is to report it once.
+TEST_F(ReplicaTest, ReportsStuckDiskOnce) {
   serve();
   world->advance(1'000'000);
   world->hold_flushes(true);
@@ -268,8 +268,8 @@ TEST_F(ReplicaTest, AStuckDiskIsToldToTheOperator) {
   EXPECT_GE(replica->applied().index, id.index);
 }
 
-// Else its node would never lead anything again.
-TEST_F(ReplicaTest, WhoHaltsWaitsForNoDisk) {
+// Otherwise its node could never lead a group again.
+TEST_F(ReplicaTest, HaltedReplicaClearsStuckDiskState) {
   serve();
   world->hold_flushes(true);
   static_cast<void>(propose());
@@ -282,7 +282,7 @@ TEST_F(ReplicaTest, WhoHaltsWaitsForNoDisk) {
   EXPECT_FALSE(watch.stuck());
 }
 
-TEST_F(ReplicaTest, ADeadlineLeavesTheOutcomeOpen) {
+TEST_F(ReplicaTest, ExpiredDeadlineGivesUnknownOutcome) {
   serve();
   world->hold_flushes(true);
   const LogId id = propose();
@@ -290,7 +290,7 @@ TEST_F(ReplicaTest, ADeadlineLeavesTheOutcomeOpen) {
   EXPECT_EQ(fates.at(id), ProposalOutcome::kUnknown);
 }
 
-TEST_F(ReplicaTest, StampsRiseThroughRestartsAndClockSteps) {
+TEST_F(ReplicaTest, AppendTimesIncreaseAcrossRestartsAndClockSteps) {
   serve();
   propose();
   world->run();
@@ -313,7 +313,7 @@ TEST_F(ReplicaTest, StampsRiseThroughRestartsAndClockSteps) {
   EXPECT_EQ(replica->closed_time(), last);
 }
 
-TEST_F(ReplicaTest, RestartReplaysWhatNoCheckpointHolds) {
+TEST_F(ReplicaTest, RestartReplaysEntriesWithoutCheckpoint) {
   serve();
   propose();
   propose();
@@ -339,7 +339,7 @@ TEST_F(ReplicaTest, RestartBeginsAtTheLastCheckpoint) {
   EXPECT_EQ(warning, "");
 }
 
-TEST_F(ReplicaTest, ACheckpointHasAnImageOnlyOnRequestAndNeverWalksTheState) {
+TEST_F(ReplicaTest, WritesSnapshotFileOnRequestWithoutStateScan) {
   serve();
   Entry large;
   large.header.kind = EntryKind::kCommand;
@@ -351,7 +351,7 @@ TEST_F(ReplicaTest, ACheckpointHasAnImageOnlyOnRequestAndNeverWalksTheState) {
   EXPECT_EQ(replica->checkpoints().newest_snapshot_file(), Index(0));
   EXPECT_FALSE(replica->snapshot_file_current());
 
-  // Nothing has changed since, so all pairs of this image come from the store.
+  // Nothing has changed since, so all pairs of this snapshot file come from the store.
   replica->checkpoint();
   world->run();
   EXPECT_TRUE(replica->snapshot_file_current());
@@ -365,7 +365,7 @@ TEST_F(ReplicaTest, ACheckpointHasAnImageOnlyOnRequestAndNeverWalksTheState) {
   EXPECT_EQ(machine.counts, counts);
 }
 
-TEST_F(ReplicaTest, NoImageIsMadeOfAStoreThatHasLostACheckpoint) {
+TEST_F(ReplicaTest, WritesNoSnapshotFileFromIncompleteStore) {
   serve();
   replica->checkpoint();
   world->run();
@@ -384,7 +384,7 @@ TEST_F(ReplicaTest, NoImageIsMadeOfAStoreThatHasLostACheckpoint) {
   EXPECT_EQ(machine.walks, 1);
 }
 
-TEST_F(ReplicaTest, ALostStateStoreIsRebuiltFromImageAndLog) {
+TEST_F(ReplicaTest, RebuildsLostStateStoreFromSnapshotFileAndLog) {
   serve();
   propose();
   world->run();
@@ -394,7 +394,7 @@ TEST_F(ReplicaTest, ALostStateStoreIsRebuiltFromImageAndLog) {
   serve();
   EXPECT_EQ(restored_to, Index(2));
   EXPECT_EQ(machine.counts.at("other"), 1);
-  // Without the images too: from the log alone.
+  // Without snapshot files, the state is rebuilt from the log alone.
   stop();
   replica.reset();
   store = storage::MemoryStateStore();
@@ -405,7 +405,7 @@ TEST_F(ReplicaTest, ALostStateStoreIsRebuiltFromImageAndLog) {
   EXPECT_EQ(machine.counts.at("noop"), 3);
 }
 
-TEST_F(ReplicaTest, IdleForTenMillisecondsLeavesAMarker) {
+TEST_F(ReplicaTest, WritesSyncMarkerAfterTenIdleMilliseconds) {
   serve();
   propose();
   world->run();
@@ -418,7 +418,7 @@ TEST_F(ReplicaTest, IdleForTenMillisecondsLeavesAMarker) {
   EXPECT_EQ(disk->markers, before + 1);
 }
 
-TEST_F(ReplicaTest, IdleForTenSecondsHoldsNothingPrepared) {
+TEST_F(ReplicaTest, ReleasesSpareSegmentAfterTenIdleSeconds) {
   serve();
   for (int i = 0; i < 5; ++i) {
     propose();
@@ -432,7 +432,7 @@ TEST_F(ReplicaTest, IdleForTenSecondsHoldsNothingPrepared) {
   EXPECT_EQ(disk->spares_released, 1);
 }
 
-TEST_F(ReplicaTest, AContradictionHaltsTheGroupAndIsNotSkipped) {
+TEST_F(ReplicaTest, ApplyErrorHaltsGroup) {
   serve();
   const LogId bad = propose(7);
   const LogId after = propose();

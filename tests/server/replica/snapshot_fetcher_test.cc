@@ -1,4 +1,4 @@
-// Whose state is believed by a replica that makes its log anew.
+// Tests which snapshot files a replica accepts when it rebuilds its log.
 
 #include "server/replica/repair/snapshot_fetcher.h"
 
@@ -72,8 +72,8 @@ class SnapshotFetcherTest : public ::testing::Test {
        .failed = [this](const Error& error) { failure = error.code(); }}};
 };
 
-// It may have gone on with what was given up when the group was recovered without it.
-TEST_F(SnapshotFetcherTest, WhoHasNotHeardOfTheNewestRecoveryIsNotBelieved) {
+// Such a member may have continued a history that the recovery abandoned.
+TEST_F(SnapshotFetcherTest, RejectsMemberThatMissedLatestRecovery) {
   ASSERT_EQ(asked.size(), 1U);
   EXPECT_EQ(asked.back().to, kFirst);
   fetch.receive(answer(4, Index(20)));
@@ -84,7 +84,7 @@ TEST_F(SnapshotFetcherTest, WhoHasNotHeardOfTheNewestRecoveryIsNotBelieved) {
   EXPECT_EQ(taken, 1);
 }
 
-TEST_F(SnapshotFetcherTest, AStateThatIsTooOldIsNotTakenAndNobodyElseMeansNone) {
+TEST_F(SnapshotFetcherTest, FailsIfAllSnapshotFilesAreTooOld) {
   fetch.receive(answer(5, Index(9)));
   fetch.receive(answer(5, Index(9)));
   EXPECT_EQ(taken, 0);
@@ -92,8 +92,8 @@ TEST_F(SnapshotFetcherTest, AStateThatIsTooOldIsNotTakenAndNobodyElseMeansNone) 
   EXPECT_FALSE(fetch.in_progress());
 }
 
-// Another member's copy would find no more room, and none of them is to blame.
-TEST_F(SnapshotFetcherTest, ADiskThatIsFullEndsItAtOnce) {
+// Another member's copy would not fit either.
+TEST_F(SnapshotFetcherTest, FullDiskAbortsFetch) {
   fetch.receive(answer(5, Index(20)));
   ASSERT_EQ(taken, 1);
   worked(fail(Errc::kNoSpace, "the disk is full"));
@@ -103,7 +103,7 @@ TEST_F(SnapshotFetcherTest, ADiskThatIsFullEndsItAtOnce) {
   EXPECT_FALSE(fetch.in_progress());
 }
 
-TEST_F(SnapshotFetcherTest, AnImageThatIsBrokenIsAskedOfTheNextMember) {
+TEST_F(SnapshotFetcherTest, CorruptSnapshotFileIsRequestedFromNextMember) {
   fetch.receive(answer(5, Index(20)));
   worked(fail(Errc::kCorrupt, "it is not the image that was asked for"));
   EXPECT_EQ(failure, std::nullopt);
@@ -111,8 +111,8 @@ TEST_F(SnapshotFetcherTest, AnImageThatIsBrokenIsAskedOfTheNextMember) {
   EXPECT_EQ(asked.back().to, kSecond);
 }
 
-// Opening an image may take longer than one question is waited for.
-TEST_F(SnapshotFetcherTest, ALateAnswerIsTaken) {
+// Opening a snapshot file may take longer than the reply timeout.
+TEST_F(SnapshotFetcherTest, AcceptsLateReply) {
   const net::RepairSnapshotFile late = answer(5, Index(20));
   for (std::uint32_t i = 0; i < SnapshotFetcher::kReplyTimeoutTicks; ++i) fetch.tick();
   ASSERT_EQ(asked.size(), 2U);

@@ -1,5 +1,5 @@
-// Followers that need what their leader's log no longer holds: they are sent a snapshot, whatever
-// happens to its pieces, its sender, or the power of its receiver.
+// Tests sending snapshots to followers that need entries the leader has cleaned, despite lost
+// chunks, sender failures and power failures on the receiver.
 
 #include <gtest/gtest.h>
 
@@ -100,7 +100,7 @@ class SnapshotScenario {
     const auto answer = cluster.call(*cluster.leader(kData), request);
     ASSERT_TRUE(answer && answer->response.has_trim());
   }
-  // Until no log begins where `away` ends: each replica cleans its own.
+  // Waits until every running replica has cleaned the entry after `had`.
   void let_clean(Index had) {
     ASSERT_TRUE(cluster.wait([&] {
       for (std::size_t i = 0; i < cluster.size(); ++i) {
@@ -109,7 +109,7 @@ class SnapshotScenario {
       return true;
     })) << "the log was not cleaned";
   }
-  // `away` goes, and what it would need goes, too.
+  // Kills `away` and cleans the entries that it would need.
   void prepare() {
     serve();
     fill(20);
@@ -172,7 +172,7 @@ class SnapshotScenario {
   }
 
   SimCluster cluster{3, {.segment_bytes_min = kSegment, .segment_bytes_max = kSegment}};
-  // Of another stream: they make the image large.
+  // Shards of another stream, which enlarge the snapshot file.
   std::uint32_t more_shards = 0;
   std::uint64_t stream = 0;
   std::uint64_t values = 0;
@@ -180,13 +180,13 @@ class SnapshotScenario {
   std::size_t away = 0;
 };
 
-TEST(SnapshotTest, AFollowerThatWasAwayIsBroughtUp) {
+TEST(SnapshotTest, LaggingFollowerCatchesUp) {
   SnapshotScenario trial;
   ASSERT_NO_FATAL_FAILURE(trial.prepare());
   ASSERT_TRUE(trial.cluster.start(trial.away));
   ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
   EXPECT_EQ(trial.sent(), 1U);
-  // It goes on like any other, and starts again from what it was given.
+  // The follower continues normally, and restarts from the installed snapshot.
   ASSERT_NO_FATAL_FAILURE(trial.fill(10));
   ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
   trial.cluster.kill(trial.away);
@@ -195,7 +195,7 @@ TEST(SnapshotTest, AFollowerThatWasAwayIsBroughtUp) {
   EXPECT_EQ(trial.sent(), 1U);
 }
 
-TEST(SnapshotTest, PiecesMayBeLostDoubledAndLate) {
+TEST(SnapshotTest, ToleratesLostDuplicatedAndDelayedChunks) {
   SnapshotScenario trial;
   ASSERT_NO_FATAL_FAILURE(trial.prepare());
   trial.cluster.set_link_conditions({.lost = 200, .doubled = 200, .late = 300});
@@ -205,8 +205,8 @@ TEST(SnapshotTest, PiecesMayBeLostDoubledAndLate) {
   ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
 }
 
-// The learner is gone when the disk answers, and nobody else asks what became of its snapshot.
-TEST(SnapshotTest, ADiskThatAnswersWhoeverIsAloneByThenIsNotStuck) {
+// The learner is removed before the disk responds, so nothing else polls its snapshot.
+TEST(SnapshotTest, StuckDiskClearsAfterReceiverIsRemoved) {
   SnapshotScenario trial;
   ASSERT_NO_FATAL_FAILURE(trial.prepare());
   const std::size_t left = 3 - trial.leader - trial.away;
@@ -242,9 +242,8 @@ TEST(SnapshotTest, ADiskThatAnswersWhoeverIsAloneByThenIsNotStuck) {
   EXPECT_TRUE(told("the disk answers again"));
 }
 
-// At 50 KB a second what takes a moment otherwise takes seconds; and a group of three is not held
-// up.
-TEST(SnapshotTest, APaceIsKept) {
+// At 50 KB/s the transfer takes seconds, but does not delay appends in a group of three.
+TEST(SnapshotTest, TransferRespectsRateLimit) {
   std::map<std::uint64_t, std::int64_t> took;
   for (const std::uint64_t pace : {0U, 50'000U}) {
     SnapshotScenario trial(pace);
@@ -266,7 +265,7 @@ struct SnapshotBytes {
   std::size_t snapshot_file = 0;
   std::size_t pieces = 0;
 
-  // False: this is no piece of a snapshot.
+  // Returns false if `message` is not a snapshot chunk.
   bool count(const net::PeerMessage& message) {
     if (const auto* const piece = std::get_if<net::SnapshotFileChunk>(&message.body)) {
       snapshot_file += piece->bytes.size();
@@ -280,9 +279,9 @@ struct SnapshotBytes {
   }
 };
 
-// For some pieces the receiver's disk needs longer than a sender waits for a silent follower, and
-// longer than a receiver waits for a silent sender. Meanwhile the leader makes newer images.
-TEST(SnapshotTest, ADiskThatStallsNowAndThenIsNotSentEverythingAgain) {
+// For some chunks, the receiver's disk takes longer than the timeouts of both sender and receiver.
+// Meanwhile the leader writes newer snapshot files.
+TEST(SnapshotTest, DiskStallsDoNotRestartTransfer) {
   SnapshotBytes smooth;
   for (const std::int64_t stall : {0, 5'000'000, 12'000'000}) {
     SCOPED_TRACE(stall);
@@ -312,10 +311,10 @@ TEST(SnapshotTest, ADiskThatStallsNowAndThenIsNotSentEverythingAgain) {
   }
 }
 
-TEST(SnapshotTest, AnotherLeaderGoesOnWhereTheFirstOneDied) {
+TEST(SnapshotTest, NewLeaderResumesTransfer) {
   SnapshotScenario trial;
   ASSERT_NO_FATAL_FAILURE(trial.prepare());
-  // Half of the pieces arrive, then the sender is silent.
+  // Half of the chunks arrive, then the sender stops.
   Index reached;
   std::optional<Index> resumed_at;
   std::size_t pieces = 0;
@@ -342,7 +341,7 @@ TEST(SnapshotTest, AnotherLeaderGoesOnWhereTheFirstOneDied) {
   ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
 }
 
-TEST(SnapshotTest, WhoLeadsNextKnowsTheProducers) {
+TEST(SnapshotTest, TransfersProducerState) {
   SnapshotScenario trial;
   ASSERT_NO_FATAL_FAILURE(trial.serve());
   const ProducerInfo stamp{.id = ProducerId(0), .epoch = 0, .base_sequence = 0};
@@ -350,7 +349,7 @@ TEST(SnapshotTest, WhoLeadsNextKnowsTheProducers) {
   ASSERT_TRUE(first);
   ASSERT_NO_FATAL_FAILURE(trial.fill(20));
   const Index had = trial.cluster.status_of(trial.away, kData).log_last;
-  // A disk that was lost with everything that it held would be another member: it only was away.
+  // The node keeps its disk; with a new one it would be a different member.
   trial.cluster.kill(trial.away);
   const ProducerInfo later{.id = ProducerId(0), .epoch = 0, .base_sequence = 1};
   const auto second = trial.append(1, 10, later);
@@ -361,7 +360,7 @@ TEST(SnapshotTest, WhoLeadsNextKnowsTheProducers) {
   ASSERT_TRUE(trial.cluster.start(trial.away));
   ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
   ASSERT_EQ(trial.sent(), 1U);
-  // It leads: the batch is known, though it never saw its entry applied.
+  // As leader it detects the duplicate, although it never applied that entry.
   for (int i = 0; i < 30 && trial.cluster.leader(kData) != trial.away; ++i) {
     const std::size_t leads = *trial.cluster.leader(kData);
     trial.cluster.kill(leads);
@@ -375,7 +374,7 @@ TEST(SnapshotTest, WhoLeadsNextKnowsTheProducers) {
 
 enum class SnapshotDefect : std::uint8_t { kSnapshotFile, kChain, kMembership };
 
-// Spoils the first message that carries it. False: this is not one.
+// Injects the defect into `message`. Returns false if it is the wrong kind of message.
 bool spoil(net::PeerMessage& message, SnapshotDefect wrong) {
   if (auto* const snapshot_file = std::get_if<net::SnapshotFileChunk>(&message.body)) {
     if (wrong != SnapshotDefect::kSnapshotFile) return false;
@@ -395,8 +394,8 @@ bool spoil(net::PeerMessage& message, SnapshotDefect wrong) {
   return true;
 }
 
-// Checksums of messages do not see what was wrong before they were made.
-TEST(SnapshotTest, WhatDoesNotCheckIsNotInstalled) {
+// Message checksums cannot detect defects that precede their computation.
+TEST(SnapshotTest, DoesNotInstallInvalidSnapshot) {
   for (const SnapshotDefect wrong :
        {SnapshotDefect::kSnapshotFile, SnapshotDefect::kChain, SnapshotDefect::kMembership}) {
     SCOPED_TRACE(static_cast<int>(wrong));
@@ -440,7 +439,7 @@ Replica* replica_of(SnapshotScenario& trial, std::size_t node) {
   return nullptr;
 }
 
-TEST(SnapshotTest, AReplicaThatIsHaltedMeanwhileIsRepaired) {
+TEST(SnapshotTest, ReplicaHaltedDuringInstallIsRepaired) {
   SnapshotScenario trial;
   ASSERT_NO_FATAL_FAILURE(wait_to_install(trial));
   Replica* const before = replica_of(trial, trial.away);
@@ -451,8 +450,8 @@ TEST(SnapshotTest, AReplicaThatIsHaltedMeanwhileIsRepaired) {
   EXPECT_TRUE(trial.cluster.stop(trial.away));
 }
 
-// A snapshot of the catalogue is offered to whoever leads the data group, and none of it comes.
-TEST(SnapshotTest, ALeaderThatWaitsForTheCatalogueGivesItsGroupAway) {
+// The data group's leader is offered a metadata snapshot whose chunks never arrive.
+TEST(SnapshotTest, LeaderAwaitingMetadataSnapshotStepsDown) {
   SnapshotScenario trial;
   ASSERT_NO_FATAL_FAILURE(trial.serve());
   SimCluster& cluster = trial.cluster;
@@ -489,8 +488,8 @@ TEST(SnapshotTest, ALeaderThatWaitsForTheCatalogueGivesItsGroupAway) {
   EXPECT_TRUE(trial.append(0, 100));
 }
 
-// It is no failed write of anything that was there: the node goes on, and the snapshot comes again.
-TEST(SnapshotTest, WantOfRoomWhileItIsInstalledStopsNobody) {
+// No write of live data failed, so the node continues and the snapshot is sent again.
+TEST(SnapshotTest, ResourceExhaustionDuringInstallIsNotFatal) {
   using jepsen::DiskOp;
   const std::vector<std::pair<DiskOp, Errc>> wants = {{DiskOp::kCreate, Errc::kNoSpace},
                                                       {DiskOp::kWrite, Errc::kNoSpace},
@@ -510,8 +509,8 @@ TEST(SnapshotTest, WantOfRoomWhileItIsInstalledStopsNobody) {
   }
 }
 
-// The receiver loses power in every call that changes its disk while it is brought up.
-TEST(SnapshotTest, APowerCutAtAnyCallLeavesTheOldOrTheNew) {
+// The receiver loses power at every disk-modifying call of the transfer.
+TEST(SnapshotTest, InstallIsAtomicUnderPowerFailure) {
   std::uint64_t installed_at_boot = 0;
   std::uint64_t calls = 0;
   bool done = false;

@@ -1,3 +1,5 @@
+// Tests the rate limiter for snapshot transfers.
+
 #include "server/replica/snapshot/snapshot_sender.h"
 
 #include <gtest/gtest.h>
@@ -11,7 +13,7 @@ namespace {
 constexpr std::size_t kThrottleChunk = std::size_t{1} << 20;
 constexpr std::int64_t kSecondUs = 1'000'000;
 
-// Pieces that are let through in so much time, asked for every millisecond.
+// Returns how many chunks are admitted in the interval, polling every millisecond.
 std::int64_t chunks_in(TransferRateLimiter& pace, std::int64_t from_us, std::int64_t until_us) {
   std::int64_t pieces = 0;
   for (std::int64_t now = from_us; now < until_us; now += 1000) {
@@ -20,27 +22,27 @@ std::int64_t chunks_in(TransferRateLimiter& pace, std::int64_t from_us, std::int
   return pieces;
 }
 
-TEST(TransferRateLimiter, OverTimeItIsTheRate) {
+TEST(TransferRateLimiter, EnforcesRateOverTime) {
   TransferRateLimiter pace(50 * kThrottleChunk);
   const std::int64_t pieces = chunks_in(pace, 0, 10 * kSecondUs);
   EXPECT_GE(pieces, 500);
-  // A tenth of a second at once, and one piece that began within it.
+  // The burst is 100 ms worth of data, plus one chunk that began within it.
   EXPECT_LE(pieces, 506);
 }
 
-TEST(TransferRateLimiter, WhatWasNotUsedIsNotSavedUp) {
+TEST(TransferRateLimiter, UnusedCapacityDoesNotAccumulate) {
   TransferRateLimiter pace(50 * kThrottleChunk);
   EXPECT_TRUE(pace.take(kThrottleChunk, 0));
   EXPECT_LE(chunks_in(pace, 100 * kSecondUs, 101 * kSecondUs), 56);
 }
 
-TEST(TransferRateLimiter, APieceLargerThanASecondIsLetThroughAlone) {
+TEST(TransferRateLimiter, AdmitsOversizedChunksOneAtATime) {
   TransferRateLimiter pace(kThrottleChunk / 4);
   // At 0, before 4 s and before 8 s, each a tenth of a second early.
   EXPECT_EQ(chunks_in(pace, 0, 8 * kSecondUs), 3);
 }
 
-TEST(TransferRateLimiter, NoneLetsEverythingThrough) {
+TEST(TransferRateLimiter, ZeroRateIsUnlimited) {
   TransferRateLimiter pace(0);
   for (int i = 0; i < 10'000; ++i) ASSERT_TRUE(pace.take(kThrottleChunk, 0));
 }

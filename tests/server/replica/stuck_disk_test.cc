@@ -1,4 +1,4 @@
-// Nodes whose disks do not answer: their heartbeats go on, and yet others have to lead.
+// Tests nodes with hanging disks. They still send heartbeats, but must give up leadership.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -44,8 +44,8 @@ using testing::Pending;
 using testing::read_request;
 using testing::SimCluster;
 
-// Its heartbeats go on, so nobody else would find out.
-TEST_F(ClusterTest, ALeaderWhoseDiskIsStuckGivesItsGroupAway) {
+// Its heartbeats continue, so the followers would not notice.
+TEST_F(ClusterTest, LeaderWithStuckDiskTransfersLeadership) {
   serve();
   ASSERT_TRUE(settle());
   const std::size_t old = *cluster.leader(kData);
@@ -58,7 +58,7 @@ TEST_F(ClusterTest, ALeaderWhoseDiskIsStuckGivesItsGroupAway) {
   EXPECT_THAT(cluster.node(old).world.reports,
               Contains(AllOf(HasSubstr("group 1: the disk has not answered"),
                              HasSubstr("leaves leading to the others"))));
-  // However long it lasts, and whoever wants it to lead.
+  // It does not lead again while stuck, even on an explicit transfer.
   const ReplicaId stuck = cluster.cell(old).self;
   const std::size_t next = *cluster.leader(kData);
   EXPECT_TRUE(cluster.node(next).host().router().on_group(kData, [&](DataGroup& group) {
@@ -77,14 +77,13 @@ TEST_F(ClusterTest, ALeaderWhoseDiskIsStuckGivesItsGroupAway) {
   EXPECT_THAT(cluster.node(old).world.reports, Contains(HasSubstr("the disk answers again")));
 }
 
-// The requests to take over are lost: the others find out by themselves when it falls silent.
-// Its own log waits for nothing; but what the catalogue says does not reach this node any more.
-TEST_F(ClusterTest, ADiskThatIsStuckForOneGroupCostsItsNodeTheOthersToo) {
+// The data group's log has no pending write, but the node no longer applies metadata.
+TEST_F(ClusterTest, DiskStuckInOneGroupEndsLeadershipOfOthers) {
   serve();
   ASSERT_TRUE(settle());
   const std::size_t old = *cluster.leader(kData);
   cluster.node(old).world.hold_flushes(true);
-  // A block of numbers for producers is an entry of the catalogue alone.
+  // Allocating a block of producer IDs writes only to the metadata group.
   wire::Request init;
   init.mutable_init_producer();
   const auto answer = cluster.call(*cluster.leader(kMetaGroup), init);
@@ -96,7 +95,7 @@ TEST_F(ClusterTest, ADiskThatIsStuckForOneGroupCostsItsNodeTheOthersToo) {
   ASSERT_TRUE(append(1));
 }
 
-TEST_F(ClusterTest, ALeaderWhoseDiskIsStuckStepsDownWhereNobodyTakesOver) {
+TEST_F(ClusterTest, LeaderWithStuckDiskStepsDownIfTransferFails) {
   serve();
   ASSERT_TRUE(settle());
   const std::size_t old = *cluster.leader(kData);
@@ -118,8 +117,8 @@ TEST_F(ClusterTest, ALeaderWhoseDiskIsStuckStepsDownWhereNobodyTakesOver) {
   expect_same_bytes();
 }
 
-// Its own entry is written, the old ones that the others lack stay unread: nothing is ever
-// committed.
+// The new leader writes its own entry but cannot read the older ones that followers lack, so
+// nothing commits.
 class UnreadableLog : public ClusterTest, public ::testing::WithParamInterface<std::string> {
  protected:
   void hold(std::size_t node, bool held) {
@@ -155,8 +154,8 @@ TEST_P(UnreadableLog, ANewLeaderStepsDown) {
   expect_same_bytes();
 }
 
-// Its own log is sound, but without the catalogue beside it no append finds its shard.
-TEST_F(ClusterTest, ALeaderWhoseCatalogueIsAwayGivesItsGroupAway) {
+// Its own log is intact, but without metadata it cannot route appends.
+TEST_F(ClusterTest, LeaderWithoutMetadataTransfersLeadership) {
   serve();
   ASSERT_TRUE(settle());
   const std::size_t old = *cluster.leader(kData);
@@ -180,8 +179,8 @@ class FiveNodes : public ClusterTest {
   FiveNodes() : ClusterTest(5) {}
 };
 
-// It has served, and then needs the two that only it, and one other, can bring up.
-TEST_F(FiveNodes, ALeaderThatCannotReadItsLogStepsDownWhenItIsNeeded) {
+// The leader is established, and then needs two lagging followers for its quorum.
+TEST_F(FiveNodes, LeaderWithUnreadableLogStepsDownWhenNeeded) {
   serve();
   ASSERT_TRUE(settle());
   cluster.kill(3);
@@ -206,8 +205,8 @@ TEST_F(FiveNodes, ALeaderThatCannotReadItsLogStepsDownWhenItIsNeeded) {
   expect_same_bytes();
 }
 
-// Its last try to prepare a segment was refused, the next one is never answered: what it says of
-// the disk is old, and no flush is out that would show it.
+// The last preallocation failed and the next one hangs. The disk status is stale, and no flush is
+// in progress to reveal the hang.
 TEST_F(ClusterTest, ALeaderWhoseFullDiskGetsStuckStepsDown) {
   serve();
   ASSERT_TRUE(settle());
@@ -221,7 +220,7 @@ TEST_F(ClusterTest, ALeaderWhoseFullDiskGetsStuckStepsDown) {
            static_cast<Errc>((*answer)->response.failure().code()) == Errc::kNoSpace;
   };
   for (int tries = 0; !refused(); ++tries) ASSERT_LT(tries, 1000);
-  // Full, it goes on to lead: it says what is wrong, and the others are soon as full.
+  // With a full disk it stays leader: it reports the error, and the others will soon be full too.
   for (int i = 0; i < 100; ++i) ASSERT_TRUE(refused());
   ASSERT_EQ(cluster.leader(kData), old);
   cluster.node(old).world.hold_preparations(true);
@@ -250,7 +249,7 @@ TEST_F(ClusterTest, AReplicaWhoseDiskIsStuckDoesNotCampaign) {
   expect_same_bytes();
 }
 
-// It takes longer than is waited for an answer, and there is one after each piece.
+// Preallocation takes longer than the timeout, but reports progress after each chunk.
 TEST_F(ClusterTest, ALargeSegmentOnASlowDiskKeepsItsLeader) {
   serve();
   ASSERT_TRUE(settle());
@@ -283,7 +282,7 @@ TEST_F(ClusterTest, ASlowDiskKeepsItsLeader) {
   EXPECT_EQ(cluster.status_of(leader, kData).term, term);
 }
 
-// Where nobody is better off, a change of leadership would only add to the trouble.
+// If no node is healthier, a leader change would only add disruption.
 TEST_F(ClusterTest, WhenAllDisksAreStuckTheLeaderStays) {
   serve();
   ASSERT_TRUE(settle());
@@ -300,8 +299,8 @@ TEST_F(ClusterTest, WhenAllDisksAreStuckTheLeaderStays) {
   EXPECT_EQ(cluster.status_of(leader, kData).term, term);
 }
 
-// Behind every flush comes a marker, which no entry waits for.
-TEST_F(ClusterTest, ADiskThatGetsStuckInAMarkerCostsItsNodeTheGroups) {
+// Every flush is followed by a sync marker, which no entry waits for.
+TEST_F(ClusterTest, DiskStuckInSyncMarkerEndsLeadership) {
   serve();
   ASSERT_TRUE(settle());
   const std::size_t old = *cluster.leader(kData);
@@ -312,7 +311,7 @@ TEST_F(ClusterTest, ADiskThatGetsStuckInAMarkerCostsItsNodeTheGroups) {
   }
   ASSERT_EQ(leading_replica().core().durable(), before.next());
   cluster.node(old).world.hold_flushes(true);
-  // The marker alone costs nothing. What waits for the disk next does, here group 0.
+  // The sync marker alone has no effect. The next write does, here in the metadata group.
   cluster.advance(kElectionUs);
   ASSERT_EQ(cluster.leader(kData), old);
   wire::Request init;
@@ -325,8 +324,8 @@ TEST_F(ClusterTest, ADiskThatGetsStuckInAMarkerCostsItsNodeTheGroups) {
   ASSERT_TRUE(append(1));
 }
 
-// Everything is committed, and one node lacks old entries of the catalogue.
-TEST_F(ClusterTest, ALeaderThatCannotReadTheCatalogueForOthersGivesItAway) {
+// Everything is committed, and one node lacks old metadata entries.
+TEST_F(ClusterTest, MetadataLeaderWithUnreadableLogStepsDown) {
   serve();
   ASSERT_TRUE(settle());
   const std::size_t late = *cluster.leader(kData);
@@ -356,8 +355,8 @@ TEST_F(ClusterTest, ALeaderThatCannotReadTheCatalogueForOthersGivesItAway) {
   cluster.node(old).world.hold_reads(false);
 }
 
-// Its own vote counts, and so does that of whom it asks.
-TEST_F(ClusterTest, ALeaderWithoutACatalogueIsOneOfTwoThatElectAnother) {
+// Its own vote and that of the transfer target form the majority.
+TEST_F(ClusterTest, LeaderWithoutMetadataVotesForSuccessor) {
   serve();
   ASSERT_TRUE(settle());
   const std::size_t old = *cluster.leader(kData);

@@ -1,4 +1,5 @@
-// Searches and counts give the same answers with finders, without, and with damaged ones.
+// Tests that searches and counts give the same results with intact, missing and corrupt search
+// indexes.
 
 #include <fmt/format.h>
 #include <gtest/gtest.h>
@@ -281,7 +282,8 @@ void each_record(const Entry& batch, Visit visit) {
   }
 }
 
-// What the finder of `record`, which is alone in the batch `one`, says about the query.
+// Evaluates the query against the search index of `record`, the only record in the batch `one`, and
+// checks the result against the matcher.
 query::MatchExtent checked_share(const query::Query& query, storage::SearchIndex& search_index,
                                  const Entry& one, const ReadRecord& record) {
   IndexFilter index_filter(query, search_index);
@@ -298,8 +300,8 @@ query::MatchExtent checked_share(const query::Query& query, storage::SearchIndex
   return share;
 }
 
-// A finder with one record knows most about it, and so has most chances to be wrong.
-TEST(IndexFilter, NeitherItNorThePrefilterContradictsTheMatcher) {
+// A search index of one record is most precise, so it has the most opportunities to be wrong.
+TEST(IndexFilter, IndexFilterAndPrefilterAgreeWithMatcher) {
   Odd odd(1);
   std::vector<query::Query> queries;
   while (queries.size() < (full_stress() ? 10'000U : kSanitized ? 300U : 2'000U)) {
@@ -325,7 +327,7 @@ TEST(IndexFilter, NeitherItNorThePrefilterContradictsTheMatcher) {
   EXPECT_GT(answers[query::MatchExtent::kAll], answers[query::MatchExtent::kUnknown] / 4);
 }
 
-TEST(CollectorsTest, ReturnABatchThatTheyHaveNoMemoryFor) {
+TEST(CollectorsTest, ReturnBatchThatExceedsMemoryBudget) {
   std::string numbers = R"({"a":[0)";
   while (numbers.size() < 100'000) numbers += ",0";
   const std::vector<Entry> batches = {
@@ -347,7 +349,7 @@ TEST(CollectorsTest, ReturnABatchThatTheyHaveNoMemoryFor) {
   }
 }
 
-TEST(FieldColumns, ALabelHasTheValuesOfFieldsButNotOfMembers) {
+TEST(FieldColumns, LabelUsesFieldValuesButNotJsonMembers) {
   std::vector<Made> records(storage::SearchIndexWriter::kRecordsMin,
                             {.text = R"({"a_b":"member"})"});
   records[0] = {.text = "x", .fields = {{.name = "a.b", .value = "dot"}}};
@@ -366,7 +368,7 @@ TEST(FieldColumns, ALabelHasTheValuesOfFieldsButNotOfMembers) {
   EXPECT_EQ(label->codes[3], storage::SearchIndexColumn::kMissing);
 }
 
-TEST(SearchIndexWriter, GivesUpWithinABatchThatWouldTakeTooMuchMemory) {
+TEST(SearchIndexWriter, AbandonsBatchThatExceedsMemoryLimit) {
   std::vector<Made> sparse(50'000, Made{.text = "x"});
   Made words{.text = ""};
   for (int i = 0; i < 100'000; ++i) {
@@ -391,7 +393,7 @@ TEST(SearchIndex, AllAbsentNamesShareOneColumn) {
   EXPECT_EQ(search_index.column("a"), search_index.column("b"));
 }
 
-TEST(SearchIndex, OneOfAnotherUnicodeVersionIsNotUsed) {
+TEST(SearchIndex, IgnoresIndexOfAnotherUnicodeVersion) {
   storage::SearchIndexWriter writer;
   writer.add(batch_of({{.text = "x"}}, Offset()), describe_batch);
   std::vector<std::byte> bytes = *writer.encode({});
@@ -403,7 +405,7 @@ TEST(SearchIndex, OneOfAnotherUnicodeVersionIsNotUsed) {
 
 // ---------------------------------------------------------------- through the log
 
-// Notes how many batches its judge has had to look at.
+// Counts the batches that the wrapped collector has to read.
 template <class Judge>
 class Watched final : public storage::BatchCollector {
  public:
@@ -482,7 +484,7 @@ class SearchedLog : public ::testing::Test {
     }
   }
   void run_idle_jobs() {
-    // The first look only notes how fast the active segment fills.
+    // The first call only measures how fast the active segment fills.
     for (int looks = 0; looks < 2;) {
       const auto job = world.log().take_idle(world.log().durable());
       looks += job == nullptr ? 1 : 0;
@@ -490,7 +492,7 @@ class SearchedLog : public ::testing::Test {
       ASSERT_TRUE(job->run() && job->publish() && world.log().complete_idle(*job, {}));
     }
   }
-  // Few kinds of records, so that most words are absent.
+  // Uses few kinds of records, so that most tokens are absent.
   void append_odd(Odd& odd, int count) {
     const std::array kinds = {odd.record(), odd.record(), odd.record()};
     constexpr std::array<std::optional<Level>, 4> kLevels = {
@@ -583,7 +585,7 @@ class SearchedLog : public ::testing::Test {
   std::size_t looked = 0;
 };
 
-TEST_F(SearchedLog, AnswersAreTheSameWithAndWithoutFinders) {
+TEST_F(SearchedLog, ResultsAreSameWithAndWithoutSearchIndex) {
   Odd odd(2);
   for (int segment = 0; segment < 6; ++segment) {
     append_odd(odd, 10);
@@ -617,7 +619,7 @@ TEST_F(SearchedLog, AnswersAreTheSameWithAndWithoutFinders) {
   EXPECT_EQ(query_all_nodes("with finders that were built again"), with);
 }
 
-TEST_F(SearchedLog, NoFlippedByteOfAFinderChangesAnAnswer) {
+TEST_F(SearchedLog, FlippedSearchIndexByteDoesNotChangeResults) {
   for (int i = 0; i < 8; ++i) {
     const Made made{.text = fmt::format("word{}", i),
                     .fields = {{.name = "host", .value = fmt::format("web{}", i % 3)}},
@@ -636,7 +638,7 @@ TEST_F(SearchedLog, NoFlippedByteOfAFinderChangesAnAnswer) {
   for (std::size_t byte = 0; byte < size && !HasFailure(); byte += kSanitized ? 5 : 1) {
     SCOPED_TRACE(byte);
     disk.flip(path, byte, 0x04);
-    // The log would not use the finder again.
+    // Reopen for each query, or the log would not use the search index again.
     for (const char* const query : {"-word3", "level:error host=web1 _time:<@1700000007.2"}) {
       ASSERT_TRUE(world.open());
       expect_truth(query, {.interval = 300'000, .field = "nothing", .second_field = "host"});
@@ -645,7 +647,7 @@ TEST_F(SearchedLog, NoFlippedByteOfAFinderChangesAnAnswer) {
   }
 }
 
-TEST_F(SearchedLog, EverydayQuestionsReadNextToNothing) {
+TEST_F(SearchedLog, TypicalQueriesReadFewBatches) {
   world.options.segment_bytes_min = world.options.segment_bytes_max = std::size_t{4} << 20;
   ASSERT_TRUE(world.open());
   seal();
@@ -663,7 +665,7 @@ TEST_F(SearchedLog, EverydayQuestionsReadNextToNothing) {
     }
     append(batch_of(records, end));
   }
-  // First with finders in memory, then with one on the disk.
+  // First with in-memory search indexes, then with one on disk.
   for (int round = 0; round < 2; ++round) {
     run_idle_jobs();
     // Its block, for the search and for the count.
@@ -681,7 +683,7 @@ TEST_F(SearchedLog, EverydayQuestionsReadNextToNothing) {
   }
 }
 
-TEST_F(SearchedLog, BatchesThatTheBuilderHasNoMemoryForAreRead) {
+TEST_F(SearchedLog, ReadsBatchesOmittedFromIndexForLackOfMemory) {
   world.options.search_index_memory_bytes = 3000;
   ASSERT_TRUE(world.open());
   for (int i = 0; i < 10; ++i) {
@@ -694,11 +696,12 @@ TEST_F(SearchedLog, BatchesThatTheBuilderHasNoMemoryForAreRead) {
   EXPECT_LT(unseen, 20U);
 }
 
-// ---------------------------------------------------------------- at the limits of a finder
+// ---------------------------------------------------------------- search index limits
 
 using storage::SearchIndexWriter;
 
-// Data with `size` of something that a finder limits. The field "v" is the one at the limit.
+// Generates data of a given `size` near a search index limit. The field "v" is the one at the
+// limit.
 struct IndexLimit {
   // For GoogleTest, which would print addresses into the names of the tests.
   friend std::ostream& operator<<(std::ostream& out, const IndexLimit& value) {
@@ -789,7 +792,7 @@ std::vector<IndexLimit> word_limits() {
        .limit = SearchIndexWriter::kBlockTokens,
        .records =
            [](std::size_t size) {
-             // "x" and the values are words, too. Another batch follows.
+             // "x" and the values are tokens too. Another batch follows.
              auto records = with_values(200, [](std::size_t i) { return number_text(i % 9); });
              records.front().text = words_text(size - 10);
              records.back().text = "later";
@@ -855,7 +858,7 @@ class SearchAtALimit : public SearchedLog,
   }
 };
 
-TEST_P(SearchAtALimit, AnswersAreTheSameWithAndWithoutFinders) {
+TEST_P(SearchAtALimit, ResultsAreSameWithAndWithoutSearchIndex) {
   world.options.segment_bytes_min = world.options.segment_bytes_max = std::size_t{2} << 20;
   world.options.before_compression = nullptr;
   ASSERT_TRUE(world.open());
@@ -895,7 +898,7 @@ INSTANTIATE_TEST_SUITE_P(Words, SearchAtALimit,
                                             ::testing::Values(-1, 0, 1)),
                          limit_name);
 
-TEST_F(SearchedLog, AnswersAreTheSameWhereverTheBuilderRunsOutOfMemory) {
+TEST_F(SearchedLog, ResultsAreSameAtAnyIndexMemoryLimit) {
   Odd odd(3);
   append_odd(odd, 12);
   seal();
@@ -929,7 +932,7 @@ TEST_F(SearchedLog, ABatchThatCannotBeDecodedIsReturned) {
   EXPECT_EQ(found.wanted.front().header.base_offset, Offset(100));
 }
 
-// So that the reader is told of them.
+// This lets the reader report the gap.
 TEST_F(SearchedLog, ASearchEndsBeforeOffsetsThatAreMissing) {
   append(batch_of(std::vector(100, Made{.text = "a"}), end));
   append(batch_of(std::vector(100, Made{.text = "b"}), end + 5));

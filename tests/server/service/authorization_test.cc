@@ -1,4 +1,4 @@
-// Who may do what: every kind of request, from every kind of caller, on every kind of stream.
+// Tests authorization for every combination of request type, caller and stream.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -45,8 +45,8 @@ using ::testing::Not;
 
 using Body = wire::Request::BodyCase;
 
-// What a kind of request asks of its caller. Written down again here, so that a change of
-// server/service/authorization.cc is noticed.
+// The permission that a request type requires. Deliberately duplicates
+// server/service/authorization.cc, so that changes there are noticed.
 enum class RequiredPermission : std::uint8_t {
   kNothing,
   kLogin,
@@ -107,7 +107,7 @@ const std::map<Body, Kind>& kinds() {
        kind(RequiredPermission::kLogin, [](auto& r, auto&, auto) { r.mutable_stat(); })},
       {Body::kInitProducer,
        kind(RequiredPermission::kLogin, [](auto& r, auto&, auto) { r.mutable_init_producer(); })},
-      // These two leave out the streams of others.
+      // These requests omit streams that the caller may not access.
       {Body::kBulk,
        kind(RequiredPermission::kLogin, [](auto& r, auto&, auto) { r.mutable_bulk(); })},
       {Body::kWatch,
@@ -154,7 +154,7 @@ const std::map<Body, Kind>& kinds() {
                               [](auto& r, auto&, auto) { r.mutable_drain_node()->set_node(99); })},
       {Body::kAddGroups,
        kind(RequiredPermission::kAdmin, [](auto& r, auto&, auto) { r.mutable_add_groups(); })},
-      // Nobody in these tests has the right to this consumer group.
+      // No test user has a permission on this consumer group.
       {Body::kConsumers, kind(RequiredPermission::kAdmin,
                               [](auto& r, auto&, auto) {
                                 r.mutable_consumers()->set_name("billing");
@@ -176,7 +176,7 @@ const std::map<Body, Kind>& kinds() {
   return kKinds;
 }
 
-// Somebody who sends requests, and what the tests expect him to be allowed.
+// A caller and its expected permissions.
 struct TestCaller {
   std::string name;
   Caller caller;
@@ -224,8 +224,7 @@ class Access : public testing::NodeTest {
     change(encode_add_user({.name = name, .rules = std::move(rules), .keys = {}},
                            net::hash_key("key of " + name)));
   }
-  // With users, and one stream for each of `streams`. An older version may have made the internal
-  // one.
+  // Starts the node and creates the test users.
   void prepare() {
     start();
     add_user("ada", {{.permission = Permission::kAdmin, .names = {}}});
@@ -317,7 +316,7 @@ class Access : public testing::NodeTest {
   const std::vector<std::string> streams = {"app", "foreign", "__consumer_offsets"};
 };
 
-TEST_F(Access, AUserGetsAThousandProducerIdsInASecond) {
+TEST_F(Access, LimitsUserToThousandProducerIdsPerSecond) {
   prepare();
   wire::Request request;
   request.mutable_init_producer();
@@ -331,7 +330,7 @@ TEST_F(Access, AUserGetsAThousandProducerIdsInASecond) {
   EXPECT_FALSE(node->call_as(writer, request)->response.has_failure());
 }
 
-TEST_F(Access, EveryRequestOfEveryCallerOnEveryStreamAlsoAfterARestart) {
+TEST_F(Access, EnforcesPermissionMatrixAlsoAfterRestart) {
   prepare();
   expect_everything_as_written();
   restart_after_kill();
@@ -340,7 +339,7 @@ TEST_F(Access, EveryRequestOfEveryCallerOnEveryStreamAlsoAfterARestart) {
   expect_everything_as_written();
 }
 
-TEST_F(Access, RightsCanBeTakenAwayOnAFullDisk) {
+TEST_F(Access, PermissionsCanBeRevokedOnFullDisk) {
   prepare();
   make_streams();
   fill_disk(true);
@@ -352,7 +351,7 @@ TEST_F(Access, RightsCanBeTakenAwayOnAFullDisk) {
   EXPECT_TRUE(is_refused(node->call_as(reader, request)));
 }
 
-TEST_F(Access, SettingsOfANewStreamNeedMoreThanItsName) {
+TEST_F(Access, CreatingStreamWithSettingsRequiresManage) {
   prepare();
   wire::Request request = testing::create_request("app");
   EXPECT_TRUE(
@@ -366,7 +365,7 @@ TEST_F(Access, SettingsOfANewStreamNeedMoreThanItsName) {
   EXPECT_TRUE(is_refused(node->call_as(logged_in("writer", "key of writer"), request)));
 }
 
-TEST_F(Access, ListsLeaveOutForeignStreams) {
+TEST_F(Access, ListsOmitUnauthorizedStreams) {
   prepare();
   make_streams();
   const auto listed = [this](const Caller& caller, bool resolve) {
@@ -391,7 +390,7 @@ TEST_F(Access, ListsLeaveOutForeignStreams) {
   }
 }
 
-TEST_F(Access, StrangersDoNotLearnWhichIdsExist) {
+TEST_F(Access, UnauthenticatedClientCannotProbeStreamIds) {
   prepare();
   make_streams();
   const auto refusal = [this](std::uint64_t id) {
@@ -402,7 +401,7 @@ TEST_F(Access, StrangersDoNotLearnWhichIdsExist) {
   EXPECT_EQ(refusal(id_of("app") + 1), refusal(id_of("app")));
 }
 
-TEST_F(Access, AWaitingReadEndsWhenItsRightIsTakenAway) {
+TEST_F(Access, WaitingReadFailsWhenPermissionIsRevoked) {
   prepare();
   make_streams();
   wire::Request request = testing::read_request(id_of("app"), 0, 0);
@@ -421,7 +420,7 @@ TEST_F(Access, AWaitingReadEndsWhenItsRightIsTakenAway) {
   EXPECT_TRUE((*other)->response.has_read());
 }
 
-TEST_F(Access, BulkRequestsAndWatchesLeaveOutForeignStreamsAndNoticeNewRules) {
+TEST_F(Access, BulkRequestsAndWatchesFollowCurrentPermissions) {
   cell.groups = 1;
   prepare();
   make_streams();
@@ -468,14 +467,14 @@ TEST_F(Access, BulkRequestsAndWatchesLeaveOutForeignStreamsAndNoticeNewRules) {
   ASSERT_TRUE(waiting->has_value());
   EXPECT_TRUE((*waiting)->response.watch().reset());
   EXPECT_EQ((*waiting)->response.watch().changed_size(), 0);
-  // A later watch does not wait in silence either.
+  // A later watch also returns immediately.
   const auto later = node->call_as(reader, watch);
   ASSERT_TRUE(later && later->response.has_watch());
   EXPECT_NE(later->response.watch().access_version(), begun.access_version());
   EXPECT_THAT(served(reader, read), ElementsAre(false, false, false));
 }
 
-TEST_F(Access, AClusterWithoutUsersServesItsMachineOrNobodyOrEverybody) {
+TEST_F(Access, ClusterWithoutUsersFollowsAccessPolicy) {
   const auto ask = [this](wire::Request request) {
     return is_refused(node->call_as({.encrypted = true}, std::move(request)));
   };
@@ -507,7 +506,7 @@ TEST_F(Access, OnlyAdministratorsSeeOtherUsers) {
   EXPECT_GT(seen("ada").size(), 2U);
 }
 
-TEST_F(Access, TheHelloTurnsAwayWhoCouldDoNothing) {
+TEST_F(Access, HelloRejectsBadKeysAndRemotePlaintext) {
   prepare();
   const auto greet = [this](const Caller& caller, const AccessPolicy& policy) {
     std::optional<Result<void>> decided;

@@ -1,5 +1,5 @@
-// The Balancer and the Placer together, on four simulated nodes that differ in free disk, state and
-// role. shard_balance_test.cc has their pure parts.
+// Tests Balancer and ReplicaAllocator together on four simulated nodes that differ in free disk
+// space, state and role. shard_balance_test.cc covers their pure functions.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -33,7 +33,7 @@ constexpr std::size_t kNodes = 4;
 // Enough for one measurement.
 constexpr int kMeasureSeconds = 11;
 
-// Each disk has room for 100 empty replicas, so one replica takes 1 % of it.
+// Each disk holds 100 empty replicas, so one replica takes 1 % of it.
 class BalancerClusterTest : public ::testing::Test {
  protected:
   void begin(std::uint32_t groups) {
@@ -130,7 +130,7 @@ class BalancerClusterTest : public ::testing::Test {
   std::vector<ShardKey> busy;
 };
 
-TEST_F(BalancerClusterTest, AGroupTakesNoShardWhileItsLeaderOrAFollowerIsShortOfDisk) {
+TEST_F(BalancerClusterTest, GroupWithNearlyFullDiskReceivesNoShard) {
   ASSERT_NO_FATAL_FAILURE(begin(2));
   switch_balance(false);
   load_group_one();
@@ -168,7 +168,7 @@ TEST_F(BalancerClusterTest, NoShardMovesWhileANodeIsSilent) {
   EXPECT_TRUE(state().done().empty());
 }
 
-TEST_F(BalancerClusterTest, ADiskGivesReplicasAwayOnlyAboveItsLimitAndOnlyToDisksWithRoom) {
+TEST_F(BalancerClusterTest, ReplicasLeaveFullDiskOnlyForDisksWithSpace) {
   ASSERT_NO_FATAL_FAILURE(begin(7));
   const std::array before = {groups_on(0), groups_on(1), groups_on(2), groups_on(3)};
   const auto unchanged = [&] {
@@ -193,7 +193,7 @@ TEST_F(BalancerClusterTest, ADiskGivesReplicasAwayOnlyAboveItsLimitAndOnlyToDisk
   EXPECT_EQ(groups_on(3), before[3]);
 }
 
-TEST_F(BalancerClusterTest, AnEmptyDiskThatIsDrainedGetsNoReplicaFromAFullOne) {
+TEST_F(BalancerClusterTest, DrainedNodeReceivesNoReplicaFromFullDisk) {
   ASSERT_NO_FATAL_FAILURE(begin(7));
   wire::Request drain;
   drain.mutable_drain_node()->set_node(4);
@@ -206,7 +206,7 @@ TEST_F(BalancerClusterTest, AnEmptyDiskThatIsDrainedGetsNoReplicaFromAFullOne) {
   EXPECT_EQ(groups_on(0).size(), 7U);
 }
 
-TEST_F(BalancerClusterTest, AFullDiskDoesNotGetItsReplicasBackWhileItsNodeDoesNotReport) {
+TEST_F(BalancerClusterTest, UnreportedFullDiskDoesNotRegainReplicas) {
   ASSERT_NO_FATAL_FAILURE(begin(7));
   const std::size_t full = (meta_leader() + 1) % kNodes;
   const std::size_t before = groups_on(full).size();

@@ -1,4 +1,4 @@
-// Bulk requests and watches against one node. authorization_test.cc checks their rights.
+// Tests bulk requests and watches on one node. authorization_test.cc covers their permissions.
 
 #include <cstddef>
 #include <cstdint>
@@ -68,7 +68,7 @@ class BulkTest : public testing::NodeTest {
   std::uint64_t web = 0;
 };
 
-TEST_F(BulkTest, ReadsUpToItsLimitAndNamesTheTimeOfWhatItPostpones) {
+TEST_F(BulkTest, ReadsUpToLimitAndReportsTimeOfPostponedShards) {
   const std::uint64_t idle = create("idle");
   append(app, 0, 2);
   const TimeUs time = append(web, 0, 3).value_or(ServiceReply()).response.append().append_time_us();

@@ -1,4 +1,4 @@
-// Reads that return how many records match, and not the records.
+// Tests reads that return counts of matching records instead of the records.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -100,7 +100,7 @@ class CountReadTest : public NodeTest {
       request.mutable_read()->set_from_offset(reply.next_offset());
     }
   }
-  // The same from the records themselves.
+  // Computes the same counts from the records themselves.
   Counts count_returned(const CountBy& by, std::uint64_t from, std::uint64_t below,
                         const std::string& text) {
     Counts all;
@@ -152,7 +152,7 @@ TEST_F(CountReadTest, CountsInGroups) {
                   Pair(RecordGroup{.time = (kStart + 60'000) * 1000, .level = Level::kInfo}, 1U)));
 }
 
-TEST_F(CountReadTest, CountsOnlyTheAppendTimesAskedFor) {
+TEST_F(CountReadTest, CountsOnlyRequestedAppendTimes) {
   append_batch({{}, {}});
   const auto answer = node->call(read_request(stream_, 0, 0));
   const TimeUs appended = answer->response.read().batches(0).append_time_us();
@@ -168,7 +168,7 @@ TEST_F(CountReadTest, CountsOnlyTheAppendTimesAskedFor) {
   EXPECT_THAT(count(wanted).records, IsEmpty());
 }
 
-TEST_F(CountReadTest, AQueryThatIsNotUnderstoodReturnsTheRecords) {
+TEST_F(CountReadTest, InvalidQueryReturnsRecords) {
   append_batch({{}, {}});
   auto wanted = request(0, "disk )");
   wanted.mutable_read()->mutable_count()->set_level(true);
@@ -179,7 +179,7 @@ TEST_F(CountReadTest, AQueryThatIsNotUnderstoodReturnsTheRecords) {
 }
 
 // Their counts would not fit into one message.
-TEST_F(CountReadTest, VeryManyLongValuesAreLeftToTheReader) {
+TEST_F(CountReadTest, OversizedCountsFallBackToRecords) {
   for (int batch = 0; batch < 2; ++batch) {
     std::vector<Made> records(batch == 0 ? 10 : 70);
     for (std::size_t i = 0; i < records.size(); ++i) {
@@ -197,10 +197,9 @@ TEST_F(CountReadTest, VeryManyLongValuesAreLeftToTheReader) {
   EXPECT_EQ(net::counts_of(answer->payload.back().bytes())->records.size(), 10U);
 }
 
-// Whole batches are often counted or left out by their header, or by a search through all of their
-// bytes: that must never change a result. Many times are equal to the bounds of intervals and
-// queries.
-TEST_F(CountReadTest, CountsWhatAReaderWouldCount) {
+// Entire batches are often counted or skipped by their header or by a raw byte search, which must
+// never change a result. Many timestamps fall exactly on interval and query bounds.
+TEST_F(CountReadTest, MatchesClientSideCounts) {
   Random random(1, "counts");
   const std::vector<std::optional<Level>> levels = {std::nullopt, Level::kInfo, Level::kError};
   std::uint64_t end = 0;

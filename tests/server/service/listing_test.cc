@@ -1,5 +1,5 @@
-// Answers that are made of many parts fit into a message whatever there is: lists come in pages,
-// and what is wrong with each of a thousand shards or groups is cut short.
+// Tests that large replies fit into one message: lists are paginated, and per-shard and per-group
+// error texts are truncated.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -37,7 +37,7 @@ constexpr std::size_t kHeaderBytesMax = net::MessageLimits{}.header_bytes_max;
 
 class Listing : public testing::NodeTest {
  protected:
-  // The longest names there may be, so that few streams take much room.
+  // Names of maximum length, so that few streams fill a page.
   static std::string long_name(int number) {
     return std::string(244, 'n') + std::to_string(10'000 + number);
   }
@@ -78,7 +78,7 @@ std::size_t collect(const Reply& page, std::vector<std::string>& seen) {
   return page.ByteSizeLong();
 }
 
-TEST_F(Listing, ComesInPagesThatAMessageCanHold) {
+TEST_F(Listing, PagesFitIntoOneMessage) {
   start();
   make_many(1100);
   std::vector<std::string> seen;
@@ -137,22 +137,22 @@ TEST_F(Listing, ResolvesNamesAsFarAsTheyFit) {
   EXPECT_GT(rounds, 1);
 }
 
-// 256 KiB of empty names would take megabytes while they wait for group 0.
-TEST_F(Listing, ResolvesSoManyNamesAtOnce) {
+// 256 KiB of empty names would take megabytes while waiting for the metadata group.
+TEST_F(Listing, LimitsNamesResolvedPerRequest) {
   start();
   wire::ResolveRequest request;
   for (int i = 0; i < 1000; ++i) request.add_names("x");
   EXPECT_EQ(resolve(request).names_left(), 1000U - 256U);
 }
 
-TEST_F(Listing, LargeStreamsAndAChangingCatalogueAreListedOnceEach) {
+TEST_F(Listing, ListsEachStreamOnceWhileMetadataChanges) {
   start();
   for (int i = 0; i < 60; ++i) make("wide-" + std::to_string(i), 1024);
   std::vector<std::string> seen;
   std::size_t bytes = 0;
   int round = 0;
   for (bool more = true; more; ++round) {
-    // Before and behind where the list has come to.
+    // Create streams before and after the current list position.
     make("a-" + std::to_string(round), 1);
     make("zz-" + std::to_string(round), 1);
     const auto page = list(seen.empty() ? "" : seen.back());
@@ -167,8 +167,8 @@ TEST_F(Listing, LargeStreamsAndAChangingCatalogueAreListedOnceEach) {
             60);
 }
 
-// All shards of the widest stream, each with something long that is wrong with it.
-TEST_F(Listing, ADescriptionFitsWhateverIsWrong) {
+// A stream with the maximum number of shards, each with a long error.
+TEST_F(Listing, StreamDescriptionFitsDespiteLongErrors) {
   start();
   make("wide", 1024);
   wire::Request request;
@@ -189,7 +189,7 @@ TEST_F(Listing, ADescriptionFitsWhateverIsWrong) {
   EXPECT_LT(broken->response.ByteSizeLong(), kHeaderBytesMax * 3 / 4);
 }
 
-TEST_F(Listing, TheStateOfANodeFitsWhateverIsWrong) {
+TEST_F(Listing, NodeStatusFitsDespiteLongErrors) {
   cell.groups = 1024;
   corruption = std::string(3000, 'd');
   for (std::uint32_t group = 1; group <= cell.groups; ++group) corrupt.insert(GroupId(group));
@@ -204,7 +204,7 @@ TEST_F(Listing, TheStateOfANodeFitsWhateverIsWrong) {
   EXPECT_LT(answer->response.ByteSizeLong(), kHeaderBytesMax * 3 / 4);
 }
 
-TEST(GroupStatusTest, DamageThatIsCutLeavesNoRoomForTrouble) {
+TEST(GroupStatusTest, CorruptionTextTakesPrecedenceOverErrorText) {
   ReplicaStatus status;
   status.corruption = std::string(200, 'd');
   status.error = std::string(300'000, 't');
@@ -220,7 +220,7 @@ TEST(GroupStatusTest, DamageThatIsCutLeavesNoRoomForTrouble) {
   EXPECT_EQ(group.error(), std::string(10, 't') + "...");
 }
 
-TEST(FailureText, IsCutBetweenCharacters) {
+TEST(FailureText, IsTruncatedAtCharacterBoundary) {
   EXPECT_EQ(cut_text("short", 5), "short");
   EXPECT_EQ(cut_text("longer", 5), "longe...");
   // An a-umlaut takes the third and the fourth byte, a euro sign the next three.

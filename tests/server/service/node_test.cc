@@ -1,4 +1,4 @@
-// A whole node, from wire request to answer, without threads or sockets.
+// Tests a simulated node from wire request to reply, without threads or sockets.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -68,7 +68,7 @@ TEST_F(NodeTest, AppendsAndReadsBackTheSameBytes) {
   EXPECT_TRUE(std::ranges::equal(read->payload[1].bytes(), expected));
 }
 
-TEST_F(NodeTest, RefusalsComeWithTheirBounds) {
+TEST_F(NodeTest, RangeErrorsIncludeBounds) {
   start();
   const auto stream = create("app");
   append(stream, 0, 5);
@@ -85,7 +85,7 @@ TEST_F(NodeTest, RefusalsComeWithTheirBounds) {
   const auto below = node->call(read_request(stream, 0, 1));
   EXPECT_EQ(code_of(below), Errc::kTrimmed);
   EXPECT_EQ(below->response.failure().start_offset(), 4U);
-  // The batch that holds the start is returned whole.
+  // The batch that contains the start offset is returned in full.
   EXPECT_EQ(node->call(read_request(stream, 0, 4))->response.read().batches_size(), 1);
   EXPECT_EQ(code_of(node->call(read_request(stream, 9, 0))), Errc::kNotFound);
   EXPECT_EQ(code_of(node->call(read_request(77, 0, 0))), Errc::kNotFound);
@@ -103,7 +103,7 @@ TEST_F(NodeTest, ConditionalAppend) {
   EXPECT_EQ(refused->response.failure().next_offset(), 1U);
 }
 
-TEST_F(NodeTest, ARefusalWaitsForWhatItRestsOn) {
+TEST_F(NodeTest, RejectionWaitsForConflictingEntryToCommit) {
   start();
   const auto stream = create("app");
   node->world.hold_flushes(true);
@@ -113,7 +113,7 @@ TEST_F(NodeTest, ARefusalWaitsForWhatItRestsOn) {
   conditional.mutable_append()->set_expected_offset(0);
   const Pending second = node->send(conditional, make_batch(1, {}));
   node->world.run();
-  // Were the first entry lost, offset 0 would be right: nothing may be said yet.
+  // If the first entry were lost, offset 0 would be correct, so the reply must wait.
   EXPECT_FALSE(first->has_value());
   EXPECT_FALSE(second->has_value());
   node->world.hold_flushes(false);
@@ -122,7 +122,7 @@ TEST_F(NodeTest, ARefusalWaitsForWhatItRestsOn) {
   EXPECT_EQ(code_of(*second), Errc::kOffsetMismatch);
 }
 
-TEST_F(NodeTest, ADuplicateSharesTheFateOfItsOriginalAndIsKnownAfterARestart) {
+TEST_F(NodeTest, DuplicateWaitsForOriginalAndSurvivesRestart) {
   start();
   const auto stream = create("app");
   wire::Request init;
@@ -175,7 +175,7 @@ TEST_F(NodeTest, AReadWaitsAtTheWatermark) {
   EXPECT_EQ((*served)->response.read().batches_size(), 1);
 }
 
-TEST_F(NodeTest, AnIdleGroupClosesTimeOnlyWhenAsked) {
+TEST_F(NodeTest, IdleGroupClosesTimeOnlyOnRequest) {
   start();
   const auto stream = create("app");
   auto& disk = *disks.at(group_of(stream, 0));
@@ -188,7 +188,8 @@ TEST_F(NodeTest, AnIdleGroupClosesTimeOnlyWhenAsked) {
   ASSERT_TRUE(closed && closed->response.has_read());
   EXPECT_GE(closed->response.read().closed_time_us(), request.read().close_us());
   EXPECT_EQ(disk.entries.size(), entries + 1);
-  // Asked a thousand times in a second: not more than the allowance, of which ten may come at once.
+  // A thousand requests in one second write no more entries than the rate limit plus a burst of
+  // ten.
   for (int i = 0; i < 1000; ++i) {
     request.mutable_read()->set_close_us(node->world.now.wall_us + 200'000);
     node->send(request);
@@ -272,7 +273,7 @@ TEST_F(NodeTest, AppendsWaitForASegmentInOrder) {
   EXPECT_EQ(code_of(*late), Errc::kTimeout);
 }
 
-TEST_F(NodeTest, ALieAtTheFrontDoorIsRefused) {
+TEST_F(NodeTest, RejectsInvalidBatch) {
   start();
   const auto stream = create("app");
   auto batch = make_batch(3, {});
@@ -283,7 +284,7 @@ TEST_F(NodeTest, ALieAtTheFrontDoorIsRefused) {
   EXPECT_EQ(append(stream, 0, 1)->response.append().base_offset(), 0U);
 }
 
-TEST_F(NodeTest, StreamsAreMadeOnceAndDeletedForGood) {
+TEST_F(NodeTest, CreateIsIdempotentAndDeleteIsPermanent) {
   start();
   const auto first = create("app");
   const auto again = node->call(create_request("app"));
@@ -303,8 +304,8 @@ TEST_F(NodeTest, StreamsAreMadeOnceAndDeletedForGood) {
   EXPECT_NE(create("app"), first);
 }
 
-// Shards have their retention by their own group's log, so it has to get there: with the change, or
-// by the next start where the node stopped in between.
+// A shard's retention is stored in its own group's log. A change must reach that log immediately,
+// or at the next start if the node stopped in between.
 TEST_F(NodeTest, ShardsFollowTheRetentionOfTheirStream) {
   start();
   const auto stream = create("app");
@@ -340,8 +341,8 @@ TEST_F(NodeTest, ShardsFollowTheRetentionOfTheirStream) {
   EXPECT_EQ(code_of(node->call(change)), Errc::kNotFound);
 }
 
-// An append that found its stream in the table may reach the group after the drop of its shard was
-// proposed: behind that entry in the log it could not be applied.
+// An append that was already routed may reach the group after the drop of its shard was proposed.
+// It could not be applied after that entry.
 TEST_F(NodeTest, DeletingAStreamUnderLoadHaltsNothing) {
   start();
   const auto other = create("other");
@@ -383,7 +384,7 @@ TEST_F(NodeTest, DeletingAStreamUnderLoadHaltsNothing) {
   }
 }
 
-TEST_F(NodeTest, ParkedReadsAreAnsweredInTheOrderOfShards) {
+TEST_F(NodeTest, ParkedReadsCompleteInShardOrder) {
   cell.groups = 1;
   start();
   auto request = create_request("app");
@@ -408,14 +409,14 @@ TEST_F(NodeTest, ParkedReadsAreAnsweredInTheOrderOfShards) {
   EXPECT_EQ(told, shards);
 }
 
-TEST_F(NodeTest, TheReconcilerFinishesWhatACrashLeft) {
+TEST_F(NodeTest, ReconcilerCompletesInterruptedStreamCreation) {
   start();
-  // The catalogue's command is flushed, the data groups' are not: the node dies in between.
+  // The metadata command is flushed, but the node dies before the data groups' commands are.
   auto request = create_request("app");
   for (auto& [group, log] : logs) {
     if (group != kMetaGroup) log->free_space_now = storage::SpaceStatus::kNoSpace;
   }
-  // The catalogue has the stream.
+  // The stream exists in the metadata.
   EXPECT_EQ(code_of(node->call(request)), Errc::kUnknownOutcome);
   const auto* stream = node->host().router().table()->find("app");
   ASSERT_NE(stream, nullptr);
@@ -424,7 +425,7 @@ TEST_F(NodeTest, TheReconcilerFinishesWhatACrashLeft) {
   restart_after_kill();
   EXPECT_TRUE(append(id, 0, 1)->response.has_append());
   EXPECT_TRUE(append(id, 1, 1)->response.has_append());
-  // And without a restart, as soon as there is room.
+  // It also completes without a restart, as soon as there is disk space.
   for (auto& [group, log] : logs) {
     if (group != kMetaGroup) log->free_space_now = storage::SpaceStatus::kNoSpace;
   }
@@ -448,7 +449,7 @@ TEST_F(NodeTest, RetentionByAgeTrims) {
   EXPECT_EQ(node->call(read_request(stream, 0, 2))->response.read().start_offset(), 2U);
 }
 
-TEST_F(NodeTest, EverythingIsThereAfterAStopAndAfterAKill) {
+TEST_F(NodeTest, RecordsSurviveStopAndKill) {
   start();
   const auto stream = create("app");
   append(stream, 0, 2);
@@ -466,7 +467,7 @@ TEST_F(NodeTest, EverythingIsThereAfterAStopAndAfterAKill) {
   EXPECT_EQ(append(stream, 0, 1)->response.append().base_offset(), 3U);
 }
 
-TEST_F(NodeTest, GroupsOfAnInterruptedFirstStartAreGoneWhereTheNextWantsFewer) {
+TEST_F(NodeTest, RemovesExtraGroupsOfInterruptedFirstStart) {
   cell.groups = 6;
   cell.disk->fail(
       {.op = jepsen::DiskOp::kCreate, .error = Errc::kNoSpace, .path_part = "identity"});

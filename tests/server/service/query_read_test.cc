@@ -1,4 +1,4 @@
-// Reads that leave out what does not match a query.
+// Tests reads that filter batches by a query.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -33,7 +33,7 @@ class QueryReadTest : public NodeTest {
       EXPECT_TRUE(answer && answer->response.has_append());
     }
   }
-  // The base offsets of the batches, then where to go on.
+  // Returns the base offsets of the batches, followed by the next offset.
   std::vector<std::uint64_t> read(std::uint64_t from, const std::string& query) {
     auto request = read_request(stream_, 0, from);
     request.mutable_read()->set_query(query);
@@ -57,7 +57,7 @@ TEST_F(QueryReadTest, OnlyBatchesWithAMatchAreSent) {
   EXPECT_THAT(read(0, "_time:<@1"), ElementsAre(8)) << "judged by the entry's header";
 }
 
-TEST_F(QueryReadTest, AQueryThatIsNotUnderstoodLeavesOutNothing) {
+TEST_F(QueryReadTest, InvalidQueryFiltersNothing) {
   EXPECT_THAT(read(0, "disk )"), ElementsAre(0, 2, 4, 6, 8));
 }
 

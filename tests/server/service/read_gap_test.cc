@@ -1,4 +1,5 @@
-// A read never passes over a record in silence: either a level filter left it out, or it is damage.
+// Tests that a read never skips a record silently: a gap that no level filter explains is
+// corruption.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -73,16 +74,16 @@ class ReadGapTest : public ::testing::Test {
   std::uint64_t stream = 0;
 };
 
-TEST_F(ReadGapTest, NothingFoundBelowTheWatermarkIsDamage) {
+TEST_F(ReadGapTest, MissingLastBatchIsCorruption) {
   lose(0);
   const auto answer = read(4);
   EXPECT_EQ(code_of(answer), Errc::kCorrupt);
   EXPECT_NE(answer->response.failure().message().find("offset 4"), std::string::npos);
 }
 
-TEST_F(ReadGapTest, ABatchThatIsPassedOverIsDamage) {
+TEST_F(ReadGapTest, MissingMiddleBatchIsCorruption) {
   lose(1);
-  // What lies before it is served, and what lies behind it.
+  // The batches before and after the gap are served.
   EXPECT_EQ(read(0)->response.read().next_offset(), 2U);
   const auto answer = read(2);
   EXPECT_EQ(code_of(answer), Errc::kCorrupt);
@@ -92,12 +93,12 @@ TEST_F(ReadGapTest, ABatchThatIsPassedOverIsDamage) {
   EXPECT_EQ(code_of(node->call(append_request(stream, 0), make_batch(1, {}, "x"))), Errc::kHalted);
 }
 
-TEST_F(ReadGapTest, TheFirstBatchThatIsPassedOverIsDamage) {
+TEST_F(ReadGapTest, MissingFirstBatchIsCorruption) {
   lose(2);
   EXPECT_EQ(code_of(read(0)), Errc::kCorrupt);
 }
 
-// A read from the middle of a batch gets it whole: no gap.
+// A read from the middle of a batch returns the entire batch, which is not a gap.
 TEST_F(ReadGapTest, AnOffsetInTheMiddleOfABatchIsFound) {
   const auto answer = read(3);
   ASSERT_TRUE(answer && answer->response.has_read());
@@ -105,9 +106,8 @@ TEST_F(ReadGapTest, AnOffsetInTheMiddleOfABatchIsFound) {
   EXPECT_EQ(answer->response.read().next_offset(), 6U);
 }
 
-// The batches have no level: a filter leaves all of them out, which is no damage.
-// However small the batches are: the header of an answer is bounded, too.
-TEST_F(ReadGapTest, ManySmallBatchesTakeSeveralAnswers) {
+// The reply header is bounded too, however small the batches are.
+TEST_F(ReadGapTest, ManySmallBatchesSpanSeveralReplies) {
   constexpr int kBatches = 6'000;
   for (int i = 0; i < kBatches; ++i) {
     const auto answer = node->call(append_request(stream, 0), make_batch(1, {}, "x"));
@@ -126,7 +126,8 @@ TEST_F(ReadGapTest, ManySmallBatchesTakeSeveralAnswers) {
   EXPECT_GE(answers, 2);
 }
 
-TEST_F(ReadGapTest, AFilterMayLeaveEverythingOut) {
+// The batches have no level, so the filter omits all of them. That is not corruption.
+TEST_F(ReadGapTest, LevelFilterMayOmitAllBatches) {
   const auto answer = read(0, 1U << 17U);
   ASSERT_TRUE(answer && answer->response.has_read());
   EXPECT_EQ(answer->response.read().batches_size(), 0);

@@ -1,4 +1,4 @@
-// What a client may not ask for, or not in that way; and producers that a shard has forgotten.
+// Tests invalid requests, and producers that a shard has evicted.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -56,7 +56,7 @@ class RequestValidationTest : public testing::NodeTest {
     offsets.mutable_offsets()->set_stream(stream);
     return node->call(offsets)->response.offsets().watermark();
   }
-  // A clean end, so that the next start begins with a checkpoint and no log behind it.
+  // Stops cleanly, so that the next start loads a checkpoint and replays no log.
   void restart() {
     ASSERT_TRUE(node->stop());
     restart_after_kill();
@@ -86,7 +86,7 @@ TEST_F(RequestValidationTest, ANegativeRetentionIsRefused) {
     EXPECT_EQ(answer->response.create_stream().stream().retention_ms(), right);
     EXPECT_EQ(answer->response.create_stream().stream().retention_bytes(), right);
   }
-  // The largest numbers there are do not make a shard forget.
+  // The maximum values delete nothing.
   const auto kept = node->host().router().table()->find("app2")->id.value();
   ASSERT_TRUE(append(kept, 0, 3)->response.has_append());
   node->world.advance(120'000'000);
@@ -108,8 +108,8 @@ TEST_F(RequestValidationTest, AnInternalNameIsRefused) {
   EXPECT_EQ(node->host().router().table()->find("__consumer_offsets"), nullptr);
 }
 
-// Quoted in an answer, or written to the catalogue's log, it could be 256 KiB of anything.
-TEST_F(RequestValidationTest, WhatIsNoNameIsNotLookedFor) {
+// An unchecked name could put 256 KiB of arbitrary bytes into a reply or the metadata log.
+TEST_F(RequestValidationTest, RejectsInvalidNameBeforeLookup) {
   start();
   for (const std::string& wrong :
        {std::string("\x1b[2J"), std::string(250'000, 'x'), std::string("a b"), std::string()}) {
@@ -121,7 +121,7 @@ TEST_F(RequestValidationTest, WhatIsNoNameIsNotLookedFor) {
   }
 }
 
-TEST_F(RequestValidationTest, ABatchThatHasItsOffsetsAlreadyIsRefused) {
+TEST_F(RequestValidationTest, RejectsBatchWithNonzeroBaseOffset) {
   start();
   stream = create("app");
   for (const std::uint64_t base : {std::uint64_t{1}, std::uint64_t{1} << 63U, UINT64_MAX}) {
@@ -133,7 +133,7 @@ TEST_F(RequestValidationTest, ABatchThatHasItsOffsetsAlreadyIsRefused) {
   EXPECT_EQ(next_offset(), 0U);
 }
 
-TEST_F(RequestValidationTest, AShardThatIsNotThereIsNotFound) {
+TEST_F(RequestValidationTest, UnknownShardIsNotFound) {
   start();
   stream = create("app");
   for (const std::uint32_t wrong : {2U, std::numeric_limits<std::uint32_t>::max()}) {
@@ -168,7 +168,7 @@ TEST_F(RequestValidationTest, ATrimAboveTheEndDeletesNothing) {
   EXPECT_EQ(append(stream, 0, 1)->response.append().base_offset(), 5U);
 }
 
-TEST_F(RequestValidationTest, TimesAtTheEdgesAreAnswered) {
+TEST_F(RequestValidationTest, HandlesExtremeTimestamps) {
   start();
   stream = create("app");
   append(stream, 0, 5);
@@ -189,7 +189,7 @@ TEST_F(RequestValidationTest, TimesAtTheEdgesAreAnswered) {
 }
 
 // Where all of it was trimmed no offset is left to be found.
-TEST_F(RequestValidationTest, ATimeOfRecordsThatWereTrimmedHasNoOffset) {
+TEST_F(RequestValidationTest, TimeOfTrimmedRecordsHasNoOffset) {
   start();
   stream = create("app");
   append(stream, 0, 5);
@@ -204,8 +204,8 @@ TEST_F(RequestValidationTest, ATimeOfRecordsThatWereTrimmedHasNoOffset) {
   EXPECT_FALSE(node->call(offsets)->response.offsets().has_offset());
 }
 
-// A huge id that somebody made up would, once forgotten, close its shard to every other producer.
-TEST_F(RequestValidationTest, AProducerIdThatWasNeverHandedOutIsRefused) {
+// Once evicted, a huge fabricated ID would lock every other producer out of its shard.
+TEST_F(RequestValidationTest, RejectsUnallocatedProducerId) {
   // Higher ones are derived from the content of a batch.
   constexpr ProducerId kNever{kContentIds.value() - 1};
   start();
@@ -222,7 +222,7 @@ TEST_F(RequestValidationTest, AProducerIdThatWasNeverHandedOutIsRefused) {
   EXPECT_TRUE(first_batch(new_producer())->response.has_append());
 }
 
-TEST_F(RequestValidationTest, ARetryOfAForgottenProducerIsNotAppendedAgain) {
+TEST_F(RequestValidationTest, RetryOfEvictedProducerIsNotAppendedAgain) {
   cell.producer_sessions_max = 2;
   start();
   stream = create("app");

@@ -1,4 +1,4 @@
-// Users on several nodes, of which some are behind.
+// Tests authentication in a cluster where some nodes lag.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -69,7 +69,7 @@ class UserCluster : public testing::ClusterTest {
   std::string key;
 };
 
-TEST_F(UserCluster, ANewUserCanWorkOnANodeThatDoesNotKnowHimYet) {
+TEST_F(UserCluster, NewUserIsAcceptedByLaggingNode) {
   serve_users();
   const ReplicaId behind = cluster.cell(follower).self;
   cluster.on_deliver([&](const net::PeerMessage& message) { return message.to() != behind; });
@@ -80,7 +80,7 @@ TEST_F(UserCluster, ANewUserCanWorkOnANodeThatDoesNotKnowHimYet) {
   EXPECT_EQ(code_of(ask(follower, logged_in("ben", "guessed"))), Errc::kUnauthenticated);
 }
 
-TEST_F(UserCluster, ANodeThatIsCutOffServesByItsRulesAndRefusesNobodyForCertain) {
+TEST_F(UserCluster, PartitionedNodeServesKnownUsersAndDefersOthers) {
   serve_users();
   const std::string his = add("ben", "read", "app");
   ASSERT_TRUE(ask(follower, logged_in("ben", his)).response.has_describe_stream());
@@ -89,12 +89,12 @@ TEST_F(UserCluster, ANodeThatIsCutOffServesByItsRulesAndRefusesNobodyForCertain)
   const ServiceReply unsure = ask(follower, logged_in("eve", "new"));
   EXPECT_EQ(code_of(unsure), Errc::kUnavailable);
   EXPECT_THAT(unsure.response.failure().message(), HasSubstr("only holders of the token"));
-  // Whoever shows nothing need not wait.
+  // A caller without credentials is rejected immediately.
   EXPECT_EQ(code_of(ask(follower, {})), Errc::kUnauthenticated);
 }
 
 // Its checkpoint may be older than the first user.
-TEST_F(UserCluster, ANodeThatStartsWithoutUsersDoesNotTakeItselfForOpen) {
+TEST_F(UserCluster, NodeWithStaleUserTableDeniesOpenAccess) {
   serve_users();
   ASSERT_TRUE(cluster.wait([&] { return knows(follower, "ada"); }));
   cluster.kill(follower);
@@ -103,7 +103,7 @@ TEST_F(UserCluster, ANodeThatStartsWithoutUsersDoesNotTakeItselfForOpen) {
   ASSERT_FALSE(knows(follower, "ada"));
   EXPECT_EQ(code_of(ask(follower, {.local = true})), Errc::kUnavailable);
   EXPECT_EQ(code_of(ask(follower, logged_in("ada", key))), Errc::kUnavailable);
-  // For whoever looks into the trouble.
+  // The cluster status stays available for diagnosis.
   wire::Request status;
   status.mutable_cluster();
   EXPECT_TRUE(ask(follower, {.local = true}, status).response.has_cluster());

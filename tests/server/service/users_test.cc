@@ -1,4 +1,4 @@
-// The request `users`, from an administrator's wish to the table that every node checks against.
+// Tests the `users` request, from an administrator's change to the table that every node checks.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -96,7 +96,7 @@ TEST_F(Users, AreChangedAndRemoved) {
   EXPECT_THAT(ask(removal)->response.failure().message(), HasSubstr("only administrator"));
 }
 
-TEST_F(Users, WhatIsNotUnderstoodIsRefusedAndWritesNothing) {
+TEST_F(Users, InvalidRequestIsRejectedWithoutWrite) {
   serve();
   EXPECT_EQ(code_of(add("ada", "owner")), Errc::kInvalidArgument);
   EXPECT_EQ(code_of(add("a\nb", "admin")), Errc::kInvalidArgument);

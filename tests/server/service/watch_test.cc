@@ -1,4 +1,4 @@
-// Clients that wait until the catalogue is newer than the one that they know.
+// Tests clients that wait for a newer metadata epoch.
 
 #include <gtest/gtest.h>
 
@@ -39,12 +39,12 @@ class Watch : public testing::NodeTest {
   }
 };
 
-TEST_F(Watch, AnOldEpochIsAnsweredAtOnce) {
+TEST_F(Watch, OldEpochReturnsImmediately) {
   start();
   EXPECT_EQ(epoch_of(watch(epoch() - 1)), epoch());
 }
 
-TEST_F(Watch, AChangeAnswersEveryoneWhoWaits) {
+TEST_F(Watch, ChangeWakesAllWaiters) {
   start();
   const std::uint64_t before = epoch();
   const auto one = watch(before);
@@ -58,7 +58,7 @@ TEST_F(Watch, AChangeAnswersEveryoneWhoWaits) {
   EXPECT_FALSE(*later);
 }
 
-TEST_F(Watch, WithoutAChangeTheAnswerComesShortlyBeforeTheDeadline) {
+TEST_F(Watch, RepliesShortlyBeforeDeadlineWithoutChange) {
   start();
   const auto answer = watch(epoch());
   node->world.advance(std::int64_t{kPatienceMs} * 900);
@@ -67,7 +67,7 @@ TEST_F(Watch, WithoutAChangeTheAnswerComesShortlyBeforeTheDeadline) {
   EXPECT_EQ(epoch_of(answer), epoch());
 }
 
-TEST_F(Watch, OnlySoManyMayWait) {
+TEST_F(Watch, LimitsNumberOfWaiters) {
   start();
   std::vector<testing::Pending> waiting;
   for (std::size_t i = 0; i < EpochWaiters::kEpochWaitersMax; ++i) {
@@ -80,7 +80,7 @@ TEST_F(Watch, OnlySoManyMayWait) {
   EXPECT_FALSE(*watch(epoch()));
 }
 
-TEST_F(Watch, AStopAnswersEveryone) {
+TEST_F(Watch, StopWakesAllWaiters) {
   start();
   const std::uint64_t before = epoch();
   const auto answer = watch(before);
@@ -89,7 +89,7 @@ TEST_F(Watch, AStopAnswersEveryone) {
   EXPECT_EQ(epoch_of(watch(before)), before);
 }
 
-TEST(EpochWaiters, ClosedConnectionsMakeRoom) {
+TEST(EpochWaiters, ClosedConnectionsReleaseSlots) {
   EpochWaiters waiters;
   const auto closed = std::make_shared<std::atomic<bool>>(false);
   std::size_t refused = 0;

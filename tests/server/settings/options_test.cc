@@ -1,4 +1,4 @@
-// Every layer of the settings, and every sentence a wrong one is answered with.
+// Tests every configuration layer and the error messages for invalid settings.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -57,14 +57,14 @@ TEST(Options, DefaultsServeOnLoopback) {
 
 TEST(Options, LaterLayersWin) {
   World world{.environment = {{"LOGD_CONFIG", "logd.toml"}, {"LOGD_GROUPS", "3"}, {"HOME", "/"}},
-              .file = "groups = 2\nlanes = 5\n[log]\nlevel = \"debug\"\n"};
-  const auto command = world.parse({"--lanes", "7"});
+              .file = "groups = 2\nreactor_threads = 5\n[log]\nlevel = \"debug\"\n"};
+  const auto command = world.parse({"--reactor-threads", "7"});
   ASSERT_TRUE(command) << command.error().message();
   EXPECT_EQ(command->settings.options.groups, 3U);
   EXPECT_EQ(command->settings.options.reactors, 7U);
   EXPECT_EQ(command->settings.options.log_level, "debug");
   EXPECT_EQ(command->settings.sources.at("groups"), "LOGD_GROUPS");
-  EXPECT_EQ(command->settings.sources.at("lanes"), "--lanes");
+  EXPECT_EQ(command->settings.sources.at("reactor_threads"), "--reactor-threads");
   EXPECT_EQ(command->settings.sources.at("log.level"), "logd.toml:4");
 }
 
@@ -88,7 +88,7 @@ TEST(Options, PrintedConfigurationParsesBackToTheSame) {
   EXPECT_EQ(again.options.log_format, LogFormat::kJson);
 }
 
-TEST(Options, UnknownNamesAreRefusedWithTheNearest) {
+TEST(Options, UnknownNamesAreRejectedWithSuggestion) {
   EXPECT_EQ(World{}.error({"--lsten", "x"}), "unknown flag '--lsten'; did you mean '--listen'?");
   EXPECT_EQ(World{}.error({"--zzzzzzzzzzzzzz"}),
             "unknown flag '--zzzzzzzzzzzzzz'; see logd --help");
@@ -102,7 +102,7 @@ TEST(Options, UnknownNamesAreRefusedWithTheNearest) {
   EXPECT_THAT(world.error({"--config", "logd.toml"}), HasSubstr("logd.toml:1: unknown setting"));
 }
 
-TEST(Options, WrongValuesSayWhatIsRight) {
+TEST(Options, InvalidValuesReportExpectedFormat) {
   EXPECT_EQ(World{}.error({"--groups", "0"}),
             "--groups: groups: '0' is not a whole number from 1 to 1024");
   EXPECT_EQ(World{}.error({"--listen", "7400"}),
@@ -136,7 +136,7 @@ TEST(Options, ACertificateNeedsItsKey) {
   EXPECT_EQ(World{}.error({"--tls-certificate", "a.pem", "--tls-key", "b.pem"}), "no error");
 }
 
-TEST(Options, SwitchTakesBackWhatAnEarlierPlaceSaid) {
+TEST(Options, FlagOverridesBooleanFromConfigFile) {
   World world{.file = "insecure = true\n"};
   const auto command = world.parse({"--config", "logd.toml", "--insecure=false"});
   ASSERT_TRUE(command) << command.error().message();
@@ -179,7 +179,7 @@ TEST(Options, RecoverGroup) {
   EXPECT_THAT(world.error({"recover-group", "--survivor", "a"}),
               HasSubstr("did you mean '--survivors'"));
   EXPECT_THAT(world.error({"recover-group", "--group", "x"}), HasSubstr("--group"));
-  // Serving takes none of them.
+  // These flags are invalid without the subcommand.
   EXPECT_THAT(world.error({"--dry-run"}), HasSubstr("--dry-run"));
 }
 
@@ -197,7 +197,7 @@ TEST(Options, SizesAndDurations) {
   EXPECT_EQ(exact_period(std::chrono::hours(36)), "36h");
 }
 
-TEST(Options, WhatIsTooLargeSaysSo) {
+TEST(Options, ReportsOverflowWithLimit) {
   constexpr const char* kLimit = "at most 9223372036854775807 bytes, one less than 8EiB";
   for (const char* size : {"16EiB", "8EiB", "99999999999999TiB", "9223372036854775808",
                            "18446744073709551615", "99999999999999999999999 kB"}) {
@@ -216,8 +216,8 @@ TEST(Options, WhatIsTooLargeSaysSo) {
   EXPECT_EQ(parse_period("106751991167d"), std::chrono::days(106'751'991'167));
 }
 
-// Beyond it the node would have taken the setting and refused every stream.
-TEST(Options, RetentionBytesFitWhatIsKeptOfAStream) {
+// With a larger value, the node would accept the setting and then reject every stream.
+TEST(Options, RetentionBytesMustFitInInt64) {
   const auto of = [](const char* text) {
     return World{}.parse({"--streams-retention-bytes", text});
   };
@@ -233,7 +233,7 @@ TEST(Options, RetentionBytesFitWhatIsKeptOfAStream) {
   }
 }
 
-TEST(Options, AnEmptyNameOfTheFileIsRefusedOnTheCommandLine) {
+TEST(Options, RejectsEmptyConfigFlag) {
   EXPECT_EQ(World{}.error({"--config", ""}), "--config needs the name of a file");
   EXPECT_EQ(World{}.error({"check-config", "--config", ""}), "--config needs the name of a file");
   World world{.environment = {{"LOGD_CONFIG", ""}}};
@@ -255,7 +255,7 @@ TEST(Options, TextWithoutQuotesIsExplained) {
 }
 
 TEST(Options, CheckConfigCountsValuesThatDiffer) {
-  World world{.file = "groups = 8\nlisten = \"127.0.0.1:7400\"\nlanes = 2\n"};
+  World world{.file = "groups = 8\nlisten = \"127.0.0.1:7400\"\nreactor_threads = 2\n"};
   const auto checked = world.parse({"check-config", "--config", "logd.toml"});
   ASSERT_TRUE(checked) << checked.error().message();
   EXPECT_THAT(checked->text, HasSubstr("(1 of 32 settings differs from the defaults)"));
@@ -264,7 +264,7 @@ TEST(Options, CheckConfigCountsValuesThatDiffer) {
               HasSubstr("(0 of 32 settings differ from the defaults)"));
 }
 
-TEST(ConfigFile, WhatCannotBeReadIsNamed) {
+TEST(ConfigFile, ReadErrorsNameFileAndCause) {
   const std::string directory = testing::TempDir();
   const auto refused = [](const std::string& name, const std::string& why) {
     const auto text = read_config_file(name);

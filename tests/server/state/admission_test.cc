@@ -1,4 +1,4 @@
-// Who may append what, while earlier appends are still in flight.
+// Tests admission of appends while earlier appends are in flight.
 
 #include "server/state/shard/admission.h"
 
@@ -114,7 +114,7 @@ TEST_F(AdmissionTest, DecidingAloneChangesNothing) {
   }
 }
 
-TEST_F(AdmissionTest, AShardThatIsNotOpenHereMeansRetry) {
+TEST_F(AdmissionTest, UnopenedShardIsRetryable) {
   const Refused answer = refused(plain(1, {.stream = StreamId(9), .shard = ShardNumber(0)}));
   EXPECT_EQ(answer.error.code(), Errc::kUnavailable);
   EXPECT_TRUE(answer.error.may_retry());
@@ -127,7 +127,7 @@ TEST_F(AdmissionTest, NothingIsAdmittedOutsideLeadership) {
   EXPECT_EQ(admitted(plain(1)), Offset(100));
 }
 
-TEST_F(AdmissionTest, TheInFlightViewDiesWithTheLeadership) {
+TEST_F(AdmissionTest, LosingLeadershipDiscardsInFlightState) {
   admitted(plain(5));
   admitted(produced(0, 1));
   admission.end();
@@ -146,7 +146,7 @@ TEST_F(AdmissionTest, ARepeatedBatchInFlightWaitsForTheOriginal) {
   EXPECT_EQ(std::get<DuplicateInFlight>(verdict).original, original);
 }
 
-TEST_F(AdmissionTest, ARepeatedBatchThatIsAppliedIsAnsweredWithTheOriginal) {
+TEST_F(AdmissionTest, AppliedDuplicateReturnsOriginal) {
   admitted(produced(0, 3));
   const LogId original = at(last);
   commit();
@@ -173,12 +173,12 @@ TEST_F(AdmissionTest, AContentIsAppendedAgainOnlyAfterItsRecordsWereDeleted) {
   EXPECT_EQ(std::get<DuplicateApplied>(verdict).original.base_offset, Offset(102));
 }
 
-TEST_F(AdmissionTest, SequencesAreJudgedOverWhatIsInFlight) {
+TEST_F(AdmissionTest, SequenceCheckIncludesInFlightBatches) {
   admitted(produced(0, 3));
   EXPECT_EQ(admitted(produced(3, 2)), Offset(103));
   const Refused gap = refused(produced(6, 1));
   EXPECT_EQ(gap.error.code(), Errc::kOutOfSequence);
-  // It may be said only when what it rests on is committed.
+  // The rejection may be sent only after the entry it depends on is committed.
   EXPECT_EQ(gap.depends_on, at(last));
   commit();
   commit();
@@ -193,13 +193,13 @@ TEST_F(AdmissionTest, AnUnknownProducerIsNotTakenForNew) {
   EXPECT_EQ(answer.depends_on, std::nullopt);
 }
 
-TEST_F(AdmissionTest, AFenceInFlightHolds) {
+TEST_F(AdmissionTest, InFlightEpochFencesOlderProducer) {
   admitted(produced(0, 1, 1));
   admitted(produced(0, 1, 2));
   const Refused fenced = refused(produced(1, 1, 1));
   EXPECT_EQ(fenced.error.code(), Errc::kProducerFenced);
   EXPECT_EQ(fenced.depends_on, at(last));
-  // The repeated batch of before the fence still shares its original's fate.
+  // A duplicate from before the fence still gets the outcome of its original.
   EXPECT_TRUE(std::holds_alternative<DuplicateInFlight>(append(produced(0, 1, 1))));
   EXPECT_EQ(admitted(produced(1, 1, 2)), Offset(102));
 }
@@ -233,7 +233,7 @@ TEST_F(AdmissionTest, ARepeatedConditionalAppendIsADuplicateFirst) {
   EXPECT_TRUE(std::holds_alternative<DuplicateApplied>(append(request)));
 }
 
-TEST_F(AdmissionTest, NothingIsAdmittedBehindADrop) {
+TEST_F(AdmissionTest, RejectsAppendsAfterPendingDrop) {
   admitted(plain(1));
   const Entry drop = command_entry(at(++last), encode_drop_shard(kShard));
   admission.dropping(kShard, drop.header.id());
@@ -254,7 +254,7 @@ TEST_F(AdmissionTest, ADropThatWasReplacedIsForgotten) {
   EXPECT_EQ(admitted(plain(1)), Offset(100));
 }
 
-TEST_F(AdmissionTest, AnEmptyBatchIsABug) {
+TEST_F(AdmissionTest, EmptyBatchFailsCheck) {
   EXPECT_DEATH(static_cast<void>(admission.decide(plain(0))), "record_count > 0");
 }
 

@@ -1,4 +1,4 @@
-// What is known of the age of records.
+// Tests how AppendAges tracks the age of records.
 
 #include "server/state/shard/append_ages.h"
 
@@ -21,7 +21,7 @@ AppendAges back(const AppendAges& ages) {
   return decoded.value_or(AppendAges());
 }
 
-TEST(AppendAges, AStampIsAsOldAsTheFirstNoteThatCoversIt) {
+TEST(AppendAges, AgeComesFromFirstCoveringNote) {
   AppendAges ages;
   EXPECT_EQ(ages.appended_by(100), std::nullopt);
   ages.add({.append_time = 1000, .confirmed_us = 10});
@@ -37,7 +37,7 @@ TEST(AppendAges, AStampIsAsOldAsTheFirstNoteThatCoversIt) {
   EXPECT_EQ(back(ages), ages);
 }
 
-TEST(AppendAges, AGapMakesOlderOnlyWhatWasBeforeIt) {
+TEST(AppendAges, GapAgesOnlyEarlierRecords) {
   AppendAges ages;
   ages.close_gap(500);
   ages.add({.append_time = 1000, .confirmed_us = 10});
@@ -57,7 +57,7 @@ TEST(AppendAges, AGapMakesOlderOnlyWhatWasBeforeIt) {
 
 // A stream was idle for a long time. Then a record came, and the power failed before its age was
 // noted. It is not as old as the one before it.
-TEST(AppendAges, ARecordRightBeforeAnOutageIsNotTakenForOlder) {
+TEST(AppendAges, RecordJustBeforeOutageIsNotAgedByIdleTime) {
   constexpr std::int64_t kIdle = 1'000'000;
   AppendAges ages;
   ages.close_gap(500);
@@ -70,14 +70,14 @@ TEST(AppendAges, ARecordRightBeforeAnOutageIsNotTakenForOlder) {
   EXPECT_EQ(ages.appended_by(10), 1000 + kIdle);
 }
 
-TEST(AppendAges, AGapWithoutAProvenClockBeforeItHasNoLength) {
+TEST(AppendAges, GapWithoutConfirmedClockHasZeroLength) {
   AppendAges ages;
   ages.add_gap({.append_time = 2000, .confirmed_us = 20});
   ages.close_gap(1'000'000);
   EXPECT_EQ(ages.appended_by(19), std::nullopt);
 }
 
-TEST(AppendAges, AClockThatWasSetWhileSomebodyCountedIsNoGap) {
+TEST(AppendAges, ClockStepWhileRunningIsNotAGap) {
   AppendAges ages;
   ages.close_gap(500);
   ages.observe_wall(700);
@@ -90,8 +90,8 @@ TEST(AppendAges, AClockThatWasSetWhileSomebodyCountedIsNoGap) {
   EXPECT_EQ(ages.appended_by(15), 2000);
 }
 
-// Whatever is dropped, no record is taken for older than it is, nor for much younger.
-TEST(AppendAges, ManyNotesAreThinnedOutWithoutHaste) {
+// Thinning never overestimates a record's age, and underestimates it only slightly.
+TEST(AppendAges, ThinningNotesKeepsAgesConservative) {
   Random random(1, "ages");
   AppendAges ages;
   std::vector<AgeNote> all;
@@ -114,7 +114,7 @@ TEST(AppendAges, ManyNotesAreThinnedOutWithoutHaste) {
   }
 }
 
-TEST(AppendAges, BytesThatAreNoRecordAreRefused) {
+TEST(AppendAges, RejectsMalformedEncoding) {
   EXPECT_FALSE(AppendAges::decode("\x0a\xff"));
   EXPECT_FALSE(AppendAges::decode(std::string("\x0a\x01\x02", 3))) << "a stamp without a time";
 }

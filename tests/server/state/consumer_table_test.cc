@@ -51,7 +51,7 @@ class ConsumerTableTest : public ::testing::Test {
   [[nodiscard]] const StoredConsumers* find(const ConsumerKey& key) const {
     return state.consumers().find(key);
   }
-  // Continues from the checkpoint, which must be the same as an image.
+  // Restores from the checkpoint, which must equal the contents of a snapshot file.
   void restart() {
     for (const storage::StateWrite& write : state.take_changes()) {
       if (write.value) {
@@ -150,7 +150,7 @@ TEST_F(ConsumerTableTest, TheFirstUserBecomesTheCreatorAndABackupKeepsIt) {
   EXPECT_EQ(restored.find(named("g"))->creator, "ben");
 }
 
-TEST_F(ConsumerTableTest, AFullShardTakesOnlyWhatDoesNotGrow) {
+TEST_F(ConsumerTableTest, FullShardAcceptsOnlyCommandsThatDoNotGrow) {
   const CommittedOffsets large = offsets_of_size(ConsumerTable::kShardBytesMax / 4 - 364);
   for (const char* name : {"a", "b", "c", "d"})
     EXPECT_TRUE(apply(encode_commit_offsets(named(name), large)));
@@ -184,7 +184,7 @@ TEST_F(ConsumerTableTest, AppliesTheLimitInTheCommandAndCountsTheOverheadOfOffse
   EXPECT_TRUE(commit(800, 100, 2 * kLimit));
 }
 
-TEST_F(ConsumerTableTest, GroupsGoWithTheirShard) {
+TEST_F(ConsumerTableTest, DroppingShardRemovesItsConsumerGroups) {
   apply(encode_commit_offsets(named("g", 0), some));
   apply(encode_commit_offsets(named("g", 1), some));
   restart();
@@ -238,7 +238,7 @@ TEST_F(ConsumerTableTest, InvalidPairsAreRefused) {
   EXPECT_FALSE(ShardState().restore(key, value)) << "without its shard";
 }
 
-TEST(KafkaProducer, AForgottenOneReturnsWithANewEpoch) {
+TEST(KafkaProducer, EvictedProducerReturnsWithNewEpoch) {
   const auto judge = [](std::int16_t epoch, std::int32_t sequence,
                         EvictionRecovery eviction_recovery) {
     const ProducerVerdict verdict = check_producer_batch(
@@ -254,7 +254,7 @@ TEST(KafkaProducer, AForgottenOneReturnsWithANewEpoch) {
   EXPECT_EQ(judge(1, 0, EvictionRecovery::kNewId), Errc::kUnknownProducer);
 }
 
-TEST(KafkaProducer, AKnownOneIsJudgedByItsSession) {
+TEST(KafkaProducer, KnownProducerIsCheckedAgainstItsState) {
   const ProducerState session{.epoch = 2, .last_index = Index(1), .batches = {ProducedBatch()}};
   const auto judge = [&session](std::int16_t epoch) {
     return check_producer_batch(&session, ProducerId(10), {.id = ProducerId(7), .epoch = epoch}, 1,

@@ -1,4 +1,4 @@
-// The catalogue of group 0, command by command, and its pairs on disk.
+// Tests the commands of the metadata state machine and its persisted pairs.
 
 #include "server/state/meta/meta_state.h"
 #include "server/state/meta/cluster_map.h"
@@ -83,7 +83,7 @@ TEST_F(MetaStateTest, IsEmptyBeforeItsFirstCommand) {
   EXPECT_EQ(refused(encode_create_stream({.name = "app", .shards = 1})), Errc::kUnavailable);
 }
 
-TEST_F(MetaStateTest, AClusterIsInitialisedOnce) {
+TEST_F(MetaStateTest, ClusterIsInitializedOnce) {
   init();
   EXPECT_EQ(epoch(), Epoch(1));
   ClusterId other{};
@@ -96,7 +96,7 @@ TEST_F(MetaStateTest, AClusterIsInitialisedOnce) {
   EXPECT_EQ(epoch(), Epoch(1));
 }
 
-TEST_F(MetaStateTest, AStreamGetsTheNextIdAndTheRingsPlaces) {
+TEST_F(MetaStateTest, StreamGetsNextIdAndHashRingPlacement) {
   init();
   const StreamCreated app = create("app", 8);
   EXPECT_EQ(app.id, StreamId(kIdsPerStream));
@@ -166,7 +166,7 @@ TEST_F(MetaStateTest, AStreamIdIsNeverUsedAgain) {
   EXPECT_EQ(refused(encode_delete_stream("app")), Errc::kNotFound);
 }
 
-TEST_F(MetaStateTest, TheEpochRisesWithTheCatalogueAndTheOldTableStays) {
+TEST_F(MetaStateTest, ChangeRaisesEpochAndKeepsOldTableIntact) {
   init();
   create("a");
   const auto before = state.table();
@@ -245,7 +245,7 @@ TEST_F(MetaStateTest, ApplyChecksNamesAndCountsAgain) {
   EXPECT_TRUE(state.table()->streams().empty());
 }
 
-TEST_F(MetaStateTest, WhatIsNoCommandIsDamage) {
+TEST_F(MetaStateTest, InvalidCommandIsCorruption) {
   init();
   const auto corrupt = [this](const Entry& entry) {
     const auto applied = state.apply(entry);
@@ -266,7 +266,7 @@ std::vector<net::StreamRoute> routes_of(const net::RoutingTable& table) {
   return routes;
 }
 
-TEST_F(MetaStateTest, ChangesAndPairsTellTheSameStory) {
+TEST_F(MetaStateTest, IncrementalChangesMatchFullState) {
   Pairs kept;
   Random random(21, "meta");
   init();
@@ -302,7 +302,7 @@ TEST_F(MetaStateTest, ChangesAndPairsTellTheSameStory) {
   }
 }
 
-TEST_F(MetaStateTest, APairThatContradictsTheOthersIsDamage) {
+TEST_F(MetaStateTest, InconsistentPairIsCorruption) {
   init();
   create("a");
   create("b");
@@ -322,7 +322,7 @@ TEST_F(MetaStateTest, APairThatContradictsTheOthersIsDamage) {
   EXPECT_EQ(judge(pairs), Errc{});
 }
 
-TEST_F(MetaStateTest, DamagedPairsAreRefusedOrHarmless) {
+TEST_F(MetaStateTest, CorruptPairsAreRejectedOrHarmless) {
   init();
   create("alpha");
   create("beta");
@@ -352,10 +352,10 @@ TEST_F(MetaStateTest, DamagedPairsAreRefusedOrHarmless) {
   EXPECT_GT(refusals, kRounds / 10);
 }
 
-// Every command line would take a dash for a flag, and one stream is internal. What a log
-// holds from before these rules stays: an entry means the same on every replica and at every
+// Command lines would parse a leading dash as a flag, and one name is internal. Existing log
+// entries with such names stay valid, because an entry must mean the same on every replica and
 // version.
-TEST(StreamName, OfANewStreamHasNoDashInFrontAndIsNotTheInternalOne) {
+TEST(StreamName, NewNameRejectsLeadingDashAndInternalName) {
   for (const std::string_view name : {"-", "-x", "--yes", "__consumer_offsets"}) {
     EXPECT_TRUE(check_stream_name(name)) << name;
     const auto checked = check_new_stream_name(name);
@@ -375,7 +375,7 @@ TEST_F(MetaStateTest, OnlyCommandsWithTopicSettingsNeedTheirVersion) {
             net::kConfigCommandVersion);
 }
 
-TEST(StreamName, IsWhatKafkaTakesForATopic) {
+TEST(StreamName, FollowsKafkaTopicRules) {
   EXPECT_TRUE(check_stream_name("a"));
   EXPECT_TRUE(check_stream_name("Web.front-end_2"));
   EXPECT_TRUE(check_stream_name("..."));
@@ -405,7 +405,7 @@ TEST_F(MetaStateTest, NodesJoinAndTheSameIncarnationGetsTheSameIdAgain) {
   EXPECT_EQ(join(20), NodeId(2));
   EXPECT_EQ(join(20), NodeId(2));
   EXPECT_EQ(join(30), NodeId(3));
-  // It takes the place of a lost one; the id of that one is never given again.
+  // The node replaces a lost one, whose ID is never reused.
   EXPECT_EQ(join(40, NodeId(3)), NodeId(4));
   ASSERT_TRUE(std::holds_alternative<MapChanged>(apply(encode_remove_node(NodeId(4)))));
   EXPECT_EQ(join(50), NodeId(5));
@@ -440,7 +440,7 @@ TEST_F(MetaStateTest, RotatedTokenStaysRetired) {
   EXPECT_EQ(restored.token_state("second"), TokenState::kCurrent);
 }
 
-TEST_F(MetaStateTest, TheOldestMemberSaysWhichCommandsAreUnderstood) {
+TEST_F(MetaStateTest, OldestMemberDeterminesSupportedCommands) {
   init();
   apply(encode_add_node(NodeIncarnation(20), std::nullopt));
   apply(encode_add_node(NodeIncarnation(30), std::nullopt));

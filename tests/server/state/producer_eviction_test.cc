@@ -1,6 +1,6 @@
-// Random histories of a shard that remembers very few producers: clients append, and retry whatever
-// they ever sent, under ids that are forgotten all the time; the state restarts from its image or
-// from its checkpoint. Whatever happens, no batch is in the log twice, and a fresh id is served.
+// Random histories of a shard that retains very few producers. Clients append and retry arbitrary
+// earlier batches while their IDs are evicted, and the state restarts from a snapshot file or
+// checkpoint. No batch may be appended twice, and a fresh ID must be accepted.
 
 #include <gtest/gtest.h>
 
@@ -61,7 +61,7 @@ class History {
         restart();
       }
     }
-    // Fresh ids stay welcome for ever.
+    // Fresh IDs are always accepted.
     EXPECT_EQ(decide(fresh()), AdmissionOutcome::kAdmitted);
   }
   [[nodiscard]] int forgotten() const { return forgotten_; }
@@ -73,8 +73,7 @@ class History {
 
   Stamp fresh() { return {next_producer_++, 0}; }
 
-  // The next batch of a client; whether an answer arrives at all does not matter here: anything is
-  // retried later.
+  // Sends a client's next batch. Lost replies need no modeling, because any batch may be retried.
   void append(Stamp& next) {
     sent_.push_back(next);
     switch (decide(next)) {
@@ -141,7 +140,7 @@ class History {
     checkpoint_ = applied_;
   }
 
-  // From an image of what is applied, or from the checkpoint and what the log holds behind it.
+  // Restarts from a snapshot of the applied state, or from the checkpoint and the log after it.
   void restart() {
     const bool from_snapshot_file = random_.chance(1, 2);
     const Pairs pairs = from_snapshot_file ? pairs_of(*state_) : store_;
@@ -171,7 +170,7 @@ class History {
   int duplicates_ = 0;
 };
 
-TEST(Eviction, NothingIsAppendedTwiceWhateverIsRetried) {
+TEST(Eviction, RetriesNeverAppendTwice) {
   int forgotten = 0;
   int duplicates = 0;
   for (std::uint64_t seed = 1; seed <= 300 && !::testing::Test::HasFailure(); ++seed) {

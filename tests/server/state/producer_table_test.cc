@@ -1,4 +1,4 @@
-// Idempotent producers: what is taken, what is known already, what is refused.
+// Tests which batches of idempotent producers are accepted, deduplicated or rejected.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -27,7 +27,7 @@ ProducerInfo stamp(std::int32_t sequence, std::int16_t epoch = 0) {
   return {.id = kProducer, .epoch = epoch, .base_sequence = sequence};
 }
 
-// A session whose last batches were these ranges.
+// Returns a producer state whose last batches had these sequence ranges.
 template <class... Batches>
 ProducerState session_of(std::int16_t epoch, Batches... batches) {
   return {.epoch = epoch, .last_index = Index(1), .batches = {batches...}};
@@ -45,15 +45,15 @@ bool accepts(const ProducerVerdict& verdict) {
   return std::holds_alternative<ProducerAccepts>(verdict);
 }
 
-TEST(Producer, ANewOneBeginsAtZero) {
+TEST(Producer, NewProducerStartsAtSequenceZero) {
   EXPECT_TRUE(accepts(check_producer_batch(nullptr, std::nullopt, stamp(0), 3)));
   EXPECT_TRUE(accepts(check_producer_batch(nullptr, std::nullopt, stamp(0, 5), 3)));
   EXPECT_EQ(refusal(check_producer_batch(nullptr, std::nullopt, stamp(1), 3)),
             Errc::kUnknownProducer);
 }
 
-// Whoever is not younger than one that was forgotten may have been forgotten, too.
-TEST(Producer, OneThatMayHaveBeenForgottenIsNotNew) {
+// Any ID up to the highest evicted one may have been evicted too.
+TEST(Producer, PossiblyEvictedProducerIsNotTreatedAsNew) {
   const ProducerId younger(kProducer.value() + 1);
   const ProducerId older(kProducer.value() - 1);
   EXPECT_TRUE(accepts(check_producer_batch(nullptr, older, stamp(0), 3)));
@@ -66,12 +66,12 @@ TEST(Producer, OneThatMayHaveBeenForgottenIsNotNew) {
               Errc::kUnknownProducer)
         << "whatever its epoch";
   }
-  // With a session nothing is forgotten.
+  // A producer that still has state is unaffected.
   const auto session = session_of(0, batch(0, 9));
   EXPECT_TRUE(accepts(check_producer_batch(&session, younger, stamp(10), 1)));
 }
 
-TEST(Producer, GoesOnWhereItEnded) {
+TEST(Producer, RequiresNextSequence) {
   const auto session = session_of(2, batch(0, 9));
   EXPECT_TRUE(accepts(check_producer_batch(&session, std::nullopt, stamp(10, 2), 1)));
   EXPECT_EQ(refusal(check_producer_batch(&session, std::nullopt, stamp(11, 2), 1)),
@@ -142,7 +142,7 @@ TEST(ProducerTable, ANewEpochForgetsTheBatchesOfTheOld) {
   EXPECT_EQ(table.find(kProducer)->epoch, 2);
 }
 
-TEST(ProducerTable, TheOneTouchedLongestAgoGoesFirst) {
+TEST(ProducerTable, EvictsLeastRecentlyUsedProducer) {
   ProducerTable table;
   std::uint64_t index = 0;
   const auto touch = [&](std::int64_t id) {
@@ -160,7 +160,7 @@ TEST(ProducerTable, TheOneTouchedLongestAgoGoesFirst) {
   EXPECT_EQ(table.find(ProducerId(1)), nullptr);
 }
 
-TEST(ProducerTable, KeepsTheHighestIdItForgot) {
+TEST(ProducerTable, TracksHighestEvictedId) {
   ProducerTable table(2);
   std::uint64_t index = 0;
   const auto touch = [&](std::int64_t id) {
@@ -203,7 +203,7 @@ TEST(ProducerTable, ContentIdsEvictNoProducer) {
   EXPECT_TRUE(accepts(judge(ProducerId(1), 1))) << "no producer was forgotten";
 }
 
-TEST(ProducerTable, RefusesASessionItCannotHaveHeld) {
+TEST(ProducerTable, RestoreRejectsInconsistentState) {
   ProducerTable table;
   const auto session = session_of(0, batch(0, 1));
   EXPECT_TRUE(table.restore(ProducerId(1), session));

@@ -1,3 +1,5 @@
+// Tests the placement of replicas and preferred leaders across nodes and zones.
+
 #include "server/state/meta/placement.h"
 
 #include <gtest/gtest.h>
@@ -75,7 +77,7 @@ TEST(ReplicaPlacement, AGroupGrowsToThreeReplicas) {
   EXPECT_EQ(next({node(1), node(2), node(3)}, {{}}), Placed({{1, 2, 3}}));
 }
 
-TEST(ReplicaPlacement, AReplicaKeepsItsPlaceUntilAnotherNodeCanTakeIt) {
+TEST(ReplicaPlacement, ReplicaStaysUntilReplacementNodeExists) {
   EXPECT_EQ(next({node(1), node(2), leaving(3)}, {{1, 2, 3}}), Placed({{1, 2, 3}}));
   EXPECT_EQ(next({node(1), node(2), leaving(3), node(4)}, {{1, 2, 3}}), Placed({{1, 2, 4}}));
   EXPECT_EQ(next({leaving(1), leaving(2), leaving(3)}, {{1, 2, 3}}), Placed({{1, 2, 3}}));
@@ -100,7 +102,7 @@ TEST(ReplicaPlacement, MoreThanThreeReplicasAreCutDownToThree) {
             Placed({{1, 3, 4}}));
 }
 
-TEST(ReplicaPlacement, ReplicasLieInDifferentZones) {
+TEST(ReplicaPlacement, SpreadsReplicasAcrossZones) {
   const Nodes nodes = {node(1, "a"), node(2, "a"), node(3, "b"), node(4, "c")};
   EXPECT_EQ(next(nodes, {{}}), Placed({{1, 3, 4}}));
   EXPECT_EQ(next(nodes, {{1, 2, 3}}), Placed({{1, 4, 3}}));
@@ -246,7 +248,7 @@ int seeds() {
   return stress != nullptr && std::string_view(stress) == "full" ? 20'000 : 200;
 }
 
-TEST(ReplicaPlacement, SettlesWhicheverNodesComeAndGo) {
+TEST(ReplicaPlacement, ConvergesUnderRandomNodeChanges) {
   for (int seed = 1; seed <= seeds(); ++seed) {
     SCOPED_TRACE(seed);
     Random random(static_cast<std::uint64_t>(seed), "placement");

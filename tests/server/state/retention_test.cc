@@ -1,4 +1,4 @@
-// What has to go, by age and by size.
+// Tests the trim point for age-based and size-based retention.
 
 #include "server/state/shard/retention.h"
 
@@ -26,7 +26,7 @@ struct Batch {
   std::uint64_t bytes = 0;
 };
 
-// Batches of one shard as a log would answer for them.
+// The batches of one shard, as a log would report them.
 class Batches {
  public:
   explicit Batches(std::vector<Batch> batches) : batches_(std::move(batches)) {
@@ -63,11 +63,11 @@ Batches three() {
                   {.base = 20, .records = 5, .time = 3'000 * kMs, .bytes = 300}});
 }
 
-TEST(Retention, KeepsEverythingUnlessToldOtherwise) {
+TEST(Retention, KeepsEverythingByDefault) {
   EXPECT_EQ(three().decide(1'000'000'000'000), std::nullopt);
 }
 
-TEST(Retention, DropsWhatIsTooOld) {
+TEST(Retention, DropsExpiredBatches) {
   Batches batches = three();
   batches.shard.retention_ms = 1'500;
   EXPECT_EQ(batches.decide(2'500 * kMs), std::nullopt);
@@ -91,7 +91,7 @@ TEST(Retention, TheStricterOfBothWins) {
   EXPECT_EQ(batches.decide(3'600 * kMs), Offset(20));
 }
 
-TEST(Retention, AnEmptyShardHasNothingToLose) {
+TEST(Retention, EmptyShardIsNotTrimmed) {
   Batches batches = three();
   batches.shard.start = batches.shard.next;
   batches.shard.retention_ms = 0;
@@ -124,7 +124,7 @@ TEST(Retention, NeverGoesBackwardsNorBeyondTheEnd) {
       EXPECT_GT(*start, batches.shard.start);
       EXPECT_LE(*start, batches.shard.next);
     }
-    // What stays is young enough, and only whole batches above the limit's reach went.
+    // No expired batch is retained.
     const Offset kept = start.value_or(batches.shard.start);
     for (const Batch& batch : all) {
       const bool stays = batch.base + batch.records > kept.value();

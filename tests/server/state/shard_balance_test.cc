@@ -1,4 +1,4 @@
-// Which shards the balance moves, and which replicas leave a full disk.
+// Tests which shards the balancer moves, and which replicas leave a full disk.
 
 #include <gtest/gtest.h>
 
@@ -71,7 +71,7 @@ TEST(ShardBalance, LeavesLittleOrNearlyEvenLoadAlone) {
   EXPECT_FALSE(even.plan(true).empty());
 }
 
-TEST(ShardBalance, OneHugeShardGetsItsGroupAndStopsNothing) {
+TEST(ShardBalance, HugeShardIsIsolatedAndOthersAreBalanced) {
   Loads loads(3);
   loads.add(1, 100);
   loads.add(1, 1);
@@ -81,7 +81,7 @@ TEST(ShardBalance, OneHugeShardGetsItsGroupAndStopsNothing) {
   EXPECT_DOUBLE_EQ(loads.groups[1].load, 3 * kMebibyte);
 }
 
-TEST(ShardBalance, PassesGroupsByThatAreNotReady) {
+TEST(ShardBalance, SkipsGroupsThatAreNotReady) {
   Loads loads(3);
   for (int i = 0; i < 6; ++i) loads.add(1, 1);
   loads.groups[2].may_take = false;
@@ -96,7 +96,7 @@ int clusters() {
   return stress != nullptr && std::string_view(stress) == "full" ? 10'000 : 500;
 }
 
-TEST(ShardBalance, EndsNeverRaisesTheHighestLoadAndLeavesNoGroupIdle) {
+TEST(ShardBalance, ConvergesWithoutRaisingPeakLoadOrIdlingGroups) {
   for (int seed = 1; seed <= clusters(); ++seed) {
     Random random(static_cast<std::uint64_t>(seed), "balance");
     const auto count = static_cast<std::uint32_t>(2 + random.below(15));
@@ -157,13 +157,13 @@ TEST(DiskRebalancing, AFullDiskGivesReplicasAwayAndDoesNotGetThemBack) {
   EXPECT_EQ(disks.settle({.disks = false}), 0);
   EXPECT_LT(disks.settle({}), 10);
   EXPECT_EQ(disks.replicas_on(1), 4);
-  // Until there is room again.
+  // The replicas return once there is disk space again.
   disks.nodes[0].other_bytes = 0;
   disks.settle({});
   EXPECT_EQ(disks.replicas_on(1), 6);
 }
 
-TEST(DiskRebalancing, NothingMovesWhereNoDiskHasRoom) {
+TEST(DiskRebalancing, NothingMovesIfNoDiskHasSpace) {
   Disks disks;
   for (PlacementNode& node : disks.nodes) node.other_bytes = 100;
   disks.nodes[0].other_bytes = 380;
@@ -179,7 +179,7 @@ TEST(DiskRebalancing, NodesOnOneFullDiskStillShareTheReplicas) {
   EXPECT_GE(disks.replicas_on(5), 4);
 }
 
-TEST(DiskRebalancing, RandomClustersComeToRest) {
+TEST(DiskRebalancing, RandomClustersConverge) {
   for (int seed = 1; seed <= clusters(); ++seed) {
     Random random(static_cast<std::uint64_t>(seed), "disks");
     Disks disks;

@@ -61,7 +61,7 @@ class ShardStateTest : public ::testing::Test {
                                   .records = records,
                                   .producer = producer}));
   }
-  // Whatever `entry` contradicts, nothing of it is taken over.
+  // Expects applying `entry` to fail with kCorrupt and leave the state unchanged.
   void expect_corruption(const Entry& entry) {
     const Pairs before = pairs_of(state);
     const auto applied = state.apply(entry);
@@ -109,7 +109,7 @@ TEST_F(ShardStateTest, ApplyNeverSkipsAndNeverRepeats) {
   append(1);
 }
 
-TEST_F(ShardStateTest, ABatchThatDoesNotFitIsDamage) {
+TEST_F(ShardStateTest, InconsistentBatchIsCorruption) {
   const BatchSpec fitting{.shard = kShard, .base = Offset(10), .records = 2};
   BatchSpec elsewhere = fitting;
   elsewhere.shard.stream = StreamId(2);
@@ -136,7 +136,7 @@ TEST_F(ShardStateTest, ABatchThatDoesNotFitIsDamage) {
   take(batch_entry(at(2), fitting));
 }
 
-TEST_F(ShardStateTest, ACommandThatCannotBeReadIsDamage) {
+TEST_F(ShardStateTest, UndecodableCommandIsCorruption) {
   expect_corruption(command_entry(at(2), Payload(std::vector<std::byte>(7, std::byte{0xFF}))));
   expect_corruption(command_entry(at(2), Payload()));
   Entry unknown = command_entry(at(2), Payload());
@@ -204,8 +204,8 @@ TEST_F(ShardStateTest, AnEvictedProducerIsDeletedFromTheCheckpointToo) {
   EXPECT_TRUE(kept.contains(producer_key_text(kShard, ProducerId(3))));
 }
 
-// Neither the checkpoint nor an image may take an evicted producer for one that was never here.
-TEST_F(ShardStateTest, WhatWasForgottenIsKept) {
+// Neither a checkpoint nor a snapshot file may make an evicted producer look new.
+TEST_F(ShardStateTest, HighestEvictedIdIsPersisted) {
   ShardState few(2);
   ASSERT_TRUE(few.apply(command_entry(at(1), encode_open_shard({.key = kShard}))));
   EXPECT_EQ(few.find(kShard)->producers.evicted(), std::nullopt);
@@ -249,7 +249,7 @@ TEST_F(ShardStateTest, PairsRestoreToTheSameState) {
   EXPECT_TRUE(pairs_of(other).empty());
 }
 
-TEST_F(ShardStateTest, ASessionWithoutItsShardIsDamage) {
+TEST_F(ShardStateTest, ProducerStateWithoutShardIsCorruption) {
   append(1, stamp(5, 0));
   Pairs pairs = pairs_of(state);
   pairs.erase(shard_key_text(kShard));
@@ -257,8 +257,8 @@ TEST_F(ShardStateTest, ASessionWithoutItsShardIsDamage) {
   EXPECT_EQ(restore_all(other, pairs).error().code(), Errc::kCorrupt);
 }
 
-// Whatever happens to a pair, the answer is kCorrupt or a state that goes on working.
-TEST_F(ShardStateTest, DamagedPairsAreRefusedOrHarmless) {
+// Restoring a corrupt pair yields kCorrupt or a working state.
+TEST_F(ShardStateTest, CorruptPairsAreRejectedOrHarmless) {
   append(4, stamp(5, 0));
   append(4, stamp(6, 0));
   append(2, stamp(5, 4));
@@ -267,7 +267,7 @@ TEST_F(ShardStateTest, DamagedPairsAreRefusedOrHarmless) {
   int refused = 0;
   constexpr int kRounds = 20'000;
   for (int round = 0; round < kRounds; ++round) {
-    // A vector: a damaged key may be there twice, or out of order.
+    // Use a vector, because a corrupt key may be duplicated or out of order.
     std::vector<std::pair<std::string, std::string>> changed(pairs.begin(), pairs.end());
     auto& [key, value] = changed[random.below(changed.size())];
     corruption(random.chance(1, 3) ? key : value, random);
@@ -288,7 +288,7 @@ TEST_F(ShardStateTest, DamagedPairsAreRefusedOrHarmless) {
 }
 
 // Commands come from the log, which has checksums; even so, no bytes may crash a replica.
-TEST_F(ShardStateTest, DamagedCommandsDoNotCrash) {
+TEST_F(ShardStateTest, CorruptCommandsDoNotCrash) {
   append(3);
   Random random(12, "commands");
   const std::vector<Payload> commands = {

@@ -1,12 +1,12 @@
-// Random histories of a data group without its disk: admission over applied and in-flight state,
-// leaders that lose what they had in flight, clients that retry, replicas that restart from
+// Random histories of a data group without a disk: admission over applied and in-flight state,
+// leaders that lose in-flight entries, clients that retry, and replicas that restart from
 // checkpoints. LIGNUM_STRESS=full runs many more seeds.
 //
-// What must hold whatever happens:
-//   - what admission accepts can be applied: offsets are dense, nothing contradicts the state;
-//   - of every batch of an idempotent producer exactly one copy is in the log, in its order;
-//   - an answer tells the offset where the batch really is;
-//   - every replica, however often it restarted, has the same state.
+// Invariants:
+//   - every admitted entry can be applied, and offsets are dense;
+//   - the log holds each batch of an idempotent producer exactly once, in order;
+//   - a reply carries the actual offset of the batch;
+//   - all replicas have the same state, regardless of restarts.
 
 #include <gtest/gtest.h>
 
@@ -49,8 +49,8 @@ ShardKey shard_number(std::size_t number) {
   return {.stream = StreamId(1), .shard = ShardNumber(static_cast<std::uint32_t>(number))};
 }
 
-// A client of one shard: it keeps at most five batches unanswered and retries any of them, in any
-// order, until it has an answer.
+// A client of one shard. It keeps at most five batches in flight and retries them in any order
+// until each has a reply.
 struct Client {
   ShardKey shard;
   ProducerId id;
@@ -293,7 +293,7 @@ class History {
 
   // ---- the end
 
-  // The log alone: every batch of every producer once, in order, where its answer says.
+  // Checks that the log holds every batch once, in order, at the offset in its reply.
   void check_log() const {
     std::map<ShardKey, Offset> ends;
     std::map<ProducerId, std::size_t> seen;
@@ -347,14 +347,14 @@ TEST(GroupHistory, KeepsEveryBatchOnceAndInOrder) {
     for (const auto& [code, count] : history.refusals()) refusals[code] += count;
     duplicates += history.duplicates();
   }
-  // The histories did meet what they are about.
+  // Check that the histories covered the interesting cases.
   EXPECT_GT(duplicates, seeds());
   EXPECT_GT(refusals[Errc::kOutOfSequence], seeds());
   EXPECT_GT(refusals[Errc::kOffsetMismatch], seeds() / 4);
 }
 
 // Shards come and go while batches, trims and drops of theirs are in flight.
-TEST(GroupHistory, WhateverIsAdmittedCanBeApplied) {
+TEST(GroupHistory, EveryAdmittedEntryCanBeApplied) {
   for (int seed = 1; seed <= seeds(); ++seed) {
     SCOPED_TRACE(seed);
     Random random(static_cast<std::uint64_t>(seed), "drops");

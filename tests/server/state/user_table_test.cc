@@ -1,4 +1,4 @@
-// Users, rules and keys in the state of group 0.
+// Tests users, rules and keys in the cluster metadata.
 
 #include "server/state/meta/user_table.h"
 
@@ -34,7 +34,7 @@ const Rule kAdministrator{.permission = Permission::kAdmin, .names = {}};
 
 class UserTableTest : public ::testing::Test {
  protected:
-  // Of a command; empty if it was carried out.
+  // The error of a command; empty on success.
   struct Refused {
     Errc code{};
     std::string message{};
@@ -124,7 +124,7 @@ TEST_F(UserTableTest, ThereIsAlwaysAnAdministratorWhoCanLogIn) {
   EXPECT_EQ(apply(encode_remove_user("ada")).code, Errc{});
 }
 
-TEST_F(UserTableTest, RulesThatMeanNothingAreRefused) {
+TEST_F(UserTableTest, RejectsInvalidRules) {
   const auto refusal = [](Permission permission, std::string names) {
     const auto checked =
         check_user({.name = "ada",
@@ -190,7 +190,7 @@ TEST_F(UserTableTest, AUserCreatesAtMostItsMaxShards) {
   EXPECT_EQ(create("one", 1, "ben"), "");
 }
 
-TEST_F(UserTableTest, PairsBringEverythingBack) {
+TEST_F(UserTableTest, RestoresFromPairs) {
   add("ada", {kAdministrator});
   apply(encode_add_user({.name = "ben",
                          .rules = {{.permission = Permission::kGroup, .names = "g-*"}},
@@ -222,7 +222,7 @@ TEST_F(UserTableTest, PairsBringEverythingBack) {
   EXPECT_TRUE(other.users().table()->empty());
 }
 
-TEST_F(UserTableTest, DamagedPairsAreRefusedOrKeepTheLimits) {
+TEST_F(UserTableTest, CorruptPairsAreRejectedOrValid) {
   add("ada", {kAdministrator, {.permission = Permission::kRead, .names = "app-*"}});
   apply(encode_add_key("ada", net::hash_key("two")));
   const Pairs pairs = pairs_of(state);

@@ -181,7 +181,7 @@ std::optional<double> combined(const BinaryOperation& operation, const Operands&
 // https://prometheus.io/docs/prometheus/latest/querying/operators/#vector-matching
 class VectorJoin {
  public:
-  // Both outlive this object.
+  // `operation` and `arena` must outlive this object.
   VectorJoin(const BinaryOperation& operation, MetricArena& arena)
       : operation_(operation), arena_(arena), signatures_(arena, operation.matching) {}
 

@@ -56,7 +56,7 @@ Pushdown exactly(std::string condition) {
 
 Pushdown never() { return exactly(std::string(kNoRecord)); }
 
-// The opposite of a superset is of no use.
+// Only an exact condition can be negated: the complement of a superset would drop matches.
 Pushdown negated(const Pushdown& part) {
   if (!part.exact) return {};
   return part.condition.empty() ? never() : exactly(fmt::format("(NOT {})", part.condition));
@@ -79,7 +79,7 @@ Pushdown joined(Kind kind, std::span<const Pushdown> parts) {
   return {.condition = conditions.size() > 1 ? '(' + text + ')' : text, .exact = exact};
 }
 
-// A pattern of a query ignores case unless it says otherwise; one of Loki does not.
+// Native patterns ignore case by default; Loki's do not.
 Pushdown matches_regex(std::string_view name, std::string_view expression) {
   return exactly(query::quoted(name) + "=~" + query::quoted(fmt::format("(?-i){}", expression)));
 }
@@ -317,12 +317,12 @@ Result<LabelFilter> number_filter(LogqlLexer& in, LabelFilter filter) {
     filter.unit = unit;
     return filter;
   }
-  return in.refuse("a text in quotes, a number, a duration or a size comes here");
+  return in.refuse("expected a quoted string, a number, a duration or a size");
 }
 
 Result<LabelFilter> read_comparison(LogqlLexer& in) {
   auto label = in.take_label();
-  if (!label) return in.refuse("a label comes here, as in host=\"web1\"");
+  if (!label) return in.refuse("expected a label, as in host=\"web1\"");
   LabelFilter filter{.label = *std::move(label)};
   filter.comparison = in.take_one({"=~", "!~", "==", "!=", ">=", "<=", "=", ">", "<"});
   if (filter.comparison.empty()) {
@@ -335,7 +335,7 @@ Result<LabelFilter> read_comparison(LogqlLexer& in) {
   }
   if (!in.take_word("ip")) return number_filter(in, std::move(filter));
   if (filter.comparison != "=" && filter.comparison != "!=") {
-    return in.refuse("ip() is compared with = or !=");
+    return in.refuse("ip() can only be compared with = or !=");
   }
   TRY_ASSIGN(addresses, read_addresses(in));
   filter.kind = Kind::kAddress;
@@ -353,7 +353,7 @@ Result<LabelFilter> read_any(LogqlLexer& in, std::size_t depth);
 Result<LabelFilter> read_term(LogqlLexer& in, std::size_t depth) {
   if (!in.take("(")) return read_comparison(in);
   TRY_ASSIGN(filter, read_any(in, depth + 1));
-  if (!in.take(")")) return in.refuse("a ')' comes here");
+  if (!in.take(")")) return in.refuse("expected ')'");
   return filter;
 }
 
@@ -381,7 +381,7 @@ Result<LabelFilter> read_all(LogqlLexer& in, std::size_t depth) {
 Result<LabelFilter> read_any(LogqlLexer& in, std::size_t depth) {
   constexpr std::size_t kDepthMax = 64;
   if (depth > kDepthMax) {
-    return in.refuse(fmt::format("a label filter has at most {} nested parts", kDepthMax));
+    return in.refuse(fmt::format("a label filter may be nested at most {} levels deep", kDepthMax));
   }
   std::vector<LabelFilter> parts;
   do {
@@ -407,7 +407,7 @@ Result<std::shared_ptr<const re2::RE2>> compile_regex(const std::string& express
   options.set_max_mem(query::kPatternBytesMax);
   auto compiled = std::make_shared<const re2::RE2>(expression, options);
   if (!compiled->ok()) {
-    return fail(Errc::kInvalidArgument, "this is not a regular expression: " + compiled->error());
+    return fail(Errc::kInvalidArgument, "invalid regular expression: " + compiled->error());
   }
   // To find groups, RE2 may keep two threads for each instruction, each with all positions.
   TRY(memory.add(2 * sizeof(re2::StringPiece) * static_cast<std::size_t>(compiled->ProgramSize()) *
@@ -417,12 +417,12 @@ Result<std::shared_ptr<const re2::RE2>> compile_regex(const std::string& express
 
 Result<LineFilter::Alternative> LineFilter::read_alternative(LogqlLexer& in, char kind) {
   if (in.take_word("ip")) {
-    if (kind != '=') return in.refuse("ip() follows |= or !=");
+    if (kind != '=') return in.refuse("ip() must follow |= or !=");
     TRY_ASSIGN(addresses, read_addresses(in));
     return Alternative{.addresses = addresses};
   }
   auto text = in.take_string();
-  if (!text) return in.refuse("a text in quotes comes here");
+  if (!text) return in.refuse("expected a quoted string");
   Alternative alternative{.text = *std::move(text)};
   if (kind == '>') {
     TRY_ASSIGN(literals, read_literals(in, alternative.text));
@@ -504,7 +504,7 @@ Result<LabelFilter> read_matcher(LogqlLexer& in) {
   LogqlLexer start(in);
   TRY_ASSIGN(filter, read_comparison(in));
   if (filter.is_matcher()) return filter;
-  return start.refuse("only =, !=, =~ or !~ with a text in quotes is allowed here");
+  return start.refuse("only =, !=, =~ or !~ with a quoted string is allowed here");
 }
 
 Result<LabelFilter> read_label_filter(LogqlLexer& in) { return read_any(in, 0); }

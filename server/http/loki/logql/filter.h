@@ -1,7 +1,7 @@
 #pragma once
 
-// The selectors, line filters and label filters of LogQL: how they are read, how they apply to one
-// line, and how they are written in the query language of the nodes (docs/query.md).
+// LogQL selectors, line filters and label filters: parsing, evaluation on one line, and translation
+// into the native query language (docs/query.md).
 
 #include <cstdint>
 #include <memory>
@@ -30,23 +30,23 @@ namespace lignum::server::http {
 [[nodiscard]] Result<std::shared_ptr<const re2::RE2>> compile_regex(const std::string& expression,
                                                                     net::MemoryMeter& memory);
 
-// A condition for the nodes that holds for no record.
+// A native condition that matches no record.
 inline constexpr std::string_view kNoRecord = "(_time:<@0 AND _time:>=@0)";
 
 // The part of a filter that the nodes can apply.
 struct Pushdown {
-  // Holds for every record that passes the filter. It can be joined with others by AND or OR
-  // without further parentheses. Empty: holds for all records.
+  // Matches every record that passes the filter. It can be joined with others by AND or OR without
+  // further parentheses. Empty matches all records.
   std::string condition;
-  // It holds for no other record, so the filter need not run again.
+  // True if the condition matches no other record, so the filter need not run again.
   bool exact = false;
 };
 
 // |= "a" or "b", !~ "c", |> "<_> d", != ip("10.0.0.0/8"). Sees the line, never the labels.
 class LineFilter {
  public:
-  // Reads what follows `symbol`, which is one of |= != |~ !~ |> !>. kInvalidArgument if it is not
-  // understood.
+  // Parses the operands of `symbol`, which is one of |= != |~ !~ |> !>. Fails with kInvalidArgument
+  // on a syntax error.
   [[nodiscard]] static Result<LineFilter> read(LogqlLexer& in, std::string_view symbol);
 
   [[nodiscard]] bool passes(std::string_view line) const;
@@ -73,7 +73,7 @@ struct LabelFilter {
   enum class Kind : std::uint8_t { kText, kPattern, kNumber, kAddress, kAll, kAny };
   Kind kind = Kind::kAll;
 
-  // Of one comparison.
+  // These members describe a single comparison.
   std::string label = {};
   // One of = == != =~ !~ > >= < <=
   std::string_view comparison = {};
@@ -88,7 +88,7 @@ struct LabelFilter {
 
   [[nodiscard]] bool excludes() const { return comparison.starts_with('!'); }
   [[nodiscard]] bool is_matcher() const { return kind == Kind::kText || kind == Kind::kPattern; }
-  // True if a comparison is about this label.
+  // True if any comparison references the label.
   [[nodiscard]] bool asks_for(std::string_view name) const;
 
   // A missing label is an empty text, and fails every other comparison. A value that is not a
@@ -100,12 +100,12 @@ struct LabelFilter {
 
 // Reads one comparison with a string, as in a selector. kInvalidArgument for anything else.
 [[nodiscard]] Result<LabelFilter> read_matcher(LogqlLexer& in);
-// Reads comparisons with `and`, `or`, commas, spaces and parentheses between them. kInvalidArgument
-// if they are not understood.
+// Parses comparisons combined with `and`, `or`, commas, spaces and parentheses. Fails with
+// kInvalidArgument on a syntax error.
 [[nodiscard]] Result<LabelFilter> read_label_filter(LogqlLexer& in);
 
-// Returns the name that stands for exactly this label of a record in a query. Returns nothing for
-// the stream, the level, and labels whose value only the pipeline knows.
+// Returns the native field name that corresponds exactly to this label. Returns nothing for the
+// stream, the level, and labels whose value only the pipeline knows.
 [[nodiscard]] std::optional<std::string> field_of_label(std::string_view label);
 
 }  // namespace lignum::server::http

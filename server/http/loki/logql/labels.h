@@ -17,7 +17,7 @@ namespace lignum::server::http {
 // A stage that fails on a line keeps the line and reports the failure in these two labels.
 inline constexpr std::string_view kErrorLabel = "__error__";
 inline constexpr std::string_view kErrorDetailsLabel = "__error_details__";
-// Added to the name of a label if that name is taken.
+// Appended to a label name that is already in use.
 inline constexpr std::string_view kExtractedSuffix = "_extracted";
 // The label detected_level of a record without a level.
 inline constexpr std::string_view kUnknownLevel = "unknown";
@@ -40,14 +40,14 @@ struct LokiLabel {
   Origin origin = Origin::kRecord;
 };
 
-// How Loki writes the name of a field: k8s.pod.name is k8s_pod_name.
+// Converts a field name to a Loki label name: k8s.pod.name becomes k8s_pod_name.
 [[nodiscard]] std::string label_name(std::string_view field);
 
-// `stream`, `level` if the record has one, `detected_level`, and the fields. If a name is taken,
-// "_extracted" is added to it.
+// The labels of a record: `stream`, `level` if the record has one, `detected_level`, and the
+// fields. A name that is already in use gets the suffix "_extracted".
 //
-// The labels and their line count as scratch memory. A label for which that is refused is not set,
-// so the user of the labels must call MemoryMeter::check().
+// The labels and their line count as scratch memory. A label whose charge is refused is not set, so
+// the caller must call MemoryMeter::check().
 class LokiLabels {
  public:
   LokiLabels() = default;
@@ -81,7 +81,7 @@ class LokiLabels {
 
   std::vector<LokiLabel> labels_;
   net::MemoryMeter* memory_ = &net::MemoryMeter::unlimited();
-  // Of the line and of all labels that were ever set.
+  // The size of the line and of all labels that were ever set.
   std::size_t bytes_ = 0;
 };
 

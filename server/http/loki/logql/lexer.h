@@ -1,6 +1,6 @@
 #pragma once
 
-// The words of LogQL: names, strings, numbers, durations and sizes.
+// The LogQL lexer: names, strings, numbers, durations and sizes.
 
 #include <cstddef>
 #include <cstdint>
@@ -15,7 +15,7 @@
 
 namespace lignum::server::http {
 
-// Numbers, durations and sizes as LogQL and log lines write them.
+// The unit of a number in a query or a log line.
 
 enum class LogqlUnit : std::uint8_t {
   kNone,
@@ -23,8 +23,8 @@ enum class LogqlUnit : std::uint8_t {
   kBytes,    // 512, 10kB, 1.5 MiB
 };
 
-// The whole of a label's value as a number, in seconds or in whole bytes. Accepts what Go's
-// strconv.ParseFloat (decimal), time.ParseDuration and humanize.ParseBytes do, as Loki does.
+// Parses an entire label value as a number, in seconds or in whole bytes. Like Loki, it accepts the
+// syntax of Go's strconv.ParseFloat (decimal), time.ParseDuration and humanize.ParseBytes.
 [[nodiscard]] std::optional<double> measure(std::string_view text, LogqlUnit unit);
 // The seconds of a duration in a query, which may also have the units d, w and y.
 [[nodiscard]] std::optional<double> duration_literal(std::string_view text);
@@ -35,7 +35,7 @@ enum class LogqlUnit : std::uint8_t {
 // /* */).
 class LogqlLexer {
  public:
-  // Both must outlive the scanner.
+  // `text` and `memory` must outlive the lexer.
   explicit LogqlLexer(std::string_view text,
                       net::MemoryMeter& memory = net::MemoryMeter::unlimited())
       : text_(text), memory_(memory) {}
@@ -46,16 +46,17 @@ class LogqlLexer {
   [[nodiscard]] bool at_end();
   // True if `symbol` is next.
   [[nodiscard]] bool sees(std::string_view symbol);
-  // Passes `symbol` if it is next.
+  // Consumes `symbol` if it is next.
   bool take(std::string_view symbol);
-  // The same for a whole word. `word` is in lower case; keywords may be written in either.
+  // Consumes a keyword if it is next, ignoring case. `word` must be lowercase.
   bool take_word(std::string_view word);
-  // The first of these symbols that is next; empty if none is. Longer symbols must come first.
+  // Consumes and returns the first of these symbols that is next; empty if none is. Longer symbols
+  // must come first.
   [[nodiscard]] std::string_view take_one(std::initializer_list<std::string_view> symbols);
 
-  // The name of a label or function. Other than in Loki, it may have dots and hyphens.
+  // Consumes a label or function name. Unlike in Loki, it may contain dots and hyphens.
   [[nodiscard]] std::optional<std::string_view> take_name();
-  // The same as the name of a label: k8s.pod.name is k8s_pod_name.
+  // Like take_name(), but converts it to a label name: k8s.pod.name becomes k8s_pod_name.
   [[nodiscard]] std::optional<std::string> take_label();
   // A string in "quotes", with Go's escapes, or in `backticks`. Nothing if none is next, or if it
   // is not closed.

@@ -57,8 +57,8 @@ std::optional<std::string> shell_pattern(std::string_view expression) {
   return pattern;
 }
 
-// For (app|web-.*), which Grafana writes for several values. Empty if only the regular expression
-// itself can tell.
+// Converts (app|web-.*), which Grafana generates for multiple values. Empty if the expression
+// cannot be converted.
 std::vector<std::string> shell_patterns(std::string_view expression) {
   if (expression.starts_with('(') && expression.ends_with(')')) {
     expression = expression.substr(1, expression.size() - 2);
@@ -118,7 +118,7 @@ Result<void> LogQueryParser::read() {
       break;
     }
   }
-  if (open > 0) return in_.refuse("a ')' comes here");
+  if (open > 0) return in_.refuse("expected ')'");
   found_.lines.query = fmt::format("{}", fmt::join(conditions_, " AND "));
   // Also for the tail, which parses it again.
   TRY(in_.memory().add(query::Query::memory_bound(found_.lines.query)));
@@ -127,12 +127,12 @@ Result<void> LogQueryParser::read() {
   if (query && query->levels() == 0) found_.lines.query = kNoRecord;
   if (query) return {};
   return fail(Errc::kInvalidArgument,
-              "the LogQL has too many conditions, or one that a query cannot have: " +
+              "the LogQL query has too many conditions, or an unsupported one: " +
                   query.error().message());
 }
 
 Result<void> LogQueryParser::read_selector() {
-  if (!in_.take("{")) return in_.refuse("a selector comes here, such as {stream=\"app\"}");
+  if (!in_.take("{")) return in_.refuse("expected a selector, such as {stream=\"app\"}");
   std::map<std::string, std::string> equal;
   while (!in_.take("}")) {
     TRY_ASSIGN(filter, read_matcher(in_));
@@ -141,7 +141,7 @@ Result<void> LogQueryParser::read_selector() {
       label->second.clear();
     }
     TRY(add(std::move(filter)));
-    if (!in_.take(",") && !in_.sees("}")) return in_.refuse("a ',' or '}' comes here");
+    if (!in_.take(",") && !in_.sees("}")) return in_.refuse("expected ',' or '}'");
   }
   for (const auto& [name, value] : equal) {
     if (!value.empty()) found_.selector_labels.emplace_back(name, value);
@@ -154,12 +154,12 @@ Result<void> LogQueryParser::read_range() {
   constexpr TimeUs kMillisecond = 1000;
   const auto range = take_duration(in_);
   if (!range || *range < kMillisecond || !in_.take("]")) {
-    return in_.refuse("a range from 1ms to 100y comes here, such as [5m]");
+    return in_.refuse("expected a range from 1ms to 100y, such as [5m]");
   }
   found_.range = *range;
   if (!in_.take_word("offset")) return {};
   const auto offset = take_duration(in_);
-  if (!offset) return in_.refuse("a duration of at most 100y comes here, as in 'offset 1h'");
+  if (!offset) return in_.refuse("expected a duration of at most 100y, as in 'offset 1h'");
   found_.offset = *offset;
   return {};
 }
@@ -194,18 +194,18 @@ Result<void> LogQueryParser::read_pipe() {
 
 // status, duration(took), bytes(size)
 Result<void> LogQueryParser::read_unwrap() {
-  if (!found_.unwrap.empty()) return in_.refuse("there is one 'unwrap' already");
+  if (!found_.unwrap.empty()) return in_.refuse("only one 'unwrap' is allowed");
   auto name = in_.take_label();
   LogqlUnit unit = LogqlUnit::kNone;
   if (name && in_.take("(")) {
     if (*name != "bytes" && *name != "duration" && *name != "duration_seconds") {
-      return in_.refuse("only duration(), duration_seconds() and bytes() are known here");
+      return in_.refuse("only duration(), duration_seconds() and bytes() are supported here");
     }
     unit = *name == "bytes" ? LogqlUnit::kBytes : LogqlUnit::kSeconds;
     name = in_.take_label();
     if (!in_.take(")")) name = std::nullopt;
   }
-  if (!name) return in_.refuse("a label comes here, as in '| unwrap took'");
+  if (!name) return in_.refuse("expected a label, as in '| unwrap took'");
   found_.unwrap = *name;
   found_.lines.stages.emplace_back([unwrap = *name, unit](LokiRow& row) {
     const LokiLabel* const label = row.labels.find(unwrap);

@@ -1,6 +1,6 @@
 #pragma once
 
-// Reads the part of LogQL that selects lines: {stream="app"} |= "text" | json | status >= 500
+// Parses the part of LogQL that selects lines: {stream="app"} |= "text" | json | status >= 500
 
 #include <string>
 #include <string_view>
@@ -16,11 +16,11 @@ namespace lignum::server::http {
 // Reads one log query, and decides for each filter whether the nodes or the pipeline apply it.
 class LogQueryParser {
  public:
-  // Both outlive this object.
+  // `in` and `found` must outlive this object.
   LogQueryParser(LogqlLexer& in, LogRange& found) : in_(in), found_(found) {}
 
-  // Fills `found`, including a range and `unwrap` if the text has them. Call it once.
-  // kInvalidArgument if any part is not understood.
+  // Fills `found`, including a range and `unwrap` if the text has them. Call it once. Fails with
+  // kInvalidArgument on invalid or unsupported syntax.
   [[nodiscard]] Result<void> read();
 
  private:
@@ -36,7 +36,7 @@ class LogQueryParser {
   LogqlLexer& in_;
   LogRange& found_;
   std::vector<std::string> conditions_;
-  // The labels, or the line, are no longer those of the record.
+  // Whether an earlier stage has modified the record's labels or line.
   bool labels_changed_ = false;
   bool line_changed_ = false;
 };

@@ -134,18 +134,17 @@ class Parser {
     return query;
   }
 
-  // For places where no offset may come.
+  // Rejects `offset` where it is not allowed.
   Result<void> refuse_offset() {
     if (!LogqlLexer(in_).take_word("offset")) return {};
     return in_.refuse(
-        "'offset' directly follows the range, as in count_over_time({stream=\"app\"}[5m] offset "
-        "1h)");
+        "'offset' must directly follow the range, as in count_over_time({stream=\"app\"}[5m] offset 1h)");
   }
 
   Result<void> expect(std::string_view symbol) {
     if (in_.take(symbol)) return {};
     TRY(refuse_offset());
-    return in_.refuse(fmt::format("a '{}' comes here", symbol));
+    return in_.refuse(fmt::format("expected '{}'", symbol));
   }
 
   // Stops before an operator whose precedence is not above `bound`.
@@ -175,7 +174,7 @@ class Parser {
   // What follows a binary operator.
   Result<MetricExpression> read_operation(const OperatorSyntax& syntax, MetricExpression left) {
     TRY_ASSIGN(operation, read_modifiers(syntax.op));
-    // Only ^ groups from the right.
+    // Only ^ is right-associative.
     TRY_ASSIGN(right, read_expression(syntax.precedence - (syntax.op == Operator::kPower ? 1 : 0)));
     const auto left_number = left.scalar();
     const auto right_number = right.scalar();
@@ -228,7 +227,7 @@ class Parser {
     const auto number = take_number();
     if (number) return MetricExpression{.node = MetricConstant{.value = *number}};
     return in_.refuse(
-        "a number or a function comes here, such as count_over_time({stream=\"app\"}[5m])");
+        "expected a number or a function, such as count_over_time({stream=\"app\"}[5m])");
   }
 
   // The sign belongs to the number, so -2^2 is 4.
@@ -246,7 +245,7 @@ class Parser {
   Result<MetricExpression> read_vector() {
     TRY(expect("("));
     const auto number = take_number();
-    if (!number) return in_.refuse("a number comes here, as in vector(0)");
+    if (!number) return in_.refuse("expected a number, as in vector(0)");
     TRY(expect(")"));
     return MetricExpression{.node = MetricConstant{.value = *number, .is_vector = true}};
   }
@@ -285,7 +284,7 @@ class Parser {
     if (kind != Kind::kTop && kind != Kind::kBottom) return 0;
     const auto count = take_number();
     if (!count || *count < 1 || *count != std::floor(*count) || !in_.take(",")) {
-      return in_.refuse(fmt::format("a whole number above 0 comes first, as in {}(3, ...)", name));
+      return in_.refuse(fmt::format("expected a positive integer as the first argument, as in {}(3, ...)", name));
     }
     // No result has so many series.
     return static_cast<std::size_t>(std::min(*count, 1e15));
@@ -311,7 +310,7 @@ class Parser {
   }
 
   Result<void> check_source(std::string_view name, const RangeAggregation& aggregation) {
-    if (aggregation.source.range == 0) return in_.refuse("a range such as [5m] comes here");
+    if (aggregation.source.range == 0) return in_.refuse("expected a range, such as [5m]");
     const Function function = aggregation.function;
     const bool unwraps = !aggregation.source.unwrap.empty();
     const bool either = function == Function::kRate || function == Function::kAbsent;
@@ -325,7 +324,7 @@ class Parser {
     if (function == Function::kQuantile) {
       const auto quantile = take_number();
       if (!quantile || !in_.take(",")) {
-        return in_.refuse("a number comes first, as in quantile_over_time(0.99, ...)");
+        return in_.refuse("expected a number as the first argument, as in quantile_over_time(0.99, ...)");
       }
       aggregation.quantile = *quantile;
     }
@@ -354,7 +353,7 @@ class Parser {
     std::vector<std::string> labels;
     while (!in_.take(")")) {
       auto label = in_.take_label();
-      if (!label || !(in_.take(",") || in_.sees(")"))) return in_.refuse("a label comes here");
+      if (!label || !(in_.take(",") || in_.sees(")"))) return in_.refuse("expected a label");
       labels.push_back(*std::move(label));
     }
     return labels;
@@ -416,7 +415,7 @@ bool LokiQuery::run_stages(LokiRow& row) const {
 Result<LokiQuery> read_logql(std::string_view text, net::MemoryMeter& memory) {
   if (text.size() > query::Query::kBytesMax) {
     return fail(Errc::kInvalidArgument,
-                fmt::format("LogQL has at most {} bytes", query::Query::kBytesMax));
+                fmt::format("a LogQL query is limited to {} bytes", query::Query::kBytesMax));
   }
   // Two characters may become a node of a tree, which is copied once.
   constexpr std::size_t kBytesPerCharacter = 256;

@@ -1,12 +1,12 @@
 #pragma once
 
-// Reads LogQL, the query language of Loki. Grafana and logcli send it. docs/logql.md lists what is
-// understood; the rest is refused by name.
+// Parses LogQL, Loki's query language, as sent by Grafana and logcli. docs/logql.md lists the
+// supported features; any other is rejected with an error that names it.
 //
-// A log query is a selector, filters (filter.h) and stages (stages.h). The selector,
-// and each filter that sees the record as it is stored, is translated into the query language of
-// the nodes (docs/query.md), so that the nodes that have the records select them. A metric query is
-// a tree (metric_expr.h) with log queries at its leaves.
+// A log query consists of a selector, filters (filter.h) and stages (stages.h). The selector, and
+// each filter that sees the unmodified record, is translated into the native query language
+// (docs/query.md) and pushed down to the nodes that store the records. A metric query is a tree
+// (metric_expr.h) with log queries at its leaves.
 
 #include <functional>
 #include <memory>
@@ -42,21 +42,22 @@ struct LokiQuery {
   std::vector<StreamCondition> stream_conditions;
   // In the language of docs/query.md. Empty: all records. The stages may reject more.
   std::string query;
-  // What remains to be done for each line that matches.
+  // The pipeline stages to run on each matching line.
   std::vector<std::function<bool(LokiRow&)>> stages;
-  // Set if the query asks for numbers, not for lines. The other members are then empty.
+  // Set for a metric query. The other members are then empty.
   std::shared_ptr<const MetricExpression> metric;
 
   [[nodiscard]] bool selects(std::string_view stream) const;
-  // Agents of Kubernetes and Docker send a label `stream`, too: stdout or stderr. It is stored as a
-  // field. So a condition that names no existing stream also looks at this field.
+  // Kubernetes and Docker agents send their own `stream` label (stdout or stderr), which is stored
+  // as a field. A condition that names no existing stream is therefore matched against that field
+  // too.
   void fall_back_to_fields(std::span<const std::string> existing);
   // Returns false if the line does not belong to the result.
   [[nodiscard]] bool run_stages(LokiRow& row) const;
 };
 
-// kInvalidArgument if any part is not understood; the message names the place. The query is
-// charged to `memory` until the request ends; fails as MemoryMeter::add().
+// Parses a query. Fails with kInvalidArgument, naming the position, on invalid or unsupported
+// syntax. The query is charged to `memory` until the request ends; fails like MemoryMeter::add().
 [[nodiscard]] Result<LokiQuery> read_logql(
     std::string_view text, net::MemoryMeter& memory = net::MemoryMeter::unlimited());
 

@@ -31,7 +31,7 @@ inline constexpr std::string_view kUnwrapError = "SampleExtractionErr";
 // by (a, b) and without (a, b); also on (a, b) and ignoring (a, b).
 struct LokiGrouping {
   std::vector<std::string> labels;
-  // All labels but these.
+  // If true, all labels except `labels` are used.
   bool without = false;
 
   [[nodiscard]] bool keeps(std::string_view label) const;
@@ -48,13 +48,13 @@ struct LogRange {
   std::string unwrap;
   // The labels to which the selector gives one value.
   SeriesLabels selector_labels;
-  // The pipeline has a label filter, and one that names __error__.
+  // Whether the pipeline has a label filter, and whether it has one on __error__.
   bool filters_labels = false;
   bool filters_errors = false;
 };
 
 struct RangeAggregation {
-  // Those from kSum on need `unwrap`.
+  // kSum and all later functions require `unwrap`.
   enum class Function : std::uint8_t {
     kCount,      // count_over_time
     kAbsent,     // absent_over_time

@@ -222,7 +222,7 @@ std::optional<std::vector<Step>> read_path(std::string_view text) {
     if (!steps.empty() && !in.take(".")) return std::nullopt;
     const auto names = in.take_name();
     if (!names) return std::nullopt;
-    // The scanner takes dots as a part of a name.
+    // The lexer treats dots as part of a name.
     for (const auto name : std::views::split(*names, '.')) {
       steps.push_back({.member = std::string(name.begin(), name.end())});
     }

@@ -1,7 +1,7 @@
 #pragma once
 
-// The stages of LogQL that find labels in a line. If a label is found twice, the first value
-// counts, unless the query names the label, as in `| json code="status"`.
+// LogQL parser stages, which extract labels from a line. If a label is extracted twice, the first
+// value wins, unless the query names the label, as in `| json code="status"`.
 
 #include <string>
 #include <string_view>
@@ -16,11 +16,13 @@
 
 namespace lignum::server::http {
 
-// A label, and the path or name of its value in the line. It is empty if the line has none.
+// Pairs of a label and the path or name of its value in the line. A label is empty if the line has
+// no such value.
 using Wanted = std::vector<std::pair<std::string, std::string>>;
 
-// All members, or only the wanted ones. Members of members are called a_b; lists are left out. A
-// line that is not a JSON object gets the label __error__, and keeps the labels before the fault.
+// Extracts all members, or only the wanted ones. Nested members are named a_b; arrays are skipped.
+// A line that is not a JSON object gets the label __error__, and keeps the labels extracted before
+// the error.
 [[nodiscard]] Result<LokiStage> json_stage(const Wanted& wanted);
 
 struct LogfmtRules {
@@ -44,7 +46,7 @@ struct PatternPart {
 [[nodiscard]] Result<LokiStage> pattern_stage(std::string_view pattern);
 // kInvalidArgument if it is not a regular expression, or has no group name, or one twice.
 [[nodiscard]] Result<LokiStage> regexp_stage(std::string_view expression, net::MemoryMeter& memory);
-// Promtail's stage `pack` has put labels and the line into a JSON object.
+// Extracts the labels and the line from the JSON object made by Promtail's `pack` stage.
 [[nodiscard]] LokiStage unpack_stage();
 
 // The text of __error_details__ for a label that measure() rejects.

@@ -140,7 +140,7 @@ SeriesLabels RangeSamples::labels_of(const LokiLabels& labels) const {
   SeriesLabels retained;
   for (const LokiLabel& label : labels.all()) {
     if (label.value.empty() || (by && !by->keeps(label.name))) continue;
-    // These differ in most lines, so they tell series apart only if `by` names them.
+    // These differ in most lines, so they distinguish series only if `by` names them.
     const bool varies = label.name == aggregation_.source.unwrap || label.name == kPositionField;
     if (!varies || (by && !by->without)) retained.emplace_back(label.name, label.value);
   }
@@ -169,7 +169,7 @@ Result<void> RangeSamples::insert(const LokiLabels& labels, const Slice& slice) 
   TRY_ASSIGN(key, arena_.intern(labels_of(labels)));
   Series& series = series_[key];
   if (keeps_numbers_) {
-    // A vector has up to twice the room that it needs.
+    // A vector's capacity is up to twice its size.
     TRY(arena_.charge_memory(2 * sizeof(TimedNumber)));
     series.numbers.push_back(slice.chosen);
   }

@@ -34,12 +34,11 @@ struct MetricSteps {
   }
 };
 
-// A query that needs more is refused; no answer is ever truncated.
+// A query that exceeds these limits is refused; results are never truncated.
 struct MetricLimits {
-  // Of one series, as in Loki.
+  // Per series, as in Loki.
   std::size_t points_max = 11'000;
-  // Is charged for the labels, samples and points of all parts of the query, until the request
-  // ends.
+  // Charged for the labels, samples and points of all parts of the query, until the request ends.
   net::MemoryMeter* memory = &net::MemoryMeter::unlimited();
   // A sample is visited once for each point whose range has it. Counts and bytes need no visits.
   std::uint64_t visits_max = 2'000'000'000;
@@ -111,7 +110,7 @@ class RangeSamples {
  private:
   struct TimedNumber {
     TimeUs time = 0;
-    // Orders the lines of one moment.
+    // Breaks ties between lines with the same timestamp.
     std::uint64_t arrival = 0;
     double value = 0;
 

@@ -24,7 +24,7 @@ namespace lignum::server::http {
 
 namespace {
 
-// Adds the place to an error.
+// Adds the position in the query to an error.
 Result<LokiStage> placed(LogqlLexer& in, Result<LokiStage> stage) {
   if (!stage) return in.refuse(stage.error().message());
   return stage;
@@ -39,12 +39,12 @@ Result<Wanted> read_wanted(LogqlLexer& in) {
     std::string source(*name);
     if (in.take("=")) {
       auto text = in.take_string();
-      if (!text) return in.refuse("a text in quotes comes here");
+      if (!text) return in.refuse("expected a quoted string");
       source = *std::move(text);
     }
     wanted.emplace_back(label_name(*name), std::move(source));
     if (!in.take(",")) break;
-    if (!LogqlLexer(in).take_name()) return in.refuse("a label comes here");
+    if (!LogqlLexer(in).take_name()) return in.refuse("expected a label");
   }
   return wanted;
 }
@@ -68,7 +68,7 @@ Result<LokiStage> read_logfmt(LogqlLexer& in) {
 Result<LokiStage> read_patterns(LogqlLexer& in,
                                 const std::function<Result<LokiStage>(std::string_view)>& stage) {
   const auto text = in.take_string();
-  if (!text) return in.refuse("a text in quotes comes here");
+  if (!text) return in.refuse("expected a quoted string");
   return placed(in, stage(*text));
 }
 
@@ -76,9 +76,9 @@ Result<LokiStage> read_patterns(LogqlLexer& in,
 
 Result<LogqlTemplate> read_template(LogqlLexer& in) {
   const auto text = in.take_string();
-  if (!text) return in.refuse("a text in quotes comes here");
+  if (!text) return in.refuse("expected a quoted string");
   auto parsed = LogqlTemplate::parse(*text, in.memory());
-  if (!parsed) return in.refuse("in the template before this: " + parsed.error().message());
+  if (!parsed) return in.refuse("in the preceding template: " + parsed.error().message());
   return parsed;
 }
 
@@ -133,7 +133,7 @@ Result<LokiStage> read_label_format(LogqlLexer& in) {
   std::vector<LabelChange> changes;
   do {
     const auto label = in.take_label();
-    if (!label || !in.take("=")) return in.refuse("a label comes here, as in code=status");
+    if (!label || !in.take("=")) return in.refuse("expected a label, as in code=status");
     if (*label == kErrorLabel) return in.refuse("label_format cannot set __error__");
     if (std::ranges::find(changes, *label, &LabelChange::label) != changes.end()) {
       return in.refuse(fmt::format("label_format sets '{}' twice; use two stages", *label));
@@ -159,7 +159,7 @@ Result<std::vector<LabelFilter>> read_choice(LogqlLexer& in) {
   do {
     LogqlLexer ahead(in);
     const auto label = ahead.take_label();
-    if (!label) return in.refuse("a label comes here");
+    if (!label) return in.refuse("expected a label");
     if (ahead.take_one({"=", "!=", "!~"}).empty()) {
       static_cast<void>(in.take_label());
       chosen.push_back({.label = *label});

@@ -24,7 +24,8 @@ namespace lignum::server::http {
 struct LokiRow {
   std::string line;
   LokiLabels labels;
-  // Of all texts that templates have made for this row. Each stage could multiply them.
+  // The total size of all template output for this row. It is limited because each stage could
+  // multiply it.
   std::size_t formatted_bytes = 0;
   // Set by `| unwrap`.
   double number = 0;
@@ -34,12 +35,12 @@ struct LokiStage {
   // Returns false if the line does not belong to the result. Empty if there is no such stage.
   std::function<bool(LokiRow&)> run = nullptr;
   bool changes_line = false;
-  // It is `drop __error__`, which does nothing unless an earlier stage can fail.
+  // True for `drop __error__`, which has no effect unless an earlier stage can fail.
   bool only_drops_errors = false;
 };
 
-// Reads a stage after its '|'. Empty if a filter for labels comes here. kInvalidArgument if the
-// stage is not understood.
+// Parses a stage after its '|'. Returns an empty stage if a label filter comes next. Fails with
+// kInvalidArgument on invalid or unsupported syntax.
 [[nodiscard]] Result<LokiStage> read_stage(LogqlLexer& in);
 
 }  // namespace lignum::server::http

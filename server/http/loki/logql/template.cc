@@ -372,7 +372,7 @@ Result<Value> compare(const Call& call) {
   return call.name.starts_with('l') ? order < 0 : order > 0;
 }
 
-// One verb of printf: flag, width, precision and letter.
+// One printf format specifier: flag, width, precision and conversion.
 constexpr std::string_view kSpecifier = R"(%([-0]?)(\d{0,4})(?:\.(\d{1,2}))?([sdfv%]))";
 
 std::optional<std::string> format_specifier(char specifier, const std::string& precision,
@@ -413,7 +413,7 @@ Result<Value> print_formatted(const Call& call) {
                  flag == "0" ? '0' : ' ');
     TRY(call.memory.allow((out += *text).size()));
   }
-  if (next < call.values.size()) return invalid("printf: more arguments than verbs");
+  if (next < call.values.size()) return invalid("printf: more arguments than format specifiers");
   return out.append(rest.begin(), rest.end());
 }
 
@@ -497,7 +497,7 @@ Result<Node> checked_call(Node call, net::MemoryMeter& memory) {
   const Node& first = call.children.front();
   const auto* const text = std::get_if<std::string>(&first.value);
   if (first.kind != Node::Kind::kConstant || text == nullptr) {
-    return invalid(fmt::format("the first argument of {} must be a text in quotes", call.name));
+    return invalid(fmt::format("the first argument of {} must be a quoted string", call.name));
   }
   if (call.name == "printf") {
     static const re2::RE2 kFormat(fmt::format("(?:[^%]|{})*", kSpecifier));
@@ -509,7 +509,7 @@ Result<Node> checked_call(Node call, net::MemoryMeter& memory) {
   return call;
 }
 
-// The words between {{ and }}.
+// Parses the tokens between {{ and }}.
 class ActionParser {
  public:
   // `in` outlives the parser.
@@ -574,7 +574,7 @@ class ActionParser {
     const std::string_view digits = in_.take_number();
     if (const auto number = whole_number(digits)) return constant(*number);
     if (const auto number = measure(digits, LogqlUnit::kNone)) return constant(*number);
-    return invalid("a label such as .status, a text, a number or a function is missing");
+    return invalid("expected a label such as .status, a string, a number or a function");
   }
 
   LogqlLexer& in_;
@@ -655,7 +655,7 @@ class TemplateParser {
     return std::string(text);
   }
 
-  // What stands between the braces. " -}}" removes the space that follows.
+  // Returns the text between the braces. " -}}" removes the space that follows.
   Result<std::string_view> take_action() {
     static const re2::RE2 kAction(
         R"((?s)\{\{(?:-\s)?(\s*/\*.*?\*/|(?:"(?:[^"\\]|\\.)*"|`[^`]*`|[^"`])*?)(\s-)?\}\})");

@@ -20,7 +20,7 @@
 
 namespace lignum::server::http {
 
-// The most text that templates make for one line, or label_replace for one label.
+// The maximum output of templates for one line, and of label_replace for one label.
 inline constexpr std::size_t kFormattedBytesMax = std::size_t{4} << 20;
 
 struct TemplateNode;
