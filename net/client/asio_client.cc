@@ -110,6 +110,14 @@ void AsioClient::close() {
   if (!thread_.joinable()) {
     return;
   }
+  {
+    // The reply to a retry decides between a definite failure and an unknown outcome.
+    const auto until = std::chrono::steady_clock::now() + std::chrono::seconds(1);
+    const MutexLock lock(producer_mutex_);
+    producer_.stop_retrying();
+    while (producer_.retrying_rejected_batch() && progress_.wait_until(producer_mutex_, until)) {
+    }
+  }
   boost::asio::post(*io_, [this] { shut_down(); });
   thread_.join();
 }
@@ -296,6 +304,7 @@ void AsioClient::send_batches(std::vector<SendBatch> sends, Moment now) {
       --batches_out_;
       const MutexLock lock(producer_mutex_);
       producer_.on_reply(shard, attempt, result, moment_now());
+      if (result.error) progress_.notify_all();
     };
     core_.call(std::move(call), now);
   }

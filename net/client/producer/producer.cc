@@ -490,6 +490,14 @@ std::optional<Error> Producer::error() const {
   return staging_.empty() ? std::nullopt : setup_error_;
 }
 
+void Producer::stop_retrying() {
+  for (ProducerShard* shard : active_) shard->stop_retrying();
+}
+
+bool Producer::retrying_rejected_batch() const {
+  return std::ranges::any_of(active_, &ProducerShard::retrying_rejected_batch);
+}
+
 void Producer::stop() {
   stopped_ = true;
   const Error error(Errc::kCancelled, "the client was closed");

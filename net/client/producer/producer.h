@@ -100,6 +100,11 @@ class Producer {
 
   // Ends all records: with kCancelled, or with kUnknownOutcome if they may have been appended.
   void stop();
+  // Prepares for stop(): batches that are pending now are not sent again.
+  void stop_retrying();
+  // True while a batch that a halted group or a full disk rejected is in flight again. Calling
+  // stop() now would turn its definite failure into an unknown outcome.
+  [[nodiscard]] bool retrying_rejected_batch() const;
 
   // The error of the last attempt of a batch without an outcome.
   [[nodiscard]] std::optional<Error> error() const;

@@ -192,7 +192,7 @@ Moment ProducerShard::next_wakeup() const {
       at = std::min(at, leaves);
     }
   }
-  if (resume_at_ && !attempt_open()) {
+  if (resume_at_ && !attempt_open() && !retries_stopped_) {
     at = std::min(at, *resume_at_);
   }
   return at;
@@ -201,6 +201,13 @@ Moment ProducerShard::next_wakeup() const {
 std::optional<Error> ProducerShard::error() const {
   if (!sent_.empty()) return sent_.front().error;
   return queue_.empty() ? std::nullopt : queue_.front().error;
+}
+
+bool ProducerShard::retrying_rejected_batch() const {
+  return std::ranges::any_of(sent_, [](const ProducerBatch& batch) {
+    return batch.attempt && !batch.unresolved && batch.error &&
+           (batch.error->code() == Errc::kHalted || batch.error->code() == Errc::kNoSpace);
+  });
 }
 
 bool ProducerShard::attempt_open() const {
@@ -242,7 +249,7 @@ void ProducerShard::turn(const std::optional<ProducerIdentity>& identity, Moment
     fail_queue(Error(Errc::kCancelled, "not sent, as an append before it failed"), output);
   }
   if (resume_at_) {
-    if (attempt_open() || now < *resume_at_) {
+    if (retries_stopped_ || attempt_open() || now < *resume_at_) {
       return;
     }
     resume_at_.reset();

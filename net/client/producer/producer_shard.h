@@ -124,6 +124,9 @@ class ProducerShard {
 
   // Ends all batches with `error`, or with kUnknownOutcome if they may have been admitted.
   void fail_all(const Error& error, ProducerOutput& output);
+  // See Producer::stop_retrying() and Producer::retrying_rejected_batch().
+  void stop_retrying() { retries_stopped_ = true; }
+  [[nodiscard]] bool retrying_rejected_batch() const;
 
   // If batches are waiting for a new producer id: the generation that the new one must exceed.
   [[nodiscard]] std::optional<std::uint64_t> wants_identity_after() const;
@@ -185,6 +188,7 @@ class ProducerShard {
   std::deque<ProducerBatch> sent_;
   // Set during recovery: nothing is sent before this time.
   std::optional<Moment> resume_at_;
+  bool retries_stopped_ = false;
 };
 
 }  // namespace lignum::net

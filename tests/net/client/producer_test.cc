@@ -619,6 +619,31 @@ TEST(ProducerTest, AHaltedGroupEndsTheBatchAtOnceAndADamagedBatchIsSentAgain) {
   EXPECT_TRUE(bench.sends.empty());
 }
 
+TEST(ProducerTest, RejectedBatchFailsDefinitelyWhenRetriesStopBeforeClose) {
+  for (const Errc rejection : {Errc::kHalted, Errc::kNoSpace}) {
+    auto options = small_options();
+    options.settings.wait_while_halted = true;
+    Bench bench(options);
+    bench.append("a");
+    bench.turn();
+    EXPECT_FALSE(bench.producer.retrying_rejected_batch());
+    bench.refuse(rejection);
+    bench.pass(200 * kMillisecond);
+    ASSERT_EQ(bench.sends.size(), 1U);
+
+    bench.producer.stop_retrying();
+    EXPECT_TRUE(bench.producer.retrying_rejected_batch());
+    bench.refuse(rejection);
+    EXPECT_FALSE(bench.producer.retrying_rejected_batch());
+    bench.pass(200 * kMillisecond);
+    EXPECT_THAT(bench.sends, IsEmpty());
+
+    bench.producer.stop();
+    bench.turn();
+    EXPECT_EQ(bench.code("a"), "cancelled");
+  }
+}
+
 TEST(ProducerTest, NumbersOfABatchStillOnItsWayAreNotUsedAgain) {
   Bench bench;
   bench.append("a");
