@@ -36,37 +36,39 @@ logctl - append to, read and manage the streams of a Lignum log
 
 # DESCRIPTION
 
-*logctl* talks to *logd*(8). Standard output has only data. Summaries, progress and errors go to
-standard error. Offsets count within a shard: where an offset is needed, write _STREAM/SHARD_.
+*logctl* is the command-line client for *logd*(8). Standard output carries only data; summaries,
+progress and errors go to standard error. Offsets are per shard, so write _STREAM/SHARD_ wherever
+you specify an offset.
 
 # GLOBAL FLAGS
 
 *-e*, *--endpoints* _HOST:PORT,..._ (*LOGCTL_ENDPOINTS*)
-	Addresses of nodes. Default: 127.0.0.1:7400. The first of these that has some is used:
-	*--endpoints*, *--login-file*, *--context*, *LOGCTL_ENDPOINTS*, *LOGCTL_LOGIN*, *LOGCTL_CONTEXT*, the
-	current context.
+	Node addresses. Default: 127.0.0.1:7400. In order of precedence, addresses are taken from
+	*--endpoints*, *--login-file*, *--context*, *LOGCTL_ENDPOINTS*, *LOGCTL_LOGIN*, *LOGCTL_CONTEXT*
+	and the current context.
 *--context* _NAME_ (*LOGCTL_CONTEXT*)
-	A cluster named with *logctl login* or *logctl context add*.
-*--login-file* _FILE_ (*LOGCTL_LOGIN*: the line itself)
-	File with a login line, as *logctl users add* prints it. The first of these that has a login is used:
-	*--token-file*, *--login-file*, *--context*, *LOGCTL_LOGIN*, *LOGCTL_CONTEXT*, the current context.
+	Use a context created with *logctl login* or *logctl context add*.
+*--login-file* _FILE_ (*LOGCTL_LOGIN*: the connection string itself)
+	File containing a connection string from *logctl users add*. In order of precedence, credentials
+	are taken from *--token-file*, *--login-file*, *--context*, *LOGCTL_LOGIN*, *LOGCTL_CONTEXT* and
+	the current context.
 *--token-file* _FILE_
-	File with the cluster's token, which allows everything: _token_ in each data directory.
+	File containing the cluster token, which grants full access: _token_ in each data directory.
 *--insecure* (*LOGCTL_INSECURE*)
-	Without a login: connect to other machines, too. Nothing is encrypted then.
+	Allow unencrypted connections to other machines when no credentials are configured.
 *--timeout* _DURATION_ (*LOGCTL_TIMEOUT*)
-	Give up if no reply arrives for this long. The exit status is then 5. It also ends a *read*, or a
-	*tail* without *-f*, if nothing arrives for this long. More than 0. Default: 10s.
+	Exit with status 5 if no reply arrives within this time. Also applies while *read*, or *tail*
+	without *-f*, waits for data. Must be positive. Default: 10s.
 *--color* _auto|always|never_
-	Colour. With *auto*, *NO_COLOR* turns it off.
+	When to use color. With *auto*, *NO_COLOR* disables it.
 *-q*, *--quiet*
 	Print only errors to standard error.
 *--utc*
-	Times without a zone are UTC, and not local: those that are printed, and those in flags and in lines.
+	Use UTC instead of local time for output, and for times without a zone in flags and input lines.
 *-h*, *--help*
-	Print a help text and end.
+	Print help and exit.
 *--version*
-	Print the version and end.
+	Print the version and exit.
 
 # APPEND
 
@@ -74,114 +76,117 @@ Each line of standard input or of the files becomes one record. The exit status 
 record is on disk.
 
 *-0*, *--null*
-	Items end with NUL instead of newline.
+	Items are terminated by NUL instead of newline.
 *--json*
-	Each line is a JSON object: message, level and time are taken from it, other members become
+	Parse each line as a JSON object. Message, level and time are extracted; other members become
 	fields. Blank lines are skipped.
 *--records*
 	Each line is a record as printed by *read -o json*. Value, key, level, event time and fields are
 	restored.
 *--keep-shards*
-	With *--records*: append each record to the shard that it was read from, whatever its key. The stream
-	must exist, and should have as many shards as the original.
+	With *--records*: append each record to its original shard, regardless of its key. The stream must
+	exist, and should have the same shard count as the original.
 *--strict*
-	Stop at the first line that cannot be parsed or is over 1 MiB. The lines before it are on disk, and
-	the message shows how to continue. A JSON object with two members of the same name is an error, too.
+	Stop at the first line that is malformed or larger than 1 MiB. The preceding lines are stored, and
+	the message shows how to resume. Duplicate members in a JSON object are also an error.
 *--syslog*
 	Lines begin with a syslog <PRI>.
 *-k*, *--key* _KEY_
-	Key of the records. Records with the same key keep their order.
+	Record key. Records with the same key stay in order.
 *--key-field* _NAME_
-	With *--json*: the member with the key.
+	With *--json*: the member that contains the key.
 *-l*, *--level* _LEVEL_
-	Level of records that have none: a name, or a syslog number from 0 to 7.
+	Level for records without one: a name, or a syslog severity from 0 to 7.
 *--levels* _LOGGER_
-	Whose numbers the levels are, if they are numbers: pino, python, syslog or otel. Default: what the other
-	members of the record show. If they show nothing, the record has no level, and the number is a field.
+	Scale for numeric levels: pino, python, syslog or otel. By default it is inferred from the other
+	members of the record. If that fails, the record has no level, and the number becomes a field.
 *--raw*
-	Keep lines as they are: recognise no level, no time and no container runtime, and keep a CR at the end.
+	Store lines verbatim: do not detect levels, times or container log formats, and keep a trailing CR.
 *-F*, *--field* _NAME=VALUE_
 	Add this field to every record; may be repeated.
 *--level-field*, *--time-field*, *--message-field* _NAME_
-	With *--json*: the members with level, time and message. Default: the names that loggers use.
+	With *--json*: the members that contain the level, time and message. Default: the names used by
+	common loggers.
 *--expect-offset* _N_
 	Append the input as one batch, of at most 8 MiB, to _STREAM/SHARD_, only if this is the shard's next
 	offset.
 *-z*, *--compress* _CODEC_
 	none, gzip, snappy, lz4 or zstd.
 *--batch* _SIZE_, *--linger* _DURATION_
-	Largest batch, at most 7 MiB; wait this long for a batch to fill.
+	Maximum batch size, up to 7 MiB; how long to wait for a batch to fill.
 *--deadline* _DURATION_
-	Give up a record that is not stored after this time, counted from the first connection. Default: 30s;
-	for a pipe no limit before the end of the input.
+	Give up on a record that is not stored within this time, measured from the first connection.
+	Default: 30s; for a pipe, unlimited until the end of input.
 *--create*
 	Create the stream if it does not exist; with *--expect-offset* only for offset 0 of shard 0.
 *--tee*
-	Copy the appended items to standard output; not with *--expect-offset*.
+	Copy the appended items to standard output. Cannot be combined with *--expect-offset*.
 *-o*, *--output* *json*
-	Print an acknowledgement for each record, with the number of its line.
+	Print an acknowledgement for each record, with its line number.
 *--multiline* _auto|off_
-	With *auto*, stack traces of Java, Python, Go and .NET and indented lines belong to the line before
-	them, and are one record with it. Default: off.
+	With *auto*, join indented lines and Java, Python, Go and .NET stack traces to the preceding line.
+	Default: off.
 *--record-starts* _PATTERN_
-	A record starts at each line that matches this RE2 pattern; the lines up to the next one belong to it.
+	Start a new record at each line that matches this RE2 pattern; other lines continue the record.
 
-Levels and times of the common loggers and servers are recognised, in JSON and at the beginning of lines,
-which are stored unchanged. A time without a zone is local. In a file, a line without a time has that of the
-line before it.
+Levels and timestamps in common formats are detected in JSON and at the start of lines. The lines
+are stored unchanged. A time without a zone is local. In a file, a line without a timestamp inherits
+that of the preceding line.
 
-What containerd, CRI-O and Docker write around the lines of a container is taken off, and the parts of lines
-that they cut are joined. Their time is the time of the record, and the field *stream* is stdout or stderr.
+The log framing of containerd, CRI-O and Docker is stripped, and split lines are reassembled. The
+runtime's timestamp becomes the time of the record, and the field *stream* is stdout or stderr.
 
-A line that cannot be parsed is stored as text, with the reason in the field *parse_error*. A record
-over 1 MiB is stored in parts, with the fields *partial_id*, *partial_ordinal* and *partial_last*.
+A malformed line is stored as text, with the reason in the field *parse_error*. A record larger than
+1 MiB is stored in parts, with the fields *partial_id*, *partial_ordinal* and *partial_last*.
 
-If the input is a file, *append* stops after a record that could not be stored, and names the missing
-lines. If the input is a pipe, *append* waits for a node as long as the pipe is open. If a record is not
-stored within *--deadline*, it continues with the next one and lists the missing records at the end. The
-first Ctrl-C does not end it before the end of the input.
+If the input is a file, *append* stops at the first record that cannot be stored, and lists the
+missing lines. If the input is a pipe, *append* waits for a node as long as the pipe is open. If a
+record is not stored within *--deadline*, it continues with the next one and lists the missing
+records at the end. After the first Ctrl-C it keeps running until the end of input.
 
 # FOLLOW
 
-Appends log files as they grow, through rotations and restarts. A _FILE_ may be a pattern in quotes;
-files that appear later are followed, too. Besides _\*_, _?_ and _[a-z]_ a pattern may have _{a,b}_, and _\*\*_
-for any number of folders. The fields *host*, *file* and *file_position* say where a record comes from; for
-the log files of Kubernetes also *namespace*, *pod* and *container*. A line without a time that is written
-now happened now. The flags for the format, level, key, fields, compression and lines are those of *append*;
-the default of *--multiline* is _auto_.
+Appends log files as they grow, across rotations and restarts. A _FILE_ can be a quoted glob
+pattern, which also matches files that are created later. Patterns support _\*_, _?_, _[a-z]_,
+_{a,b}_, and _\*\*_ for any number of directories. The fields *host*, *file* and *file_position*
+identify the source of each record; Kubernetes log files also get *namespace*, *pod* and
+*container*. A newly written line without a timestamp gets the current time. The flags for format,
+level, key, fields, compression and multiline records are the same as for *append*, except that
+*--multiline* defaults to _auto_.
 
 *--journal*
-	Also read the journal of systemd. Files are optional then. Each entry is a record with its level, time
-	and message, and with fields such as *host*, *unit*, *syslog_identifier* and *pid*. Only root and members
-	of the group systemd-journal may read the whole journal. *--multiline* and *--record-starts* also join the
-	lines that a service wrote to its standard output.
+	Also read the systemd journal; files are then optional. Each entry becomes a record with its level,
+	time and message, and fields such as *host*, *unit*, *syslog_identifier* and *pid*. Only root and
+	members of the group systemd-journal can read the entire journal. *--multiline* and
+	*--record-starts* also apply to lines that a service wrote to its standard output.
 *--journal-directory* _DIR_
-	Read the journal files in this directory and in those directly below it, such as
-	/var/log/journal/remote, instead of the journal of this machine.
+	Read the journal files in this directory and its immediate subdirectories, such as
+	/var/log/journal/remote, instead of the local journal.
 *-u*, *--unit* _NAME_
 	Read the journal of this unit only; _NAME_ may be a pattern. May be repeated.
 *--all-fields*
-	Store the fields of the journal that hardly ever change, too, such as _machine_id_.
+	Also store journal fields that rarely change, such as _machine_id_.
 *--exclude* _PATTERN_
-	Leave files out, by name or, if the pattern has a slash, by path. May be repeated.
+	Exclude files by name or, if the pattern contains a slash, by path. May be repeated.
 *--from-end*
-	Skip what the files contain when they are followed for the first time.
+	Skip the existing contents of files that are followed for the first time.
 *--once*
-	End at the ends of the files, with 7 if one is missing or was not read.
+	Exit at the end of the files, with status 7 if a file is missing or was not read.
 *--state* _FILE_
-	File for the positions. Default: follow-STREAM.json in *$STATE_DIRECTORY*, in
-	*$XDG_STATE_HOME/logctl* or in ~/.local/state/logctl.
+	File in which read positions are saved. Default: follow-STREAM.json in *$STATE_DIRECTORY*,
+	*$XDG_STATE_HOME/logctl* or ~/.local/state/logctl.
 
 # READ AND TAIL
 
-*read* prints the records from the first one to the last one that exists now. *tail* prints the newest
-ten. Records of several streams, or of a pattern such as 'app-\*', are merged by append time. *tail*
-*-f* also follows streams that are created later and match the pattern.
+*read* prints all existing records, and *tail* prints the newest ten. Records from multiple streams,
+or from a pattern such as 'app-\*', are merged by append time. *tail -f* also follows matching
+streams that are created later.
 
-A _FILTER_ is _FIELD=VALUE_, also with !=, >=, <=, > or <, or a query: words, "phrases", -word, AND, OR,
-( ), field:word, field:~"pattern", level:>=warn, status:500..599. Words are looked for in the message and
-in the fields, *msg:word* only in the message. Several values of one field mean either. *user.id=7* looks
-into JSON.
+A _FILTER_ is _FIELD=VALUE_, also with !=, >=, <=, > or <, or a query: words, "phrases", -word, AND,
+OR,
+( ), field:word, field:~"pattern", level:>=warn, status:500..599. Words match the message and the
+fields; *msg:word* matches only the message. Multiple values for one field are combined with OR.
+*user.id=7* matches a JSON member.
 
 *-f*, *--follow*
 	*tail*: continue with new records as they arrive.
@@ -189,13 +194,13 @@ into JSON.
 	*tail*: start with the last N records, or *all*; counts only records between *--from* or *--since* and
 	*--until*, if these are set. *read*: stop after N records.
 *-S*, *--since*, *-U*, *--until* _TIME_
-	Only records of events from this time on, or before it: 5m or '2 hours ago', 10:00, 'yesterday 18:00',
-	'2026-11-23 10:00' (local) or 2026-11-23T10:00:00Z. *--until now* is the current end of each shard.
+	Select records with an event time from, or before, this time: 5m or '2 hours ago', 10:00,
+	'yesterday 18:00', '2026-11-23 10:00' (local) or 2026-11-23T10:00:00Z. *--until now* is the current
+	end of each shard.
 *--by* _event|append_
-	The time that *--since* and *--until* compare: when it happened, or when it was appended. Default:
-	event.
+	Whether *--since* and *--until* compare the event time or the append time. Default: event.
 *--from* _OFFSET|TIME|start|end_
-	Where to start.
+	Start position.
 *--to* _OFFSET|TIME_
 	*read*: stop before this offset or time.
 *-p*, *--priority* _LEVEL_
@@ -203,29 +208,30 @@ into JSON.
 *--query* _QUERY_
 	Only records that match this query.
 *-g*, *--grep*, *-v*, *--exclude* _PATTERN_
-	Only records whose message or fields match, or do not match, this RE2 pattern. Several *-g* mean either.
+	Only records whose message or fields match, or do not match, this RE2 pattern. Multiple *-g*
+	patterns are combined with OR.
 *-A*, *--after*, *-B*, *--before*, *-C*, *--around* _N_
-	Also the N records after, before, or on both sides of each match.
+	Print N records of context after, before, or around each match.
 *-r*, *--reverse*
-	The newest records first.
+	Print the newest records first.
 *--order* _append-time_|_event-time_
-	Order the records by when they were appended, which is the default, or by their own timestamps. *-n* and
-	*-r* follow this order. Event time needs a fixed range: it does not work with *-f*, a cursor, *-A*, *-B*,
+	Order records by append time (the default) or by event time. *-n* and *-r* apply to this order.
+	Event-time order requires a fixed range, and cannot be combined with *-f*, a cursor, *-A*, *-B*,
 	*-C*, or an offset in *--to*.
 *-H*, *--highlight* _PATTERN_
-	Highlight what matches this pattern.
+	Highlight matches of this pattern.
 *-o*, *--output* _FORMAT_
-	short, short-iso, verbose, cat, raw, json, json-pretty or logfmt. Times are those of the events. If a
+	short, short-iso, verbose, cat, raw, json, json-pretty or logfmt. Event times are shown. If a
 	record was appended more than a second later, *short* ends with "(appended 2h later)".
 *--fields* _NAME,..._
-	Print only these fields, or, with a dash before each name, all but these: *--fields=-service.\**. A star
-	stands for any text.
+	Print only these fields or, if each name starts with a dash, all others: *--fields=-service.\**. An
+	asterisk matches any text.
 *--format* _TEXT_
 	%t stream, %p shard, %o offset, %T append time, %E event time, %k key, %s value, %l level, %h fields, %n newline, %%.
-	Other letters are refused.
+	Other placeholders are rejected.
 *--cursor-file* _FILE_
-	Start after the cursor in this file, and keep the file up to date. If the file is damaged or cannot be
-	written, the exit status is 7, and no record is shown.
+	Resume after the cursor in this file, and keep the file up to date. If the file is corrupt or not
+	writable, no record is printed and the exit status is 7.
 *--show-cursor*
 	Print the cursor at the end.
 *--skip-gaps*
@@ -233,184 +239,193 @@ into JSON.
 
 # COUNT
 
-*count* prints how many records match. It takes the streams and filters of *read*.
+*count* prints the number of matching records. It accepts the same streams and filters as *read*.
 
 *--by* _level|DURATION|FIELD_[,...]
-	Count for each level, interval such as 1m, or value of a field. Several are joined with commas, as in
-	host,status; two fields at most. Members of JSON and pairs of logfmt are fields, too. Hours, days and
-	weeks are local, unless *--utc* is given. Beyond 64 MiB of different values the rarest are counted as
-	(others), and the output gives the largest possible error.
+	Group by level, by an interval such as 1m, or by the value of a field. Separate multiple keys with
+	commas, as in host,status; at most two may be fields. JSON members and logfmt pairs count as
+	fields. Hours, days and weeks are local unless *--utc* is given. Beyond 64 MiB of distinct values,
+	the rarest are counted as (others), and the output states the error bound.
 *--of* _FIELD_
-	Also the sum, average, minimum, maximum and percentiles of the numbers in this field.
+	Add the sum, average, minimum, maximum and percentiles of this numeric field.
 *-o*, *--output* _table|json_
 	A table with bars, or one JSON object per line.
 
 # STREAMS
 
 *create* _STREAM_ [*-s*, *--shards* _N_] [*--retention* _DURATION_] [*--retention-bytes* _SIZE_] [*--config* _NAME=VALUE_]...
-	Create a stream. Retention may be _forever_ and _unlimited_. *--config* is a topic setting of Kafka,
-	such as _cleanup.policy=compact_. If the stream exists with the same
-	settings, *create* succeeds. A name has 1 to 249 of [A-Za-z0-9.\_-] and does not start with a dash
-	or with two underscores.
+	Create a stream. Retention may be _forever_ and _unlimited_. *--config* sets a Kafka topic setting,
+	such as _cleanup.policy=compact_. Succeeds if the stream already exists with the same settings. A
+	name consists of 1 to 249 characters from [A-Za-z0-9.\_-], and cannot start with a dash or with two
+	underscores.
 *ls*, *describe* _STREAM_
-	List the streams; show the shards of a stream. *-o* *json* is for programs.
+	List the streams; show the shards of a stream. Supports *-o* *json*.
 *set* _STREAM_ [*--retention* _DURATION_] [*--retention-bytes* _SIZE_]
-	Change how long, or how much, a stream keeps.
+	Change the retention of a stream.
 *trim* _STREAM_[_/SHARD_] *--before* _TIME|OFFSET_ [*-y*, *--yes*] [*--dry-run*]
-	Delete the records appended before a time, or those of a shard below an offset. An offset above the
-	end is refused with exit status 6; an offset at the start or below deletes nothing. *--dry-run* only
-	shows what would be deleted.
+	Delete the records appended before a time, or the records of a shard below an offset. An offset
+	beyond the end is rejected with exit status 6; an offset at or below the start deletes nothing.
+	*--dry-run* only shows what would be deleted.
 *delete* _STREAM_ [*-y*, *--yes*] [*--dry-run*]
 	Delete a stream and its records.
 
 # CONSUMER GROUPS
 
-Kafka clients with the same group.id are a consumer group. Its lag is the number of records after its
-committed offsets, and the age of the oldest one. A dash means that nothing was committed, a plus that
-some shards with records have no commit, and a question mark that a shard cannot be asked (exit status
-5, or 4 without a right on its stream). *-o* *json* is for programs.
+Kafka clients with the same group.id form a consumer group. Its lag is the number of records after
+its committed offsets, and the age of the oldest of them. A dash means that nothing was committed, a
+plus sign that some shards with records have no commit, and a question mark that a shard could not
+be queried (exit status 5, or 4 without permission on its stream). These commands support *-o*
+*json*.
 
 *consumers ls*
-	List the consumer groups: state, members, lag and streams. If some cannot be asked, list the others,
-	say that the list is partial, and exit with a nonzero code.
+	List the consumer groups with their state, members, lag and streams. If some are unavailable, list
+	the others, report that the list is partial, and exit with a nonzero status.
 *consumers describe* _NAME_
 	Show the members, and for each shard the committed offset, the end, the lag and the member.
 *consumers seek* _NAME_ _STREAM_[_/SHARD_] _POSITION_ [*--shard* _N_] [*--dry-run*]
-	Set the committed offsets, and print the old and new ones. Works only without members. Creates the
-	consumer group if necessary. _POSITION_ is one of *--from* _start|end|TIME|OFFSET_, *-S*, *--since*
+	Set the committed offsets, and print the old and new values. The group must have no members, and is
+	created if necessary. _POSITION_ is one of *--from* _start|end|TIME|OFFSET_, *-S*, *--since*
 	_TIME_, *-n*, *--lines* _N_ (the last records of each shard) and *--cursor-file* _FILE_. Times are
 	append times.
 *consumers delete* _NAME_ [*-y*, *--yes*] [*--dry-run*]
-	Delete a consumer group and its offsets. Works only without members.
+	Delete a consumer group and its offsets. The group must have no members.
 
 # USERS
 
-As soon as there is a user, everybody has to log in.
+Once the first user exists, all clients must authenticate.
 
 *users add* _USER_ [*--admin*] [*--read*, *--write*, *--manage*, *--group* _NAMES_]... [*--write-rate*, *--read-rate* _RATE_] [*--search-cpu* _PERCENT_] [*--max-shards* _N_]
-	Adds a user and prints its login line, which is a secret and is not shown again. _NAMES_ is a name, or
-	the beginning of names and _\*_; several are separated by commas. The first user must be an administrator (*--admin*). A rate is in bytes
-	per second on each node, such as _10MiB/s_, or _unlimited_. *--group* names consumer groups, the other rights streams.
-	*--search-cpu* limits the CPU time of the user's searches on each node: _50%_ is half a core, and _unlimited_ the default.
-	*--max-shards* limits the shards of all streams that the user creates; the default is 10000, and administrators have no limit.
-*users set* _USER_ [the same] [*--revoke* _'RIGHT NAMES'_]...
-	Adds rights, takes others away, changes limits.
+	Add a user and print its connection string, which is a secret and is shown only once. The first
+	user must be an administrator (*--admin*). _NAMES_ is a comma-separated list of names, or of
+	prefixes followed by _\*_. *--group* applies to consumer groups, and the other permissions to
+	streams. _RATE_ is a quota in bytes per second per node, such as _10MiB/s_, or _unlimited_.
+	*--search-cpu* limits the CPU time of the user's searches on each node: _50%_ is half a core, and
+	the default is _unlimited_. *--max-shards* limits the total shards of the streams that the user
+	creates; the default is 10000, and administrators have no limit.
+*users set* _USER_ [the same flags] [*--revoke* _'PERMISSION NAMES'_]...
+	Grant or revoke permissions, and change quotas.
 *users ls*
-	Lists the users, their rights and keys. *-o* *json* is for programs.
+	List the users with their permissions and keys. Supports *-o* *json*.
 *users key add* _USER_, *users key rm* _USER_ _NUMBER_ [*-y*, *--yes*]
-	Makes another key and prints its login line; removes a key.
+	Create another key and print its connection string; remove a key.
 *users rm* _USER_ [*-y*, *--yes*]
-	Removes a user and its keys.
+	Remove a user and its keys.
 *login* [_CONTEXT_]
-	Asks for a login line, tries it, and stores it in the configuration file. If standard input is not a
-	terminal, the line is read from there. The context becomes the current one.
+	Prompt for a connection string, verify it, and store it in the configuration file. If standard
+	input is not a terminal, the string is read from it. The context becomes the current one.
 *logout* [_CONTEXT_]
-	Removes the login from the configuration file.
+	Remove the credentials from the configuration file.
 *whoami*
-	Prints the user name, and whether it is an administrator.
+	Print the user name, and whether the user is an administrator.
 
 # BENCH
 
-*bench append* measures a node and the limit of this machine. *bench limit* measures only the limit: the
-same work without a log. *bench read* measures the reading of a stream.
+*bench append* measures a node against this machine's baseline, which performs the same work without
+a log. *bench limit* measures only the baseline. *bench read* measures read throughput for a stream.
 
 *--size*, *--in-flight*, *--groups*, *--files* _N,..._
-	Bytes of a record, appends in flight, groups or files to spread the load over. If you write lists,
-	every combination is measured.
+	Record size in bytes, appends in flight, and the number of groups or files to spread the load over.
+	With lists, every combination is measured.
 *--duration*, *--warmup* _DURATION_, *--repeat* _N_
-	Length of each run, time before it that is not measured, number of runs. Figures are medians.
+	Length of each run, unmeasured warmup time, and number of runs. Results are medians.
 *--rate* _N_
-	Start this many appends a second, on a schedule. Latency counts from the scheduled moment.
+	Start this many appends per second on a fixed schedule, and measure latency from the scheduled
+	time.
 *--stream* _STREAM_
 	Append to, or read, this stream.
 *--direct-dir*, *-d*, *--dir* _DIR_
-	Directory that the limit writes to. Default: beside the node's data. If that is on another machine or
-	not writable, it is the directory for temporary files, with a warning: it may be on another disk.
+	Directory that the baseline writes to. Default: next to the node's data. If that is remote or not
+	writable, the temporary directory is used, with a warning that it may be on a different disk.
 *--replicas* _N_, *--fresh*
-	Number of copies, where an append is acknowledged after a majority; growing files instead of existing
-	ones.
+	Number of copies, of which a majority must acknowledge each append; write to growing files instead
+	of existing ones.
 *--no-limit*, *--verify*
-	Measure the node alone; read back every acknowledged record.
+	Skip the baseline; read back every acknowledged record.
 
 # CLUSTER
 
 *cluster status* [*-w*, *--watch*]
-	Asks every node for its state, and says how many of them may be lost and what they wait for. The exit status is 10 if a node
-	does not answer or a group has no leader. *--watch* shows it every second until Ctrl-C.
+	Query every node, and report how many node failures the cluster can tolerate and what the nodes are
+	waiting for. The exit status is 10 if a node is not responding or a group has no leader. *--watch*
+	refreshes every second until interrupted.
 *cluster watch*
-	Names the nodes that do not answer, then prints a line for each change, until Ctrl-C: a node joined, was removed, does not answer or answers
-	again; a group has another leader; a stream was created or deleted. *-o* *json* for programs.
+	List unresponsive nodes, then print one line per change until interrupted: a node joined, was
+	removed, stopped responding or recovered; a group changed its leader; a stream was created or
+	deleted. Supports *-o* *json*.
 
 *--token-file* _FILE_ *cluster certificate*
-	Prints the certificate that other programs have to trust, as in *curl --cacert ca.pem*. Every holder
-	of the token computes the same one, without a node.
+	Print the CA certificate that clients must trust, as in *curl --cacert ca.pem*. It is derived
+	deterministically from the token, so no node is needed.
 *--token-file* _FILE_ *cluster key*
-	Prints the public key of the cluster, the last part of login lines.
+	Print the cluster's public key, the last component of a connection string.
 
 *node drain* _NODE_ [*--dry-run*]
-	Moves the replicas of a node to other nodes, and waits until it has none. Then it can be stopped and
-	removed. _NODE_ is its number in *cluster status*. *--dry-run* only prints what would move.
-	Three other nodes must remain, or exactly one, which then has the only copy of the records.
+	Move a node's replicas to other nodes, and wait until it has none. It can then be stopped and
+	removed. _NODE_ is its number in *cluster status*. *--dry-run* only prints the planned moves.
+	Either three other nodes must remain, or exactly one, which then holds the only copy of the
+	records.
 *node undrain* _NODE_
-	Lets a drained node have replicas again.
+	Allow a drained node to host replicas again.
 *node remove* _NODE_
-	Removes a node that is stopped, or lost for ever, from the cluster.
+	Remove a stopped or permanently lost node from the cluster.
 *node log-level* _LEVEL_
-	Changes what a node logs, until it restarts: trace, debug, info, warn or error.
+	Set a node's log level until it restarts: trace, debug, info, warn or error.
 *groups add* _COUNT_
-	Adds data groups, and waits until they serve. New streams use them, and busy shards move there. With
-	more than three nodes this spreads the load better.
+	Add data groups, and wait until they are ready. New streams use them, and busy shards move to them.
+	With more than three nodes, this improves load distribution.
 *shards ls* [_STREAM_|_STREAM/SHARD_]
-	Lists the shards that had appends in the last ten seconds, the busiest first; or all shards of a stream.
+	List the shards with appends in the last ten seconds, busiest first, or all shards of a stream.
 *shards move* _STREAM/SHARD_ *--to* _GROUP_
-	Lets a shard continue in another group. Its old records stay where they are.
+	Move a shard to another group. Its existing records are not copied.
 *balance* [*on*|*off*] [*--dry-run*]
-	Shows the nodes and the load of each group, what the cluster has moved by itself, what comes next, and
-	why; or switches that on or off.
-	*--dry-run* lists all moves that it would make, and changes nothing.
+	Show the nodes and load of each group, and the balancer's completed and planned moves with their
+	reasons, or enable or disable the balancer. *--dry-run* lists all moves that it would make, and
+	changes nothing.
 
 # VERIFY
 
-*verify* _DIR_ reads every file of the data directory of a stopped *logd*(8), checks every byte that
-*logd* relies on, and changes nothing. Findings go to standard output: their kind, the file, the first
-byte and how many, what is wrong and what it means. The exit status is 7 where one is *damage*; *torn*
-(a write that a crash cut short), *leftover* and *unchecked* are none; and 5 while *logd* runs.
+*verify* _DIR_ reads every file in the data directory of a stopped *logd*(8), and checks every byte
+that *logd* relies on, without modifying anything. Each finding is printed to standard output with
+its kind, file, byte position and length, the problem, and its consequences. The exit status is 7 if
+any finding is *corruption*, and 5 if *logd* is running. The kinds *torn* (a write interrupted by a
+crash), *leftover* and *unchecked* are not errors.
 
 *--cluster*
-	Instead of a directory: ask every node of the running cluster about every shard, and say whether all
-	have the same records. The exit status is 7 if some differ, and 5 if a node does not answer or a shard
-	could not be compared within *--timeout*.
+	Instead of checking a directory, compare the replicas of every shard across the running cluster.
+	The exit status is 7 if they differ, and 5 if a node is not responding or a shard could not be
+	compared within *--timeout*.
 *--map*
-	Also print what every byte is for.
+	Also print the purpose of every byte range.
 *-o*, *--output* _table|json_
 	json prints one object per line.
 
 # BACKUPS
 
-_URL_ is a directory that exists, or s3://BUCKET/PATH. S3 needs the variables AWS\_ACCESS\_KEY\_ID and
-AWS\_SECRET\_ACCESS\_KEY, and AWS\_ENDPOINT\_URL for other stores than Amazon's: in the environment, or in
-/etc/lignum/backup.env. Only *create* needs a cluster.
+_URL_ is an existing directory, or s3://BUCKET/PATH. S3 requires the variables AWS\_ACCESS\_KEY\_ID
+and AWS\_SECRET\_ACCESS\_KEY, and AWS\_ENDPOINT\_URL for providers other than Amazon. Set them in
+the environment or in /etc/lignum/backup.env. Only *create* needs a running cluster.
 
-The cluster signs each backup. *ls* and *verify* trust the cluster of the login or token, and each public key
-given with *--cluster-key* _KEY_. *--key-file* _FILE_ names the backup keys: *create* encrypts with the first
-one, and *ls* and *verify* decrypt with any of them.
+The cluster signs each backup. *ls* and *verify* trust the cluster identified by the connection
+string or token, and each public key given with *--cluster-key* _KEY_. *--key-file* _FILE_ supplies
+the backup keys: *create* encrypts with the first, and *ls* and *verify* decrypt with any of them.
 
 *backup create* _URL_ [*--rate* _RATE_] [*--keep* _DURATION_]
-	Copies what the last backup lacks: the new one has every record that was acknowledged
-	before it began. Needs the right _admin_. The exit status is 10 if records are missing; the first line
-	says why. The cluster's token is never in a backup. *--rate* limits what is read in a second (20MiB/s, or
-	unlimited). *--keep* then deletes the backups that are older than this.
+	Create an incremental backup that covers every record acknowledged before it started. Requires the
+	_admin_ permission. The exit status is 10 if records are missing; the first line gives the reason.
+	Backups never contain the cluster token. *--rate* limits the read rate (20MiB/s, or unlimited).
+	*--keep* then deletes backups older than this.
 *backup ls* _URL_
-	Lists the backups: when, how large, complete or not, and how long a restore would take here. The exit
-	status is 7 if an object of one is missing or archived. In a bucket with versioning it also lists deleted
-	backups whose versions remain; *verify* and *logd restore* read those, too.
+	List the backups with their time, size, completeness and estimated restore time on this machine.
+	The exit status is 7 if an object of a backup is missing or archived. In a versioned bucket,
+	deleted backups whose versions remain are also listed; *verify* and *logd restore* read those as
+	well.
 *backup verify* _URL_
-	Reads every backup and checks that it can be restored. The exit status is 7 if one is damaged, has an
-	untrusted signature or cannot be decrypted, else 10 if one is incomplete.
+	Read every backup and check that it can be restored. The exit status is 7 if a backup is corrupt,
+	has an untrusted signature or cannot be decrypted, and otherwise 10 if one is incomplete.
 *backup key*
-	Prints a new key for encrypting backups. Without that key they cannot be restored.
+	Generate a key for encrypting backups. Encrypted backups cannot be restored without it.
 *backup rm* _URL_ _CLUSTER_ [*--yes*]
-	Deletes all backups of one cluster, after asking.
+	Delete all backups of one cluster, after confirmation.
 
 # ENVIRONMENT
 
@@ -420,25 +435,25 @@ one, and *ls* and *verify* decrypt with any of them.
 # EXIT STATUS
 
 *0*
-	Done. Also if the reader of standard output goes away, except with *append*.
+	Success. Also on a broken output pipe, except with *append*.
 *1*
-	Failed, for a reason that is not listed here.
+	A failure not listed below.
 *2*
-	Usage.
+	Usage error.
 *3*
 	Not found.
 *4*
-	Not permitted, or not logged in.
+	Permission denied, or not authenticated.
 *5*
-	Unavailable or timeout: the change did not happen.
+	Unavailable or timed out: the change was not applied.
 *6*
 	Conflict.
 *7*
-	Local input or output failed, or data is damaged.
+	Local I/O error, or corrupt data.
 *8*
-	The change may or may not have happened.
+	Unknown outcome: the change may have been applied.
 *10*
-	*stat*, *cluster status*: something is unhealthy.
+	*stat*, *cluster status*: the node or cluster is unhealthy.
 *130*
 	Interrupted.
 

@@ -14,93 +14,97 @@ logd - serve a durable log
 
 # DESCRIPTION
 
-*logd* keeps streams of records on disk in strict order and serves them to clients such as
-*logctl*(1). An append is acknowledged only after its bytes have been flushed to the disk.
+*logd* stores ordered streams of records on disk and serves them to clients such as *logctl*(1).
+An append is acknowledged only after it has been flushed to disk.
 
-Without arguments it serves clients on 127.0.0.1:7400 and keeps its data in _./lignum-data_. It creates
-the directory if it does not exist. Only one process can use a data directory.
+Without arguments, it listens on 127.0.0.1:7400 and stores its data in _./lignum-data_, which it
+creates if necessary. Only one process can use a data directory.
 
 # SETTINGS
 
-Settings come from four places; a later one overrides an earlier one: defaults, a TOML file (*--config*,
-or *LOGD_CONFIG*), *LOGD\_\** variables, flags. Unknown names are refused.
+Settings come from four sources, in increasing order of precedence: defaults, a TOML file
+(*--config* or *LOGD_CONFIG*), *LOGD\_\** environment variables, and flags. Unknown names are
+rejected.
 
 *--config* _FILE_
-	Read settings from this TOML file, of at most 1 MiB. Text needs quotes in the file.
+	Read settings from this TOML file (at most 1 MiB). Strings must be quoted.
 
 *--listen* _HOST:PORT_ (*LOGD_LISTEN*, _listen_)
-	Address to serve clients on. Port 0: any free port. Default: 127.0.0.1:7400. Clients on other machines
-	need a login. Until the cluster has a user, a node that they can reach serves nobody, and logs the
-	command that adds the first one.
+	Address to listen on for clients. Port 0 selects any free port. Default: 127.0.0.1:7400.
+	Clients on other machines must authenticate. Until the cluster has a user, a remotely reachable
+	node serves no clients, and logs the command that adds the first user.
 
 *--http* _HOST:PORT_ (*LOGD_HTTP*, _http_)
-	Address to serve HTTP on: streams for any language, metrics, and a web page. *off* for none.
-	Default: port 7402 on the host of *--listen* if that has port 7400, else none.
+	Address for the HTTP API, metrics and web UI, or *off*. Default: port 7402 on the *--listen*
+	host if that uses port 7400, otherwise off.
 
 *--data* _DIR_ (*LOGD_DATA*, _data_)
-	Data directory. Default: ./lignum-data. Created if it does not exist.
+	Data directory, created if it does not exist. Default: ./lignum-data.
 
 *--join* _HOST:PORT_ (*LOGD_JOIN*, _join_)
-	Join the cluster of this node. If the data directory has a cluster already, the address only helps to
-	find its other nodes.
+	Join the cluster of the node at this address. If the data directory already belongs to a
+	cluster, the address is used only for peer discovery.
 
 *--token-file* _FILE_ (*LOGD_TOKEN_FILE*, _token_file_)
-	A copy of the file _token_ in the data directory of another node. Needed to join a node that other
-	machines can reach; a new cluster takes its token from it. Not used if the data directory has a token.
+	A copy of the _token_ file from another node's data directory. Required to join a remotely
+	reachable node; a new cluster adopts its token from this file. Ignored if the data directory
+	has a token.
 
 *--advertise* _HOST:PORT_ (*LOGD_ADVERTISE*, _advertise_)
-	Address at which other nodes and clients reach this node. Default: that of *--listen*.
+	Address at which other nodes and clients reach this node. Default: the *--listen* address.
 
 *--zone* _NAME_ (*LOGD_ZONE*, _zone_)
-	What fails together with this node, such as a rack or a data centre. The replicas of a group are
-	spread over zones. Default: a zone of its own.
+	Failure domain of this node, such as a rack or data center. The replicas of a group are spread
+	across zones. Default: the node is its own zone.
 
 *--cluster-replace-after* _DURATION_ (*LOGD_CLUSTER_REPLACE_AFTER*, _cluster.replace_after_)
-	The replicas of a node that was silent for so long are rebuilt on other nodes. Default: 10m.
+	Rebuild a node's replicas elsewhere after it has been unreachable for this long. Default: 10m.
 
 *--access-max-staleness* _DURATION_ (*LOGD_ACCESS_MAX_STALENESS*, _access.max_staleness_)
-	A node that has not reached a quorum of group 0 for this long, or since its start, stops serving
+	A node that has not reached a quorum of group 0 for this long, or since startup, stops serving
 	users, because it may have missed a revocation. _off_ disables the limit. Default: 1m.
 
 *--insecure* (*LOGD_INSECURE*, _insecure_)
-	Serve everybody, also without encryption and without a login. For networks that you trust entirely, and
-	for the time in which you give an existing cluster its users.
+	Accept unencrypted and unauthenticated connections. Use only on fully trusted networks, or
+	while adding users to an existing cluster.
 
 *--groups* _N_ (*LOGD_GROUPS*, _groups_)
-	Data groups of a new data directory; an existing one keeps its own number. Default: 8.
+	Number of data groups in a new data directory. Ignored for an existing one. Default: 8.
 
-*--finders*=_BOOL_ (*LOGD_FINDERS*, _finders_)
-	Build finders, which make searches and counts fast, while a core is free. Default: true.
+*--search-index*=_BOOL_ (*LOGD_SEARCH_INDEX*, _search_index_)
+	Build search indexes while a core is idle, to speed up searches and counts. Default: true.
 
-*--pack*=_BOOL_ (*LOGD_PACK*, _pack_)
-	Compress full segments while a core is free. Versions that cannot do this refuse the data directory
-	once a segment is packed. Default: true.
+*--compress-segments*=_BOOL_ (*LOGD_COMPRESS_SEGMENTS*, _compress_segments_)
+	Compress full segments while a core is idle. Once a segment is compressed, versions without
+	this feature refuse the data directory. Default: true.
 
-*--lanes* _N_ (*LOGD_LANES*, _lanes_)
-	Threads that run connections and groups. Default: 0, one fewer than there are cores.
+*--reactor-threads* _N_ (*LOGD_REACTOR_THREADS*, _reactor_threads_)
+	Number of threads that run connections and groups. Default: 0, the number of cores minus one.
 
 *--flush-workers* _N_ (*LOGD_FLUSH_WORKERS*, _flush_workers_)
-	Threads that write and sync. Default: 8.
+	Number of threads that write and sync logs. Default: 8.
 
 *--port-file* _FILE_ (*LOGD_PORT_FILE*, _port_file_)
-	Write the bound port to this file when the node is ready. The file is removed at a stop, and an old
-	one at the next start.
+	Write the bound port to this file when the node is ready. The file is removed on shutdown; a
+	stale one is removed at the next start.
 
 *--tls-certificate* _FILE_ (*LOGD_TLS_CERTIFICATE*, _tls.certificate_), *--tls-key* _FILE_ (*LOGD_TLS_KEY*, _tls.key_)
-	The certificate that browsers, curl and other foreign programs get, with its chain, and its key, in PEM
-	format. New files are noticed within seconds; the node warns before they expire. Default: the cluster signs a certificate; *logctl cluster
-	certificate* prints what programs have to trust then.
+	Certificate chain and private key, in PEM format, for browsers, curl and other third-party
+	clients. Changed files are reloaded within seconds, and the node warns before the certificate
+	expires. Default: a cluster-signed certificate; *logctl cluster certificate* prints the CA
+	certificate that clients must trust.
 
 *--tls-names* _NAMES_ (*LOGD_TLS_NAMES*, _tls.names_)
-	More names and addresses for the certificate that the cluster signs, with commas between them. It
-	always has localhost, the name of the machine, and the hosts of *--listen*, *--http* and *--advertise*.
-	On a loopback address, HTTP also accepts these names as Host from clients without a login.
+	Comma-separated additional names and addresses for the cluster-signed certificate. It always
+	includes localhost, the host name, and the hosts of *--listen*, *--http* and *--advertise*. On
+	a loopback address, HTTP also accepts these names in the Host header of unauthenticated
+	clients.
 
 *--log-level* _LEVEL_ (*LOGD_LOG_LEVEL*, _log.level_)
 	trace, debug, info, warn or error. Default: info.
 
 *--log-format* _FORMAT_ (*LOGD_LOG_FORMAT*, _log.format_)
-	human, json or logfmt. Default: human. Logs go to stderr. If nobody reads them, lines are
+	human, json or logfmt. Default: human. Logs go to stderr; if it is not being read, lines are
 	dropped and counted.
 
 *--streams-shards* _N_ (*LOGD_STREAMS_SHARDS*, _streams.shards_)
@@ -110,115 +114,122 @@ or *LOGD_CONFIG*), *LOGD\_\** variables, flags. Unknown names are refused.
 	Default age at which the records of a stream are deleted (7d, 12h ...), or forever. Default: 7d.
 
 *--streams-retention-bytes* _SIZE_ (*LOGD_STREAMS_RETENTION_BYTES*, _streams.retention_bytes_)
-	Default size above which the oldest records of a stream are deleted, or unlimited. Each shard has an
-	equal part of it. Default: unlimited.
+	Default size above which the oldest records of a stream are deleted, or unlimited. The limit
+	applies to all shards together. Default: unlimited.
 
 *--backup-to* _URL_ (*LOGD_BACKUP_TO*, _backup.to_)
-	Make backups in this directory, or in s3://BUCKET/PATH. The same on all nodes. The keys for S3 are in the
-	variables AWS\_\*, or in /etc/lignum/backup.env (docs/operating/backup.md). Default: no backups.
+	Write backups to this directory, or to s3://BUCKET/PATH. Must be the same on all nodes. S3
+	credentials are read from the AWS\_\* environment variables or from /etc/lignum/backup.env
+	(docs/operating/backup.md). Default: no backups.
 
 *--backup-every* _DURATION_ (*LOGD_BACKUP_EVERY*, _backup.every_)
-	Time from one backup to the next. Default: 24h.
+	Interval between backups. Default: 24h.
 
 *--backup-keep* _DURATION_ (*LOGD_BACKUP_KEEP*, _backup.keep_)
-	Age at which backups are deleted, or forever. The newest complete one stays. Default: 30d.
+	Retention period of backups, or forever. The newest complete backup is always kept. Default:
+	30d.
 
 *--backup-rate* _RATE_ (*LOGD_BACKUP_RATE*, _backup.rate_)
-	Records that a backup reads in a second, or unlimited. Default: 20MiB/s.
+	Maximum read throughput of a backup, or unlimited. Default: 20MiB/s.
 
 *--backup-key-file* _FILE_ (*LOGD_BACKUP_KEY_FILE*, _backup.key_file_)
 	Encrypt backups with the first key in this file; *restore* decrypts with any of them. *logctl backup key*
 	prints a new key. Default: none; backups are signed, but not encrypted.
 
 *--limits-connections* _N_ (*LOGD_LIMITS_CONNECTIONS*, _limits.connections_)
-	Connections of one user, or of all clients without a login. All users together get twice as many.
-	Default: 4096.
+	Maximum number of connections per user, or for all unauthenticated clients together. The total
+	for all users is twice this value. Default: 4096.
 
 *--limits-memory* _SIZE_ (*LOGD_LIMITS_MEMORY*, _limits.memory_)
-	Memory of the whole process, 64MiB or more. Users share it: the requests of a user who has its share
-	wait, and its reads return less. Default: auto, which is 512MiB, or three quarters of the memory of
-	the machine or the container if that is less.
+	Memory limit of the process, at least 64MiB. When a user's share is exhausted, its requests
+	wait and its reads return less data. Default: auto, which is 512MiB or three quarters of the
+	memory of the machine or container, whichever is less.
 
 *--limits-query-time* _DURATION_ (*LOGD_LIMITS_QUERY_TIME*, _limits.query_time_)
-	Time limit of HTTP queries that collect their result, such as counts and LogQL. Default: 2m.
+	Time limit for non-streaming HTTP queries, such as counts and LogQL. Default: 2m.
 
 *--print-config*
-	Print the settings in effect as TOML, with the source of each, and end.
+	Print the effective settings as TOML, with the source of each, and exit.
 
 *--version*, *--help*
-	Print the version, or a help text, and end.
+	Print the version or the help text, and exit.
 
 # RECOVERY
 
-*recover-group* lets groups continue after a majority of their voters was lost for ever. The node must be
-stopped. docs/operating/lost-quorum.md describes each step, and which records may be lost.
+*recover-group* recovers groups that have permanently lost a majority of their voters. The node
+must be stopped. docs/operating/lost-quorum.md describes the procedure and which records may be
+lost.
 
-Without *--survivors* it prints the state of this node's replicas, one line for each group.
+Without *--survivors*, it prints this node's recovery report, with one line per group.
 
 *--survivors* _FILE_...
-	Files with those lines, of every surviving node. Print the plan that follows from them, and carry out
-	this node's part.
+	The recovery reports of all surviving nodes. Print the resulting plan, and apply it to this
+	node.
 
 *--dry-run*
-	Only print the plan. No data directory is opened.
+	Print the plan without opening a data directory.
 
 *--group* _N_
-	Only this group.
+	Recover only this group.
 
 # RESTORING A BACKUP
 
-*restore* _BACKUPS_ makes a data directory from the newest complete backup in a directory or in S3. The data
-directory must be empty. *logd* then serves a new cluster of one node with the old records, and other nodes can join it.
-docs/operating/backup.md describes each step. If it is killed, run it again.
+*restore* _BACKUPS_ creates a data directory from the newest complete backup in a directory or
+in S3. The data directory must be empty. *logd* then serves the restored records as a new
+single-node cluster, which other nodes can join. docs/operating/backup.md describes the
+procedure. If a restore is interrupted, run it again.
 
 *--at* _TIME_
-	Take the newest backup that is not later than this.
+	Restore the newest backup taken at or before this time.
 
 *--cluster-key* _KEY_
-	Accept only a backup that this public key signed: the last part of a login line. Without it, a backup key
-	or *--old-cluster-is-gone*, the backup is not authenticated, and *restore* prints a warning.
+	Accept only a backup signed by this public key, which is the last part of a connection string.
+	If neither this option, a backup key nor *--old-cluster-is-gone* is given, the backup is not
+	authenticated, and *restore* prints a warning.
 
 *--cluster* _ID_
-	Take a backup of this cluster, if there are several in _BACKUPS_.
+	Select a cluster, if _BACKUPS_ contains backups of several.
 
 *--incomplete*
-	Also take a backup that lacks records.
+	Also accept an incomplete backup.
 
 *--old-cluster-is-gone*
-	Take the place of the old cluster, with its token in the file of *--token-file*: logins stay valid,
-	clients continue, and nodes of the old cluster stop when they reach the new one.
-	Without it the new cluster gets a token of its own.
+	Replace the old cluster, using its token from *--token-file*. Credentials remain valid, clients
+	continue, and nodes of the old cluster stop when they reach the new one. Without this option,
+	the restored cluster gets a new token.
 
 *--dry-run*
-	Print which backup it is and the room that it needs.
+	Print the selected backup and the disk space that it needs.
 
 # SIGNALS
 
 *SIGTERM*, *SIGINT*
-	Refuse new requests, hand the leadership of groups to other nodes, finish the requests in progress,
-	and stop, within five seconds. A second signal, at least 200 ms later, ends the process at once.
+	Refuse new requests, transfer leadership to other nodes, complete the requests in progress, and
+	exit within five seconds. A second signal, at least 200 ms later, terminates the process
+	immediately.
 
 *SIGHUP*
-	Read _log.level_ from the configuration again. A variable or a flag still overrides the file. If the
-	file is invalid or cannot be read, the level stays, and the log has the reason.
+	Reload _log.level_ from the configuration file. An environment variable or flag still overrides
+	the file. If the file is invalid or unreadable, the level is unchanged and the reason is
+	logged.
 
-*SIGKILL* is safe at any moment: acknowledged records are on disk.
+*SIGKILL* is always safe, because acknowledged records are on disk.
 
 # EXIT STATUS
 
 *0*
-	Stopped by a signal; *recover-group*: done, or done before.
+	Clean shutdown after a signal. For *recover-group*: the recovery is complete, now or earlier.
 *1*
-	Anything that is not listed here.
+	Any other error.
 *2*
-	A wrong flag or variable; a configuration file that is invalid or cannot be read; *recover-group*: the
-	files of *--survivors* do not allow a recovery.
+	Invalid flag or environment variable, or an invalid or unreadable configuration file. For
+	*recover-group*: the *--survivors* reports do not allow a recovery.
 *5*
-	Another start may work: the address is in use or not available, the disk is full, or there are too few
-	files, threads or memory.
+	Temporary failure, so a restart may succeed: the address is in use or unavailable, the disk is
+	full, or file descriptors, threads or memory are exhausted.
 *7*
-	The data directory is in use, is not a directory, is damaged or unreadable, was removed or moved while
-	the node was running, or a write to it failed.
+	The data directory is in use, not a directory, corrupt or unreadable, or was removed or moved
+	while the node was running; or a write to it failed.
 
 # EXAMPLE
 
