@@ -6,7 +6,7 @@
 // of a kBatch entry is a Kafka record batch, version 2, with its base offset filled in; between the
 // front door and the reader nothing parses it. The Raft core reads only the payloads of kMembership
 // entries. docs/log_format.md describes the bytes on disk, storage/log/frame_codec.h encodes them.
-// Rules such as F1 are in docs/rules.md.
+// Rules such as F1 are in docs/invariants.md.
 
 #include <cstdint>
 

@@ -19,7 +19,7 @@ namespace lignum::server {
 class MetaGroup;
 struct ServiceContext;
 
-// Spreads the load of the cluster while this node leads group 0 (docs/operating/balance.md).
+// Spreads the load of the cluster while this node leads group 0 (docs/operating/rebalancing.md).
 //
 // It measures all nodes every kMeasureUs and keeps an average for each shard. Then it plans one
 // move at a time, as shard_balance.h decides, and tells the Placer about the disks. A new leader

@@ -154,7 +154,7 @@ struct ShardMoved {
   std::chrono::microseconds paused{0};
 };
 
-// How the cluster spreads its load (docs/operating/balance.md).
+// How the cluster spreads its load (docs/operating/rebalancing.md).
 struct Balance {
   struct Move {
     std::string stream;

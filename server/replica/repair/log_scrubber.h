@@ -21,7 +21,7 @@ struct ScrubRate {
 };
 
 // Reads the whole log of a replica regularly to find damage while other members still have the
-// damaged entries (docs/design/0007-repair-of-damaged-ranges.md).
+// damaged entries (docs/design/0007-log-repair.md).
 //
 // A pass reads everything that is kept and durable, piece by piece with pauses, on the cold
 // readers, and verifies every checksum. A read error is tried again a few times and then counts as

@@ -24,7 +24,7 @@ namespace lignum::server {
 // Any replica sends entries. If the damaged member does not know how far its own log reached, only
 // a leader replies, after a majority has confirmed its leadership since the request. Its log
 // contains everything that was committed, or can still be committed, with the help of the lost
-// entries (docs/design/0007-repair-of-damaged-ranges.md).
+// entries (docs/design/0007-log-repair.md).
 //
 // Snapshots (snapshot_sender.h) read the same way but have their own messages, because only a
 // leader sends one, within a Raft session, and it replaces the log instead of filling its gaps.

@@ -19,7 +19,7 @@ namespace lignum::server {
 
 // Fetches an image of the group's state from a sound member. Needed if no member has the lost
 // entries of a log any more, or if no state on this node reaches the beginning of the log
-// (net/peer/repair_messages.h, docs/design/0007-repair-of-damaged-ranges.md).
+// (net/peer/repair_messages.h, docs/design/0007-log-repair.md).
 //
 //     begin ─► ask a member ─► piece ─► staged ─┐     complete and verified ─► done(its position)
 //                 ▲    ▲                        │
