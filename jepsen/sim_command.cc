@@ -152,7 +152,8 @@ int run_sim(const SimOptions& options) {
   } else {
     seeds = parse_range(options.seeds);
     if (seeds.empty()) {
-      fmt::print(stderr, "jepsen: invalid seed range '{}': expected FIRST..LAST with at most {} seeds\n",
+      fmt::print(stderr,
+                 "jepsen: invalid seed range '{}': expected FIRST..LAST with at most {} seeds\n",
                  options.seeds, kSeedsMax);
       return kUsage;
     }
@@ -177,8 +178,7 @@ void add_scope(CLI::App& explore, Scope& scope) {
   budget("--crashes", scope.crashes, "Number of replica crashes");
   budget("--drops", scope.drops, "Number of lost messages");
   budget("--duplicates", scope.duplicates, "Number of duplicated messages");
-  explore
-      .add_option("--states", scope.states_max, "Maximum number of states, about 1 KB each")
+  explore.add_option("--states", scope.states_max, "Maximum number of states, about 1 KB each")
       ->capture_default_str();
 }
 
@@ -202,12 +202,14 @@ int run_jepsen(int argc, char** argv) {
   CLI::App app("Fault injection for Lignum", "jepsen");
   app.require_subcommand(1);
   SimOptions options;
-  CLI::App* const sim = app.add_subcommand(
-      "sim",
-      "Simulates whole clusters in virtual time, deterministically from seeds.\n"
-"Exit codes: 0 clean, 2 usage, 3 an invariant was violated, 4 the cluster did not recover after\n"
-"all faults were healed, 5 the simulated program crashed, 7 the report could not be written,\n"
-"130 interrupted before any failure.");
+  CLI::App* const sim =
+      app.add_subcommand("sim",
+                         "Simulates whole clusters in virtual time, deterministically from seeds.\n"
+                         "Exit codes: 0 clean, 2 usage, 3 an invariant was violated, 4 the cluster "
+                         "did not recover after\n"
+                         "all faults were healed, 5 the simulated program crashed, 7 the report "
+                         "could not be written,\n"
+                         "130 interrupted before any failure.");
   CLI::Option* const seed =
       sim->add_option("--seed", options.seed, "Run a single seed")->check(refuse_seed);
   CLI::Option* const seeds =
@@ -219,7 +221,8 @@ int run_jepsen(int argc, char** argv) {
   sim->add_option("--jobs", options.jobs, "Number of worker processes")
       ->check(CLI::Range(1U, kJobsMax))
       ->capture_default_str();
-  sim->add_flag("--trace", options.trace, "Print every event of the run, or of the run that --shrink finds")
+  sim->add_flag("--trace", options.trace,
+                "Print every event of the run, or of the run that --shrink finds")
       ->needs(seed);
   sim->add_flag("--shrink", options.shrink, "Reduce a failing run to a minimal set of faults")
       ->needs(seed);
@@ -232,20 +235,23 @@ int run_jepsen(int argc, char** argv) {
           ->needs(seeds)
           ->excludes(mutant);
   sim->add_option("--mutant-seconds", options.mutant_seconds,
-                  "Wall-clock time limit per mutant, regardless of --jobs; does not apply to the final runs without a mutant")
+                  "Wall-clock time limit per mutant, regardless of --jobs; does not apply to the "
+                  "final runs without a mutant")
       ->needs(mutants)
       ->check(CLI::PositiveNumber)
       ->capture_default_str();
   std::vector<std::string> history;
-  CLI::App* const check = app.add_subcommand(
-      "check",
-      "Checks a saved history. Exit codes: 0 clean, 2 invalid history, 3 an invariant was violated.");
-  check->add_option("file", history, "The history file; - for standard input")->required()->expected(1);
+  CLI::App* const check = app.add_subcommand("check",
+                                             "Checks a saved history. Exit codes: 0 clean, 2 "
+                                             "invalid history, 3 an invariant was violated.");
+  check->add_option("file", history, "The history file; - for standard input")
+      ->required()
+      ->expected(1);
   Scope scope;
   CLI::App* const explore = app.add_subcommand(
       "explore",
       "Model-checks the Raft core: explores every interleaving of events in a small cluster.\n"
-"Exit codes: 0 complete and clean, 2 usage, 3 an invariant was violated, 4 too many states.");
+      "Exit codes: 0 complete and clean, 2 usage, 3 an invariant was violated, 4 too many states.");
   add_scope(*explore, scope);
   const auto run_live =
       live::add_live_command(app, fmt::format("{}", fmt::join(argv, argv + argc, " ")));

@@ -19,7 +19,8 @@ namespace lignum::raft {
 
 Result<LogId> Core::State::propose(Entry entry) {
   const Leader* const leader = leading();
-  if (leader == nullptr) return fail(Errc::kNotLeader, "this replica is not the leader of its group");
+  if (leader == nullptr)
+    return fail(Errc::kNotLeader, "this replica is not the leader of its group");
   if (leader->transferring()) return fail(Errc::kNotLeader, "leadership transfer is in progress");
   if (!leader->has_capacity(options, entry.payload.size())) {
     return fail(Errc::kOverloaded, "the group's limit on uncommitted bytes is reached; retry");

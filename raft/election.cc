@@ -202,9 +202,11 @@ void Core::State::suspend_campaigning() {
 
 Result<void> Core::State::transfer_leadership(ReplicaId to) {
   Leader* const leader = leading();
-  if (leader == nullptr) return fail(Errc::kNotLeader, "this replica is not the leader of its group");
+  if (leader == nullptr)
+    return fail(Errc::kNotLeader, "this replica is not the leader of its group");
   if (!membership().is_voter(to)) {
-    return fail(Errc::kInvalidArgument, "leadership can be transferred only to a voter of the group");
+    return fail(Errc::kInvalidArgument,
+                "leadership can be transferred only to a voter of the group");
   }
   if (to != self) leader->transfer_to(context(), to);
   return {};

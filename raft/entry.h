@@ -6,7 +6,7 @@
 // The payload of a kBatch entry is a Kafka record batch (version 2) with its base offset filled in;
 // it is not parsed between batch validation and the reader. The Raft core reads only the payloads
 // of kMembership entries. docs/log_format.md describes the on-disk format, and
-// storage/log/frame_codec.h implements it. Invariants such as F1 are listed in docs/rules.md.
+// storage/log/frame_codec.h implements it. Invariants such as F1 are listed in docs/invariants.md.
 
 #include <cstdint>
 

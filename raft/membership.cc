@@ -134,7 +134,8 @@ Result<void> validate(const Membership& membership) {
   if (!std::ranges::includes(outgoing, learners_next)) {
     return refuse("a member of learners_next is not an outgoing voter");
   }
-  if (overlap(learners_next, voters)) return refuse("a member of learners_next is an incoming voter");
+  if (overlap(learners_next, voters))
+    return refuse("a member of learners_next is an incoming voter");
   if (membership.members().size() > kMembersMax) {
     return refuse("there are more than " + std::to_string(kMembersMax) + " members");
   }
@@ -156,7 +157,8 @@ Result<Membership> apply_simple_change(const Membership& current,
 Result<Membership> enter_joint(const Membership& current, std::span<const MemberChange> changes,
                                LeaveJoint leave) {
   if (current.joint()) return refuse("the configuration is joint already: leave it first");
-  if (current.voters.empty()) return refuse("cannot enter a joint configuration without existing voters");
+  if (current.voters.empty())
+    return refuse("cannot enter a joint configuration without existing voters");
   Membership next = current;
   next.outgoing = current.voters;
   next.auto_leave = leave == LeaveJoint::kAutomatic;

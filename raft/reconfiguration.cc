@@ -46,8 +46,9 @@ Result<void> Core::State::check_promotions(const Membership& joint) const {
     if (lacks <= options.promotion_lag_max) continue;
     const std::string entries = std::to_string(lacks) + " entries";
     if (!membership().contains(replica)) {
-      return fail(Errc::kInvalidArgument, "a new replica lacks " + entries +
-                                              ": add it as a learner first, and promote it once it has caught up");
+      return fail(Errc::kInvalidArgument,
+                  "a new replica lacks " + entries +
+                      ": add it as a learner first, and promote it once it has caught up");
     }
     return fail(Errc::kUnavailable, "the learner still lacks " + entries + "; retry later");
   }

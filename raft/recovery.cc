@@ -50,8 +50,8 @@ Result<void> check_survivors(std::span<const Survivor> survivors) {
     const auto same = [&](const Survivor& other) { return other.self.node == each.self.node; };
     if (std::ranges::count_if(survivors, same) > 1) return refuse(each.self, "is listed twice");
     if (each.group != survivors.front().group) {
-      return refuse(each.self, "belongs to a different cluster than " +
-                                   name_of(survivors.front().self));
+      return refuse(each.self,
+                    "belongs to a different cluster than " + name_of(survivors.front().self));
     }
     if (each.hard_state.recovery < newest) {
       return refuse(each.self, "was excluded by recovery " + std::to_string(newest) +
@@ -78,16 +78,18 @@ Result<RecoveryPlan> plan_recovery(std::span<const Survivor> survivors) {
                                survivor->hard_state.recovery == before.recovery);
   });
   if (left == VoteResult::kWon) {
-    return fail(Errc::kInvalidArgument,
-                "the survivors are a majority of the voters and need no recovery; start them normally");
+    return fail(
+        Errc::kInvalidArgument,
+        "the survivors are a majority of the voters and need no recovery; start them normally");
   }
   RecoveryPlan plan{.seed = seed.self};
   Term highest;
   std::uint64_t recovery = 0;
   for (const Survivor& each : survivors) {
     if (!before.contains(each.self)) {
-      return refuse(each.self, "is not a member of the group according to " + name_of(seed.self) +
-                                   ", which has the most up-to-date log; omit it from the survivors");
+      return refuse(each.self,
+                    "is not a member of the group according to " + name_of(seed.self) +
+                        ", which has the most up-to-date log; omit it from the survivors");
     }
     plan.membership.voters.push_back(each.self);
     plan.proven = std::max(plan.proven, each.commit);

@@ -92,7 +92,8 @@ int recover(const Command& command) {
       command.recover,
       {.data = command.settings.options.data,
        .now = read_clocks(),
-       .read_file = [](const std::string& file) { return read_small_file(file, "recovery report"); },
+       .read_file =
+           [](const std::string& file) { return read_small_file(file, "recovery report"); },
        .print = [](const std::string& text) { fmt::print("{}", text); },
        .warn = [](const std::string& text) { fmt::print(stderr, "logd: {}\n", text); }});
   return done ? 0 : complain(done.error());

@@ -56,7 +56,7 @@ class Delivery {
     // The last record that was acknowledged.
     std::optional<AppendAck> last;
     std::uint64_t acknowledged = 0;
-    std::uint64_t on_their_way = 0;
+    std::uint64_t in_flight_count = 0;
     // The first append error. No record is sent after it.
     std::optional<Error> failure;
   };
@@ -87,17 +87,17 @@ class Delivery {
 
 void Delivery::start() {
   const MutexLock lock(mutex_);
-  ++state_.on_their_way;
+  ++state_.in_flight_count;
 }
 
 void Delivery::withdraw() {
   const MutexLock lock(mutex_);
-  --state_.on_their_way;
+  --state_.in_flight_count;
 }
 
 void Delivery::finish(const Sent& sent, const Result<AppendAck>& outcome) {
   const MutexLock lock(mutex_);
-  --state_.on_their_way;
+  --state_.in_flight_count;
   if (!outcome) {
     if (!state_.failure) state_.failure = outcome.error();
     return;
@@ -520,7 +520,9 @@ Result<void> Agent::resend_lost(Client& client, const StreamDescription& stream,
   anchors_.clear();
   if (kept.newest) anchors_.emplace_back(*kept.newest).cluster = cluster_;
   session_.terminal.status(fmt::format(
-      "stream '{}' {} lost acknowledged records, for example in a restore. The agent rewinds by {} bytes of files{}; lines that were deleted, truncated or compressed meanwhile cannot be sent again{}",
+      "stream '{}' {} lost acknowledged records, for example in a restore. The agent rewinds by {} "
+      "bytes of files{}; lines that were deleted, truncated or compressed meanwhile cannot be sent "
+      "again{}",
       options_.stream, denied ? "may have" : "has", bytes,
       journal_ ? fmt::format(" and {} entries of the journal", entries) : "",
       denied ? ". This user may not read the stream, so the lines that it has kept are repeated"
@@ -604,7 +606,7 @@ Outcome Agent::finish() {
     done = send() && client_->flush_for(kScanEvery);
   }
   const Delivery::State state = delivery_.state();
-  if (log_is_open_ && records_.empty() && state.on_their_way == 0 && !state.failure) {
+  if (log_is_open_ && records_.empty() && state.in_flight_count == 0 && !state.failure) {
     unsure_.clear();
   }
   store();
@@ -671,7 +673,7 @@ void Agent::monitor_outage(Clock::time_point now) {
   const Delivery::State state = delivery_.state();
   const bool advances = state.acknowledged != last_acknowledged_;
   if (advances) tell_resumed();
-  if (advances || state.on_their_way == 0) {
+  if (advances || state.in_flight_count == 0) {
     last_acknowledged_ = state.acknowledged;
     quiet_since_ = now;
     return;

@@ -658,9 +658,9 @@ void FileSet::tell_lost() const {
 
 void FileSet::tell_lost(const TrackedFile& tracked, std::uint64_t position) const {
   if (position >= tracked.trace.end) return;
-  notify_(
-      fmt::format("{} bytes of '{}' were not read: the file was truncated, deleted or compressed first",
-                  tracked.trace.end - position, tracked.path));
+  notify_(fmt::format(
+      "{} bytes of '{}' were not read: the file was truncated, deleted or compressed first",
+      tracked.trace.end - position, tracked.path));
 }
 
 void FileSet::tell_if_foreign(const FollowedFile& file) {
@@ -670,21 +670,25 @@ void FileSet::tell_if_foreign(const FollowedFile& file) {
       return;
     case FileContent::kUtf16:
       return tell_unread(
-          fmt::format("'{0}' is UTF-16 and was skipped; append it with: iconv -f UTF-16 -t UTF-8 '{0}' | logctl append STREAM",
+          fmt::format("'{0}' is UTF-16 and was skipped; append it with: iconv -f UTF-16 -t UTF-8 "
+                      "'{0}' | logctl append STREAM",
                       path));
     case FileContent::kJournal:
       return tell_unread(
-          fmt::format("'{}' is a systemd journal and was skipped; read its directory with: --journal-directory '{}'",
+          fmt::format("'{}' is a systemd journal and was skipped; read its directory with: "
+                      "--journal-directory '{}'",
                       path, fs::path(path).parent_path().native()));
     case FileContent::kCompressed:
-      return tell_unread(fmt::format("'{}' is compressed and was skipped; decompress it first", path));
+      return tell_unread(
+          fmt::format("'{}' is compressed and was skipped; decompress it first", path));
   }
 }
 
 void FileSet::tell_if_other_text(const FollowedFile& file) {
   if (!file.has_other_text()) return;
   tell_once(
-      fmt::format("'{}' has text that is not UTF-8; it is stored unchanged, but searches do not match words with such characters",
+      fmt::format("'{}' has text that is not UTF-8; it is stored unchanged, but searches do not "
+                  "match words with such characters",
                   file.tracked().path));
 }
 
@@ -714,7 +718,8 @@ std::optional<std::int64_t> FileSet::last_seen(const PathFiles& at) const {
 std::optional<LogFile> FileSet::open(const std::string& path) {
   auto file = LogFile::open(path);
   if (file) return *std::move(file);
-  tell_unread(file.error().message() + (options_.once ? "" : "; it is read once it becomes accessible"));
+  tell_unread(file.error().message() +
+              (options_.once ? "" : "; it is read once it becomes accessible"));
   return std::nullopt;
 }
 

@@ -98,7 +98,7 @@ std::optional<LineCutter::Line> LineCutter::rest() {
 namespace {
 
 // The UTF-8 byte order mark, with which Windows programs start a file.
-constexpr std::string_view kUtf8Mark = "\xEF\xBB\xBF";
+constexpr std::string_view kUtf8Bom = "\xEF\xBB\xBF";
 
 std::string position_text(std::string_view name, const FilePosition& position) {
   std::string text = fmt::format("{}:{}", name, position.position);
@@ -173,7 +173,7 @@ FollowedFile::FollowedFile(std::uint32_t number, TrackedFile tracked, LogFile fi
       file_(std::move(file)),
       reserved_position_(longest_position(tracked_.name)),
       input_(with_file(std::move(input), tracked_, reserved_position_)),
-      intake_(input_, tracked_.name),
+      record_builder_(input_, tracked_.name),
       cutter_(tracked_.position, {.raw = input_.raw}),
       lines_(rule),
       record_begin_(tracked_.position),
@@ -228,9 +228,9 @@ void FollowedFile::add_bytes(std::string_view bytes, Clock::time_point now,
   prefix_.add_from(file_, read_to());
   prefix_.add(bytes);
   tracked_.prefix = prefix_.value();
-  if (read_to() == 0 && bytes.starts_with(kUtf8Mark)) {
-    skip_to({.position = kUtf8Mark.size()});
-    bytes.remove_prefix(kUtf8Mark.size());
+  if (read_to() == 0 && bytes.starts_with(kUtf8Bom)) {
+    skip_to({.position = kUtf8Bom.size()});
+    bytes.remove_prefix(kUtf8Bom.size());
   }
   cutter_.add(bytes);
   age_ = {.is_new = caught_up_at_ && now - *caught_up_at_ < kNewFor,
@@ -312,7 +312,7 @@ void FollowedFile::take_joined(std::deque<FollowedRecord>& records) {
 void FollowedFile::add_record(const ingest::Item& item, const FilePosition& next,
                               std::deque<FollowedRecord>& records) {
   if (input_.format == ingest::InputFormat::kJson && is_blank(item.text)) return;
-  auto taken = intake_.take(item);
+  auto taken = record_builder_.take(item);
   // Only strict mode rejects input.
   CHECK(taken.has_value());
   has_other_text_ = has_other_text_ || taken->invalid_utf8;

@@ -204,7 +204,7 @@ class FollowedFile {
   // always fits.
   const std::string reserved_position_;
   ingest::InputOptions input_;
-  ingest::RecordBuilder intake_;
+  ingest::RecordBuilder record_builder_;
   PrefixHash prefix_;
   // The last time at which the content was compared or read.
   std::optional<Clock::time_point> compared_at_;

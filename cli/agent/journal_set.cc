@@ -151,7 +151,8 @@ Result<void> check_journal(const FollowOptions& options) {
     return fail(Errc::kNotFound, fmt::format("there is no journal in '{}'", directory));
   }
   return fail(Errc::kNotFound,
-              fmt::format("this machine has no journal in {} or {}; in a container, mount the host's journal and specify it with --journal-directory",
+              fmt::format("this machine has no journal in {} or {}; in a container, mount the "
+                          "host's journal and specify it with --journal-directory",
                           kDirectories[0], kDirectories[1]));
 }
 
@@ -159,7 +160,7 @@ JournalSet::JournalSet(JournalOptions options, Start start, Notify tell)
     : options_(std::move(options)),
       notify_(std::move(tell)),
       missing_(std::move(start.tracked_files)),
-      deps_("journal-" + random_digits()),
+      splitter_("journal-" + random_digits()),
       next_number_(kFirstNumber),
       skips_present_(start.from_end && missing_.empty()) {}
 
@@ -367,7 +368,7 @@ void JournalSet::add_records(Journal& journal, std::deque<FollowedRecord>& recor
   };
   while (const auto joined = journal.joiner.next()) {
     const Field position{.name = std::string(kPositionField), .value = position_text(joined->end)};
-    std::vector<Record> parts = journal_records(joined->entry, options_, position, deps_);
+    std::vector<Record> parts = journal_records(joined->entry, options_, position, splitter_);
     std::size_t left = parts.size();
     for (Record& record : parts) {
       // A record in parts is in the log once its last part is.

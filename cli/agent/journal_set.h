@@ -135,7 +135,7 @@ class JournalSet {
   std::vector<std::unique_ptr<Journal>> journals_;
   // The state of files that were not found.
   std::vector<TrackedJournal> missing_;
-  ingest::RecordSplitter deps_;
+  ingest::RecordSplitter splitter_;
   std::uint32_t next_number_;
   bool skips_present_;
   Volatile volatile_;

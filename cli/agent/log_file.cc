@@ -170,7 +170,7 @@ bool LogFile::begins_with(const LogFile& other) const {
 }
 
 FileContent LogFile::content() const {
-  constexpr std::array<std::pair<std::string_view, FileContent>, 6> kTrackedFiles = {
+  constexpr std::array<std::pair<std::string_view, FileContent>, 6> kMagicNumbers = {
       {{"\xFF\xFE", FileContent::kUtf16},
        {"\xFE\xFF", FileContent::kUtf16},
        {"LPKSHHRH", FileContent::kJournal},
@@ -180,8 +180,8 @@ FileContent LogFile::content() const {
   std::array<char, 8> first{};
   const std::string_view text(first.data(), read(0, first));
   const auto found = std::ranges::find_if(
-      kTrackedFiles, [&](const auto& tracked) { return text.starts_with(tracked.first); });
-  return found == kTrackedFiles.end() ? FileContent::kText : found->second;
+      kMagicNumbers, [&](const auto& tracked) { return text.starts_with(tracked.first); });
+  return found == kMagicNumbers.end() ? FileContent::kText : found->second;
 }
 
 bool LogFile::has_data_after(std::uint64_t position) const {

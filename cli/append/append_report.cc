@@ -162,7 +162,7 @@ std::string AppendReport::explain(const InputError& input_error, std::uint64_t a
                           : fmt::format("the {} records before it were appended", appended);
   if (position.item > 1) {
     text += fmt::format(". Correct it and {} (with the same flags)",
-                        position.how_to_go_on(options.stream));
+                        position.resume_hint(options.stream));
   } else if (std::error_code ignored; position.item == 0 && options.files.size() == 1 &&
                                       !std::filesystem::exists(position.file, ignored)) {
     text += fmt::format(
@@ -199,24 +199,24 @@ std::string AppendReport::explain_missing(const AppendStats::Counts& counts) con
   }
   const std::string text = fmt::format("{}. ", fmt::join(parts, "; "));
   if (counts.unknown.empty() && !counts.has_hole)
-    return text + go_on_from(counts.failed.front(), why);
+    return text + advise_resume_from(counts.failed.front(), why);
   // The user cannot resend items that are not listed.
   if (unknown.cut || failed.cut || counts.forgotten > 0) return text + say_what_is_appended(counts);
-  if (!counts.unknown.empty()) return text + look_first(counts, unknown.text);
+  if (!counts.unknown.empty()) return text + advise_check_first(counts, unknown.text);
   // With several shards, one may have accepted later records while another failed.
   return text + fmt::format("Append {} again{}", counts.failed.size() == 1 ? "it" : "them",
                             unread ? ", and then what was not read" : "");
 }
 
 // `first` and all items after it are missing.
-std::string AppendReport::go_on_from(const SentItem& first, const Error& why) const {
+std::string AppendReport::advise_resume_from(const SentItem& first, const Error& why) const {
   // The same command keeps failing until an operator repairs the group.
   const bool halted = why.code() == Errc::kHalted;
   const InputPosition position{
       .file = options.files.at(first.file), .item = first.item, .format = options.input.format};
   return fmt::format("{}, {} (with the same flags)",
                      halted ? "Once the group accepts appends again" : "To continue",
-                     position.how_to_go_on(options.stream)) +
+                     position.resume_hint(options.stream)) +
          then_files(std::span(options.files).subspan(first.file + 1));
 }
 
@@ -239,8 +239,8 @@ std::string AppendReport::say_what_is_appended(const AppendStats::Counts& counts
 }
 
 // `unknown` lists all items whose outcome is unknown.
-std::string AppendReport::look_first(const AppendStats::Counts& counts,
-                                     std::string_view unknown) const {
+std::string AppendReport::advise_check_first(const AppendStats::Counts& counts,
+                                             std::string_view unknown) const {
   const bool one = counts.unknown.size() == 1;
   std::string text = fmt::format("Check with 'logctl tail -n {} {}' {} {} {} there, and append ",
                                  counts.newest_unsure, options.stream, one ? "whether" : "which of",
@@ -293,7 +293,8 @@ void OutageMonitor::look(std::chrono::steady_clock::time_point now) {
   const AppendStats::Progress progress = stats_.progress();
   if (progress.first_error && !std::exchange(gave_up_, true)) {
     notify_(
-        fmt::format("a record could not be appended: {}; append continues, and lists the missing records on exit",
+        fmt::format("a record could not be appended: {}; append continues, and lists the missing "
+                    "records on exit",
                     progress.first_error->message()));
   }
   const bool advances = progress.acknowledged != acknowledged_;
@@ -332,11 +333,12 @@ void InputNotes::note(const ingest::RecordBuilder::Taken& taken, const InputPosi
   if (taken.warning) odd_.add(position, taken.warning->message());
   if (taken.unscaled) unscaled_.add(position, taken.unscaled->message());
   if (taken.invalid_utf8) {
-    other_text_.add(position, "searches do not match words with such characters; convert the input with iconv");
+    other_text_.add(
+        position, "searches do not match words with such characters; convert the input with iconv");
   }
   if (taken.cut) {
     cut_.add(position, "");
-    deps_ += taken.records.size();
+    part_count_ += taken.records.size();
   }
 }
 
@@ -362,7 +364,8 @@ std::vector<std::string> InputNotes::lines() const {
     lines.push_back(other_text_.text("with text that is not UTF-8, stored unchanged"));
   }
   if (cut_.count > 0) {
-    lines.push_back(cut_.text(fmt::format("over the record limit, stored in {} parts", deps_)));
+    lines.push_back(
+        cut_.text(fmt::format("over the record limit, stored in {} parts", part_count_)));
   }
   if (nul_bytes_ > 0) {
     const InputPosition& first = left_out_.first;

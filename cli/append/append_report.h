@@ -136,10 +136,10 @@ struct AppendReport {
   [[nodiscard]] std::string explain_missing(const AppendStats::Counts& counts) const;
 
  private:
-  [[nodiscard]] std::string go_on_from(const SentItem& first, const Error& why) const;
+  [[nodiscard]] std::string advise_resume_from(const SentItem& first, const Error& why) const;
   [[nodiscard]] std::string say_what_is_appended(const AppendStats::Counts& counts) const;
-  [[nodiscard]] std::string look_first(const AppendStats::Counts& counts,
-                                       std::string_view unknown) const;
+  [[nodiscard]] std::string advise_check_first(const AppendStats::Counts& counts,
+                                               std::string_view unknown) const;
 };
 
 // Reports the start of an outage, with its reason, and its end. Otherwise the user would see only
@@ -203,7 +203,7 @@ class InputNotes {
   Kind unscaled_;
   Kind other_text_;
   Kind cut_;
-  std::uint64_t deps_ = 0;
+  std::uint64_t part_count_ = 0;
   // Items in which NUL bytes were skipped.
   Kind left_out_;
   std::uint64_t nul_bytes_ = 0;

@@ -29,9 +29,11 @@ using Clock = std::chrono::steady_clock;
 // Checks that --expect-offset can succeed on a new stream. Otherwise the stream is not created.
 Result<void> check_new_shard(std::string_view stream, ShardNumber shard, std::uint64_t expected) {
   if (expected != 0) {
-    return fail(Errc::kOffsetMismatch,
-                fmt::format("stream '{}' does not exist: its next offset would be 0, not {}; nothing was appended",
-                            stream, expected));
+    return fail(
+        Errc::kOffsetMismatch,
+        fmt::format(
+            "stream '{}' does not exist: its next offset would be 0, not {}; nothing was appended",
+            stream, expected));
   }
   // The node chooses the default number of shards, so only shard 0 is certain to exist.
   if (shard != ShardNumber(0)) {
@@ -56,7 +58,8 @@ Result<std::size_t> ask_for_stream(Session& session, const AppendOptions& option
       return shards;
     }
     if (!told) {
-      session.terminal.status(fmt::format("append is waiting for a node: {}", shards.error().message()));
+      session.terminal.status(
+          fmt::format("append is waiting for a node: {}", shards.error().message()));
     }
     told = true;
   }
@@ -85,8 +88,8 @@ Result<std::size_t> open_stream(Session& session, const AppendOptions& options,
   }
   const auto created = session.client.create_stream(stream, {});
   if (created) return created->shards.size();
-  return explain(created.error(),
-                 {.what = fmt::format("nothing was appended: stream '{}'", stream), .done = "created"});
+  return explain(created.error(), {.what = fmt::format("nothing was appended: stream '{}'", stream),
+                                   .done = "created"});
 }
 
 Result<std::size_t> await_stream(Session& session, const AppendOptions& options,

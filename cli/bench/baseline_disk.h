@@ -29,7 +29,6 @@
 
 namespace lignum::cli {
 
-
 // How the baseline writes its files.
 enum class BaselineMode : std::uint8_t {
   kDirect,    // pre-written, O_DIRECT

@@ -71,7 +71,7 @@ class BaselineLoad {
     StartTimes gathering;
     // Full batches that cannot be sent yet.
     std::deque<Batch> closed;
-    std::size_t on_their_way = 0;
+    std::size_t in_flight_count = 0;
   };
   struct Sent {
     std::size_t shard = 0;
@@ -184,9 +184,9 @@ Result<void> BaselineLoad::close_batch(Shard& shard) {
 
 Result<void> BaselineLoad::pump(std::size_t shard_number) {
   Shard& shard = shards_[shard_number];
-  while (shard.on_their_way < kBenchWindow) {
+  while (shard.in_flight_count < kBenchWindow) {
     if (shard.closed.empty()) {
-      if (shard.builder.empty() || shard.on_their_way >= kBenchEagerBatches) break;
+      if (shard.builder.empty() || shard.in_flight_count >= kBenchEagerBatches) break;
       TRY(close_batch(shard));
     }
     Batch batch = std::move(shard.closed.front());
@@ -196,7 +196,7 @@ Result<void> BaselineLoad::pump(std::size_t shard_number) {
     request.mutable_append()->set_stream(shard_number);
     socket_.send(request, std::move(batch.bytes));
     sent_[next_request_++] = {.shard = shard_number, .started = std::move(batch.started)};
-    ++shard.on_their_way;
+    ++shard.in_flight_count;
   }
   return {};
 }
@@ -240,7 +240,7 @@ Result<void> BaselineLoad::on_ack(std::uint64_t request) {
   if (found == sent_.end()) return fail(Errc::kProtocol, "received a reply to an unknown request");
   const Sent sent = std::move(found->second);
   sent_.erase(found);
-  --shards_[sent.shard].on_their_way;
+  --shards_[sent.shard].in_flight_count;
   const auto now = BenchClock::now();
   outstanding_ -= sent.started.size();
   // With fewer records in flight than shards, rotate so that every shard gets load.

@@ -22,7 +22,6 @@
 
 namespace lignum::cli {
 
-
 // Owns a file descriptor.
 class Descriptor {
  public:

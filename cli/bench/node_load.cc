@@ -182,11 +182,11 @@ void AppendLoad::start_all() {
 void AppendLoad::go_on_until(BenchClock::time_point deadline, Schedule* schedule,
                              const std::atomic<bool>& interrupted) {
   // The interval of checks for an interruption.
-  constexpr std::chrono::milliseconds kGlance{50};
+  constexpr std::chrono::milliseconds kInterruptPollInterval{50};
   while (!interrupted) {
     const auto now = BenchClock::now();
     if (now >= deadline) return;
-    auto until = std::min(now + kGlance, deadline);
+    auto until = std::min(now + kInterruptPollInterval, deadline);
     if (schedule != nullptr) {
       start_due(*schedule, now);
       until = std::min(until, schedule->due(schedule->next()));
@@ -276,7 +276,7 @@ namespace {
 
 constexpr std::chrono::milliseconds kTimeout{1000};
 // Checks for an interruption only once per this many items, to keep the loop fast.
-constexpr std::uint64_t kGlanceEvery = 4096;
+constexpr std::uint64_t kInterruptCheckEvery = 4096;
 
 Result<void> for_each_record(Client& client, const std::string& stream,
                              const std::atomic<bool>& interrupted,
@@ -295,7 +295,8 @@ Result<void> for_each_record(Client& client, const std::string& stream,
     } else if (interrupted) {
       return fail(Errc::kCancelled, "interrupted");
     }
-    if (items % kGlanceEvery == 0 && interrupted) return fail(Errc::kCancelled, "interrupted");
+    if (items % kInterruptCheckEvery == 0 && interrupted)
+      return fail(Errc::kCancelled, "interrupted");
   }
 }
 

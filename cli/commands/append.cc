@@ -76,10 +76,10 @@ After the first Ctrl-C, it still reads to the end of the input.)";
 }  // namespace
 
 void JoinArguments::declare(CLI::App& command, const std::string& usual) {
-  command.add_option(
-      "--multiline", multiline,
-      "auto: join stack traces and indented lines to the preceding line; off: one record per line [" +
-          usual + "]");
+  command.add_option("--multiline", multiline,
+                     "auto: join stack traces and indented lines to the preceding line; off: one "
+                     "record per line [" +
+                         usual + "]");
   command.add_option("--record-starts", record_starts,
                      "A record starts at each line that matches this RE2 pattern: '^\\d{4}-'");
 }
@@ -124,8 +124,8 @@ Result<void> append_tuning(const AppendArguments& arguments, AppendOptions& opti
     constexpr std::size_t kMost = kBatchBytesMax - kRecordBytesMax;
     if (bytes < 1 || bytes > kMost) {
       return fail(Errc::kInvalidArgument,
-                  fmt::format("--batch: '{}' is out of range (1 byte to {})",
-                              *arguments.batch, human_bytes(kMost)));
+                  fmt::format("--batch: '{}' is out of range (1 byte to {})", *arguments.batch,
+                              human_bytes(kMost)));
     }
     options.batch_bytes = bytes;
   }
@@ -266,8 +266,9 @@ void AppendArguments::declare_flags(CLI::App* command) {
       ->expected(1)
       ->take_all()
       ->allow_extra_args(false);
-  command->add_flag("--raw", options.input.raw,
-                    "Store lines verbatim: do not detect levels, timestamps or container log formats");
+  command->add_flag(
+      "--raw", options.input.raw,
+      "Store lines verbatim: do not detect levels, timestamps or container log formats");
   command->add_option("--levels", levels,
                       "Scale of numeric levels: pino, python, syslog or otel [auto-detected]");
   command->add_option("--level-field", level_field,
@@ -347,7 +348,9 @@ std::size_t bytes_of(const Record& record) {
 class BatchInput {
  public:
   BatchInput(const AppendOptions& options, const std::atomic<bool>& interrupted)
-      : options_(options), interrupted_(interrupted), intake_(options.input, writer_name()) {}
+      : options_(options),
+        interrupted_(interrupted),
+        record_builder_(options.input, writer_name()) {}
 
   // Reads all records of a file. After an interruption they are incomplete.
   Result<void> read(const std::string& file) {
@@ -365,14 +368,14 @@ class BatchInput {
     const auto position = [&](std::size_t item) {
       return InputPosition{.file = file, .item = item, .format = options_.input.format};
     };
-    intake_.next_file();
+    record_builder_.next_file();
     for (;;) {
       const auto next = joined.next();
       if (interrupted_.load()) return {};
       if (!next) return located(position(joined.next_number()), next.error());
       const auto& item = *next;
       if (!item) break;
-      auto taken = intake_.take(*item);
+      auto taken = record_builder_.take(*item);
       if (!taken) return located(position(joined.number()), taken.error());
       notes_.note(*taken, position(joined.number()));
       if (const auto added = add(std::move(taken->records)); !added) {
@@ -410,7 +413,7 @@ class BatchInput {
 
   const AppendOptions& options_;
   const std::atomic<bool>& interrupted_;
-  ingest::RecordBuilder intake_;
+  ingest::RecordBuilder record_builder_;
   InputNotes notes_;
   std::vector<Record> records_;
   // Excludes the batch overhead.
@@ -447,9 +450,11 @@ Outcome append_batch(Session& session, const AppendOptions& options, Offset expe
     return fail(Errc::kTooLarge, why + "; nothing was appended");
   }
   if (!ack && ack.error().outcome_unknown()) {
-    return fail(Errc::kUnknownOutcome,
-                fmt::format("the batch may or may not have been appended: {}. You can safely repeat the command: it appends only if offset {} is still the next one",
-                            ack.error().message(), expected.value()));
+    return fail(
+        Errc::kUnknownOutcome,
+        fmt::format("the batch may or may not have been appended: {}. You can safely repeat the "
+                    "command: it appends only if offset {} is still the next one",
+                    ack.error().message(), expected.value()));
   }
   if (!ack) return fail(ack.error().code(), ack.error().message() + "; nothing was appended");
   if (options.json_acks) session.terminal.data(ack_json(name.stream, *ack, std::nullopt));
@@ -500,7 +505,7 @@ class Appender final : AppendListener {
         options_(options),
         report_{.options = options, .shards = shards, .unread = std::nullopt},
         output_(session.terminal),
-        intake_(options.input, writer_name()) {
+        record_builder_(options.input, writer_name()) {
     if (options.from_pipe) {
       watch_ = std::make_unique<OutageMonitor>(
           session.client, stats_, [this](const std::string& text) { output_.status(text); });
@@ -514,7 +519,7 @@ class Appender final : AppendListener {
     // A signal interrupts the wait for the writer of a pipe.
     if (session_.interrupted.load()) return std::nullopt;
     if (!opened) return InputError{.position = position(file, 0), .error = opened.error()};
-    fetch_login_info(input);
+    explain_typed_input(input);
     input.stop_when(session_.interrupted);
     ReadAhead nothing_yet(input);
     return append_input(file, input, nothing_yet);
@@ -528,7 +533,7 @@ class Appender final : AppendListener {
         {.format = options_.input.format,
          .strict = ingest::is_strict(options_.input),
          .raw = options_.input.raw});
-    intake_.next_file();
+    record_builder_.next_file();
     JoinedItems joined(items, options_.rule);
     input.report_silence(options_.rule.kind != JoinRule::Kind::kOff || options_.rule.containers);
     auto input_error = append_items(file, joined);
@@ -613,7 +618,7 @@ class Appender final : AppendListener {
 
   // Returns kCancelled after an interruption.
   Result<void> append_item(const ingest::Item& item, std::size_t file, const JoinedItems& items) {
-    TRY_ASSIGN(taken, intake_.take(item));
+    TRY_ASSIGN(taken, record_builder_.take(item));
     notes_.note(taken, position(file, items.number()));
     tell_progress();
     for (const Record& record : taken.records) {
@@ -636,7 +641,7 @@ class Appender final : AppendListener {
   [[nodiscard]] bool gives_up() { return !options_.from_pipe && stats_.broken(); }
 
   // If the input is a terminal, explains how to end it.
-  void fetch_login_info(const InputFile& input) {
+  void explain_typed_input(const InputFile& input) {
     typed_ = input.is_terminal();
     // Takes the lock, because acknowledgements of the previous file may still be printed.
     if (typed_) output_.status("appending each line that you type; press Ctrl-D to finish");
@@ -722,7 +727,7 @@ class Appender final : AppendListener {
   const AppendOptions& options_;
   AppendReport report_;
   Output output_;
-  ingest::RecordBuilder intake_;
+  ingest::RecordBuilder record_builder_;
   InputNotes notes_;
   std::chrono::steady_clock::time_point told_;
   // The input is a terminal.

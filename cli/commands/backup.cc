@@ -144,7 +144,8 @@ Result<std::unique_ptr<storage::ObjectStore>> open_for_reading(
 Result<net::BackupKeys> keys_for_reading(const GlobalOptions& global, const BackupReadKeys& given) {
   if (!std::ranges::all_of(given.clusters, net::is_public_key)) {
     return fail(Errc::kInvalidArgument,
-                "--cluster-key needs a cluster's public key: the 43 characters after the last '/' of a connection string");
+                "--cluster-key needs a cluster's public key: the 43 characters after the last '/' "
+                "of a connection string");
   }
   TRY_ASSIGN(encryption, net::read_backup_keys(given.key_file));
   net::BackupKeys keys{.clusters = given.clusters, .encryption = std::move(encryption)};
@@ -436,7 +437,8 @@ Result<ExitCode> run_backup_verify(Terminal& terminal, const GlobalOptions& glob
   }
   if (!found->corruption.empty()) {
     terminal.status(
-        "delete the corrupt files, except archived ones, and create a new backup; it copies the records again if the cluster still has them");
+        "delete the corrupt files, except archived ones, and create a new backup; it copies the "
+        "records again if the cluster still has them");
   }
   if (!found->corruption.empty() || !found->unverified.empty()) return ExitCode::kLocal;
   return found->incomplete.empty() ? ExitCode::kOk : ExitCode::kUnhealthy;
@@ -512,16 +514,13 @@ void BackupArguments::declare(CLI::App& app) {
   backup->footer(kBackupHelp);
   const auto add_command = [&](const char* name, const char* help) {
     CLI::App* activity = backup->add_subcommand(name, help);
-    activity
-        ->add_option("URL", url,
-                     "Backup location: an existing directory, or s3://BUCKET/PATH")
+    activity->add_option("URL", url, "Backup location: an existing directory, or s3://BUCKET/PATH")
         ->required();
     return activity;
   };
   CLI::App* create = add_command("create", "Create an incremental backup");
   create->add_option("--rate", rate, "Maximum read rate, or 'unlimited' [20MiB/s]");
-  create->add_option("--keep", keep,
-                     "Afterwards, delete backups older than this, such as 30d");
+  create->add_option("--keep", keep, "Afterwards, delete backups older than this, such as 30d");
   for (CLI::App* activity :
        {create, add_command("ls", "List backups with their time, size and state"),
         add_command("verify", "Read every backup and check that it can be restored")}) {
@@ -538,7 +537,8 @@ void BackupArguments::declare(CLI::App& app) {
   }
   backup->add_subcommand("key", "Print a new key for encrypting backups");
   CLI::App* remove = add_command("rm", "Delete all backups of one cluster");
-  remove->add_option("CLUSTER", cluster, "The cluster ID, as shown by 'logctl backup ls'")->required();
+  remove->add_option("CLUSTER", cluster, "The cluster ID, as shown by 'logctl backup ls'")
+      ->required();
   remove->add_flag("-y,--yes", yes, "Do not ask for confirmation");
 }
 

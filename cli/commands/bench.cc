@@ -168,9 +168,8 @@ void BenchArguments::declare(CLI::App& app) {
       bench->add_subcommand("append", "Measure the throughput and latency of appends");
   declare_matrix(*append_command, append_matrix, "--groups",
                  "Raft groups to spread the load over, or a list [1]");
-  append_command->add_option(
-      "--stream", append.stream,
-      "Append to this stream and keep it [temporary streams]");
+  append_command->add_option("--stream", append.stream,
+                             "Append to this stream and keep it [temporary streams]");
   append_command->add_option("--direct-dir", append.direct_dir,
                              "Directory for the baseline's files [next to the node's data]");
   append_command->add_flag("--no-limit", no_baseline, "Skip the baseline");
@@ -219,7 +218,8 @@ Result<BenchReadOptions> BenchArguments::read_options() const {
   TRY_ASSIGN(repeat, flag_value("--repeat", parse_count(read_repeat)));
   options.repeat = repeat;
   if (options.repeat < 1 || options.repeat > kRepeatMax) {
-    return fail(Errc::kInvalidArgument, fmt::format("--repeat must be between 1 and {}", kRepeatMax));
+    return fail(Errc::kInvalidArgument,
+                fmt::format("--repeat must be between 1 and {}", kRepeatMax));
   }
   TRY_ASSIGN(format, parse_list_format(read_output));
   options.format = format;
@@ -348,15 +348,14 @@ Result<void> check_matrix(const BenchMatrix& matrix) {
     constexpr std::size_t kOverhead = 64;
     if (bytes < BenchValue::kBytesMin || bytes > kBenchRecordBytesMax - kOverhead) {
       return fail(Errc::kInvalidArgument,
-                  fmt::format("--size {} is out of range ({} bytes to just below 1MiB)",
-                              bytes, BenchValue::kBytesMin));
+                  fmt::format("--size {} is out of range ({} bytes to just below 1MiB)", bytes,
+                              BenchValue::kBytesMin));
     }
   }
   for (const std::size_t window : matrix.in_flight) {
     if (window < 1 || window > kInFlightMax) {
       return fail(Errc::kInvalidArgument,
-                  fmt::format("--in-flight {} is out of range (1 to {})", window,
-                              kInFlightMax));
+                  fmt::format("--in-flight {} is out of range (1 to {})", window, kInFlightMax));
     }
   }
   for (const std::size_t groups : matrix.groups) {
@@ -367,7 +366,8 @@ Result<void> check_matrix(const BenchMatrix& matrix) {
     }
   }
   if (matrix.repeat < 1 || matrix.repeat > kRepeatMax) {
-    return fail(Errc::kInvalidArgument, fmt::format("--repeat must be between 1 and {}", kRepeatMax));
+    return fail(Errc::kInvalidArgument,
+                fmt::format("--repeat must be between 1 and {}", kRepeatMax));
   }
   if (matrix.duration <= std::chrono::milliseconds(0)) {
     return fail(Errc::kInvalidArgument, "--duration must be more than 0");
@@ -417,7 +417,9 @@ Result<ExitCode> run_bench_append(Client& client, Terminal& terminal, const std:
     where = "baseline in " + directory;
     if (!options.direct_dir && !beside_data(endpoint, stat)) {
       terminal.error(
-          fmt::format("warning: the baseline is measured in {}, but the node's data is in {}. If these are different disks, the results are not comparable: choose a directory on the node's disk with --direct-dir",
+          fmt::format("warning: the baseline is measured in {}, but the node's data is in {}. If "
+                      "these are different disks, the results are not comparable: choose a "
+                      "directory on the node's disk with --direct-dir",
                       directory, stat.data_directory));
     }
   }

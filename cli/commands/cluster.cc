@@ -367,7 +367,8 @@ Result<ExitCode> run_cluster_key(Terminal& terminal, const AccessFlags& flags,
                                  const ClusterKeyOptions& options) {
   if (!flags.token_file) {
     return fail(Errc::kInvalidArgument,
-                "add --token-file: the key is derived from the file 'token' in the data directory of a node, such as /var/lib/lignum/token");
+                "add --token-file: the key is derived from the file 'token' in the data directory "
+                "of a node, such as /var/lib/lignum/token");
   }
   AccessFlags token;
   token.token_file = flags.token_file;
@@ -390,8 +391,8 @@ class ClusterCommand final : public Command {
     CLI::App* cluster = app.add_subcommand("cluster", "Show the state and the keys of the cluster");
     cluster->require_subcommand(1);
     cluster->footer(kClusterHelp);
-    CLI::App* status = cluster->add_subcommand(
-        "status", "Show the nodes, leaders and failure tolerance");
+    CLI::App* status =
+        cluster->add_subcommand("status", "Show the nodes, leaders and failure tolerance");
     status->add_flag("-w,--watch", watch_, "Refresh every second until Ctrl-C");
     status->add_option("-o,--output", output_, "table or json [table]");
     cluster->add_subcommand("watch", "Print a line for each change, until Ctrl-C")
@@ -409,7 +410,8 @@ class ClusterCommand final : public Command {
       return with_client(run_cluster_watch, ClusterWatchOptions{.format = format});
     if (name == "token") {
       return fail(Errc::kInvalidArgument,
-                  "nodes do not disclose the cluster's token: copy the file 'token' from the data directory of a node, such as /var/lib/lignum/token");
+                  "nodes do not disclose the cluster's token: copy the file 'token' from the data "
+                  "directory of a node, such as /var/lib/lignum/token");
     }
     if (name == "certificate") return print_cluster_key(ClusterKey::kCertificate);
     if (name == "key") return print_cluster_key(ClusterKey::kPublicKey);

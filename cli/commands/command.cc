@@ -24,9 +24,9 @@ std::unexpected<Error> connection_error(const Error& error, const ClusterAccess&
     return fail(code, fmt::format("{} ({})", error.message(), access.source));
   }
   if (code != Errc::kUnavailable) return std::unexpected(error);
-  return fail(code,
-              error.message() +
-                  "; is logd running? If the cluster has other nodes, specify them with --endpoints");
+  return fail(
+      code, error.message() +
+                "; is logd running? If the cluster has other nodes, specify them with --endpoints");
 }
 
 }  // namespace

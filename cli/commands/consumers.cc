@@ -323,7 +323,8 @@ Outcome run_consumers_list(Session& session, const ConsumersListOptions& options
     }
   } else if (groups.empty()) {
     if (!list.missing) {
-      session.terminal.status("no consumer groups, or none on which you have the permission 'group'");
+      session.terminal.status(
+          "no consumer groups, or none on which you have the permission 'group'");
     }
   } else {
     Table table({"CONSUMER GROUP", "STATE", "MEMBERS", "LAG", "LAG TIME", "STREAMS"});

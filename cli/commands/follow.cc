@@ -86,8 +86,7 @@ void FollowArguments::declare(CLI::App& app) {
   append.declare_flags(command);
   for (const char* flag : kOnlyForAppend) command->remove_option(command->get_option(flag));
   append.join.declare(*command, "auto");
-  command->add_flag("--journal", from_journal,
-                    "Also read the systemd journal; files are optional");
+  command->add_flag("--journal", from_journal, "Also read the systemd journal; files are optional");
   command->add_option("--journal-directory", journal.directory,
                       "Read the journal in this directory and its subdirectories [system journal]");
   command
@@ -127,9 +126,9 @@ Result<FollowOptions> follow_options(const FollowArguments& arguments) {
   options.stream = arguments.positionals.back();
   TRY_ASSIGN(name, parse_shard_name(options.stream));
   if (name.shard || options.stream.find('/') != std::string::npos) {
-    return fail(Errc::kInvalidArgument,
-                fmt::format("'{}' is not a stream; the last argument must be the stream: logctl follow FILE... STREAM",
-                            options.stream));
+    return fail(Errc::kInvalidArgument, fmt::format("'{}' is not a stream; the last argument must "
+                                                    "be the stream: logctl follow FILE... STREAM",
+                                                    options.stream));
   }
   for (std::size_t i = 0; i + 1 < arguments.positionals.size(); ++i) {
     if (arguments.positionals[i] == "-") {

@@ -77,7 +77,8 @@ class EchoGuard {
 Result<ConnectionString> ask_login(Terminal& terminal, const AccessFlags& flags) {
   if (flags.token_file) {
     return fail(Errc::kInvalidArgument,
-                "cannot log in with the cluster token; 'logctl --token-file FILE users add NAME --admin' prints a connection string");
+                "cannot log in with the cluster token; 'logctl --token-file FILE users add NAME "
+                "--admin' prints a connection string");
   }
   if (flags.login_file) return read_login_file(*flags.login_file);
   std::string text;
@@ -247,7 +248,8 @@ Outcome run_whoami(Session& session) {
 class LoginCommand final : public Command {
  public:
   void declare(CLI::App& app) override {
-    CLI::App* login = app.add_subcommand("login", "Log in with a connection string from 'users add'");
+    CLI::App* login =
+        app.add_subcommand("login", "Log in with a connection string from 'users add'");
     login->add_option("CONTEXT", context_, "A name for the cluster [the current context]");
     login->footer(kLoginHelp);
     CLI::App* logout = app.add_subcommand("logout", "Remove a login from this machine");

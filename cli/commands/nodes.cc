@@ -221,7 +221,8 @@ class NodesCommand final : public Command {
           std::pair("undrain", "Allow replicas on a drained node again"),
           std::pair("remove", "Remove a stopped node from the cluster")}) {
       CLI::App* change = node->add_subcommand(name, help);
-      change->add_option("NODE", node_, "The node ID, as shown by 'logctl cluster status'")->required();
+      change->add_option("NODE", node_, "The node ID, as shown by 'logctl cluster status'")
+          ->required();
       if (std::string_view(name) == "undrain") continue;
       change->add_flag("--dry-run", dry_run_, "Only print which replicas would move");
     }

@@ -239,7 +239,8 @@ Result<void> split_positionals(const std::vector<std::string>& arguments, ReadOp
 
 std::unexpected<Error> offset_without_shard(std::string_view flag) {
   return fail(Errc::kInvalidArgument,
-              fmt::format("{}: an offset needs STREAM/SHARD, because offsets are per shard; a time is written like 5m (ago) or 2026-11-23T10:00:00Z",
+              fmt::format("{}: an offset needs STREAM/SHARD, because offsets are per shard; a time "
+                          "is written like 5m (ago) or 2026-11-23T10:00:00Z",
                           flag));
 }
 
@@ -279,7 +280,8 @@ Result<void> end_at(TimeUs until, TimeUs now, const ReadArguments& arguments,
                     ReadOptions& options) {
   const bool has_since = options.start.kind == TailStart::Kind::kTime;
   if (has_since && until < options.start.time) {
-    return fail(Errc::kInvalidArgument, "the end time is before the start time; swap the two times");
+    return fail(Errc::kInvalidArgument,
+                "the end time is before the start time; swap the two times");
   }
   if (until == now) {
     options.follow = false;
@@ -417,7 +419,8 @@ void ReadArguments::declare(CLI::App& app) {
       is_tail ? "Start with the last N records, or all [10]" : "Stop after N records");
   command.add_option("-S,--since", since, "Only records from this time on");
   command.add_option("-U,--until", until, "Only records before this time");
-  command.add_option("--by", by, "The time that --since and --until compare: event or append [event]");
+  command.add_option("--by", by,
+                     "The time that --since and --until compare: event or append [event]");
   command.add_option("--from", from,
                      "Start at this offset (STREAM/SHARD) or time, or at start or end");
   filters.declare(command);

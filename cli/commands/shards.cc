@@ -266,7 +266,8 @@ Outcome run_shards_move(Session& session, const ShardsMoveOptions& options) {
                         1, std::chrono::ceil<std::chrono::milliseconds>(done->paused).count())));
   } else if (done->withdrawn) {
     session.terminal.status(
-        fmt::format("the planned move of {} is canceled. If it has already started, it will complete: see 'logctl shards ls {}'",
+        fmt::format("the planned move of {} is canceled. If it has already started, it will "
+                    "complete: see 'logctl shards ls {}'",
                     name, options.stream));
   } else {
     session.terminal.status(fmt::format("{} is in group {} already", name, options.to.value()));
@@ -319,11 +320,9 @@ void ShardArguments::declare(CLI::App& app) {
   move->add_option("SHARD", stream, "The shard, as STREAM/SHARD")->required();
   move->add_option("--to", to, "The ID of the target group")->required();
   move->footer(kShardsMoveHelp);
-  CLI::App* balance =
-      app.add_subcommand("balance", "Show or control automatic rebalancing");
+  CLI::App* balance = app.add_subcommand("balance", "Show or control automatic rebalancing");
   balance->add_option("STATE", state, "Turn rebalancing on or off");
-  balance->add_flag("--dry-run", dry_run,
-                    "Show all planned moves, even while rebalancing is off");
+  balance->add_flag("--dry-run", dry_run, "Show all planned moves, even while rebalancing is off");
   balance->footer(kBalanceHelp);
   for (CLI::App* command : {list, balance})
     command->add_option("-o,--output", output, "table or json [table]");

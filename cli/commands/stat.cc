@@ -94,7 +94,8 @@ std::string disk_line(const NodeStat& stat) {
     line += fmt::format(", {} of it search indexes", human_bytes(all.search_index_bytes));
   const std::uint64_t saved = all.log_bytes + all.search_index_bytes - all.disk_bytes;
   if (saved > 0) {
-    line += fmt::format("; compression saves {} of {}", human_bytes(saved), human_bytes(all.log_bytes));
+    line +=
+        fmt::format("; compression saves {} of {}", human_bytes(saved), human_bytes(all.log_bytes));
   }
   if (all.waiting_segments > 0) {
     line += fmt::format("; {} segment{} for an idle CPU", all.waiting_segments,
@@ -183,8 +184,8 @@ Outcome run_stat(Session& session, const StatOptions& options) {
       human_bytes(stat.resident_bytes), std::chrono::duration<double>(stat.cpu).count(),
       stat.connections, stat.connections == 1 ? "" : "s", stat.appended_records,
       human_bytes(stat.appended_bytes));
-  Table table({"GROUP", "ROLE", "TERM", "COMMIT", "APPLIED", "LOG", "SEGMENTS", "DISK", "UNCOMPRESSED",
-               "LIVE", "SHARDS", "STATE"});
+  Table table({"GROUP", "ROLE", "TERM", "COMMIT", "APPLIED", "LOG", "SEGMENTS", "DISK",
+               "UNCOMPRESSED", "LIVE", "SHARDS", "STATE"});
   for (const NodeGroupStat& group : stat.groups) {
     table.add({std::to_string(group.group.value()), group.role, std::to_string(group.term.value()),
                std::to_string(group.commit.value()), std::to_string(group.applied.value()),

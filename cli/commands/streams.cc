@@ -149,9 +149,10 @@ std::string describe_delete(const StreamDescription& stream) {
   if (silent.empty()) {
     return start + fmt::format("its {} record{}", records, records == 1 ? "" : "s");
   }
-  return start + fmt::format(
-                     "all its records; their number is unknown, because shard{} {} cannot be reached now",
-                     silent.size() == 1 ? "" : "s", fmt::join(silent, ", "));
+  return start +
+         fmt::format(
+             "all its records; their number is unknown, because shard{} {} cannot be reached now",
+             silent.size() == 1 ? "" : "s", fmt::join(silent, ", "));
 }
 
 // Formats a retention losslessly, in the syntax of the flag.
@@ -262,7 +263,8 @@ Outcome run_streams_list(Session& session, const StreamsListOptions& options) {
   Table table({"STREAM", "SHARDS", "RECORDS", "SIZE", "RETENTION", "CREATED"});
   if (!streams.empty() && streams.front().unconfirmed) {
     session.terminal.status(
-        "this list may be out of date: the node cannot reach the metadata leader; see 'logctl cluster status'");
+        "this list may be out of date: the node cannot reach the metadata leader; see 'logctl "
+        "cluster status'");
   }
   session.client.measure_streams(streams);
   for (const StreamDescription& stream : streams) {
@@ -359,7 +361,8 @@ Result<std::vector<Cut>> cuts_of(const StreamDescription& stream, const ShardNam
     if (shard.unavailable) {
       if (name.shard) return std::unexpected(*shard.unavailable);
       return fail(shard.unavailable->code(),
-                  fmt::format("shard {} cannot be reached: {}; nothing was deleted. Trim the others one by one, as {}/0",
+                  fmt::format("shard {} cannot be reached: {}; nothing was deleted. Trim the "
+                              "others one by one, as {}/0",
                               shard.number.value(), shard.unavailable->message(), stream.name));
     }
     cuts.push_back(
@@ -426,7 +429,8 @@ Outcome run_streams_trim(Session& session, const StreamsTrimOptions& options) {
   TRY_ASSIGN(name, parse_shard_name(options.stream));
   if (!name.shard && !options.before_time) {
     return fail(Errc::kInvalidArgument,
-                "trim needs STREAM/SHARD, because offsets are per shard; a time, such as 7d, trims all shards");
+                "trim needs STREAM/SHARD, because offsets are per shard; a time, such as 7d, trims "
+                "all shards");
   }
   TRY_ASSIGN(stream, session.client.describe_stream(name.stream));
   TRY_ASSIGN(cuts, cuts_of(stream, name));

@@ -182,10 +182,11 @@ Outcome tell_key(Session& session, const std::string& user, const NewKey& made) 
   }
   if (line.endpoints.empty()) line.endpoints = session.global.access.endpoints;
   session.terminal.data(format_connection_string(line) + "\n");
-  session.terminal.status(fmt::format(
-      "The connection string of {} is secret and will not be shown again.\n"
-"Paste it into 'logctl login', pass it to the client library, or set LOGCTL_LOGIN for logctl.",
-      user));
+  session.terminal.status(
+      fmt::format("The connection string of {} is secret and will not be shown again.\n"
+                  "Paste it into 'logctl login', pass it to the client library, or set "
+                  "LOGCTL_LOGIN for logctl.",
+                  user));
   return ExitCode::kOk;
 }
 
@@ -260,7 +261,9 @@ std::string_view first_user_notice(Session& session) {
   if (!stat || !stat->insecure) {
     return "All clients must now authenticate to this cluster. Log in with 'logctl login'.";
   }
-  return "The nodes still accept unauthenticated clients, because they run with --insecure. Give each program its connection string, then restart the nodes without that flag (docs/operating/cluster.md).";
+  return "The nodes still accept unauthenticated clients, because they run with --insecure. Give "
+         "each program its connection string, then restart the nodes without that flag "
+         "(docs/operating/cluster.md).";
 }
 
 Outcome run_users_add(Session& session, const UsersAddOptions& options) {
@@ -412,14 +415,16 @@ Result<AccessRule> parse_rule(std::string_view text) {
     return AccessRule{.permission = permission, .names = std::string(text.substr(names))};
   }
   const auto nearest = is_known ? std::nullopt : closest_match(permission, known);
-  return fail(Errc::kInvalidArgument,
-              fmt::format("--revoke: '{}' is not a permission followed by names, like 'read app-*'{}", text,
-                          nearest ? fmt::format("; did you mean '{}'?", *nearest) : ""));
+  return fail(
+      Errc::kInvalidArgument,
+      fmt::format("--revoke: '{}' is not a permission followed by names, like 'read app-*'{}", text,
+                  nearest ? fmt::format("; did you mean '{}'?", *nearest) : ""));
 }
 
 void declare_settings(CLI::App* command, UserArguments& arguments) {
   command->add_option("USER", arguments.user, "The name of the user")->required();
-  command->add_flag("--admin", arguments.admin, "Allow all operations on all streams, and managing users");
+  command->add_flag("--admin", arguments.admin,
+                    "Allow all operations on all streams, and managing users");
   const auto rule = [command](const char* flag, std::vector<std::string>& names, const char* help) {
     command->add_option(flag, names, help)->expected(1)->allow_extra_args(false)->take_all();
   };
@@ -429,7 +434,8 @@ void declare_settings(CLI::App* command, UserArguments& arguments) {
   rule("--group", arguments.group, "Use, reposition and delete these Kafka consumer groups");
   command->add_option("--write-rate", arguments.write_rate,
                       "Write quota per node, such as 10MiB/s, or 'unlimited'");
-  command->add_option("--read-rate", arguments.read_rate, "Read quota per node, such as 10MiB/s, or 'unlimited'");
+  command->add_option("--read-rate", arguments.read_rate,
+                      "Read quota per node, such as 10MiB/s, or 'unlimited'");
   command->add_option("--search-cpu", arguments.search_cpu,
                       "CPU for searches on each node: 50% (of a core), or 'unlimited'");
   command->add_option("--max-shards", arguments.max_shards,
@@ -489,7 +495,8 @@ Result<Action> prepare_set(const UserArguments& arguments, UserSettings settings
                        options.settings.search_cpu || options.settings.max_shards;
   if (changes) return with_client(run_users_set, options);
   return fail(Errc::kInvalidArgument,
-              "nothing to change: add a permission (--read, --write, --manage, --group, --admin), --revoke or a quota");
+              "nothing to change: add a permission (--read, --write, --manage, --group, --admin), "
+              "--revoke or a quota");
 }
 
 Result<Action> prepare_key(const CLI::App& key, const UserArguments& arguments) {

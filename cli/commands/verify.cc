@@ -139,14 +139,15 @@ class Printer final : public storage::VerifyVisitor {
       location = fmt::format(" byte {}", finding.byte);
       if (finding.bytes != 0) location += fmt::format(" ({} bytes)", finding.bytes);
     }
-    terminal_.data(fmt::format("{:10} {}{}: {}\n{:11}{}\n", storage::finding_kind_name(finding.kind),
-                               visible(finding.path), location, visible(finding.what), "",
-                               visible(finding.meaning)));
+    terminal_.data(fmt::format("{:10} {}{}: {}\n{:11}{}\n",
+                               storage::finding_kind_name(finding.kind), visible(finding.path),
+                               location, visible(finding.what), "", visible(finding.meaning)));
   }
 
   static std::string verdict(const VerifyTotals& totals) {
     const std::uint64_t corruption = totals.count(FindingKind::kCorruption);
-    if (corruption != 0) return "CORRUPTION found in " + counted(corruption, "location", "locations");
+    if (corruption != 0)
+      return "CORRUPTION found in " + counted(corruption, "location", "locations");
     std::string text = "no corruption found";
     if (totals.count(FindingKind::kTorn) != 0) {
       text += "; a crash left a torn write, which logd truncates at its next start";

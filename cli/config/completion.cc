@@ -167,8 +167,9 @@ Result<std::string> completion_script(std::string_view shell) {
   if (shell == "bash") return std::string(kBash);
   if (shell == "zsh") return std::string(kZsh);
   if (shell == "fish") return std::string(kFish);
-  return fail(Errc::kInvalidArgument,
-              fmt::format("no completion for '{}'; the supported shells are bash, zsh and fish", shell));
+  return fail(
+      Errc::kInvalidArgument,
+      fmt::format("no completion for '{}'; the supported shells are bash, zsh and fish", shell));
 }
 
 }  // namespace lignum::cli

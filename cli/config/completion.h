@@ -15,7 +15,6 @@ class App;
 
 namespace lignum::cli {
 
-
 // Returns the matching command names, flag names, and values of enumerated flags.
 [[nodiscard]] std::vector<std::string> completions_at_end(
     const CLI::App& app, const std::vector<std::string>& arguments);

@@ -129,7 +129,8 @@ namespace {
 
 std::unexpected<Error> corrupt(const std::string& path, std::string_view what) {
   return fail(Errc::kCorrupt,
-              fmt::format("cursor file '{}' is corrupt: {}; remove it to start without a cursor, or write the line from --show-cursor into it",
+              fmt::format("cursor file '{}' is corrupt: {}; remove it to start without a cursor, "
+                          "or write the line from --show-cursor into it",
                           path, what));
 }
 

@@ -117,7 +117,7 @@ std::string InputPosition::describe() const {
   return item == 0 ? std::string(name) : fmt::format("{}: {} {}", name, item_name(format), item);
 }
 
-std::string InputPosition::how_to_go_on(std::string_view stream) const {
+std::string InputPosition::resume_hint(std::string_view stream) const {
   if (file == "-") {
     return fmt::format("append your input again from {} {} on", item_name(format), item);
   }

@@ -78,7 +78,7 @@ struct InputPosition {
   [[nodiscard]] std::string describe() const;
   // Says how to append the rest to `stream`, from this item on: a command for a file, a sentence
   // for standard input.
-  [[nodiscard]] std::string how_to_go_on(std::string_view stream) const;
+  [[nodiscard]] std::string resume_hint(std::string_view stream) const;
 };
 
 // Buffers the input from a pipe until a node is reachable, so that the writer does not block.

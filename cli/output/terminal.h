@@ -25,7 +25,6 @@ enum class ListFormat : std::uint8_t { kTable, kJson };
               "-o takes table or json here, not '" + std::string(name) + "'");
 }
 
-
 enum class ColorChoice : unsigned char { kAuto, kAlways, kNever };
 
 // The output of logctl: data to stdout, messages to stderr.

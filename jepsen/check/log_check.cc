@@ -142,7 +142,8 @@ class ShardCheck {
       if (entry->second != tail.from) {
         found_.add(Rule::kTail, tail.from, [&] {
           return describe(tail) + (tail.from < entry->second ? " stepped back" : " skipped") +
-                 " to " + describe(tail.from) + " where " + describe(entry->second) + " was expected";
+                 " to " + describe(tail.from) + " where " + describe(entry->second) +
+                 " was expected";
         });
       }
       if (tail.event == TailEvent::kEnd) continue;
@@ -366,7 +367,8 @@ int check_command(std::span<const std::string> arguments, std::ostream& out, std
   }
   const Result<History> history = read_history(name == "-" ? std::cin : file);
   if (!history) {
-    error << "jepsen: '" << name << "' is not a valid history: " << history.error().message() << "\n";
+    error << "jepsen: '" << name << "' is not a valid history: " << history.error().message()
+          << "\n";
     return kCheckUnusable;
   }
   const CheckReport report = check_history(*history);

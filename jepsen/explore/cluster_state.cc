@@ -266,7 +266,8 @@ void ClusterState::check_promise(const ReplicaState& from, const raft::Message& 
       broken("an acknowledgement was sent before the flush");
     }
   }
-  if (from.hard_state.term < raft::term_of(message)) broken("a term was sent before it was durable");
+  if (from.hard_state.term < raft::term_of(message))
+    broken("a term was sent before it was durable");
 }
 
 void ClusterState::check_leader_term(const ReplicaState& replica) {

@@ -123,7 +123,8 @@ Result<std::vector<PlannedFault>> parse_script(std::string_view text, std::uint3
     if (!begin || !lasts || fault.kind == nullptr || separator != "for" || words >> rest ||
         !is_target(target, nodes)) {
       return fail(Errc::kInvalidArgument,
-                  fmt::format("invalid fault on line {} of the script: '{}'; expected SECONDS FAULT NODES for SECONDS, such as '12.5 kill leader for 4'",
+                  fmt::format("invalid fault on line {} of the script: '{}'; expected SECONDS "
+                              "FAULT NODES for SECONDS, such as '12.5 kill leader for 4'",
                               number, line));
     }
     fault.at = *begin;

@@ -8,7 +8,6 @@
 
 namespace lignum::jepsen::live {
 
-
 // Creates a stream beside the audited one, appends to it, trims it and changes its retention. Later
 // it must still exist, and is deleted.
 Nodes change_streams(FaultContext& fault_context, const Nodes& nodes);

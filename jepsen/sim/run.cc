@@ -220,7 +220,7 @@ class Run final : public NodeObserver {
       return late("an append has neither a reply nor a deadline");
     }
     if (!rest()) return;
-    if (!together() || !change_rights() || !replace()) return;
+    if (!together() || !change_permissions_phase() || !replace()) return;
     if (plan_.faults.corruption > 0 && !heal()) return;
     audit();
   }
@@ -254,7 +254,7 @@ class Run final : public NodeObserver {
   }
 
   // Everything is healed, so a permission change must soon take effect on all nodes.
-  bool change_rights() {
+  bool change_permissions_phase() {
     auth_workload_->settle();
     if (!steps(world_.now() + plan_.recovery_time_max,
                [this] { return auth_workload_->settled(); })) {
@@ -336,7 +336,7 @@ class Run final : public NodeObserver {
     // The replica holds a shard of a deleted stream.
     bool leaks = false;
     // True if, as far as the replica knows, the voters are exactly the current nodes.
-    bool seated = true;
+    bool is_voter_set_current = true;
     Index applied{};
     Index others{};
     [[nodiscard]] std::string describe() const {
@@ -349,16 +349,16 @@ class Run final : public NodeObserver {
         return fmt::format("node {}, group {}: a shard of a deleted stream is left", node,
                            group->value());
       }
-      if (!seated) {
-        return fmt::format("node {}, group {}: the voters are not exactly the current nodes",
-                           node, group->value());
+      if (!is_voter_set_current) {
+        return fmt::format("node {}, group {}: the voters are not exactly the current nodes", node,
+                           group->value());
       }
       return fmt::format("node {}, group {}: applied {}, others {}", node, group->value(),
                          applied.value(), others.value());
     }
   };
 
-  bool seated(const server::Replica& replica) const {
+  bool is_voter_set_current(const server::Replica& replica) const {
     if (!plan_.faults.changes_members()) return true;
     raft::Membership all;
     all.recovery = replica.core().membership().recovery;
@@ -400,8 +400,9 @@ class Run final : public NodeObserver {
       const auto halted = std::ranges::find_if(replicas, &server::Replica::halted);
       if (halted != replicas.end()) return Apart{.node = node->number(), .halted = *halted};
       for (const server::Replica* replica : replicas) {
-        if (!seated(*replica)) {
-          return Apart{.node = node->number(), .group = replica->group(), .seated = false};
+        if (!is_voter_set_current(*replica)) {
+          return Apart{
+              .node = node->number(), .group = replica->group(), .is_voter_set_current = false};
         }
         const Index own = replica->applied().index;
         const auto [other, first] = applied.try_emplace(replica->group(), own);

@@ -47,7 +47,7 @@ namespace {
 // Outcomes of at least this size are reported in two halves if no other batch is in flight.
 constexpr std::size_t kHalvedFrom = std::size_t{128} << 10;
 
-Moment in_moments(std::chrono::microseconds duration) { return duration.count(); }
+Moment to_monotonic_us(std::chrono::microseconds duration) { return duration.count(); }
 
 std::uint64_t random_seed() {
   std::random_device device;
@@ -63,7 +63,7 @@ ClientCore::Options core_options(const ClientOptions& options, const ClientAcces
           .own_name = own_name,
           .only_endpoints = options.only_endpoints,
           .forward_to = options.forward_to,
-          .connect_timeout = in_moments(options.connect_timeout),
+          .connect_timeout = to_monotonic_us(options.connect_timeout),
           .backoff = {},
           .seed = random_seed()};
 }
@@ -72,8 +72,8 @@ Producer::Options producer_options(const ClientOptions& options) {
   Producer::Options producer;
   producer.settings.batch_bytes =
       std::clamp<std::size_t>(options.batch_bytes, 1, kBatchBytesMax - kRecordBytesMax);
-  producer.settings.linger = in_moments(options.linger);
-  producer.settings.append_deadline = in_moments(options.append_deadline);
+  producer.settings.linger = to_monotonic_us(options.linger);
+  producer.settings.append_deadline = to_monotonic_us(options.append_deadline);
   producer.settings.stop_at_failure = options.stop_at_failure;
   producer.settings.stop_at_lost_session = options.stop_at_lost_session;
   producer.settings.wait_while_halted = options.wait_while_halted;
@@ -85,7 +85,7 @@ Producer::Options producer_options(const ClientOptions& options) {
 
 }  // namespace
 
-Moment AsioClient::moment_now() {
+Moment AsioClient::monotonic_now_us() {
   return std::chrono::duration_cast<std::chrono::microseconds>(
              std::chrono::steady_clock::now().time_since_epoch())
       .count();
@@ -110,6 +110,14 @@ void AsioClient::close() {
   if (!thread_.joinable()) {
     return;
   }
+  {
+    // The reply to a retry decides between a definite failure and an unknown outcome.
+    const auto until = std::chrono::steady_clock::now() + std::chrono::seconds(1);
+    const MutexLock lock(producer_mutex_);
+    producer_.stop_retrying();
+    while (producer_.retrying_rejected_batch() && progress_.wait_until(producer_mutex_, until)) {
+    }
+  }
   boost::asio::post(*io_, [this] { shut_down(); });
   thread_.join();
 }
@@ -124,7 +132,7 @@ Result<void> AsioClient::start() {
     // The caller does not wait for this connection, but it discovers the other nodes of the
     // cluster.
     boost::asio::post(*io_, [this] {
-      core_.start([](const std::optional<Error>&) {}, moment_now());
+      core_.start([](const std::optional<Error>&) {}, monotonic_now_us());
       turn();
     });
     return {};
@@ -132,7 +140,7 @@ Result<void> AsioClient::start() {
   std::promise<std::optional<Error>> connected;
   boost::asio::post(*io_, [&] {
     core_.start([&](std::optional<Error> error) { connected.set_value(std::move(error)); },
-                moment_now());
+                monotonic_now_us());
     turn();
   });
   if (const auto error = connected.get_future().get()) {
@@ -178,7 +186,7 @@ void AsioClient::shut_down() {
 void AsioClient::turn() {
   bool busy = true;
   while (busy) {
-    const Moment now = moment_now();
+    const Moment now = monotonic_now_us();
     busy = turn_core(now);
     busy = turn_producer(now) || busy;
     if (!busy) {
@@ -296,7 +304,8 @@ void AsioClient::send_batches(std::vector<SendBatch> sends, Moment now) {
     call.done = [this, shard = send.shard, attempt = send.attempt](const CallResult& result) {
       --batches_out_;
       const MutexLock lock(producer_mutex_);
-      producer_.on_reply(shard, attempt, result, moment_now());
+      producer_.on_reply(shard, attempt, result, monotonic_now_us());
+      if (result.error) progress_.notify_all();
     };
     core_.call(std::move(call), now);
   }
@@ -310,7 +319,7 @@ void AsioClient::resolve_for_producer(const std::string& name, Moment now) {
     const MutexLock lock(producer_mutex_);
     producer_.on_setup_retry(error);
   };
-  call.deadline = now + in_moments(options_.append_deadline);
+  call.deadline = now + to_monotonic_us(options_.append_deadline);
   call.done = [this, name](const CallResult& result) {
     const MutexLock lock(producer_mutex_);
     const auto& streams = result.response.resolve().streams();
@@ -335,11 +344,11 @@ void AsioClient::init_producer(Moment now) {
     const MutexLock lock(producer_mutex_);
     producer_.on_setup_retry(error);
   };
-  call.deadline = now + in_moments(options_.append_deadline);
+  call.deadline = now + to_monotonic_us(options_.append_deadline);
   call.done = [this](const CallResult& result) {
     const MutexLock lock(producer_mutex_);
     if (result.error || !result.response.has_init_producer()) {
-      producer_.on_identity_failed(moment_now());
+      producer_.on_identity_failed(monotonic_now_us());
       return;
     }
     const wire::InitProducerReply& reply = result.response.init_producer();
@@ -372,7 +381,7 @@ void AsioClient::on_tail_turn_requested(const std::shared_ptr<TailState>& state)
     *tail->cancelled = true;
     tails_.erase(tail);
   } else {
-    turn_tail(*tail, moment_now());
+    turn_tail(*tail, monotonic_now_us());
   }
   turn();
 }
@@ -407,9 +416,9 @@ void AsioClient::turn_tail(OpenTail& tail, Moment now) {
       }
       {
         const MutexLock lock(state->mutex);
-        state->core.on_reply(token, result, moment_now());
+        state->core.on_reply(token, result, monotonic_now_us());
       }
-      turn_tail(*open, moment_now());
+      turn_tail(*open, monotonic_now_us());
     };
     core_.call(std::move(call), now);
   }
@@ -441,23 +450,23 @@ void AsioClient::arm_timer() {
 }
 
 void AsioClient::on_connected(SocketId name) {
-  core_.on_connected(name.connection, name.generation, moment_now());
+  core_.on_connected(name.connection, name.generation, monotonic_now_us());
   turn();
 }
 
 void AsioClient::on_lost(SocketId name, Error error) {
-  core_.on_lost(name.connection, name.generation, error, moment_now());
+  core_.on_lost(name.connection, name.generation, error, monotonic_now_us());
   turn();
 }
 
 void AsioClient::on_bytes(SocketId name) {
-  core_.on_bytes(name.connection, name.generation, moment_now());
+  core_.on_bytes(name.connection, name.generation, monotonic_now_us());
 }
 
 void AsioClient::on_messages(SocketId name, std::vector<ClientSocket::Message> messages) {
   for (ClientSocket::Message& message : messages) {
     core_.on_message(name.connection, name.generation, std::move(message.response),
-                     std::move(message.payload), moment_now());
+                     std::move(message.payload), monotonic_now_us());
   }
   turn();
 }

@@ -83,7 +83,7 @@ class AsioClient final : public AdminClient, private ClientSocket::Events {
       const std::function<Result<void>()>& check = {});
 
   // The time that the client passes to its cores.
-  [[nodiscard]] static Moment moment_now();
+  [[nodiscard]] static Moment monotonic_now_us();
 
  private:
   // A tail, and the next time at which its core must run. Used by the client's thread.

@@ -56,7 +56,7 @@ Result<void> check_options(const ClientOptions& options) {
 }  // namespace
 
 Producer::Now AsioClient::now_for_append() {
-  const Moment moment = moment_now();
+  const Moment moment = monotonic_now_us();
   if (moment - wall_read_at_ >= kWallReadEvery) {
     const auto wall = std::chrono::system_clock::now().time_since_epoch();
     wall_read_ = std::chrono::duration_cast<std::chrono::milliseconds>(wall).count();
@@ -218,7 +218,7 @@ void AsioClient::start_call(Call call, std::chrono::microseconds time_limit) {
     done(std::move(result));
   };
   boost::asio::post(*io_, [this, call = std::move(call), time_limit]() mutable {
-    const Moment now = moment_now();
+    const Moment now = monotonic_now_us();
     call.deadline = now + time_limit.count();
     core_.call(std::move(call), now);
     turn();

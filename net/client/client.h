@@ -289,8 +289,9 @@ class Client {
   // Connects to one of the endpoints; with connect_later, returns without waiting for the
   // connection. A kUnavailable error lists each endpoint and why it failed.
   static Result<std::unique_ptr<Client>> connect(ClientOptions options);
-  // Stops immediately. Pending appends fail with kCancelled if they were not sent, and with
-  // kUnknownOutcome otherwise; call flush() first to wait for them. Open tails fail with
+  // Stops the client. Pending appends fail with kCancelled if they were not sent, and with
+  // kUnknownOutcome otherwise; call flush() first to wait for them. If a rejected batch is being
+  // retried, waits up to 1 s for that reply, so that the failure is definite. Open tails fail with
   // kCancelled. Must not be called from a callback.
   virtual ~Client() = default;
 
@@ -316,7 +317,7 @@ class Client {
   // Returns the last error of a pending append, which explains why appends are stalled. Empty if no
   // attempt has failed.
   virtual std::optional<Error> append_error() = 0;
-  // Stops immediately, like the destructor, and waits for all callbacks to return. Only the
+  // Stops the client, like the destructor, and waits for all callbacks to return. Only the
   // destructor may be called afterwards.
   virtual void close() = 0;
 

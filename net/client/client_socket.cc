@@ -71,7 +71,7 @@ bool is_this_machine(const asio::ip::address& address) {
 }
 
 // Writes everything in one system call. By default Asio writes at most 64 KiB at a time.
-std::size_t whole_write(const error_code& error, std::size_t /*written*/) {
+std::size_t write_all_condition(const error_code& error, std::size_t /*written*/) {
   return error ? 0 : std::numeric_limits<std::int32_t>::max();
 }
 
@@ -115,7 +115,8 @@ void ClientSocket::connect(const asio::ip::tcp::resolver::results_type& found) {
   }
   if (endpoints.empty()) {
     lose({Errc::kPermissionDenied,
-          address_ + " is a remote host, and no credentials are configured: run 'logctl login', or add --insecure if you trust the network"});
+          address_ + " is a remote host, and no credentials are configured: run 'logctl login', or "
+                     "add --insecure if you trust the network"});
     return;
   }
   asio::async_connect(
@@ -242,7 +243,7 @@ void ClientSocket::write() {
       buffers.emplace_back(outgoing.payload.bytes().data(), outgoing.payload.size());
     }
   }
-  asio::async_write(socket_, buffers, whole_write,
+  asio::async_write(socket_, buffers, write_all_condition,
                     [self = shared_from_this()](error_code error, std::size_t) {
                       self->writing_.clear();
                       if (error) {
@@ -258,7 +259,7 @@ void ClientSocket::write_encrypted() {
   if (handshake_done_) encrypt();
   encrypted_ = tls_->take_output(std::move(encrypted_));
   if (encrypted_.empty()) return;
-  asio::async_write(socket_, asio::buffer(encrypted_), whole_write,
+  asio::async_write(socket_, asio::buffer(encrypted_), write_all_condition,
                     [self = shared_from_this()](error_code error, std::size_t) {
                       self->encrypted_.clear();
                       if (error) {

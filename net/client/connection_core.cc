@@ -208,7 +208,8 @@ void ConnectionCore::on_message(std::uint64_t generation, wire::Response respons
     if (response.id() == hello_id_) {
       on_hello(response, now);
     } else {
-      lose(Error(Errc::kProtocol, options_.address + " replied to a request that was not sent"), now);
+      lose(Error(Errc::kProtocol, options_.address + " replied to a request that was not sent"),
+           now);
     }
     return;
   }

@@ -20,7 +20,8 @@ Result<void> RoutingCache::admit_cluster(const std::string& id) {
   }
   if (!cluster_.empty() && !replaces(id, cluster_)) {
     return fail(Errc::kUnavailable,
-                "belongs to a different cluster than this client has been using; restart the client to use it");
+                "belongs to a different cluster than this client has been using; restart the "
+                "client to use it");
   }
   // Most shards stay in their groups. Epochs of two restores of one cluster cannot be compared.
   cluster_ = id;

@@ -3,8 +3,8 @@
 // An immutable table of all streams, by name and id, with the group of each shard. It also has the
 // nodes, and the replicas of each group.
 //
-// The state machine of the metadata group creates a new table whenever the cluster metadata changes. All threads
-// share it as shared_ptr<const RoutingTable>. `epoch` rises with every change.
+// The state machine of the metadata group creates a new table whenever the cluster metadata
+// changes. All threads share it as shared_ptr<const RoutingTable>. `epoch` rises with every change.
 //
 // The streams are divided into kParts parts by id and by name. A new table shares unchanged parts
 // with the old one and copies only those that a change affects. So the cost of creating a stream

@@ -66,7 +66,8 @@ class TurnService final : public asio::execution_context::service {
 
 TurnScheduler& scheduler_of(tcp::socket& socket) {
   asio::execution_context& context = asio::query(socket.get_executor(), asio::execution::context);
-  // NOLINTNEXTLINE(cppcoreguidelines-pro-type-static-cast-downcast): every reactor is an io_context.
+  // NOLINTNEXTLINE(cppcoreguidelines-pro-type-static-cast-downcast): every reactor is an
+  // io_context.
   return asio::use_service<TurnService>(static_cast<asio::io_context&>(context)).scheduler;
 }
 

@@ -24,8 +24,8 @@ namespace lignum::net {
 struct ReactorsOptions {
   // At least one. Usually the number of cores.
   std::size_t count = 1;
-  // How long an idle reactor polls before it sleeps; zero: not at all. Waking up costs 40-80 us at the
-  // next message, and polling uses that much CPU time after each burst.
+  // How long an idle reactor polls before it sleeps; zero: not at all. Waking up costs 40-80 us at
+  // the next message, and polling uses that much CPU time after each burst.
   std::chrono::microseconds spin{0};
 };
 
@@ -43,8 +43,9 @@ class Reactors {
 
   [[nodiscard]] std::size_t count() const;
 
-  // Runs `task` on the reactor after the tasks that are already queued. May be called from any thread.
-  // After the reactors have stopped, tasks are not run; they are destroyed with this object.
+  // Runs `task` on the reactor after the tasks that are already queued. May be called from any
+  // thread. After the reactors have stopped, tasks are not run; they are destroyed with this
+  // object.
   void post(std::size_t reactor, Task task);
   // Like post(), but not before `delay` has passed.
   void post_after(std::size_t reactor, std::chrono::microseconds delay, Task task);

@@ -52,8 +52,8 @@ struct RpcServerOptions {
 // get kShuttingDown, and connections without outstanding requests are closed.
 class RpcServer {
  public:
-  // `reactors` (Reactors::contexts()) must not be empty. Reactors and handler must outlive the server and
-  // its connections. Replies may outlive all of them.
+  // `reactors` (Reactors::contexts()) must not be empty. Reactors and handler must outlive the
+  // server and its connections. Replies may outlive all of them.
   RpcServer(const RpcServerOptions& options, const std::vector<boost::asio::io_context*>& reactors,
             RequestHandler& handler);
 

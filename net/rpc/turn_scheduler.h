@@ -3,8 +3,9 @@
 // Shares the CPU time of one reactor fairly among the accounts whose connections it serves.
 //
 // A small request can cost milliseconds, and one user can have thousands of connections. So each
-// account may work for one quantum, over all its connections, and must then wait until the reactor has
-// run everything else that is ready. This is deficit round robin (Shreedhar and Varghese, 1995).
+// account may work for one quantum, over all its connections, and must then wait until the reactor
+// has run everything else that is ready. This is deficit round robin (Shreedhar and Varghese,
+// 1995).
 
 #include <cstddef>
 #include <deque>
@@ -30,8 +31,8 @@ class TurnScheduler {
   // Identity::kInternalAccount gets as much time as this many users.
   static constexpr Moment kInternalWeight = 8;
 
-  // `post` runs a task on the reactor, after those that are ready now. It must not run one after the
-  // scheduler was destroyed.
+  // `post` runs a task on the reactor, after those that are ready now. It must not run one after
+  // the scheduler was destroyed.
   explicit TurnScheduler(std::function<void(Task)> post) : post_(std::move(post)) {}
 
   // False if a connection of the account has to wait().

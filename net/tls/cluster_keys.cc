@@ -233,7 +233,8 @@ Result<std::shared_ptr<const ClusterKeys>> ClusterKeys::derive(std::string_view 
   });
   if (token.size() != kTokenDigits || !digits) {
     return fail(Errc::kInvalidArgument,
-                "a cluster token must have 64 lowercase hexadecimal digits; copy the file 'token' from the data directory of a node");
+                "a cluster token must have 64 lowercase hexadecimal digits; copy the file 'token' "
+                "from the data directory of a node");
   }
   std::shared_ptr<ClusterKeys> keys(new ClusterKeys());
   keys->node_key_ = node_key_from(derive_bytes(token, kNodeLabel));

@@ -67,7 +67,8 @@ Result<void> use_certificate(SSL_CTX& context, const ClusterKeys::Certificate& c
   const std::shared_ptr<EVP_PKEY> key(
       PEM_read_bio_PrivateKey(secret.get(), nullptr, no_password, nullptr), EVP_PKEY_free);
   if (!key) return refuse("the private key is not in PEM format, or is password-protected");
-  if (SSL_CTX_use_certificate(&context, own.get()) != 1) return refuse("OpenSSL rejected the certificate");
+  if (SSL_CTX_use_certificate(&context, own.get()) != 1)
+    return refuse("OpenSSL rejected the certificate");
   if (SSL_CTX_use_PrivateKey(&context, key.get()) != 1 ||
       SSL_CTX_check_private_key(&context) != 1) {
     return refuse("the private key does not match the certificate");

@@ -8,8 +8,9 @@
 //
 //     An account may take units if, afterwards, it holds no more than remains free.
 //
-// So one greedy account gets half of the pool, two converge on a third each, and a newcomer finds free capacity. As an exception for large requests, the only grant of an account may take all but an
-// eighth of the pool.
+// So one greedy account gets half of the pool, two converge on a third each, and a newcomer finds
+// free capacity. As an exception for large requests, the only grant of an account may take all but
+// an eighth of the pool.
 //
 // Nothing here blocks, reads a clock or starts a thread, so the simulator runs the same code.
 

@@ -1,7 +1,7 @@
 #pragma once
 
-// Counts the memory that one request decompresses and collects, and charges it to the request's grant.
-// See docs/design/0031-budgets.md.
+// Counts the memory that one request decompresses and collects, and charges it to the request's
+// grant. See docs/design/0031-budgets.md.
 //
 // Code charges before it allocates, or directly after an allocation of bounded size. Amounts are
 // estimates; tests/server/http/request_memory_test.cc compares them with what is really allocated.

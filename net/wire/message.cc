@@ -66,8 +66,8 @@ Result<MessageReader::Lengths> MessageReader::parse_prefix(Bytes prefix) const {
   }
   const auto version = std::to_integer<unsigned>(prefix[kVersionAt]);
   if (version != kMessageVersion) {
-    return fail(Errc::kUnsupported,
-                fmt::format("unsupported message version {} (expected {})", version, kMessageVersion));
+    return fail(Errc::kUnsupported, fmt::format("unsupported message version {} (expected {})",
+                                                version, kMessageVersion));
   }
   const Lengths lengths{.header = load_le<std::uint32_t>(prefix, kHeaderBytesAt),
                         .payload = load_le<std::uint32_t>(prefix, kPayloadBytesAt),

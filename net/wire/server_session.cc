@@ -194,9 +194,10 @@ bool ServerSession::greet(const wire::Request& request) {
     return false;
   }
   if (request.hello().protocol_version() != kProtocolVersion) {
-    abort_session(Error(Errc::kUnsupported,
-                        fmt::format("unsupported protocol version {}; this node supports version {}",
-                                    request.hello().protocol_version(), kProtocolVersion)));
+    abort_session(
+        Error(Errc::kUnsupported,
+              fmt::format("unsupported protocol version {}; this node supports version {}",
+                          request.hello().protocol_version(), kProtocolVersion)));
     return false;
   }
   has_key_ = request.hello().has_login();
@@ -232,9 +233,8 @@ void ServerSession::reply(std::uint64_t id, wire::Response response, std::vector
   // The client would have to close the connection. Replies with many parts are paginated or
   // truncated.
   if (header > options_.limits.header_bytes_max) {
-    refuse(id,
-           Error(Errc::kTooLarge, fmt::format("the reply has {} bytes; at most {} can be sent",
-                                              header, options_.limits.header_bytes_max)));
+    refuse(id, Error(Errc::kTooLarge, fmt::format("the reply has {} bytes; at most {} can be sent",
+                                                  header, options_.limits.header_bytes_max)));
     return;
   }
   std::size_t bytes = header;

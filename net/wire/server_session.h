@@ -5,8 +5,8 @@
 // Serves one client connection, without the socket. Input: bytes and time. Output:
 // requests and bytes.
 //
-// Owned by an RpcSession and called on its reactor only. It never blocks, reads no clock and owns no
-// socket, so tests and the simulator run the same class.
+// Owned by an RpcSession and called on its reactor only. It never blocks, reads no clock and owns
+// no socket, so tests and the simulator run the same class.
 //
 // Memory: before the handshake, messages are limited by MessageLimits::before_handshake(), and
 // until a login by kUnauthenticatedBytesMax. Each request holds a grant of the client's account.
@@ -92,7 +92,8 @@ class ServerSession {
   [[nodiscard]] bool charge_buffers(std::size_t bytes) { return account_.charge_buffers(bytes); }
 
   // Reading: prepare(), commit(n), then next_request() until it returns nothing. The first request
-  // is the client's hello. Nothing is read after it until accept_client() or reject_client() is called.
+  // is the client's hello. Nothing is read after it until accept_client() or reject_client() is
+  // called.
   [[nodiscard]] std::span<std::byte> prepare() { return reader_.prepare(); }
   void commit(std::size_t n) { reader_.commit(n); }
   [[nodiscard]] std::optional<Incoming> next_request();

@@ -36,8 +36,9 @@ Result<void> check_unauthenticated(const AccessTable& users, const AccessPolicy&
                                    Permission permission) {
   if (policy.insecure && permission != Permission::kChangeUsers) return {};
   if (!users.empty()) {
-    return fail(Errc::kUnauthenticated,
-                "log in first: pass the connection string printed by 'logctl users add' to 'logctl login'");
+    return fail(
+        Errc::kUnauthenticated,
+        "log in first: pass the connection string printed by 'logctl users add' to 'logctl login'");
   }
   if (!policy.reachable && !policy.insecure) return {};
   return fail(Errc::kUnauthenticated,
@@ -57,7 +58,8 @@ Result<void> check_user(const User& user, Permission permission, std::string_vie
   // The message quotes the name, so it must be validated first.
   if (permission == Permission::kGroup && !check_name("consumer group", name)) {
     return fail(Errc::kPermissionDenied,
-                fmt::format("user '{}' may not use this consumer group; an administrator can allow it with: logctl users set {} --group 'PREFIX*'",
+                fmt::format("user '{}' may not use this consumer group; an administrator can allow "
+                            "it with: logctl users set {} --group 'PREFIX*'",
                             user.name, user.name));
   }
   TRY(check_stream_name(name));
@@ -67,7 +69,8 @@ Result<void> check_user(const User& user, Permission permission, std::string_vie
   }
   if (permission == Permission::kAnyPermission) {
     return fail(Errc::kPermissionDenied,
-                fmt::format("user '{}' has no permission on {}; an administrator can grant one with: logctl users set {} --read '{}' (or --write)",
+                fmt::format("user '{}' has no permission on {}; an administrator can grant one "
+                            "with: logctl users set {} --read '{}' (or --write)",
                             user.name, name, user.name, name));
   }
   return fail(Errc::kPermissionDenied,
@@ -87,7 +90,8 @@ Result<void> check_login(const AccessTable& users, const net::Login& login, Perm
     return fail(Errc::kUnauthenticated, "authentication failed: no user has this key");
   }
   return fail(Errc::kUnauthenticated,
-              fmt::format("authentication failed: there is no user '{}' with this key. An administrator can create a new key with: logctl users key add {}",
+              fmt::format("authentication failed: there is no user '{}' with this key. An "
+                          "administrator can create a new key with: logctl users key add {}",
                           login.user, login.user));
 }
 

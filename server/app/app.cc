@@ -174,10 +174,9 @@ void App::Impl::watch_directory() {
     certificate_->on_tick(keys_.keys().get(), clock_.now().wall_us / 1000);
     return;
   }
-  end(Error(
-      there.error().code(),
-      there.error().message() +
-          ". Stopping the node because new records would be lost; see docs/operating/disk-failure.md"));
+  end(Error(there.error().code(),
+            there.error().message() + ". Stopping the node because new records would be lost; see "
+                                      "docs/operating/disk-failure.md"));
 }
 
 Result<void> App::Impl::check_token() const {
@@ -445,8 +444,10 @@ Result<void> App::Impl::announce() {
   ready_ = true;
   const Result<void> written = port_file_.write(server_->port());
   if (!written && written.error().code() == Errc::kTooManyFiles) {
-    return fail(Errc::kTooManyFiles, fmt::format("{}: the limit is {}; raise LimitNOFILE= of the service, or 'ulimit -n'",
-                                                 written.error().message(), resources_->files()));
+    return fail(
+        Errc::kTooManyFiles,
+        fmt::format("{}: the limit is {}; raise LimitNOFILE= of the service, or 'ulimit -n'",
+                    written.error().message(), resources_->files()));
   }
   TRY(written);
   sd_notify(fmt::format("READY=1\nSTATUS=listening on {}\nMAINPID={}", address, ::getpid()));

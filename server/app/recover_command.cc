@@ -45,9 +45,9 @@ Result<OpenedNode> open_node(const RecoverDeps& deps) {
   std::error_code error;
   // Check first, because opening would create the directory.
   if (!std::filesystem::exists(deps.data + "/" + storage::kIdentityFileName, error)) {
-    return fail(Errc::kNotFound,
-                fmt::format("{}: no node data found; specify the data directory with --data",
-                            deps.data));
+    return fail(
+        Errc::kNotFound,
+        fmt::format("{}: no node data found; specify the data directory with --data", deps.data));
   }
   OpenedNode opened;
   TRY_ASSIGN(storage, NodeStorage::open(deps.data));
@@ -75,7 +75,8 @@ Result<void> print_report(const RecoverRequest& request, const RecoverDeps& deps
   }
   for (const GroupId group : opened.node->unread()) {
     if (!wanted(request, group)) continue;
-    return fail(Errc::kIo, fmt::format("cannot read group {}, so it is missing from the report. A plan without it may lose records: try again",
+    return fail(Errc::kIo, fmt::format("cannot read group {}, so it is missing from the report. A "
+                                       "plan without it may lose records: try again",
                                        group.value()));
   }
   if (any) return {};
@@ -117,11 +118,10 @@ Result<void> carry_out(const Plans& plans, const RecoverDeps& deps) {
     const auto report = std::ranges::find_if(
         each.survivors, [&](const raft::Survivor& survivor) { return survivor.self.node == node; });
     if (report == each.survivors.end()) {
-      return fail(
-          Errc::kInvalidArgument,
-          fmt::format(
-              "group {}: this data directory belongs to node {}, which is not in the --survivors files",
-              group.value(), node.value()));
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("group {}: this data directory belongs to node {}, which is not in "
+                              "the --survivors files",
+                              group.value(), node.value()));
     }
     TRY_ASSIGN(now, opened.node->recover({.group = group, .survivor = *report}, each.plan));
     deps.print(fmt::format("group {}: node {}'s part is done{}\n", group.value(), node.value(),

@@ -112,8 +112,9 @@ class NodeStorage::Store final : public storage::StateStore {
   Result<void> ensure_database() {
     if (database_ != nullptr) return {};
     TRY(unopened_ ? open(path_) : reset());
-    return unopened_ ? fail(Errc::kNoSpace, path_ + ": not enough disk space to open the state database")
-                     : Result<void>();
+    return unopened_
+               ? fail(Errc::kNoSpace, path_ + ": not enough disk space to open the state database")
+               : Result<void>();
   }
   Result<void> note_outcome(Result<void> outcome) {
     if (outcome || outcome.error().code() != Errc::kCorrupt) return outcome;
@@ -192,8 +193,8 @@ Error explain_permission(const Error& why, const std::string& path) {
   if (why.message().contains("Permission denied")) {
     const std::string command =
         std::filesystem::exists(path, ignored) ? "chown -R" : "install -d -o";
-    next = fmt::format("change its owner ('sudo {} {} {}'), or {}", command, user_name(), path,
-                       next);
+    next =
+        fmt::format("change its owner ('sudo {} {} {}'), or {}", command, user_name(), path, next);
   }
   return {why.code(), fmt::format("{}. The user {} cannot use the data directory: {}",
                                   why.message(), user_name(), next)};
@@ -218,7 +219,8 @@ Result<Joined> join_another(storage::Directory& root, const Options& options,
   if (address.empty() && listen.port != 0) address = options.listen;
   if (options.join == address) {
     return fail(Errc::kInvalidArgument,
-                fmt::format("--join names this node itself ({}); name another node of the cluster, or omit it to start a new cluster",
+                fmt::format("--join names this node itself ({}); name another node of the cluster, "
+                            "or omit it to start a new cluster",
                             address));
   }
   logging.write(Severity::kInfo, fmt::format("joining the cluster of {}", options.join));
@@ -239,7 +241,8 @@ Result<std::string> read_member_token(const Joined& joined, const Options& optio
   const auto keys = net::ClusterKeys::derive(token.value_or(""));
   if (keys && (*keys)->public_key() == joined.cluster_key) return token;
   return fail(Errc::kPermissionDenied,
-              fmt::format("joining the cluster of {} requires its token, which cannot be read from {}: pass a copy of that file with --token-file",
+              fmt::format("joining the cluster of {} requires its token, which cannot be read from "
+                          "{}: pass a copy of that file with --token-file",
                           options.join, joined.token_file));
 }
 
@@ -275,16 +278,17 @@ Result<Joined> find_cluster(storage::Directory& root, const Options& options, To
   TRY(token.load(options.token_file));
   if (token.given_differs()) {
     logging.write(Severity::kWarn,
-                  fmt::format("ignoring {}: it differs from the file 'token' in the data directory; to rotate the token, replace both",
+                  fmt::format("ignoring {}: it differs from the file 'token' in the data "
+                              "directory; to rotate the token, replace both",
                               options.token_file));
   }
   TRY_ASSIGN(exists, root.exists(storage::kIdentityFileName));
   Joined joined{.bootstrap = generate_identity(options.groups), .addresses = {}};
   if (exists) {
     if (!options.join.empty()) {
-      logging.write(Severity::kInfo,
-                    fmt::format("the data directory already belongs to a cluster; --join {} is only used to find its other nodes",
-                                options.join));
+      logging.write(Severity::kInfo, fmt::format("the data directory already belongs to a cluster; "
+                                                 "--join {} is only used to find its other nodes",
+                                                 options.join));
     }
     if (!token.token().empty()) return joined;
     return fail(Errc::kInvalidArgument,

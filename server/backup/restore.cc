@@ -268,7 +268,8 @@ class Restore {
         TRY(metadata_.restore(pair.key(), pair.value()));
       }
     }
-    if (!metadata_.cluster()) return fail(Errc::kCorrupt, "the cluster metadata in the backup is empty");
+    if (!metadata_.cluster())
+      return fail(Errc::kCorrupt, "the cluster metadata in the backup is empty");
     metadata_.rebuild_for_restore(
         options_.cluster.bytes,
         {.replica = self_, .address = {}, .command_version = net::kCommandVersion});
@@ -480,7 +481,8 @@ Result<void> check_restorable(const storage::Directory& root) {
   for (const std::string& name : names) {
     if (name == storage::kLockFileName || name == "lost+found") continue;
     return fail(Errc::kAlreadyExists,
-                fmt::format("{} is not empty (it contains '{}'). A restore never overwrites data: choose another directory with --data, or empty this one",
+                fmt::format("{} is not empty (it contains '{}'). A restore never overwrites data: "
+                            "choose another directory with --data, or empty this one",
                             root.path(), name));
   }
   return {};

@@ -81,7 +81,8 @@ std::unexpected<Error> explain_corruption(const Error& error) {
   if (error.code() != Errc::kCorrupt && error.code() != Errc::kNotFound)
     return std::unexpected(error);
   return fail(error.code(), error.message() +
-                                ". 'logctl backup verify' shows which backups are corrupt; choose an earlier one with --at");
+                                ". 'logctl backup verify' shows which backups are corrupt; choose "
+                                "an earlier one with --at");
 }
 
 // The keys that authenticate and decrypt the backup.
@@ -91,7 +92,8 @@ Result<net::BackupKeys> keys_for_restore(const RestoreRequest& request, const Re
   if (!request.cluster_key.empty()) {
     if (!net::is_public_key(request.cluster_key)) {
       return fail(Errc::kInvalidArgument,
-                  "--cluster-key needs the cluster's public key: the 43 characters after the last '/' of a connection string");
+                  "--cluster-key needs the cluster's public key: the 43 characters after the last "
+                  "'/' of a connection string");
     }
     keys.clusters = {request.cluster_key};
   } else if (request.old_cluster_is_gone && !deps.token_file.empty()) {
@@ -188,9 +190,9 @@ Result<Chosen> choose(const RestoreRequest& request, const RestoreDeps& deps,
           .cluster = std::move(cluster), .backup = std::move(backup), .deleted = file.deleted};
     }
     ++incomplete;
-    deps.warn(
-        fmt::format("skipping the backup of {} because it lacks records; use --incomplete to restore it",
-                    rfc3339(backup.moment_us(), Zone::kLocal)));
+    deps.warn(fmt::format(
+        "skipping the backup of {} because it lacks records; use --incomplete to restore it",
+        rfc3339(backup.moment_us(), Zone::kLocal)));
   }
   return fail(Errc::kNotFound, fmt::format("{} has no {}backup{}; see 'logctl backup ls'",
                                            request.url, incomplete > 0 ? "complete " : "",
@@ -212,12 +214,16 @@ Result<std::string> choose_token(const RestoreRequest& request, const RestoreDep
   if (is_old) {
     return fail(
         Errc::kInvalidArgument,
-        fmt::format("{} contains the token of the backed-up cluster. If that cluster is permanently gone, add --old-cluster-is-gone; otherwise omit --token-file, so that the new cluster gets its own token, and authenticate the backup with --cluster-key={}",
-                    deps.token_file, keys->public_key()));
+        fmt::format(
+            "{} contains the token of the backed-up cluster. If that cluster is permanently gone, "
+            "add --old-cluster-is-gone; otherwise omit --token-file, so that the new cluster gets "
+            "its own token, and authenticate the backup with --cluster-key={}",
+            deps.token_file, keys->public_key()));
   }
   return fail(
       Errc::kInvalidArgument,
-      fmt::format("{} does not have the token of the backed-up cluster. Without --old-cluster-is-gone any token is accepted, but clients must log in again",
+      fmt::format("{} does not have the token of the backed-up cluster. Without "
+                  "--old-cluster-is-gone any token is accepted, but clients must log in again",
                   deps.token_file));
 }
 
@@ -282,7 +288,8 @@ void print_outcome(const RestoreRequest& request, const RestoreDeps& deps,
                            fmt::join(outcome.users, ", ")));
     if (!request.old_cluster_is_gone) {
       deps.print(
-          fmt::format("their keys were not restored; create new ones with: logctl --endpoints HOST:PORT --token-file {}/{} users key add NAME\n",
+          fmt::format("their keys were not restored; create new ones with: logctl --endpoints "
+                      "HOST:PORT --token-file {}/{} users key add NAME\n",
                       deps.data, storage::kTokenFileName));
     }
   }
@@ -311,7 +318,9 @@ Result<void> run_restore(const RestoreRequest& request, const RestoreDeps& deps)
                          human_bytes(backup.bytes()), chosen.cluster));
   if (keys.empty()) {
     deps.warn(fmt::format(
-        "warning: this backup is not authenticated, so its records and user permissions may be forged. It is signed with cluster key {}; do not use it unless your connection strings end with that key. --cluster-key performs this check",
+        "warning: this backup is not authenticated, so its records and user permissions may be "
+        "forged. It is signed with cluster key {}; do not use it unless your connection strings "
+        "end with that key. --cluster-key performs this check",
         backup.cluster_key()));
   }
   TRY(check_space(request, deps, backup));

@@ -16,7 +16,8 @@ Error halted_error(const HaltedReplica& replica) {
                            : ". It could not be opened, so all requests are refused";
   if (replica.readable) text += ". Copy them before you stop that node";
   text +=
-      ". To diagnose, stop the node and run 'logctl verify' on its data directory; see docs/operating/disk-failure.md";
+      ". To diagnose, stop the node and run 'logctl verify' on its data directory; see "
+      "docs/operating/disk-failure.md";
   return {Errc::kHalted, std::move(text)};
 }
 

@@ -55,7 +55,8 @@ Result<void> check_new_name(std::string_view what, std::string_view name) {
   if (name.starts_with('-')) {
     return fail(
         Errc::kInvalidArgument,
-        fmt::format("a {} name must not begin with '-', which command lines parse as a flag", what));
+        fmt::format("a {} name must not begin with '-', which command lines parse as a flag",
+                    what));
   }
   return {};
 }

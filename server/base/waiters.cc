@@ -161,7 +161,8 @@ void EpochWaiters::add(Waiter waiter) {
   if (stopped_) return waiter.callback({});
   std::erase_if(waiters_, [](const Waiter& each) { return each.closed && *each.closed; });
   if (waiters_.size() >= kEpochWaitersMax) {
-    return waiter.callback(fail(Errc::kOverloaded, "too many clients are watching the cluster on this node"));
+    return waiter.callback(
+        fail(Errc::kOverloaded, "too many clients are watching the cluster on this node"));
   }
   waiters_.push_back(std::move(waiter));
 }

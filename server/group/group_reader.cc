@@ -136,7 +136,8 @@ void GroupReader::close(const GroupBatchesRequest& request, Reply<GroupBatches> 
         std::unexpected(Refusal{.error = replica_.refusal(), .leader = replica_.other_leader()}));
   }
   if (request.until > latest_close(replica_, env_.now())) {
-    return reply(refuse(Errc::kSkew, "the requested backup time is ahead of every clock in the cluster"));
+    return reply(
+        refuse(Errc::kSkew, "the requested backup time is ahead of every clock in the cluster"));
   }
   // Use the reserve, because a backup is needed most when the disk is full.
   switch (replica_.space(0, EntryUse::kFreesSpace)) {

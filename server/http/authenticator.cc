@@ -62,7 +62,9 @@ bool is_forwarded(const std::pair<std::string, std::string>& header) {
 Result<void> check_proxy(const Request& request) {
   if (std::ranges::none_of(request.headers, is_forwarded)) return {};
   return fail(Errc::kPermissionDenied,
-              "requests through a proxy are refused while the cluster has no users, because every client would have full access. Add a user first: logctl --token-file DATA-DIRECTORY/token users add NAME --admin");
+              "requests through a proxy are refused while the cluster has no users, because every "
+              "client would have full access. Add a user first: logctl --token-file "
+              "DATA-DIRECTORY/token users add NAME --admin");
 }
 
 bool is_status_request(const Request& request) {
@@ -91,8 +93,8 @@ std::optional<std::string> decode(std::string_view text) {
 }
 
 bool is_word(std::string_view text, std::string_view word) {
-  return std::ranges::equal(text, word, [](unsigned char left, unsigned char permission) {
-    return std::tolower(left) == std::tolower(permission);
+  return std::ranges::equal(text, word, [](unsigned char left, unsigned char right) {
+    return std::tolower(left) == std::tolower(right);
   });
 }
 
@@ -187,9 +189,11 @@ Result<void> Authenticator::check_host(const Request& request) const {
     return {};
   }
   constexpr std::size_t kHostNameMax = 253;
-  return fail(Errc::kPermissionDenied,
-              fmt::format("this node serves unauthenticated clients only under its own host names, not as {}; add a user and log in, or add the name to the setting tls.names",
-                          name.substr(0, kHostNameMax)));
+  return fail(
+      Errc::kPermissionDenied,
+      fmt::format("this node serves unauthenticated clients only under its own host names, not as "
+                  "{}; add a user and log in, or add the name to the setting tls.names",
+                  name.substr(0, kHostNameMax)));
 }
 
 Result<void> Authenticator::check_writer(const Request& request, const Caller& caller) const {

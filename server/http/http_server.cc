@@ -117,7 +117,8 @@ Result<void> check_origin(const Request& request) {
     }
   }
   return fail(Errc::kPermissionDenied,
-              fmt::format("cross-origin requests from {} are not allowed; if that is the address of a proxy, it must forward the Host header, including the port",
+              fmt::format("cross-origin requests from {} are not allowed; if that is the address "
+                          "of a proxy, it must forward the Host header, including the port",
                           origin));
 }
 
@@ -137,8 +138,9 @@ Result<void> parse(Parser& parser, std::string& input) {
   input.erase(0, parser.put(asio::buffer(input), error));
   if (!error || error == beast::http::error::need_more) return {};
   if (error == beast::http::error::body_limit) {
-    return fail(Errc::kTooLarge, fmt::format("the body is larger than {} bytes; split it into several requests",
-                                             HttpServer::kBodyBytesMax));
+    return fail(Errc::kTooLarge,
+                fmt::format("the body is larger than {} bytes; split it into several requests",
+                            HttpServer::kBodyBytesMax));
   }
   return fail(Errc::kInvalidArgument, fmt::format("malformed HTTP request: {}", error.message()));
 }

@@ -167,11 +167,11 @@ class HttpService::Impl final : public Application {
              });
   }
 
-  Reply enforce_rate_quota(RateLimits::Flow flow, std::int64_t wait_us) {
+  Reply quota_exceeded_reply(RateLimits::Flow flow, std::int64_t wait_us) {
     if (flow == RateLimits::Flow::kWrite) ++rejections_.rate_limited_requests;
     const std::int64_t seconds = (wait_us + 999'999) / 1'000'000;
-    Reply reply =
-        reply_to(Error(Errc::kOverloaded, "the user has exceeded its quota on this node; retry later"));
+    Reply reply = reply_to(
+        Error(Errc::kOverloaded, "the user has exceeded its quota on this node; retry later"));
     reply.headers = {{"Retry-After", std::to_string(seconds)}};
     return reply;
   }
@@ -184,7 +184,7 @@ class HttpService::Impl final : public Application {
     const Flow flow = writes ? Flow::kWrite : Flow::kRead;
     const std::int64_t wait_us = admit_bytes(deps_.node, exchange.caller(), flow, 0);
     if (wait_us <= (writes ? kWriteDelayMaxUs : 0)) return true;
-    exchange.reply(enforce_rate_quota(flow, wait_us));
+    exchange.reply(quota_exceeded_reply(flow, wait_us));
     return false;
   }
 
@@ -192,7 +192,7 @@ class HttpService::Impl final : public Application {
   [[nodiscard]] std::optional<Reply> admit_write(Exchange& exchange, std::uint64_t bytes) {
     const std::int64_t wait_us = admit_bytes(deps_.node, exchange.caller(),
                                              RateLimits::Flow::kWrite, bytes, kWriteDelayMaxUs);
-    if (wait_us > kWriteDelayMaxUs) return enforce_rate_quota(RateLimits::Flow::kWrite, wait_us);
+    if (wait_us > kWriteDelayMaxUs) return quota_exceeded_reply(RateLimits::Flow::kWrite, wait_us);
     std::chrono::milliseconds left((wait_us + 999) / 1000);
     for (; left.count() > 0; left -= kPollInterval) {
       if (exchange.is_stopping()) {

@@ -348,9 +348,11 @@ Result<Encoding> otlp_encoding(const Request& request) {
   if (media.empty() || media == "application/x-protobuf" || media == "application/protobuf") {
     return Encoding::kProtobuf;
   }
-  return fail(Errc::kUnsupported,
-              fmt::format("Content-Type '{}' is not supported; use application/x-protobuf or application/json",
-                          media));
+  return fail(
+      Errc::kUnsupported,
+      fmt::format(
+          "Content-Type '{}' is not supported; use application/x-protobuf or application/json",
+          media));
 }
 
 // The stream that the sender chose for all records.

@@ -122,7 +122,8 @@ Result<std::optional<std::uint64_t>> Request::number(std::string_view name) cons
   const char* const last = text->data() + text->size();
   const auto [end, error] = std::from_chars(text->data(), last, value);
   if (error != std::errc{} || end != last) {
-    return fail(Errc::kInvalidArgument, fmt::format("{}: '{}' is not a non-negative integer", name, *text));
+    return fail(Errc::kInvalidArgument,
+                fmt::format("{}: '{}' is not a non-negative integer", name, *text));
   }
   return value;
 }

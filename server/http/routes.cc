@@ -128,8 +128,7 @@ HandlerResult handle(const Backend& backend, Exchange& exchange) {
     allowed += (allowed.empty() ? "" : ", ") + std::string(each.method);
   }
   if (allowed.empty()) {
-    return fail(Errc::kNotFound,
-                "no such endpoint; streams are at /v1/streams, the web UI at /");
+    return fail(Errc::kNotFound, "no such endpoint; streams are at /v1/streams, the web UI at /");
   }
   Reply reply = reply_to(Error(Errc::kInvalidArgument,
                                fmt::format("method {} is not allowed; use {}", method, allowed)));

@@ -147,10 +147,10 @@ MemberIdentity claim_in(const Request& request) {
 }
 
 // Returns the shards in an assignment of the type "consumer", for `logctl consumers describe`.
-// Returns at most `buffer` of them, and none of a stream that is not `visible`, which would reveal
-// its existence.
+// Returns at most `remaining` of them, and none of a stream that is not `visible`, which would
+// reveal its existence.
 std::vector<ShardKey> shards_in(const std::string& assignment, const net::RoutingTable& table,
-                                const StreamFilter& visible, std::size_t& buffer) {
+                                const StreamFilter& visible, std::size_t& remaining) {
   ConsumerAssignment decoded;
   Reader reader(Payload::copy_of(std::as_bytes(std::span(assignment))), 0);
   reader(decoded);
@@ -159,9 +159,9 @@ std::vector<ShardKey> shards_in(const std::string& assignment, const net::Routin
     const net::StreamRoute* const stream =
         reader.ok() && visible(topic.name) ? table.find(topic.name) : nullptr;
     for (const std::int32_t partition : topic.partitions) {
-      if (stream == nullptr || buffer == 0) break;
+      if (stream == nullptr || remaining == 0) break;
       if (const auto shard = shard_of(stream, partition)) shards.push_back(*shard);
-      --buffer;
+      --remaining;
     }
   }
   return shards;
@@ -400,11 +400,12 @@ void serve(Job<JoinGroup>& job) {
 
 void serve(Job<SyncGroup>& job) {
   std::vector<Assignment> assignments;
-  std::size_t buffer = Reader::kElementsMax;
+  std::size_t remaining = Reader::kElementsMax;
   const StreamFilter visible =
       visible_streams(job.router(), job.broker().node.access, job.link().caller);
   for (SyncGroup::Part& part : job.request.assignments) {
-    std::vector<ShardKey> shards = shards_in(part.assignment.bytes, job.table(), visible, buffer);
+    std::vector<ShardKey> shards =
+        shards_in(part.assignment.bytes, job.table(), visible, remaining);
     assignments.push_back({.member = std::move(part.member),
                            .data = std::move(part.assignment.bytes),
                            .shards = std::move(shards)});
@@ -490,7 +491,10 @@ void serve(Job<OffsetCommit>& job) {
         }
         if (outcome) return;
         const bool full = outcome.error() == Code::kGroupMaxSizeReached;
-        if (full) job.link().warn("cannot commit offsets: the consumer group storage limit is reached; see 'logctl consumers ls'");
+        if (full)
+          job.link().warn(
+              "cannot commit offsets: the consumer group storage limit is reached; see 'logctl "
+              "consumers ls'");
         for (auto& topic : job.response.topics) {
           for (PartitionResponse& response : topic.partitions) {
             response.error = full ? Code::kInvalidCommitOffsetSize : outcome.error();

@@ -41,7 +41,8 @@ namespace {
 
 // The messages in access_table.cc are written for `logctl`.
 constexpr const char* kLogInFirst =
-    "authentication required: set security.protocol=SASL_SSL and sasl.mechanism=PLAIN, with a user name and key";
+    "authentication required: set security.protocol=SASL_SSL and sasl.mechanism=PLAIN, with a user "
+    "name and key";
 
 Code refusal_code(Permission permission) {
   if (permission == Permission::kGroup) return Code::kGroupAuthorizationFailed;
@@ -189,8 +190,7 @@ Checked<const net::StreamRoute*> Exchange::find_stream(const std::string& name) 
   }
   if (const net::StreamRoute* const stream = table_->find(name)) return stream;
   if (!current_)
-    return kafka_error(Code::kLeaderNotAvailable,
-                       "cannot look up topics now; retry later");
+    return kafka_error(Code::kLeaderNotAvailable, "cannot look up topics now; retry later");
   return kafka_error(Code::kUnknownTopicOrPartition,
                      fmt::format("topic '{}' does not exist", name));
 }

@@ -202,8 +202,8 @@ bool KafkaSession::admit_size(Bytes start, std::int32_t size) {
   if (size < 0 || static_cast<std::size_t>(size) > limit) {
     abort_session(fmt::format("request of {} bytes exceeds the limit of {}", size, limit));
   } else if (account_.is(net::Identity::Kind::kUnauthenticated)) {
-    abort_session(
-        fmt::format("request exceeds the limit of {} bytes for unauthenticated clients", net::kUnauthenticatedBytesMax));
+    abort_session(fmt::format("request exceeds the limit of {} bytes for unauthenticated clients",
+                              net::kUnauthenticatedBytesMax));
   }
   return !broken_;
 }
@@ -268,7 +268,8 @@ void KafkaSession::refuse_unknown(const RequestHeader& header) {
   const Api* const api = find_api(header.key);
   link_->warn(api == nullptr
                   ? fmt::format("unsupported API key {}", header.key)
-                  : fmt::format("unsupported {} version {} (supported: {} to {}); enable API version negotiation, or configure the client for Kafka 2.3",
+                  : fmt::format("unsupported {} version {} (supported: {} to {}); enable API "
+                                "version negotiation, or configure the client for Kafka 2.3",
                                 api->name, header.version, api->lowest, api->highest));
   Writer writer(0);
   writer(header.correlation);

@@ -81,15 +81,15 @@ void serve(Job<SaslAuthenticate>& job) {
   if (link.login != ConnectionState::Login::kAwaitsRequest &&
       link.login != ConnectionState::Login::kAwaitsToken) {
     job.response.error = Code::kIllegalSaslState;
-    job.response.message = "SaslAuthenticate must follow SaslHandshake over TLS, and is allowed only once";
+    job.response.message =
+        "SaslAuthenticate must follow SaslHandshake over TLS, and is allowed only once";
     return;
   }
   Caller caller = link.caller;
   caller.login = login_in(job.request.token.bytes);
   if (caller.login == nullptr) {
-    return end_login(
-        job, caller,
-        fail(Errc::kUnauthenticated, "the login requires a user name and key"));
+    return end_login(job, caller,
+                     fail(Errc::kUnauthenticated, "the login requires a user name and key"));
   }
   authorize(job.router(), job.broker().node.access, caller, {.permission = Permission::kLogin}, 0,
             job.back<Result<void>>([&job, caller](const std::optional<Result<void>>& checked) {

@@ -84,8 +84,8 @@ std::optional<BrokerInfo> leader_info(const Exchange& exchange, GroupId group) {
   if (const HostedGroup* const hosted_group = exchange.router().hosted_group(group);
       hosted_group == nullptr) {
     leader = exchange.broker().leaders.get(group);
-  } else if (const Group* const seated = hosted_group->group()) {
-    leader = seated->leader();
+  } else if (const Group* const local_group = hosted_group->group()) {
+    leader = local_group->leader();
   }
   return leader ? broker_info(exchange, *leader) : std::nullopt;
 }
@@ -276,8 +276,9 @@ void name_coordinator(Job<FindCoordinator>& job) {
   job.then([&job, home] {
     const auto leader = home ? leader_info(job, home->group) : std::nullopt;
     if (!leader) {
-      return refuse_coordinator(job, {.code = Code::kCoordinatorNotAvailable,
-                                      .message = "no coordinator is available for this consumer group; retry"});
+      return refuse_coordinator(
+          job, {.code = Code::kCoordinatorNotAvailable,
+                .message = "no coordinator is available for this consumer group; retry"});
     }
     job.response.node = leader->node;
     job.response.host = leader->host;

@@ -152,7 +152,9 @@ void append(Job<Produce>& job, Batch batch) {
   const Bytes bytes = batch.bytes.bytes();
   if (job.header().version < 3 || (bytes.size() > kMagicAt && bytes[kMagicAt] != std::byte{2})) {
     batch.response->error = Code::kUnsupportedForMessageFormat;
-    return job.link().warn("message formats older than Kafka 0.11 are not supported; configure the client for a newer version");
+    return job.link().warn(
+        "message formats older than Kafka 0.11 are not supported; configure the client for a newer "
+        "version");
   }
   const auto header = parse_batch_header(bytes);
   if (header) {
@@ -205,7 +207,8 @@ void end_without_reply(Job<Produce>& job) {
       if (response.error == Code::kNone) continue;
       job.link().closing = true;
       return job.link().warn(
-          fmt::format("records were not stored (Kafka error {}), which cannot be reported with acks=0; set acks=all",
+          fmt::format("records were not stored (Kafka error {}), which cannot be reported with "
+                      "acks=0; set acks=all",
                       std::to_underlying(response.error)));
     }
   }

@@ -56,8 +56,9 @@ void set_error(TopicResponse& response, const KafkaError& why) {
 }
 
 std::unexpected<KafkaError> too_many() {
-  return kafka_error(Code::kPolicyViolation,
-                     fmt::format("one request may change at most {} topics; split the request", kChangesMax));
+  return kafka_error(
+      Code::kPolicyViolation,
+      fmt::format("one request may change at most {} topics; split the request", kChangesMax));
 }
 
 Checked<wire::CreateStreamRequest> create_request_for(const Exchange& exchange,
@@ -71,8 +72,9 @@ Checked<wire::CreateStreamRequest> create_request_for(const Exchange& exchange,
     return kafka_error(Code::kInvalidTopic, valid.error().message());
   }
   if (!topic.placements.empty()) {
-    return kafka_error(Code::kInvalidReplicaAssignment,
-                       "replica assignments are not supported; specify only the number of partitions");
+    return kafka_error(
+        Code::kInvalidReplicaAssignment,
+        "replica assignments are not supported; specify only the number of partitions");
   }
   const MetaDefaults& defaults = exchange.broker().defaults;
   const auto shards =
@@ -114,8 +116,9 @@ template <class Resource>
 Checked<void> alter(Exchange& exchange, const Resource& resource, bool validate_only,
                     Altered::Resource& response) {
   if (response.type != kTopicResource) {
-    return kafka_error(Code::kInvalidRequest,
-                       "only topic settings can be altered; broker settings are configured in logd");
+    return kafka_error(
+        Code::kInvalidRequest,
+        "only topic settings can be altered; broker settings are configured in logd");
   }
   TRY_ASSIGN(stream, exchange.find_stream(response.name));
   TRY_ASSIGN(changes, changes_in(resource, *stream));

@@ -102,7 +102,8 @@ std::vector<std::string> ClockOffsetMonitor::changes(const Now& now) {
     if (!was_wrong && std::abs(ahead_us) >= kWrongUs) {
       wrong_.insert(node);
       lines.push_back(
-          fmt::format("the clock of {} is {} those of the other nodes; check its time synchronization (timedatectl)",
+          fmt::format("the clock of {} is {} those of the other nodes; check its time "
+                      "synchronization (timedatectl)",
                       name, clock_distance(std::chrono::microseconds(ahead_us))));
     } else if (was_wrong && std::abs(ahead_us) < kWrongUs / 2) {
       wrong_.erase(node);
@@ -118,7 +119,8 @@ std::vector<std::string> ClockOffsetMonitor::differences(const Comparison& clock
   for (const auto& [node, ahead_us] : clocks.to_self) {
     if (std::abs(ahead_us) < kWrongUs || !different_.insert(node).second) continue;
     lines.push_back(
-        fmt::format("the clock of node {} is {} that of this node, and no majority of the nodes agrees on the time; check time synchronization on both (timedatectl)",
+        fmt::format("the clock of node {} is {} that of this node, and no majority of the nodes "
+                    "agrees on the time; check time synchronization on both (timedatectl)",
                     node.value(), clock_distance(std::chrono::microseconds(ahead_us))));
   }
   return lines;

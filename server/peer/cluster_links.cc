@@ -74,7 +74,8 @@ ClusterLinks::ClusterLinks(const Deps& deps)
   address_table_.learn(address_of_route(self_));
   address_table_.set_seed_address(deps.seed_address);
   const auto stored = address_file_.load();
-  if (!stored) report_("cannot load the addresses of the other nodes: " + stored.error().describe());
+  if (!stored)
+    report_("cannot load the addresses of the other nodes: " + stored.error().describe());
   // One of the two is empty: a node joins once.
   for (const auto& [node, address] : stored && !stored->empty() ? *stored : deps.addresses) {
     address_table_.guess(node, address);
@@ -111,7 +112,9 @@ ClusterLinks::ClusterLinks(const Deps& deps)
     if (!empty) return;
     end(Error(
         Errc::kCorrupt,
-        fmt::format("another cluster expects its node {} at this address, but this node has just created a new cluster. If it has lost its data, empty the data directory and start it with --join HOST:PORT; otherwise use another port",
+        fmt::format("another cluster expects its node {} at this address, but this node has just "
+                    "created a new cluster. If it has lost its data, empty the data directory and "
+                    "start it with --join HOST:PORT; otherwise use another port",
                     expected.value())));
   };
   inbound_->report = [this](const std::string& refusal) {
@@ -145,7 +148,9 @@ void ClusterLinks::review_token() {
     if (router.set_missed_rotation(missed) || !missed) return;
   }
   report_(
-      "most nodes of the cluster have a different token, so this node no longer accepts its own. If the token was rotated, copy the file 'token' from one of them to this data directory, and restart this node");
+      "most nodes of the cluster have a different token, so this node no longer accepts its own. "
+      "If the token was rotated, copy the file 'token' from one of them to this data directory, "
+      "and restart this node");
 }
 
 Result<std::shared_ptr<const net::TlsClient>> ClusterLinks::protection(const DialedNode& to) {
@@ -170,7 +175,8 @@ Result<void> ClusterLinks::admit(const net::ConnectionInfo& info) const {
   if (info.has_token && !host_.router().rejects_token()) return {};
   // Allow a single-machine trial cluster without users.
   if (info.local && !access_.reachable && host_.router().users()->empty()) return {};
-  return fail(Errc::kUnauthenticated, "the node did not authenticate with the cluster's current token");
+  return fail(Errc::kUnauthenticated,
+              "the node did not authenticate with the cluster's current token");
 }
 
 net::SessionFactory ClusterLinks::sessions() const {
@@ -251,7 +257,8 @@ void ClusterLinks::report_silence() {
                               address_table_.find(node).value_or("an unknown address"));
   }
   report_(
-      fmt::format("no other node of the cluster is reachable ({}). Start them; if their addresses have changed, restart this node with --join and one of the new addresses",
+      fmt::format("no other node of the cluster is reachable ({}). Start them; if their addresses "
+                  "have changed, restart this node with --join and one of the new addresses",
                   candidates));
 }
 

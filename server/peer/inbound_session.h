@@ -27,7 +27,6 @@
 
 namespace lignum::server {
 
-
 // Returns the hello that `self` sends to the node `to`.
 [[nodiscard]] wire::Request peer_hello(const storage::ClusterId& cluster,
                                        const net::NodeRoute& self, NodeId to);

@@ -96,12 +96,11 @@ Error explain(const Error& why, const JoinOptions& how) {
   constexpr const char* kNext =
       "copy the file 'token' from the data directory of a member, and pass it with --token-file";
   if (how.token.empty()) {
-    return {why.code(), fmt::format("joining the cluster at {} requires its token: {}",
-                                    how.endpoint, kNext)};
+    return {why.code(),
+            fmt::format("joining the cluster at {} requires its token: {}", how.endpoint, kNext)};
   }
-  return {why.code(),
-          fmt::format("the cluster at {} rejected this node's token: {} ({})",
-                      how.endpoint, kNext, why.message())};
+  return {why.code(), fmt::format("the cluster at {} rejected this node's token: {} ({})",
+                                  how.endpoint, kNext, why.message())};
 }
 
 }  // namespace

@@ -129,10 +129,10 @@ Result<net::SessionFactory> PeerLink::protect(const tcp::socket& socket, const s
   return tls->sessions(std::move(plain), [self = shared_from_this(), address](const Error& why) {
     self->had_other_key_ = why.code() == Errc::kPermissionDenied;
     if (!self->had_other_key_) return self->on_unprotected(address, why);
-    self->on_unprotected(
-        address,
-        Error(why.code(),
-              "the node has a different token or has created its own cluster; compare the 'token' files in both data directories"));
+    self->on_unprotected(address,
+                         Error(why.code(),
+                               "the node has a different token or has created its own cluster; "
+                               "compare the 'token' files in both data directories"));
   });
 }
 

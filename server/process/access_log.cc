@@ -120,8 +120,9 @@ bool AccessLog::admit(std::int64_t now_us, std::string key, std::size_t limit) {
     if (repeats > 0) logging_.write(Severity::kInfo, fmt::format("{} count={}", line, repeats));
   }
   if (dropped > 0) {
-    logging_.write(Severity::kWarn,
-                   fmt::format("access: {} other lines were suppressed in the last minute", dropped));
+    logging_.write(
+        Severity::kWarn,
+        fmt::format("access: {} other lines were suppressed in the last minute", dropped));
   }
   return is_new;
 }

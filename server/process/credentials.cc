@@ -50,13 +50,16 @@ Result<std::string> read_token(const std::string& file) {
   TRY_ASSIGN(text, read_small_file(file, "token file"));
   text.erase(text.find_last_not_of(" \t\r\n") + 1);
   if (text == kExample) {
-    return fail(Errc::kInvalidArgument,
-                fmt::format("the token in '{}' is the publicly known example of an older compose.yaml: replace it on every node with one new token from 'openssl rand -hex 32'",
-                            file));
+    return fail(
+        Errc::kInvalidArgument,
+        fmt::format("the token in '{}' is the publicly known example of an older compose.yaml: "
+                    "replace it on every node with one new token from 'openssl rand -hex 32'",
+                    file));
   }
   if (is_cluster_token(text)) return text;
   return fail(Errc::kInvalidArgument,
-              fmt::format("the token file '{}' must contain 64 lowercase hexadecimal digits: copy the file 'token' from the data directory of another node",
+              fmt::format("the token file '{}' must contain 64 lowercase hexadecimal digits: copy "
+                          "the file 'token' from the data directory of another node",
                           file));
 }
 

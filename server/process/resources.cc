@@ -261,7 +261,9 @@ Resources::Resources(const Options& options, Logging& logging)
   const std::size_t wanted = options.connections_max + kReservedFiles;
   if (files_ < wanted) {
     logging.write(Severity::kWarn,
-                  fmt::format("the open file limit is {}, but {} connections and the log may need {}: raise LimitNOFILE= of the service, or 'ulimit -Hn'. Until then at most {} connections are accepted",
+                  fmt::format("the open file limit is {}, but {} connections and the log may need "
+                              "{}: raise LimitNOFILE= of the service, or 'ulimit -Hn'. Until then "
+                              "at most {} connections are accepted",
                               files_, options.connections_max, wanted, connections_));
   }
   const std::uint64_t limit = memory_limit();

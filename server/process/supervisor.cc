@@ -234,7 +234,8 @@ std::string print_address(const HostPort& address, std::uint16_t port) {
 
 std::string ready_line(const Options& options, const BootReport& report, const ReadyInfo& info) {
   return fmt::format(
-      "ready: listening on {}, HTTP {}, data directory {}{}, {} groups ({} halted), {} of log, started in {} ms, open file limit {}",
+      "ready: listening on {}, HTTP {}, data directory {}{}, {} groups ({} halted), {} of log, "
+      "started in {} ms, open file limit {}",
       info.listening, info.http.empty() ? "is off (see --http)" : "on " + info.http, options.data,
       report.made ? " (new)" : "", report.groups, report.halted, exact_size(report.log_bytes),
       info.start_time.count(), info.files_max);
@@ -246,7 +247,8 @@ std::string first_user_line(const Options& options, std::uint16_t port) {
   if (address.host == "0.0.0.0") address.host = "127.0.0.1";
   if (address.host == "::") address.host = "::1";
   return fmt::format(
-      "this cluster has no users yet, so this node refuses all clients. Create the first administrator with: logctl --token-file {} --endpoints {} users add NAME --admin",
+      "this cluster has no users yet, so this node refuses all clients. Create the first "
+      "administrator with: logctl --token-file {} --endpoints {} users add NAME --admin",
       shell_word(options.data + "/" + storage::kTokenFileName), print_address(address, port));
 }
 

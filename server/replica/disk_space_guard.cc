@@ -161,7 +161,8 @@ void DiskSpaceGuard::on_preparation() {
   }
   reported_error_ = ReportedError{.code = error->code(), .at = now};
   env_.report(full ? Severity::kWarn : Severity::kError,
-              fmt::format("group {}: the next segment cannot be prepared; retrying every second. Appends continue while the current segment has space: {}",
+              fmt::format("group {}: the next segment cannot be prepared; retrying every second. "
+                          "Appends continue while the current segment has space: {}",
                           group_.value(), error->describe()));
 }
 

@@ -182,7 +182,8 @@ void Leadership::on_disk_completion(DiskWait what) {
 
 std::string Leadership::stuck_text() const {
   return fmt::format(
-      "group {}: the disk has not responded for {} ms; until it does, this replica {}. Check this node's disk; see docs/operating/disk-failure.md",
+      "group {}: the disk has not responded for {} ms; until it does, this replica {}. Check this "
+      "node's disk; see docs/operating/disk-failure.md",
       group_.value(), waits_.longest() * tick_us_ / 1000,
       core_.alone() ? "acknowledges no appends"
                     : "acknowledges nothing and leaves leadership to the other nodes");

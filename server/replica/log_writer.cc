@@ -126,10 +126,11 @@ bool LogWriter::put_entry(Entry& entry, std::optional<Term> own) {
   } else if (header.previous_chain != log_.last_chain() ||
              header.append_time <= log_.last_append_time()) {
     broken_ = true;
-    events_.on_divergence(fmt::format(
-        "entry {} of term {} from the leader does not continue this log, which ends with entry {} of term {}: the logs of this group have diverged",
-        header.index.value(), header.term.value(), log_.last().index.value(),
-        log_.last().term.value()));
+    events_.on_divergence(
+        fmt::format("entry {} of term {} from the leader does not continue this log, which ends "
+                    "with entry {} of term {}: the logs of this group have diverged",
+                    header.index.value(), header.term.value(), log_.last().index.value(),
+                    log_.last().term.value()));
     return false;
   } else {
     // No space was requested for this entry, but the next segment must still be prepared.

@@ -176,7 +176,8 @@ void Replica::drain() {
 void Replica::execute(raft::Output& output) {
   if (output.divergence) {
     return halt(
-        fmt::format("entry {} is committed here, but the leader of term {} has a different entry at that index: the logs of this group have diverged",
+        fmt::format("entry {} is committed here, but the leader of term {} has a different entry "
+                    "at that index: the logs of this group have diverged",
                     output.divergence->value(), core_.term().value()));
   }
   if (output.role_change) on_role_change(*output.role_change);
@@ -683,11 +684,15 @@ Error Replica::refusal() const {
 std::string Replica::left_behind_text() const {
   if (!core_.knows_recovery()) {
     return fmt::format(
-        "group {}: this replica has completed its step of recovery {} from a lost quorum, but is inactive until it hears from a replica whose log contains that recovery. The recovery may have been interrupted; see docs/operating/lost-quorum.md",
+        "group {}: this replica has completed its step of recovery {} from a lost quorum, but is "
+        "inactive until it hears from a replica whose log contains that recovery. The recovery may "
+        "have been interrupted; see docs/operating/lost-quorum.md",
         group_.value(), core_.recovery());
   }
   return fmt::format(
-      "group {} was recovered from a lost quorum (recovery {}), and this replica is inactive until the leader updates its older log. If it is no longer a member, wipe it; see docs/operating/lost-quorum.md",
+      "group {} was recovered from a lost quorum (recovery {}), and this replica is inactive until "
+      "the leader updates its older log. If it is no longer a member, wipe it; see "
+      "docs/operating/lost-quorum.md",
       group_.value(), core_.recovery());
 }
 

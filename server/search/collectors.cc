@@ -101,7 +101,7 @@ RecordFilter::Need RecordFilter::need(const storage::ShardEntry& batch,
   if (share != MatchExtent::kUnknown)
     return share == MatchExtent::kNone ? Need::kNothing : Need::kRecords;
   const bool none =
-      std::ranges::all_of(index_filter_->shares_of(described, batch.level_mask),
+      std::ranges::all_of(index_filter_->extents_of(described, batch.level_mask),
                           [](MatchExtent each) { return each == MatchExtent::kNone; });
   return none ? Need::kNothing : Need::kRecords;
 }
@@ -171,7 +171,7 @@ RecordCounter::Need RecordCounter::need(const storage::ShardEntry& batch,
   const std::size_t from = std::clamp(scope_.from, batch.base, end) - batch.base;
   const std::size_t below = std::clamp(scope_.below, batch.base + from, end) - batch.base;
   const auto shares =
-      index_filter_->shares_of(described, batch.level_mask).subspan(from, below - from);
+      index_filter_->extents_of(described, batch.level_mask).subspan(from, below - from);
   if (std::ranges::all_of(shares, [](MatchExtent each) { return each == MatchExtent::kNone; })) {
     return Need::kNothing;
   }

@@ -142,8 +142,8 @@ MatchExtent IndexFilter::match_extent_of(const storage::SearchIndexBatch& batch,
   return query_.match_extent_of(traits());
 }
 
-std::span<const MatchExtent> IndexFilter::shares_of(const storage::SearchIndexBatch& batch,
-                                                    std::uint32_t levels) {
+std::span<const MatchExtent> IndexFilter::extents_of(const storage::SearchIndexBatch& batch,
+                                                     std::uint32_t levels) {
   batch_ = batch;
   levels_ = levels;
   shares_.resize(batch.count);

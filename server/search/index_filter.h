@@ -57,7 +57,7 @@ class IndexFilter final : private query::TokenFilter {
   [[nodiscard]] query::MatchExtent match_extent_of(const storage::SearchIndexBatch& batch,
                                                    std::uint32_t levels);
   // Returns a result for each record, also using the columns. Valid until the next call.
-  [[nodiscard]] std::span<const query::MatchExtent> shares_of(
+  [[nodiscard]] std::span<const query::MatchExtent> extents_of(
       const storage::SearchIndexBatch& batch, std::uint32_t levels);
 
  private:

@@ -63,9 +63,12 @@ Result<void> check_current(const Router& router, const AccessPolicy& policy,
   }
   const bool anonymous = caller.login == nullptr && !caller.acts_for_others;
   if (anonymous || is_node || requirement.status_only || trusts_users(router, policy)) return {};
-  return fail(Errc::kUnavailable,
-              fmt::format("this node serves no users, because it has not reached a quorum of the metadata group {} and may have missed a revocation (access.max_staleness); retry, or use another node",
-                          router.knows_users() ? "for too long" : "since its start"));
+  return fail(
+      Errc::kUnavailable,
+      fmt::format(
+          "this node serves no users, because it has not reached a quorum of the metadata group {} "
+          "and may have missed a revocation (access.max_staleness); retry, or use another node",
+          router.knows_users() ? "for too long" : "since its start"));
 }
 
 // Ids can be guessed, so a refusal does not name a stream on which the user has no permission at
@@ -286,9 +289,9 @@ void confirm_refusal(const Router& router, const Caller& caller, Error refusal,
     if (current) router.note_users_known(requested);
     if (current) return decided(check());
     if (stale) return decided(std::unexpected(std::move(refusal)));
-    decided(fail(Errc::kUnavailable,
-                 fmt::format("the metadata group cannot confirm permissions now, so only holders of the token are served: {}",
-                             current.error().message())));
+    decided(fail(Errc::kUnavailable, fmt::format("the metadata group cannot confirm permissions "
+                                                 "now, so only holders of the token are served: {}",
+                                                 current.error().message())));
   };
   router.on_meta([until, confirmed = std::move(confirmed)](MetaGroup& meta) mutable {
     meta.when_current(until, std::move(confirmed));
@@ -318,8 +321,10 @@ void authorize_hello(const Router& router, const AccessPolicy& policy, const Cal
                         "only a client that presents the cluster token may act for others"));
   }
   if (!caller.encrypted && !caller.local && !policy.insecure) {
-    return decided(fail(Errc::kUnauthenticated,
-                        "this node accepts only encrypted connections from other machines: log in with the connection string printed by 'logctl users add', or use --token-file"));
+    return decided(
+        fail(Errc::kUnauthenticated,
+             "this node accepts only encrypted connections from other machines: log in with the "
+             "connection string printed by 'logctl users add', or use --token-file"));
   }
   // Requests without a login are checked individually, because some need none.
   if (caller.login == nullptr) return decided({});

@@ -91,7 +91,8 @@ void add_disk_warnings(const ClusterLoad& load, bool on, wire::BalanceState& sta
     state.add_warnings(fmt::format(
         "the disk of node {} is {:.0f} % full: its groups take no shards{}", node.node(),
         100 * fill,
-        on && fill > kDiskHigh ? ", and its replicas move to other nodes that have free space" : ""));
+        on && fill > kDiskHigh ? ", and its replicas move to other nodes that have free space"
+                               : ""));
   }
 }
 

@@ -1,6 +1,6 @@
 #pragma once
 
-// Automatic rebalancing of shards (docs/operating/balance.md).
+// Automatic rebalancing of shards (docs/operating/rebalancing.md).
 
 #include <cstddef>
 #include <cstdint>

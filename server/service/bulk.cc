@@ -240,7 +240,8 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
 
   void finish() {
     if (access_version(context_, call_.caller) != access_) {
-      return respond_(failure(Error(Errc::kUnavailable, "the user's permissions have changed; retry")));
+      return respond_(
+          failure(Error(Errc::kUnavailable, "the user's permissions have changed; retry")));
     }
     reply_.set_access_version(access_);
     respond_(std::move(result_));

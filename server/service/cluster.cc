@@ -39,11 +39,11 @@ void serve_routing(const Router& router, const AddressOf& address_of, Respond re
     wire::GroupRoute& route = *reply.add_groups();
     route.set_group(group.value());
     const HostedGroup* const hosted_group = router.hosted_group(group);
-    const Group* const seated = hosted_group == nullptr ? nullptr : hosted_group->group();
+    const Group* const local_group = hosted_group == nullptr ? nullptr : hosted_group->group();
     // A node that has the group knows its leader.
-    const auto leader = hosted_group == nullptr ? router.other_replica_node(group)
-                        : seated != nullptr     ? seated->leader()
-                                                : std::nullopt;
+    const auto leader = hosted_group == nullptr  ? router.other_replica_node(group)
+                        : local_group != nullptr ? local_group->leader()
+                                                 : std::nullopt;
     route.set_elsewhere(hosted_group == nullptr);
     if (!leader) continue;
     if (auto address = address_of(*leader)) route.set_leader(*std::move(address));

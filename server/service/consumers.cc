@@ -62,7 +62,8 @@ ServiceReply reply_to_decision(CoordinatorResult<void> decision, DataGroup& grou
       return failure(Error(Errc::kNotFound, "there is no such consumer group"));
     case CoordinatorError::kFull:
       return failure(Error(Errc::kTooLarge,
-                           "memory limit for consumer group offsets reached; delete unused consumer groups, or raise limits.memory"));
+                           "memory limit for consumer group offsets reached; delete unused "
+                           "consumer groups, or raise limits.memory"));
     case CoordinatorError::kHasMembers:
     case CoordinatorError::kUnknownMember:
       return failure(

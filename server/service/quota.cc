@@ -67,10 +67,10 @@ std::optional<ServiceReply> enforce_rate_quota(const ServiceContext& context, Ca
   if (wait_us <= wait_max_us) return std::nullopt;
   constexpr std::int64_t kMillisecond = 1000;
   const std::int64_t wait_ms = (wait_us + kMillisecond - 1) / kMillisecond;
-  ServiceReply refused = failure(
-      Error(Errc::kOverloaded,
-            fmt::format("this user has exceeded its {} quota on this node; retry in {} ms",
-                        writes ? "write" : "read", wait_ms)));
+  ServiceReply refused =
+      failure(Error(Errc::kOverloaded,
+                    fmt::format("this user has exceeded its {} quota on this node; retry in {} ms",
+                                writes ? "write" : "read", wait_ms)));
   refused.response.mutable_failure()->set_retry_ms(static_cast<std::uint32_t>(wait_ms));
   return refused;
 }
@@ -128,8 +128,8 @@ std::optional<ServiceReply> enforce_quota(const ServiceContext& context, const C
   const std::int64_t wait_us = context.rates->admit(
       user->name, Flow::kProducerIds, kProducerIdsPerSecond, 1, context.router.now().monotonic_us);
   if (wait_us == 0) return std::nullopt;
-  return retry_after(
-      wait_us, fmt::format("a user may start at most {} producers per second", kProducerIdsPerSecond));
+  return retry_after(wait_us, fmt::format("a user may start at most {} producers per second",
+                                          kProducerIdsPerSecond));
 }
 
 }  // namespace lignum::server

@@ -62,7 +62,8 @@ Result<User> decode_user(const wire::User& user) {
   for (const wire::Rule& encoded : user.rules()) {
     const auto permission = parse_permission(encoded.permission());
     if (!permission) {
-      return fail(Errc::kInvalidArgument, "a permission must be read, write, manage, group or admin");
+      return fail(Errc::kInvalidArgument,
+                  "a permission must be read, write, manage, group or admin");
     }
     Rule rule{.permission = *permission, .names = encoded.names()};
     // A rule that is given twice counts once.

@@ -79,14 +79,17 @@ std::string flag_of(std::string_view name) {
 CLI::App* declare_recovery(CLI::App& app, RecoverRequest& request) {
   CLI::App* const recover =
       app.add_subcommand("recover-group",
-                         "recover groups that permanently lost their quorum; the node must be stopped (docs/operating/lost-quorum.md)");
+                         "recover groups that permanently lost their quorum; the node must be "
+                         "stopped (docs/operating/lost-quorum.md)");
   recover
       ->add_option("--survivors", request.survivors,
-                   "reports written by 'logd recover-group' on each surviving node; if omitted, print this node's report")
+                   "reports written by 'logd recover-group' on each surviving node; if omitted, "
+                   "print this node's report")
       ->type_name("FILE");
   recover->add_option("--group", request.group, "recover only this group (default: all groups)")
       ->type_name("N");
-  recover->add_flag("--dry-run", request.dry_run, "print the recovery plan without changing anything");
+  recover->add_flag("--dry-run", request.dry_run,
+                    "print the recovery plan without changing anything");
   recover->fallthrough();
   return recover;
 }
@@ -97,7 +100,9 @@ CLI::App* declare_restore(CLI::App& app, RestoreRequest& request) {
       "create the data directory of a new cluster from a backup (docs/operating/backup.md)");
   restore->add_option("URL", request.url, "backup location: a directory or s3://BUCKET/PATH")
       ->required();
-  restore->add_option("--at", request.at, "restore the latest backup taken at or before TIME (default: the latest)")
+  restore
+      ->add_option("--at", request.at,
+                   "restore the latest backup taken at or before TIME (default: the latest)")
       ->type_name("TIME")
       // An empty value usually comes from an unset shell variable.
       ->check([](const std::string& time) { return time.empty() ? "must not be empty" : ""; });
@@ -113,11 +118,12 @@ CLI::App* declare_restore(CLI::App& app, RestoreRequest& request) {
   restore->add_flag("--incomplete", request.incomplete, "allow a backup with missing records");
   restore->add_flag("--old-cluster-is-gone", request.old_cluster_is_gone,
                     "replace the old cluster, reusing its token from --token-file");
-  restore->add_flag("--dry-run", request.dry_run,
-                    "print the selected backup and the disk space it needs, without changing anything");
+  restore->add_flag(
+      "--dry-run", request.dry_run,
+      "print the selected backup and the disk space it needs, without changing anything");
   restore->footer(
       "--data sets the new data directory, --token-file its token, and --backup-key-file the keys\n"
-"of an encrypted backup: see logd --help.");
+      "of an encrypted backup: see logd --help.");
   restore->fallthrough();
   return restore;
 }
@@ -198,9 +204,8 @@ Result<void> apply_table(Settings& settings, const toml::table& table, const std
     }
     const auto text = text_of(node);
     if (!text) {
-      return fail(
-          Errc::kInvalidArgument,
-          fmt::format("{}: {} must be a single string, integer or boolean", where, name));
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("{}: {} must be a single string, integer or boolean", where, name));
     }
     TRY(apply_setting(settings, name, *text, where));
   }
@@ -291,8 +296,9 @@ Result<Command> parse_command_line(const CommandInput& input) {
     const std::size_t changed = count_changed(settings.options);
     return Command{
         .action = Action::kPrint,
-        .text = fmt::format("the configuration is valid ({} of {} settings differ{} from the defaults)\n",
-                            changed, setting_infos().size(), changed == 1 ? "s" : ""),
+        .text = fmt::format(
+            "the configuration is valid ({} of {} settings differ{} from the defaults)\n", changed,
+            setting_infos().size(), changed == 1 ? "s" : ""),
         .settings = std::move(settings),
         .recover = {}};
   }
@@ -345,8 +351,7 @@ Result<std::string> read_small_file(const std::string& name, std::string_view wh
   text.resize(std::fread(text.data(), 1, text.size(), file.get()));
   if (std::ferror(file.get()) != 0) return failed(errno);
   if (text.size() > kConfigBytesMax) {
-    return refuse(
-        fmt::format("it is larger than {} bytes; check the file name", kConfigBytesMax));
+    return refuse(fmt::format("it is larger than {} bytes; check the file name", kConfigBytesMax));
   }
   return text;
 }

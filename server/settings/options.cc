@@ -181,8 +181,7 @@ Result<std::uint64_t> parse_retention_bytes(std::string_view text) {
 }
 
 Result<std::uint64_t> parse_memory(std::string_view text) {
-  return at_least(parse_size(text), std::uint64_t{64} << 20,
-                  "must be at least 64MiB, or auto");
+  return at_least(parse_size(text), std::uint64_t{64} << 20, "must be at least 64MiB, or auto");
 }
 
 Result<milliseconds> parse_backup_period(std::string_view text) {
@@ -192,7 +191,8 @@ Result<milliseconds> parse_backup_period(std::string_view text) {
 }
 
 Result<std::uint64_t> parse_backup_rate(std::string_view text) {
-  return at_least(parse_rate(text), std::uint64_t{64} << 10, "must be at least 64KiB/s, or unlimited");
+  return at_least(parse_rate(text), std::uint64_t{64} << 10,
+                  "must be at least 64KiB/s, or unlimited");
 }
 
 std::string print_rate(std::uint64_t bytes) { return exact_size(bytes) + "/s"; }
@@ -223,7 +223,8 @@ const std::vector<Setting>& settings_table() {
        "rack or data center of this node; replicas are spread across zones"},
       {"insecure", yes_or_no(&Options::insecure),
        "allow access without encryption or authentication; for trusted networks only"},
-      {"groups", count(&Options::groups, 1, 1024), "number of data groups in a new data directory (1-1024)"},
+      {"groups", count(&Options::groups, 1, 1024),
+       "number of data groups in a new data directory (1-1024)"},
       {"reactor_threads", count(&Options::reactors, 0, 256),
        "threads that run connections and groups (0: number of cores minus one)"},
       {"flush_workers", count(&Options::flush_workers, 1, 256),
@@ -231,8 +232,10 @@ const std::vector<Setting>& settings_table() {
       {"search_index", yes_or_no(&Options::search_indexes),
        "build search indexes to speed up searches and counts (disable: --search-index=false)"},
       {"compress_segments", yes_or_no(&Options::compress_segments),
-       "compress sealed segments (--compress-segments=false keeps data readable by older versions)"},
-      {"port_file", text(&Options::port_file), "write the bound port to this file once the node is ready"},
+       "compress sealed segments (--compress-segments=false keeps data readable by older "
+       "versions)"},
+      {"port_file", text(&Options::port_file),
+       "write the bound port to this file once the node is ready"},
       {"cluster.replace_after", value(&Options::replace_after, parse_replace_after, exact_period),
        "rebuild a node's replicas elsewhere after it is unreachable this long (at least 10s)"},
       {"access.max_staleness",
@@ -368,7 +371,8 @@ std::string print_config(const Settings& settings) {
 Result<HostPort> parse_host_port(std::string_view text) {
   const auto wrong = [text] {
     return fail(Errc::kInvalidArgument,
-                fmt::format("'{}' is not an address: use HOST:PORT, such as 127.0.0.1:7400, [::1]:7400 or localhost:7400",
+                fmt::format("'{}' is not an address: use HOST:PORT, such as 127.0.0.1:7400, "
+                            "[::1]:7400 or localhost:7400",
                             text));
   };
   const std::size_t colon = text.rfind(':');

@@ -49,7 +49,7 @@ std::uint64_t first_part_at(std::uint64_t segment_bytes) {
   return round_up_to_block(kHeadBytes + table_bytes(segment_bytes));
 }
 
-Result<void> read_whole(const File& file, std::uint64_t position, std::span<std::byte> out) {
+Result<void> read_fully(const File& file, std::uint64_t position, std::span<std::byte> out) {
   TRY_ASSIGN(count, file.read_at(position, out));
   if (count == out.size()) return {};
   return fail(Errc::kCorrupt, "the segment was truncated during compression");
@@ -156,7 +156,7 @@ Result<std::uint64_t> CompressedFile::estimate(const File& from) {
   std::uint64_t stored = 0;
   for (std::uint64_t at = 0; at < size; at += stride) {
     chunk.resize(std::min<std::uint64_t>(kChunkBytes, size - at));
-    TRY(read_whole(from, at, chunk));
+    TRY(read_fully(from, at, chunk));
     TRY_ASSIGN(compressed, compress_fast(chunk));
     sampled += chunk.size();
     stored += compressed.size();
@@ -176,7 +176,7 @@ Result<void> CompressedFile::compress_segment(
     TRY(check_cancelled());
     window.resize(std::min<std::uint64_t>(kWindowBytes, size - at));
     sorted.resize(window.size());
-    TRY(read_whole(from, at, window));
+    TRY(read_fully(from, at, window));
     const std::vector<std::byte> map = map_of(stretches, at, window.size());
     std::size_t begin = 0;
     for (const Run& run : runs_of(map, window.size())) {

@@ -90,7 +90,7 @@ class IntactFrames {
     if (group_of(found->frame) != options_.incarnation || !found->intact()) return false;
     const bool after_gap = skipped_ && found->first > log_position_.id.index.next();
     if (!found->follows(log_position_) && !after_gap) return false;
-    IntactFrame intact{.kind = IntactFrame::Kind::kPlace,
+    IntactFrame intact{.kind = IntactFrame::Kind::kPositionOnly,
                        .first = found->first,
                        .chain_before = found->chain_before,
                        .after = found->after.value_or(LogPosition{}),
@@ -245,7 +245,7 @@ void add_evidence(ScannedSegment& out, const LogEvidence& evidence) {
     out.open_ended = true;
     return;
   }
-  out.frames.push_back({.kind = IntactFrame::Kind::kPlace,
+  out.frames.push_back({.kind = IntactFrame::Kind::kPositionOnly,
                         .first = evidence.index.next(),
                         .chain_before = evidence.position->chain,
                         .after = {},
@@ -257,7 +257,7 @@ std::vector<const IntactFrame*> run_of(const ScannedSegment& segment, Index afte
   std::vector<const IntactFrame*> run;
   Index at = after;
   for (const IntactFrame& frame : segment.frames) {
-    if (frame.kind == IntactFrame::Kind::kPlace || frame.after.id.index <= at) continue;
+    if (frame.kind == IntactFrame::Kind::kPositionOnly || frame.after.id.index <= at) continue;
     const bool inside = run.empty() && frame.kind == IntactFrame::Kind::kSkip && frame.first <= at;
     if ((frame.first != at.next() && !inside) || frame.first > to) break;
     run.push_back(&frame);

@@ -39,9 +39,9 @@ struct IntactFrame {
   enum class Kind : std::uint8_t {
     kEntry,
     kSkip,
-    kPlace,  // only chain_before is known: a sync marker, or external evidence
+    kPositionOnly,  // only chain_before is known: a sync marker, or external evidence
   };
-  Kind kind = Kind::kPlace;
+  Kind kind = Kind::kPositionOnly;
   Index first;
   Hash128 chain_before;
   // Not set for kPlace.

@@ -228,7 +228,8 @@ class CompressJob final : public SegmentJob {
     }
     if (!same) {
       return fail(Errc::kIo,
-                  fmt::format("{}: the compressed copy does not match the original segment", segment_->path()));
+                  fmt::format("{}: the compressed copy does not match the original segment",
+                              segment_->path()));
     }
     compressed_bytes_ = compressed->stored_bytes();
     return {};

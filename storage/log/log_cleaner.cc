@@ -226,7 +226,8 @@ class CleanJob final : public FlushJob {
     const std::uint64_t left = options_.free_bytes_min / 2;
     if (free >= bytes + left) return {};
     return fail(Errc::kNoSpace,
-                fmt::format("{}: not enough disk space to rewrite a segment: {} bytes are free, the copy needs {} and {} must stay free",
+                fmt::format("{}: not enough disk space to rewrite a segment: {} bytes are free, "
+                            "the copy needs {} and {} must stay free",
                             directory_.path(), free, bytes, left));
   }
 

@@ -129,8 +129,9 @@ Result<void> LogRecovery::open_segments(const Manifest& manifest) {
     }
     TRY_ASSIGN(size, (*file)->size());
     if (size < record.file_bytes) {
-      return fail(Errc::kCorrupt, fmt::format("{}/{}: byte {}: unexpected end of file; expected {} bytes",
-                                              directory_.path(), name, size, record.file_bytes));
+      return fail(Errc::kCorrupt,
+                  fmt::format("{}/{}: byte {}: unexpected end of file; expected {} bytes",
+                              directory_.path(), name, size, record.file_bytes));
     }
     Segment::Extras extras;
     if (const CompressedFile* const compressed = as_compressed(**file)) {
@@ -213,9 +214,9 @@ Result<void> LogRecovery::open_active(const SegmentRecord& record) {
     TRY(file->write_at(0, header.bytes()));
     TRY(file->sync());
     if (end > kFramesStart) {
-      report_.warnings.push_back(
-          fmt::format("{}: byte 0: the header block was corrupt and has been rewritten; the entries are intact",
-                      active_path_));
+      report_.warnings.push_back(fmt::format(
+          "{}: byte 0: the header block was corrupt and has been rewritten; the entries are intact",
+          active_path_));
     }
   }
   TRY(write_again(*file, bytes, scan));
@@ -248,12 +249,14 @@ Result<void> LogRecovery::check_tail(const TailScan& scan) const {
   const Index next = scan.position.id.index.next();
   if (!scan.corruption.empty()) {
     return fail(Errc::kCorrupt,
-                fmt::format("{}: byte {}: entry {} fails its checksum, but {}: this is corruption, not a torn write; nothing was changed",
+                fmt::format("{}: byte {}: entry {} fails its checksum, but {}: this is corruption, "
+                            "not a torn write; nothing was changed",
                             active_path_, scan.end, next.value(), scan.corruption));
   }
   if (evidence_.index < next) return {};
   return fail(Errc::kCorrupt,
-              fmt::format("{}: byte {}: entry {} {}, but {} proves that entry {} was flushed: this is corruption, not a torn write; nothing was changed",
+              fmt::format("{}: byte {}: entry {} {}, but {} proves that entry {} was flushed: this "
+                          "is corruption, not a torn write; nothing was changed",
                           active_path_, scan.end, next.value(),
                           scan.torn() ? "fails its checksum" : "is missing", evidence_.source,
                           evidence_.index.value()));

@@ -35,8 +35,9 @@ namespace {
 constexpr std::uint64_t kFreeSpaceMargin = std::uint64_t{64} << 20;
 
 std::unexpected<Error> foreign(Index index) {
-  return fail(Errc::kCorrupt,
-              fmt::format("entry {} does not match the entry that this log originally had", index.value()));
+  return fail(
+      Errc::kCorrupt,
+      fmt::format("entry {} does not match the entry that this log originally had", index.value()));
 }
 
 }  // namespace
@@ -113,9 +114,10 @@ Result<void> LogRepair::check_space() const {
   }
   TRY_ASSIGN(free, directory_.free_bytes());
   if (free >= bytes) return {};
-  return fail(Errc::kNoSpace,
-              fmt::format("{}: not enough disk space: {} bytes are free, and rebuilding the log needs {}",
-                          directory_.path(), free, bytes));
+  return fail(
+      Errc::kNoSpace,
+      fmt::format("{}: not enough disk space: {} bytes are free, and rebuilding the log needs {}",
+                  directory_.path(), free, bytes));
 }
 
 Index LogRepair::contained() const {
@@ -186,7 +188,7 @@ Result<std::optional<MissingRange>> LogRepair::copy_frames() {
     }
     if (frame.first == at.id.index.next()) {
       if (frame.chain_before != at.chain) return foreign(at.id.index);
-      if (frame.kind != IntactFrame::Kind::kPlace) TRY(copy(frame));
+      if (frame.kind != IntactFrame::Kind::kPositionOnly) TRY(copy(frame));
     } else if (frame.kind == IntactFrame::Kind::kSkip && frame.after.id.index > at.id.index) {
       // An accepted hole ends inside this one.
       TRY(copy(frame));

@@ -216,8 +216,9 @@ Result<ManifestRead> read_manifest(Directory& directory) {
   // The disk may be able to read the block later, so the manifest is not lost yet.
   if (found.good.empty() && !refused.empty()) return std::unexpected(refused.front().error);
   if (found.good.empty()) {
-    return fail(Errc::kCorrupt, fmt::format("{}/{}: byte 0: both copies of the manifest fail their checksums",
-                                            directory.path(), kManifestName));
+    return fail(Errc::kCorrupt,
+                fmt::format("{}/{}: byte 0: both copies of the manifest fail their checksums",
+                            directory.path(), kManifestName));
   }
   return found;
 }

@@ -36,8 +36,8 @@ constexpr std::size_t kCompressedReadGapMax = 128;
 constexpr std::size_t kReadBytesMax = std::size_t{1} << 20;
 
 std::unexpected<Error> corruption(const Segment& segment, std::uint64_t position) {
-  return fail(Errc::kCorrupt, fmt::format("{}: byte {}: the entry fails its checksum",
-                                          segment.path(), position));
+  return fail(Errc::kCorrupt,
+              fmt::format("{}: byte {}: the entry fails its checksum", segment.path(), position));
 }
 
 }  // namespace
@@ -116,8 +116,9 @@ Result<void> Segment::read_exactly(const File& file, std::uint64_t position,
                                    std::span<std::byte> out) const {
   TRY_ASSIGN(read, file.read_at(position, out));
   if (read == out.size()) return {};
-  return fail(Errc::kCorrupt, fmt::format("{}: byte {}: unexpected end of file; {} more bytes were expected",
-                                          path_, position + read, out.size() - read));
+  return fail(Errc::kCorrupt,
+              fmt::format("{}: byte {}: unexpected end of file; {} more bytes were expected", path_,
+                          position + read, out.size() - read));
 }
 
 Result<std::shared_ptr<const SegmentIndex>> Segment::load_index() const {
@@ -145,9 +146,11 @@ Result<Entry> Segment::entry_in(const Payload& block, std::uint64_t begin,
   const auto* header = std::get_if<EntryHeader>(&frame->body);
   if (header == nullptr) return corruption(*this, at.position);
   if (header->group != owner_.group || frame->envelope.node != owner_.node) {
-    return fail(Errc::kCorrupt,
-                fmt::format("{}: byte {}: the entry belongs to another group or node: was a file copied here?",
-                            path_, at.position));
+    return fail(
+        Errc::kCorrupt,
+        fmt::format(
+            "{}: byte {}: the entry belongs to another group or node: was a file copied here?",
+            path_, at.position));
   }
   Entry entry{.header = *header,
               .payload = block.slice(offset + frame->payload_at(), header->payload_bytes)};

@@ -104,7 +104,9 @@ std::string proof_of_flush(Bytes bytes, SegmentId segment, std::uint64_t positio
   const auto later = evidence_after(bytes, segment, position);
   const bool flushed_past = later && later->flushed > position;
   const bool too_far = later && later->position - position > kInFlightWindowMax;
-  if (flushed_past) return fmt::format("a later frame shows that the file was flushed up to byte {}", later->flushed);
+  if (flushed_past)
+    return fmt::format("a later frame shows that the file was flushed up to byte {}",
+                       later->flushed);
   if (too_far) return fmt::format("there is a later entry at byte {}", later->position);
   return "";
 }

@@ -115,7 +115,8 @@ Result<void> SegmentPreallocator::shrink_to_free_space() {
   }
   if (free < plan_.bytes + plan_.free_bytes_min) {
     return fail(Errc::kNoSpace,
-                fmt::format("{}: not enough disk space: {} bytes are free, the next segment needs {} and {} must stay free",
+                fmt::format("{}: not enough disk space: {} bytes are free, the next segment needs "
+                            "{} and {} must stay free",
                             directory_.path(), free, plan_.bytes, plan_.free_bytes_min));
   }
   return {};

@@ -146,8 +146,8 @@ Result<LogPosition> position_before(const Segment& source, const SegmentIndex& i
   if (found && frame && group_of(*frame) == source.owner().group && found->id.index == wanted &&
       found->chain == header.previous_chain)
     return *found;
-  return fail(Errc::kCorrupt, fmt::format("{}: byte {}: the frame fails its checksum",
-                                          source.path(), position));
+  return fail(Errc::kCorrupt,
+              fmt::format("{}: byte {}: the frame fails its checksum", source.path(), position));
 }
 
 Result<std::vector<RetainedItem>> read_retained_items(const RetainedSource& source, Index after,

@@ -98,7 +98,8 @@ Result<void> StagedLog::open_segment() {
   TRY_ASSIGN(free, deps_.directory.free_bytes());
   if (free < deps_.segment_bytes + kFreeBytesMin) {
     return fail(Errc::kNoSpace,
-                fmt::format("{}: not enough disk space to stage a snapshot: {} bytes are free, the segment needs {} and {} must stay free",
+                fmt::format("{}: not enough disk space to stage a snapshot: {} bytes are free, the "
+                            "segment needs {} and {} must stay free",
                             deps_.directory.path(), free, deps_.segment_bytes, kFreeBytesMin));
   }
   record_ = {.id = *number_, .before = log_position_};

@@ -72,7 +72,7 @@ std::optional<NodeIdentity> decode(Bytes block) {
   return identity;
 }
 
-Result<void> write_whole(Directory& directory, const NodeIdentity& identity) {
+Result<void> write_both_copies(Directory& directory, const NodeIdentity& identity) {
   TRY_ASSIGN(leftover, directory.exists(kIdentityTemporaryName));
   if (leftover) {
     TRY(directory.remove(kIdentityTemporaryName));
@@ -126,9 +126,9 @@ Result<std::optional<IdentityRead>> read_identity(Directory& directory) {
   // The disk may be able to read the block later, so the identity is not lost yet.
   if (!first && !second && !refused.empty()) return std::unexpected(refused.front().error);
   if (!first && !second) {
-    return fail(Errc::kCorrupt,
-                path +
-                    ": both copies are corrupt, so this node's identity is lost; move the directory away and join the cluster as a new node");
+    return fail(Errc::kCorrupt, path +
+                                    ": both copies are corrupt, so this node's identity is lost; "
+                                    "move the directory away and join the cluster as a new node");
   }
   if (first && second && *first != *second) {
     return fail(Errc::kCorrupt, path + ": its two copies name different nodes");
@@ -153,7 +153,7 @@ Result<std::optional<NodeIdentity>> load_identity(Directory& directory) {
   // Trailing bytes also count as corruption.
   if (!whole || read->file_bytes != kIdentityCopies * kBlockBytes) {
     // One copy is enough to start with. If the disk is full, the next start repairs the file.
-    const auto healed = write_whole(directory, read->identity);
+    const auto healed = write_both_copies(directory, read->identity);
     if (!healed && healed.error().code() != Errc::kNoSpace) return std::unexpected(healed.error());
   }
   return read->identity;
@@ -164,14 +164,14 @@ Result<void> store_identity(Directory& directory, const NodeIdentity& identity) 
   if (present) {
     return fail(Errc::kAlreadyExists, directory.path() + ": already has an identity");
   }
-  return write_whole(directory, identity);
+  return write_both_copies(directory, identity);
 }
 
 Result<void> raise_identity(Directory& directory, std::uint32_t format_version) {
   TRY_ASSIGN(read, read_identity(directory));
   if (!read || read->identity.format_version >= format_version) return {};
   read->identity.format_version = format_version;
-  return write_whole(directory, read->identity);
+  return write_both_copies(directory, read->identity);
 }
 
 }  // namespace lignum::storage

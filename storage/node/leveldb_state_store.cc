@@ -157,8 +157,7 @@ Result<void> LevelDbStateStore::reopen() {
   TRY_ASSIGN(found, open_database());
   if (found != digest_ && found != attempted_) {
     database_.reset();
-    return fail(Errc::kCorrupt,
-                path_ + ": the state database lost writes when it was reopened");
+    return fail(Errc::kCorrupt, path_ + ": the state database lost writes when it was reopened");
   }
   digest_ = found;
   return {};
@@ -184,8 +183,8 @@ Result<StateDigest> LevelDbStateStore::verify() {
     return std::unexpected(error_of(status, path_));
   }
   if (status.ok() ? stored != encode(digest) : digest.pairs != 0) {
-    return fail(Errc::kCorrupt, path_ +
-                                    ": the contents of the state database do not match its digest");
+    return fail(Errc::kCorrupt,
+                path_ + ": the contents of the state database do not match its digest");
   }
   return digest;
 }

@@ -94,7 +94,9 @@ Result<std::optional<std::vector<LocalReplica>>> load_replica_list(Directory& ro
   }
   if (!corrupt) return std::nullopt;
   return fail(Errc::kCorrupt,
-              fmt::format("{}/{}: the list of this node's replicas is corrupt, and so is its copy; nothing was changed. Restore the file from a copy, or remove the node and join with an empty directory",
+              fmt::format("{}/{}: the list of this node's replicas is corrupt, and so is its copy; "
+                          "nothing was changed. Restore the file from a copy, or remove the node "
+                          "and join with an empty directory",
                           root.path(), kReplicasFileName));
 }
 

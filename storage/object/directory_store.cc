@@ -169,12 +169,12 @@ Result<void> DirectoryStore::put(const std::string& name, Bytes bytes) {
   const ObjectPath location = location_of(name);
   TRY(write_as_owner(root_, location, bytes));
   TRY_ASSIGN(object, find(name));
-  if (tidy_.insert(location.directory_path).second)
+  if (cleaned_directories_.insert(location.directory_path).second)
     remove_stale_temp_files(location.directory_path, object.written);
   TRY_ASSIGN(stored, get(name));
   if (std::ranges::equal(stored, bytes)) return {};
-  return fail(Errc::kIo,
-              fmt::format("{}/{} differs from the data that was written; check the disk", root_, name));
+  return fail(Errc::kIo, fmt::format("{}/{} differs from the data that was written; check the disk",
+                                     root_, name));
 }
 
 void DirectoryStore::remove_stale_temp_files(const std::string& directory_path, TimeUs now) {
@@ -201,12 +201,11 @@ Result<TimeUs> DirectoryStore::now() {
   const std::string name = temporary_name();
   if (const auto made = directory->open(name, OpenMode::kCreate); !made) {
     const std::string& why = made.error().message();
-    return fail(made.error().code(),
-                fmt::format("cannot write to {}{}{}", root_,
-                            why.substr(std::min(why.rfind(':'), why.size())),
-                            why.contains("Read-only")
-                                ? "; a systemd service needs ReadWritePaths= for it"
-                                : ""));
+    return fail(
+        made.error().code(),
+        fmt::format(
+            "cannot write to {}{}{}", root_, why.substr(std::min(why.rfind(':'), why.size())),
+            why.contains("Read-only") ? "; a systemd service needs ReadWritePaths= for it" : ""));
   }
   const auto object = find(name);
   // A directory may allow creating files but not deleting them.

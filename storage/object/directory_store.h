@@ -43,7 +43,7 @@ class DirectoryStore final : public ObjectStore {
 
   const std::string root_;
   // Directories from which stale temporary files were already removed.
-  std::set<std::string> tidy_;
+  std::set<std::string> cleaned_directories_;
 };
 
 }  // namespace lignum::storage

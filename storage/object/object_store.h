@@ -74,9 +74,9 @@ class ObjectStore {
   [[nodiscard]] virtual Result<void> lock(const std::string& /*name*/, TimeUs /*until*/) {
     return {};
   }
-  // From now on list() and directories() also return deleted objects of which a version remains, each
-  // with the size of its oldest version, and get_old_version() works. Only for callers that do not
-  // write. After an error the store works as before.
+  // From now on list() and directories() also return deleted objects of which a version remains,
+  // each with the size of its oldest version, and get_old_version() works. Only for callers that do
+  // not write. After an error the store works as before.
   [[nodiscard]] virtual Result<void> include_old_versions() { return {}; }
   // Returns a noncurrent version of an object for which `is_intact` returns true; empty if there is
   // none. Fails if one that may be intact cannot be read.

@@ -141,7 +141,7 @@ std::optional<std::string_view> advice_for(std::string_view code) {
 }
 
 // True if the same request may succeed later.
-bool may_pass(const S3Reply& reply) {
+bool is_retryable(const S3Reply& reply) {
   // 501: the store does not have the feature.
   return (reply.status >= 500 && reply.status != 501) || reply.status == 408 ||
          reply.status == 429 || reply.code == "RequestTimeout" || reply.code == "BadDigest" ||
@@ -422,7 +422,7 @@ Error S3Store::explain(const S3Request& request, const S3Reply& reply) const {
     return {Errc::kPermissionDenied,
             fmt::format("the key {} may not {} {} ({})", options_.key_id, operation, what, stated)};
   }
-  return {may_pass(reply) ? Errc::kUnavailable : Errc::kIo,
+  return {is_retryable(reply) ? Errc::kUnavailable : Errc::kIo,
           fmt::format("{} {} failed ({})", operation, what, stated)};
 }
 
@@ -630,7 +630,8 @@ Result<void> S3Store::include_old_versions() {
   // Other errors mean that the store has no versions.
   if (body || body.error().code() == Errc::kProtocol || body.error().code() == Errc::kIo) return {};
   return fail(body.error().code(),
-              fmt::format("cannot search for deleted backups: {}. In a bucket with versioning the key needs s3:ListBucketVersions and s3:GetObjectVersion",
+              fmt::format("cannot search for deleted backups: {}. In a bucket with versioning the "
+                          "key needs s3:ListBucketVersions and s3:GetObjectVersion",
                           body.error().message()));
 }
 

@@ -97,8 +97,9 @@ Result<void> add_server(S3Options& options, Variables& file) {
   options.region = first_of({"AWS_REGION", "AWS_DEFAULT_REGION"});
   if (options.region.empty()) options.region = "us-east-1";
   if (!has_only(options.region, "-_")) {
-    return fail(Errc::kInvalidArgument,
-                fmt::format("AWS_REGION: '{}' is not a region such as eu-central-1", options.region));
+    return fail(
+        Errc::kInvalidArgument,
+        fmt::format("AWS_REGION: '{}' is not a region such as eu-central-1", options.region));
   }
   options.endpoint = first_of({"AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"});
   while (options.endpoint.ends_with('/')) options.endpoint.pop_back();
@@ -143,7 +144,8 @@ Result<S3Options> parse_s3_url(std::string_view url) {
   if (slash == 0 || !has_only(url, "-_./") || path.contains("//") || path.contains("/./") ||
       path.contains("/../")) {
     return fail(Errc::kInvalidArgument,
-                "expected s3://BUCKET/PATH with only letters, digits, '-', '_' and '.'. Set credentials and the endpoint in the AWS_* variables");
+                "expected s3://BUCKET/PATH with only letters, digits, '-', '_' and '.'. Set "
+                "credentials and the endpoint in the AWS_* variables");
   }
   S3Options options;
   options.bucket = url.substr(0, slash);

@@ -147,9 +147,9 @@ Result<Text> QueryLexer::right_side(std::size_t begin) {
     return refuse(begin, "a pattern is missing after this, as in ~\"time.?out\"");
   }
   if (next_is('(')) {
-    return refuse(
-        at_,
-        "expected a value; write alternatives as (host:web1 OR host:web2), and quote text that contains parentheses");
+    return refuse(at_,
+                  "expected a value; write alternatives as (host:web1 OR host:web2), and quote "
+                  "text that contains parentheses");
   }
   if (is_quote(text_[at_])) return in_quotes();
   std::size_t end = at_;

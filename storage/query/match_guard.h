@@ -3,8 +3,9 @@
 // Bounds the time that a node spends on a caller's query without checking for cancellation.
 //
 // A node evaluates queries of callers that it does not trust, and one record can take minutes. So
-// the matcher reports its work to the MatchGuard of its thread, which regularly checks with its owner whether to continue. Once the guard has failed, all matching on that thread returns at once with an
-// arbitrary result, and the owner must discard what was computed under the guard.
+// the matcher reports its work to the MatchGuard of its thread, which regularly checks with its
+// owner whether to continue. Once the guard has failed, all matching on that thread returns at once
+// with an arbitrary result, and the owner must discard what was computed under the guard.
 //
 // A thread without a guard, as in logctl, is never interrupted.
 

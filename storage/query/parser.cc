@@ -61,8 +61,9 @@ class Parser {
 
   Result<Node> run() {
     if (size_ > Query::kBytesMax) {
-      return fail(Errc::kInvalidArgument, fmt::format("a query may have at most {} bytes, but this one has {}",
-                                                      Query::kBytesMax, size_));
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("a query may have at most {} bytes, but this one has {}",
+                              Query::kBytesMax, size_));
     }
     in_.skip_space();
     if (in_.at_end()) return Node();
@@ -108,7 +109,8 @@ class Parser {
     const std::size_t begin = in_.position();
     if (in_.next_is_word({"not"})) {
       return in_.refuse(begin,
-                        "write NOT to exclude something, or use quotes to search for the word, as in \"not found\"");
+                        "write NOT to exclude something, or use quotes to search for the word, as "
+                        "in \"not found\"");
     }
     bool excludes = in_.take_word({"NOT"});
     const bool is_dash = in_.next_is('-');
@@ -120,7 +122,8 @@ class Parser {
       }
       if (in_.next_is_space() || in_.next_is('-') || in_.next_is('!')) {
         return in_.refuse(begin,
-                          "one '-' directly before a word excludes it, as in -debug; to search for a '-' write \"-\"");
+                          "one '-' directly before a word excludes it, as in -debug; to search for "
+                          "a '-' write \"-\"");
       }
     }
     TRY_ASSIGN(node, term());
@@ -218,9 +221,11 @@ class Parser {
     const std::size_t begin = in_.position();
     in_.take('|');
     const bool is_filter = in_.next_is('=') || in_.next_is('~');
-    return in_.refuse(
-        begin, is_filter ? "pipes are not supported; write only the text, as in \"connection refused\", or ~\"time.?out\" for a pattern"
-                         : "pipes are not supported; use 'logctl count' to count, user.id:7 to match JSON members, and \"|\" to search for a '|'");
+    return in_.refuse(begin,
+                      is_filter ? "pipes are not supported; write only the text, as in "
+                                  "\"connection refused\", or ~\"time.?out\" for a pattern"
+                                : "pipes are not supported; use 'logctl count' to count, user.id:7 "
+                                  "to match JSON members, and \"|\" to search for a '|'");
   }
 
   // ---------------------------------------------------------------- semantics
@@ -271,7 +276,7 @@ class Parser {
         return words(std::move(node), right);
       case Operator::kIs:
       case Operator::kIsNot: {
-        TRY_ASSIGN(condition, placed(right, Condition::equals(right.characters)));
+        TRY_ASSIGN(condition, with_position(right, Condition::equals(right.characters)));
         node.condition = std::move(condition);
         return node;
       }
@@ -404,19 +409,19 @@ class Parser {
                         "this matches every text; records with a field are found with "
                         "host:*, those without it with -host:*");
     }
-    TRY_ASSIGN(condition, placed(text, Condition::contains(std::move(phrase))));
+    TRY_ASSIGN(condition, with_position(text, Condition::contains(std::move(phrase))));
     node.condition = std::move(condition);
     return node;
   }
 
   Result<Node> with_pattern(Node node, const Text& text) {
-    TRY_ASSIGN(condition, placed(text, Condition::pattern(text.characters)));
+    TRY_ASSIGN(condition, with_position(text, Condition::pattern(text.characters)));
     node.condition = std::move(condition);
     return node;
   }
 
   // Adds the position to a pattern's error, and counts the pattern toward the limit.
-  Result<Condition> placed(const Text& text, Result<Condition> condition) {
+  Result<Condition> with_position(const Text& text, Result<Condition> condition) {
     if (!condition) {
       return in_.refuse(text.begin,
                         "this is not a regular expression: " + condition.error().message());

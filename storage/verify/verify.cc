@@ -110,17 +110,18 @@ class HardStateVerifier {
       run.kind = FindingKind::kUnchecked;
       run.what = fmt::format("the newest vote of group {} may be in unreadable blocks",
                              bad.group->value());
-      run.meaning = "the group is halted while they are unreadable, because the replica may have voted";
+      run.meaning =
+          "the group is halted while they are unreadable, because the replica may have voted";
     } else if (is(examined_.lost)) {
       run.what = fmt::format("term and vote of group {} are lost", bad.group->value());
-      run.meaning = "the group is halted at the next start, because the replica cannot safely vote again";
+      run.meaning =
+          "the group is halted at the next start, because the replica cannot safely vote again";
     } else if (is(examined_.torn)) {
       run.kind = FindingKind::kTorn;
       run.what = fmt::format("torn write of a vote of group {}", bad.group->value());
       run.meaning = "the vote was never sent; the next start reverts to the previous one";
     } else {
-      run.what =
-          fmt::format("a copy of group {}'s term and vote is corrupt", bad.group->value());
+      run.what = fmt::format("a copy of group {}'s term and vote is corrupt", bad.group->value());
       run.meaning = kHealed;
     }
     return run;
@@ -370,8 +371,8 @@ class DirectoryVerifier {
       accounting_.find({.kind = corrupt ? FindingKind::kCorruption : FindingKind::kUnchecked,
                         .path = kStateDirectoryName,
                         .what = checked.error().message(),
-                        .meaning =
-                            "it contains no records: if corrupt, it is dropped at the next start and rebuilt from snapshot files and logs"});
+                        .meaning = "it contains no records: if corrupt, it is dropped at the next "
+                                   "start and rebuilt from snapshot files and logs"});
     }
     TRY_ASSIGN(names, state->list());
     for (const std::string& name : names) {

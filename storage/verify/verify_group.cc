@@ -48,7 +48,8 @@ class ManifestVerifier {
     const auto read = read_manifest(directory_);
     if (!read && read.error().code() != Errc::kCorrupt) {
       end_unchecked(accounting_, bytes->size(), read.error(),
-                    "the group is halted while the manifest is unreadable; it may be intact, so do not remove it");
+                    "the group is halted while the manifest is unreadable; it may be intact, so do "
+                    "not remove it");
       return std::nullopt;
     }
     if (!read) {
@@ -223,7 +224,8 @@ class GroupLogVerifier {
 std::optional<Index> verify_snapshot_file(ByteAccounting& accounting, Directory& directory,
                                           const std::string& name, const std::string& path,
                                           const VerifiedGroup& group) {
-  constexpr const char* kMeaning = "the next start uses the other snapshot file, or state/, and the log";
+  constexpr const char* kMeaning =
+      "the next start uses the other snapshot file, or state/, and the log";
   accounting.begin(path);
   accounting.totals().snapshot_files += 1;
   const auto check = check_snapshot_file(directory, name);
@@ -310,16 +312,19 @@ Result<void> verify_snapshot_files(ByteAccounting& accounting, Directory* direct
     accounting.find(
         {.kind = FindingKind::kCorruption,
          .path = path,
-         .what = fmt::format("the log begins after entry {}, and no intact snapshot file reaches it",
-                             log->before.value()),
+         .what =
+             fmt::format("the log begins after entry {}, and no intact snapshot file reaches it",
+                         log->before.value()),
          .meaning = "the group can open only while state/ is intact: do not remove it"});
   }
   if (newest > log->last) {
-    accounting.find({.kind = FindingKind::kCorruption,
-                     .path = path,
-                     .what = fmt::format("a snapshot file covers entry {}, but the log ends with entry {}: entries are missing, or older files were restored",
-                                         newest.value(), log->last.value()),
-                     .meaning = kGroupHalts});
+    accounting.find(
+        {.kind = FindingKind::kCorruption,
+         .path = path,
+         .what = fmt::format("a snapshot file covers entry {}, but the log ends with entry {}: "
+                             "entries are missing, or older files were restored",
+                             newest.value(), log->last.value()),
+         .meaning = kGroupHalts});
   }
   return {};
 }

@@ -167,9 +167,10 @@ void list_file(ByteAccounting& accounting, Directory& directory, std::string_vie
 // Records a file that the next start removes. If it contains only zeros, it was prepared for later
 // use. Otherwise it is left from unfinished work, and a finding is added with `what` it is and its
 // `meaning`.
-void list_leftover(ByteAccounting& accounting, Directory& directory, std::string_view name,
-                   const std::string& path,
-                   std::string_view what = "left over from an interrupted operation; not part of the log",
-                   std::string_view meaning = "the next start removes or replaces it");
+void list_leftover(
+    ByteAccounting& accounting, Directory& directory, std::string_view name,
+    const std::string& path,
+    std::string_view what = "left over from an interrupted operation; not part of the log",
+    std::string_view meaning = "the next start removes or replaces it");
 
 }  // namespace lignum::storage

@@ -170,13 +170,13 @@ ByteUse FrameCheck::check_other(const FoundFrame& found) {
   if (!found.after) {
     if (follows) return retained_ ? ByteUse::kCutOff : ByteUse::kSyncMarkers;
     corruption(found.frame.bytes,
-               fmt::format("a sync marker for entry {} follows entry {}",
-                           found.first.value() - 1, log_position_.id.index.value()));
+               fmt::format("a sync marker for entry {} follows entry {}", found.first.value() - 1,
+                           log_position_.id.index.value()));
   } else {
     if (follows && segment_.record.holes) return ByteUse::kSkips;
-    corruption(found.frame.bytes,
-               fmt::format("a skip frame for entries {} to {} follows entry {}", found.first.value(),
-                           found.after->id.index.value(), log_position_.id.index.value()));
+    corruption(found.frame.bytes, fmt::format("a skip frame for entries {} to {} follows entry {}",
+                                              found.first.value(), found.after->id.index.value(),
+                                              log_position_.id.index.value()));
   }
   return ByteUse::kCorrupt;
 }
@@ -198,7 +198,8 @@ void FrameCheck::use_frame(const Frame& frame, std::uint64_t content, ByteUse us
 
 constexpr const char* kGroupHalts = "the group is halted at the next start; nothing is changed";
 constexpr const char* kReadsFail =
-    "reads of these records fail and report this position, and the first such read halts the group; other records are served";
+    "reads of these records fail and report this position, and the first such read halts the "
+    "group; other records are served";
 constexpr const char* kNeverRead = "no record is affected; only unused bytes changed";
 
 // Checks the header block. `unreadable` is the consequence to report if its checksum is wrong.
@@ -282,8 +283,7 @@ void verify_compressed_segment(ByteAccounting& accounting, const VerifiedGroup& 
   const auto read = file.read_at(0, bytes);
   const auto corrupt = read ? file.check() : std::unexpected(read.error());
   if (!corrupt) {
-    accounting.corruption(0, file.stored_bytes(),
-                          "read error: " + corrupt.error().message(),
+    accounting.corruption(0, file.stored_bytes(), "read error: " + corrupt.error().message(),
                           "the disk is failing: copy the directory elsewhere first");
     accounting.use_until(file.stored_bytes(), ByteUse::kCorrupt);
     return accounting.end_file();
@@ -309,7 +309,8 @@ void verify_compressed_segment(ByteAccounting& accounting, const VerifiedGroup& 
 LogPosition verify_sealed_segment(ByteAccounting& accounting, const VerifiedGroup& group,
                                   const SegmentRecord& record, Bytes file) {
   if (!check_length(accounting, record, file)) return record.after;
-  check_header(accounting, group, record, file, "no record is affected: the header is not needed for reads");
+  check_header(accounting, group, record, file,
+               "no record is affected: the header is not needed for reads");
   const std::uint64_t frames_end =
       std::clamp<std::uint64_t>(record.frames_end, kFramesStart, file.size());
   const FrameCheck::Segment segment{

@@ -137,7 +137,7 @@ bool has_rule(std::string_view page, std::string_view rule) {
 
 Findings check_cited_rules(const Tree& tree) {
   Findings findings;
-  const std::string_view page = tree.text("docs/rules.md");
+  const std::string_view page = tree.text("docs/invariants.md");
   for (const auto& [path, text] : tree.files()) {
     if (path.starts_with("tests/tidy/")) {
       continue;
@@ -147,7 +147,7 @@ Findings check_cited_rules(const Tree& tree) {
       ++number;
       for (const std::string_view rule : cited_rules(line)) {
         if (!has_rule(page, rule)) {
-          findings.push_back({path, number, "docs/rules.md has no rule " + std::string(rule)});
+          findings.push_back({path, number, "docs/invariants.md has no rule " + std::string(rule)});
         }
       }
     }

@@ -92,8 +92,9 @@ void SafetyChecks::check_electable(SimNode& node, GroupId group, Term term,
   const bool led = last.term >= term || found->core().leader();
   if (found->core().term() != term || led || asked->second >= last) return;
   violation(node, group,
-            fmt::format("voted for {}, whose log ends in {}, although its own log is newer and ends in {}",
-                        show(candidate), show(asked->second), show(last)));
+            fmt::format(
+                "voted for {}, whose log ends in {}, although its own log is newer and ends in {}",
+                show(candidate), show(asked->second), show(last)));
 }
 
 void SafetyChecks::check_ack(SimNode& node, GroupId group, const raft::AppendEntriesReply& reply) {

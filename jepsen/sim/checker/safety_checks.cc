@@ -199,8 +199,9 @@ void SafetyChecks::observe_state(SimNode& node, const server::Replica& replica, 
   const auto there = replica.log().id_at(durable);
   if (durable > core.base().index &&
       (durable > replica.log().last().index || (there && there->term != core.term_at(durable)))) {
-    violation(node, group,
-              fmt::format("reports entry {} as durable, but its log does not hold it", durable.value()));
+    violation(
+        node, group,
+        fmt::format("reports entry {} as durable, but its log does not hold it", durable.value()));
   }
 }
 
@@ -362,10 +363,9 @@ void SafetyChecks::observe_log(SimNode& node, const server::Replica& replica, co
   const auto [members, fresh] =
       groups_[replica.group()].members.try_emplace(last, replica.core().membership());
   if (!fresh && members->second != replica.core().membership()) {
-    violation(
-        node, replica.group(),
-        fmt::format("with a log up to {} its members differ from those of another replica",
-                    show(last)));
+    violation(node, replica.group(),
+              fmt::format("with a log up to {} its members differ from those of another replica",
+                          show(last)));
   }
 }
 

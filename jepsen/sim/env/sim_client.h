@@ -110,7 +110,7 @@ class SimClient final : public StreamHandler {
   bool turn_core();
   bool turn_producer();
   bool turn_tails();
-  void carry_out(net::ClientCore::Effect effect);
+  void execute(net::ClientCore::Effect effect);
   void flush();
   void send_batches(std::vector<net::SendBatch> sends);
   void resolve(const std::string& name);

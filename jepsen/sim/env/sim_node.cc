@@ -471,8 +471,9 @@ void SimNode::on_message(std::vector<std::byte> bytes) {
 void SimNode::disk_failed(std::string text) {
   for (const Errc shortage : {Errc::kTooManyFiles, Errc::kNoSpace}) {
     if (!text.contains(errc_name(shortage))) continue;
-    world_.violate(Verdict::kSafety,
-                   fmt::format("node {} mistakes resource exhaustion for a failed disk: {}", number_, text));
+    world_.violate(
+        Verdict::kSafety,
+        fmt::format("node {} mistakes resource exhaustion for a failed disk: {}", number_, text));
   }
   if (!death_) death_ = std::move(text);
 }

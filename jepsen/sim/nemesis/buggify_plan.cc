@@ -19,7 +19,7 @@ namespace lignum::jepsen {
 namespace {
 
 // These points draw their rates from separate streams, so that existing seeds are unchanged.
-constexpr std::array kYounger = {Buggify::kStorageSmallStateFile, Buggify::kStorageSmallChunk};
+constexpr std::array kNewerPoints = {Buggify::kStorageSmallStateFile, Buggify::kStorageSmallChunk};
 // Likewise, but reached so rarely that they need higher rates.
 constexpr std::array kLowRatePoints = {Buggify::kRaftForceSnapshot,
                                        Buggify::kServerFreshSnapshotFile};
@@ -49,7 +49,7 @@ BuggifyRates draw_buggify_rates(Random& random, std::uint64_t seed) {
     if (is_in(kLowRatePoints, point.point)) {
       rates.at(i) = draw_low_rate(own);
     } else {
-      rates.at(i) = draw_buggify_rate(is_in(kYounger, point.point) ? own : random);
+      rates.at(i) = draw_buggify_rate(is_in(kNewerPoints, point.point) ? own : random);
     }
   }
   return rates;

@@ -37,7 +37,7 @@ constexpr Moment kReplaceEvery = 3'000'000;
 // A node that makes no disk call by then loses power anyway.
 constexpr Moment kBlackoutWithin = 20'000;
 // Longer than any run.
-constexpr Moment kForEver = Moment{1} << 50;
+constexpr Moment kNeverEnds = Moment{1} << 50;
 
 }  // namespace
 
@@ -166,7 +166,7 @@ void SimNemesis::disable_node(SimNode& node) {
     return;
   }
   if (node.state() == SimNode::State::kDown) node.start();
-  if (way == 1) return node.set_pace({.least = kForEver, .most = kForEver});
+  if (way == 1) return node.set_pace({.least = kNeverEnds, .most = kNeverEnds});
   for (const SimNode* other : nodes_) {
     if (other == &node) continue;
     Link& link = way == 2 ? network_.link(node.number(), other->number())

@@ -134,17 +134,19 @@ void AuthWorkload::verify(SimNode& node, const PendingRequest& pending,
   const bool forbidden =
       (pending.tells || pending.users == users) && !allows(*users, pending.permission);
   if (!service_reply.response.has_failure() && forbidden) {
-    world_.violate(Verdict::kSafety,
-                   fmt::format("a user was served request {}, although node {} knew that it lacked permission",
-                               static_cast<int>(pending.request.body_case()), node.number()));
+    world_.violate(
+        Verdict::kSafety,
+        fmt::format("a user was served request {}, although node {} knew that it lacked permission",
+                    static_cast<int>(pending.request.body_case()), node.number()));
   }
   if (!refused || pending.change != change_ || !rules_) return;
   const server::User known{.name = kName, .rules = *rules_, .keys = {}};
   if (!known.may(pending.permission, stream_)) return;
-  world_.violate(Verdict::kSafety,
-                 fmt::format("node {} refuses request {} although the user had been granted permission: {}",
-                             node.number(), static_cast<int>(pending.request.body_case()),
-                             service_reply.response.failure().message()));
+  world_.violate(
+      Verdict::kSafety,
+      fmt::format("node {} refuses request {} although the user had been granted permission: {}",
+                  node.number(), static_cast<int>(pending.request.body_case()),
+                  service_reply.response.failure().message()));
 }
 
 Payload AuthWorkload::next_command(const std::vector<server::Rule>& rules) const {

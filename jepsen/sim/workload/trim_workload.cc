@@ -299,8 +299,9 @@ void TrimWorkload::verify_bounds(ShardNumber shard, Offset start, Offset next) {
     if (other != shard && !acked.empty()) entries += acked.rbegin()->first.value() + 2;
   }
   if (limit_ && start <= next && entries * kEntryBytesMax > *limit_) return;
-  violation(fmt::format("shard {} begins at {} and ends at {}: records within the retention limit were deleted",
-                        shard.value(), start.value(), next.value()));
+  violation(fmt::format(
+      "shard {} begins at {} and ends at {}: records within the retention limit were deleted",
+      shard.value(), start.value(), next.value()));
 }
 
 void TrimWorkload::verify_records(ShardNumber shard, Offset from, const net::CallResult& result) {

@@ -120,8 +120,9 @@ Result<wire::StreamInfo> AdminClient::resolve(std::string_view name) {
 Result<StreamDescription> AdminClient::create_stream(std::string_view name, StreamOptions options) {
   // The server checks the whole name. This check gives a better message.
   if (name.starts_with('-')) {
-    return fail(Errc::kInvalidArgument,
-                "a stream name must not begin with '-', because command lines would parse it as a flag");
+    return fail(
+        Errc::kInvalidArgument,
+        "a stream name must not begin with '-', because command lines would parse it as a flag");
   }
   wire::Request request;
   wire::CreateStreamRequest& body = *request.mutable_create_stream();
@@ -186,7 +187,8 @@ Result<std::vector<StreamDescription>> AdminClient::list_admitted(
     // An empty list has no entry that could carry the `unconfirmed` flag.
     if (page.unconfirmed() && page.streams().empty()) {
       return fail(Errc::kUnavailable,
-                  "the node has no streams listed, but cannot reach the metadata leader to confirm this; see 'logctl cluster status'");
+                  "the node has no streams listed, but cannot reach the metadata leader to confirm "
+                  "this; see 'logctl cluster status'");
     }
     for (const wire::StreamInfo& stream : page.streams()) {
       // The names must ascend, or a faulty server could keep this loop running forever.
@@ -801,10 +803,11 @@ Result<ConsumerList> AdminClient::list_consumers(std::string_view name) {
   }
   if (list.missing) {
     if (silent.size() == requested.size()) return std::unexpected(*list.missing);
-    list.missing =
-        Error(list.missing->code(), fmt::format("the list is partial: cannot read the consumer groups in {} of {} shards ({}) of their internal stream: {}",
-                                                silent.size(), requested.size(),
-                                                fmt::join(silent, ", "), list.missing->message()));
+    list.missing = Error(list.missing->code(),
+                         fmt::format("the list is partial: cannot read the consumer groups in {} "
+                                     "of {} shards ({}) of their internal stream: {}",
+                                     silent.size(), requested.size(), fmt::join(silent, ", "),
+                                     list.missing->message()));
   }
   if (!name.empty() && list.groups.empty()) return std::unexpected(no_such_consumers(name));
   std::ranges::sort(list.groups, {}, &ConsumerGroup::name);

@@ -154,7 +154,7 @@ struct ShardMoved {
   std::chrono::microseconds paused{0};
 };
 
-// The status of the balancer (docs/operating/balance.md).
+// The status of the balancer (docs/operating/rebalancing.md).
 struct Balance {
   struct Move {
     std::string stream;

@@ -125,7 +125,8 @@ std::string quorum_reason(const std::vector<NodeView>& nodes, const GroupView& g
     missing.push_back(fmt::format("node {} {}", voter.value(), why));
   }
   return fmt::format(
-      "no quorum, because {}; if these replicas are permanently lost, see docs/operating/lost-quorum.md",
+      "no quorum, because {}; if these replicas are permanently lost, see "
+      "docs/operating/lost-quorum.md",
       fmt::join(missing, " and "));
 }
 
@@ -152,7 +153,8 @@ std::vector<std::string> group_reasons(const std::vector<NodeView>& nodes, const
   if (!group.has_quorum()) return {quorum_reason(nodes, group)};
   if (!group.leader)
     return {
-        "no leader yet, although a majority is responding; if this persists, check the network between the nodes"};
+        "no leader yet, although a majority is responding; if this persists, check the network "
+        "between the nodes"};
   std::vector<std::string> reasons;
   for (const NodeId voter : group.voter_nodes) {
     if (!is_cut_off(nodes, voter, group)) continue;
@@ -183,7 +185,8 @@ std::string node_reason(const NodeView& node) {
     return fmt::format("node {} is not responding: {}", id, node.stat.error().message());
   if (node.stat->disk_full) {
     return fmt::format(
-        "node {}: the disk is full, and the groups that it leads refuse appends; trim or delete streams, or free disk space",
+        "node {}: the disk is full, and the groups that it leads refuse appends; trim or delete "
+        "streams, or free disk space",
         id);
   }
   for (const NodeGroupStat& group : node.stat->groups) {
@@ -243,9 +246,10 @@ std::string insecure_nodes_warning(const std::vector<NodeView>& nodes) {
   }
   if (open.empty()) return {};
   const bool one = open.size() == 1;
-  return fmt::format("node{} {} serve{} unauthenticated clients (--insecure); {} connection{} without a login",
-                     one ? "" : "s", fmt::join(open, ", "), one ? "s" : "", connections,
-                     connections == 1 ? "" : "s");
+  return fmt::format(
+      "node{} {} serve{} unauthenticated clients (--insecure); {} connection{} without a login",
+      one ? "" : "s", fmt::join(open, ", "), one ? "s" : "", connections,
+      connections == 1 ? "" : "s");
 }
 
 std::size_t groups_held(const NodeView& node) {
@@ -326,7 +330,8 @@ std::vector<std::string> backup_lines(const std::vector<NodeView>& nodes) {
     if (!backup->error.empty()) {
       add(": " + backup->error);
     } else if (is_overdue(*backup) && !is_overdue(*newest) && newest->exists) {
-      add(fmt::format(" cannot find that backup in {}; all nodes must use the same backup location", backup->to));
+      add(fmt::format(" cannot find that backup in {}; all nodes must use the same backup location",
+                      backup->to));
     }
   }
   lines.insert(lines.begin(), missing.begin(), missing.end());
@@ -386,7 +391,8 @@ Result<MemberClient> query_member(const ClusterMember& member, ClientOptions opt
   TRY_ASSIGN(client, Client::connect(std::move(options)));
   TRY_ASSIGN(stat, client->stat());
   if (stat.node != member.node) {
-    return fail(Errc::kNotFound, fmt::format("its address is in use by node {}", stat.node.value()));
+    return fail(Errc::kNotFound,
+                fmt::format("its address is in use by node {}", stat.node.value()));
   }
   return MemberClient{.client = std::move(client), .stat = std::move(stat)};
 }

@@ -138,7 +138,9 @@ Result<void> BackupJob::find_last() {
     // A forgotten setting must not publish all records.
     if (!backup->key_id().empty() && options_.keys.empty()) {
       return fail(Errc::kInvalidArgument,
-                  fmt::format("the last backup is encrypted with backup key {}: specify the key file (backup.key_file, or --key-file), or choose another location for unencrypted backups",
+                  fmt::format("the last backup is encrypted with backup key {}: specify the key "
+                              "file (backup.key_file, or --key-file), or choose another location "
+                              "for unencrypted backups",
                               backup->key_id()));
     }
     // Reusing the objects of a forged backup would put a genuine signature on them.
@@ -358,7 +360,7 @@ Result<GroupCopy::Copied> BackupJob::copy_records(GroupId group, const Source& s
   GroupCopy copy({.cluster = cluster_,
                   .repository = repository_,
                   .group = group,
-                  .is_there =
+                  .object_exists =
                       [this](const schema::ObjectName& object) {
                         return !lost_.contains(BackupRepository::name_of(object));
                       },
@@ -557,10 +559,10 @@ Result<BackupResult> make_backup(ClusterReader& cluster, storage::ObjectStore& s
     auto outcome = BackupJob(cluster, store, options, std::move(info)).run(attempt);
     if (outcome || outcome.error().code() != Errc::kNotFound) return outcome;
     if (attempt == kAttempts) {
-      return fail(
-          Errc::kUnavailable,
-          fmt::format("objects keep disappearing during the backup ({}); check whether another process deletes files in the backup location",
-                      outcome.error().message()));
+      return fail(Errc::kUnavailable,
+                  fmt::format("objects keep disappearing during the backup ({}); check whether "
+                              "another process deletes files in the backup location",
+                              outcome.error().message()));
     }
   }
 }

@@ -121,7 +121,8 @@ Result<BackupKey> BackupKey::parse(std::string_view text) {
     return BackupKey(text);
   }
   return fail(Errc::kInvalidArgument,
-              fmt::format("a backup key must be {} followed by {} hexadecimal digits, as printed by 'logctl backup key'",
+              fmt::format("a backup key must be {} followed by {} hexadecimal digits, as printed "
+                          "by 'logctl backup key'",
                           kPrefix, kBackupKeyDigits));
 }
 

@@ -191,9 +191,11 @@ Result<std::vector<Entry>> read_bundle(GroupId group, Bytes bundle) {
     return broken("invalid header");
   }
   if (load_le<std::uint32_t>(bundle, 4) != kVersion) {
-    return fail(Errc::kUnsupported, "the bundle was written by a newer version of Lignum; upgrade to read it");
+    return fail(Errc::kUnsupported,
+                "the bundle was written by a newer version of Lignum; upgrade to read it");
   }
-  if (load_le<std::uint32_t>(bundle, 8) != group.value()) return broken("it belongs to another group");
+  if (load_le<std::uint32_t>(bundle, 8) != group.value())
+    return broken("it belongs to another group");
   const Bytes body = bundle.first(bundle.size() - kEndBytes);
   const auto index_at = load_le<std::uint64_t>(bundle, body.size());
   if (index_at < kHeaderBytes || index_at > body.size()) return broken("missing index");
@@ -223,7 +225,8 @@ Result<std::vector<Entry>> read_bundle(GroupId group, Bytes bundle) {
       return broken("batch checksum mismatch");
     }
   }
-  if (used != chunk.size() || at != index_at) return broken("it contains data that is not in its index");
+  if (used != chunk.size() || at != index_at)
+    return broken("it contains data that is not in its index");
   return entries;
 }
 

@@ -166,7 +166,7 @@ std::vector<bool> GroupCopy::choose(const schema::BundleList& last) const {
   for (const schema::BundleRecord& bundle : last.bundles()) {
     const std::uint64_t live = live_bytes(bundle);
     const std::uint64_t all = bytes_of(bundle);
-    chosen.push_back(live > 0 && (live < all / 2 || !deps_.is_there(bundle.object())));
+    chosen.push_back(live > 0 && (live < all / 2 || !deps_.object_exists(bundle.object())));
     if (live == 0) continue;
     if (all < deps_.bundle_bytes / 2) {
       small.push_back(chosen.size() - 1);
@@ -211,7 +211,7 @@ Result<GroupCopy::Bundles> GroupCopy::copy_range(TimeUs after, TimeUs until) {
     for (const Entry& batch : page.batches) {
       records += batch.header.record_count;
       bytes += batch.header.payload_bytes;
-      if (batch.header.append_time > known_until_) walk_.add(batch);
+      if (batch.header.append_time > known_until_) chain_tracker_.add(batch);
       TRY(writer.add(batch));
       if (writer.bytes() < deps_.bundle_bytes) continue;
       const TimeUs end = batch.header.append_time;
@@ -265,7 +265,7 @@ Result<GroupCopy::Bundles> GroupCopy::copy_again(const Bundles& old) {
     }
     return bundles;
   }
-  if (!deps_.is_there(old.front().object())) return bundles;
+  if (!deps_.object_exists(old.front().object())) return bundles;
   warnings_.push_back(
       fmt::format("group {} has lost records that the last backup has: they stay in the backup",
                   deps_.group.value()));
@@ -286,7 +286,7 @@ Result<GroupCopy::Copied> GroupCopy::copy(const Last& last, const schema::GroupS
   for (const schema::ShardEnd& shard : now.shards()) {
     starts_.emplace(key_of(shard), Offset(shard.start()));
   }
-  walk_ = ShardChainTracker(last.state, now);
+  chain_tracker_ = ShardChainTracker(last.state, now);
   list_.set_group(deps_.group.value());
   const int count = last.list.bundles_size();
   if (count > 0) known_until_ = last.list.bundles(count - 1).until_us();
@@ -349,11 +349,11 @@ Result<void> GroupCopy::check_newest_batch(const schema::BundleList& last) {
 }
 
 Result<void> GroupCopy::check_history() const {
-  std::optional<ShardKey> differs = walk_.differs();
+  std::optional<ShardKey> differs = chain_tracker_.differs();
   // The tracker has not seen the bundles reused from an unfinished backup.
   ListCoverage covered;
   for (const schema::BundleRecord& bundle : list_.bundles()) cover(covered, bundle);
-  for (const auto& [key, end] : walk_.ends()) {
+  for (const auto& [key, end] : chain_tracker_.ends()) {
     const auto found = covered.find(key);
     if (found == covered.end()) continue;
     if (found->second.doubled || found->second.end.value() > end.next()) differs = key;
@@ -364,32 +364,32 @@ Result<void> GroupCopy::check_history() const {
 Result<void> GroupCopy::settle(Copied& copied) {
   ListCoverage covered;
   for (const schema::BundleRecord& bundle : copied.list.bundles()) cover(covered, bundle);
-  std::map<ShardKey, schema::ShardEnd> ends = walk_.ends();
-  const auto is_whole = [&](const auto& each) {
+  std::map<ShardKey, schema::ShardEnd> ends = chain_tracker_.ends();
+  const auto is_fully_covered = [&](const auto& each) {
     const auto& [key, end] = each;
     if (end.start() == end.next()) return true;
     const auto found = covered.find(key);
     return found != covered.end() && found->second.first.value() <= end.start() &&
            found->second.end.value() == end.next();
   };
-  if (!std::ranges::all_of(ends, is_whole)) {
+  if (!std::ranges::all_of(ends, is_fully_covered)) {
     // Records, or entire streams, may have been deleted during the copy.
     TRY(read_starts());
     const auto is_gone = [&](const auto& each) {
-      return !starts_.contains(each.first) && !is_whole(each);
+      return !starts_.contains(each.first) && !is_fully_covered(each);
     };
     copied.overtaken = std::erase_if(ends, is_gone) > 0;
     if (copied.overtaken) copied.missing = "a stream was deleted before its records were copied";
     for (auto& [key, end] : ends) {
       // Records that were copied stay in the backup.
-      if (is_whole(std::pair(key, end))) continue;
+      if (is_fully_covered(std::pair(key, end))) continue;
       end.set_start(std::clamp(starts_.at(key).value(), end.start(), end.next()));
     }
   }
   copied.state.clear_shards();
   for (auto& each : ends) {
     auto& [key, end] = each;
-    if (!is_whole(each)) {
+    if (!is_fully_covered(each)) {
       if (!copied.missing.empty()) copied.missing += "; ";
       copied.missing += truncate_to_coverage(covered, end);
     }

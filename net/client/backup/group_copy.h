@@ -68,7 +68,7 @@ class GroupCopy {
     BackupRepository& repository;
     GroupId group;
     // False if the store has lost a bundle of the last backup.
-    std::function<bool(const schema::ObjectName&)> is_there;
+    std::function<bool(const schema::ObjectName&)> object_exists;
     // A bundle is closed once its batches reach this size.
     std::size_t bundle_bytes = 0;
     // Called after each request with the amount read. An error aborts the copy.
@@ -128,7 +128,7 @@ class GroupCopy {
   const Deps deps_;
   // First offsets of the shards that exist.
   std::map<ShardKey, Offset> starts_;
-  ShardChainTracker walk_{schema::GroupState(), schema::GroupState()};
+  ShardChainTracker chain_tracker_{schema::GroupState(), schema::GroupState()};
   // Batches after this are new to the store.
   TimeUs known_until_ = 0;
   schema::BundleList list_;

@@ -265,12 +265,13 @@ Result<schema::BackupRecord> BackupRepository::backup(const std::string& name) {
   TRY_ASSIGN(backup,
              decode_sealed<schema::BackupRecord>(bytes, path, path_of(Part::kBackups), keys_));
   if (backup.format() > kBackupFormat) {
-    return fail(Errc::kUnsupported,
-                fmt::format("{} was written by a newer version of Lignum; upgrade to read it", path));
+    return fail(
+        Errc::kUnsupported,
+        fmt::format("{} was written by a newer version of Lignum; upgrade to read it", path));
   }
   if (name != backup_time(order_of(backup)) + "-" + hash) {
-    return fail(Errc::kCorrupt,
-                fmt::format("{} was renamed: its backup time is {}", path, backup_time(order_of(backup))));
+    return fail(Errc::kCorrupt, fmt::format("{} was renamed: its backup time is {}", path,
+                                            backup_time(order_of(backup))));
   }
   return backup;
 }

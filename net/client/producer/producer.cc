@@ -119,7 +119,8 @@ Result<void> Producer::check_capacity(std::size_t bytes) const {
                                      std::to_string(options_.buffer_bytes_max));
   }
   if (buffered_bytes_ + bytes > options_.buffer_bytes_max) {
-    return fail(Errc::kOverloaded, "the append buffer is full; wait for pending appends to complete");
+    return fail(Errc::kOverloaded,
+                "the append buffer is full; wait for pending appends to complete");
   }
   return {};
 }
@@ -489,6 +490,14 @@ std::optional<Error> Producer::error() const {
     if (auto error = shard->error()) return error;
   }
   return staging_.empty() ? std::nullopt : setup_error_;
+}
+
+void Producer::stop_retrying() {
+  for (ProducerShard* shard : active_) shard->stop_retrying();
+}
+
+bool Producer::retrying_rejected_batch() const {
+  return std::ranges::any_of(active_, &ProducerShard::retrying_rejected_batch);
 }
 
 void Producer::stop() {

@@ -174,7 +174,9 @@ Result<CountBy> CountTable::parse_by(std::string_view text) {
     } else if (by.second_field.empty()) {
       (by.field.empty() ? by.field : by.second_field) = key;
     } else {
-      return refuse("at most two fields are allowed in addition to level and a duration; filter by the third");
+      return refuse(
+          "at most two fields are allowed in addition to level and a duration; filter by the "
+          "third");
     }
   }
   if (text.empty()) return refuse(kHowToCount);
@@ -230,9 +232,9 @@ Result<void> CountTable::add(const Counts& counts) {
     if (names_.size() < query::kOtherFieldsMax) names_.insert(name);
   }
   if (without_.bytes + others_.bytes <= 2 * bytes_max_) return {};
-  return fail(Errc::kTooLarge,
-              fmt::format("the result of this count exceeds {}; count by a longer duration, or over a shorter time range",
-                          exact_size(2 * bytes_max_)));
+  return fail(Errc::kTooLarge, fmt::format("the result of this count exceeds {}; count by a longer "
+                                           "duration, or over a shorter time range",
+                                           exact_size(2 * bytes_max_)));
 }
 
 void CountTable::move_to_others(SeriesMap::iterator value) {

@@ -201,7 +201,8 @@ Result<void> EventTimeTail::keep(const ReadRecord& record) {
   if (bytes_ <= order_.bytes_max) return charge_.set(bytes_ + entries_.capacity() * sizeof(Entry));
   if (current_.end - current_.begin == 1) {
     return fail(Errc::kTooLarge,
-                fmt::format("sorting the records of one millisecond by event time needs more than {}; request at most {} records, or use append order",
+                fmt::format("sorting the records of one millisecond by event time needs more than "
+                            "{}; request at most {} records, or use append order",
                             exact_size(order_.bytes_max), entries_.size() - 1));
   }
   // The next passes take at most 1 + kExcessMax times this number.

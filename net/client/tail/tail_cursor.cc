@@ -78,7 +78,8 @@ Result<TailPositions> parse_cursor(const std::string_view text) {
   if (!text.starts_with(kVersion)) {
     if (is_time_cursor(text)) {
       return fail(Errc::kUnsupported,
-                  "this cursor holds a time instead of offsets, because the HTTP API created it for more than 256 shards; pass it to the HTTP API");
+                  "this cursor holds a time instead of offsets, because the HTTP API created it "
+                  "for more than 256 shards; pass it to the HTTP API");
     }
     if (names_a_version(text)) {
       return fail(Errc::kUnsupported, "the cursor begins with '" +

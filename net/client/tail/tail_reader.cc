@@ -327,7 +327,8 @@ Result<BatchReader> TailReader::open_reader(const TailShard& shard) {
                                      ": " + reader.error().message()));
   }
   if (Offset(static_cast<std::uint64_t>(reader->header().base_offset)) != batch.base) {
-    return lignum::fail(Errc::kProtocol, shard.stream() + ": a batch's base offset does not match the reply header");
+    return lignum::fail(Errc::kProtocol,
+                        shard.stream() + ": a batch's base offset does not match the reply header");
   }
   return reader;
 }

@@ -45,7 +45,8 @@ Result<void> TailReader::check_options() const {
     return lignum::fail(Errc::kInvalidArgument, "a tail needs at least one stream");
   }
   if (tail.shard && tail.streams.size() != 1) {
-    return lignum::fail(Errc::kInvalidArgument, "reading a single shard requires exactly one stream");
+    return lignum::fail(Errc::kInvalidArgument,
+                        "reading a single shard requires exactly one stream");
   }
   if (tail.level_mask == 0) {
     return lignum::fail(Errc::kInvalidArgument, "the level filter excludes all levels");
@@ -58,9 +59,9 @@ Result<void> TailReader::check_options() const {
                                              " records can be requested");
   }
   if (tail.count && (tail.follow || tail.start.kind == TailStart::Kind::kLast)) {
-    return lignum::fail(
-        Errc::kInvalidArgument,
-        "a tail that follows, or starts with the last records, cannot be counted; counts cover only existing records");
+    return lignum::fail(Errc::kInvalidArgument,
+                        "a tail that follows, or starts with the last records, cannot be counted; "
+                        "counts cover only existing records");
   }
   if (tail.count && tail.filter && tail.query.empty()) {
     return lignum::fail(Errc::kInvalidArgument, "nodes can count only with a query as the filter");
@@ -440,10 +441,11 @@ Result<void> TailReader::check_cursor() {
     // A tail restricted to one shard may resume from a cursor for the entire stream.
     const bool other_shard = shards_.contains(key.stream);
     if (!known && !(other_shard && options_.tail.shard)) {
-      return lignum::fail(Errc::kNotFound,
-                          "the cursor belongs to stream id " + std::to_string(key.stream.value()) +
-                              " shard " + std::to_string(key.shard.value()) +
-                              ", which is not among the requested streams: it was deleted, or the cursor is for another stream");
+      return lignum::fail(Errc::kNotFound, "the cursor belongs to stream id " +
+                                               std::to_string(key.stream.value()) + " shard " +
+                                               std::to_string(key.shard.value()) +
+                                               ", which is not among the requested streams: it was "
+                                               "deleted, or the cursor is for another stream");
     }
   }
   return {};
@@ -489,9 +491,10 @@ Result<TailPosition> TailReader::start_of(std::size_t shard) const {
   const bool other_end = wanted.offset == bounds.watermark && wanted.after && bounds.last_append &&
                          wanted.after != bounds.last_append;
   if (wanted.offset > bounds.watermark || other_end) {
-    return lignum::fail(Errc::kOtherHistory,
-                        tail_position() +
-                            ": the log does not match the cursor; it has been rolled back to an earlier state");
+    return lignum::fail(
+        Errc::kOtherHistory,
+        tail_position() +
+            ": the log does not match the cursor; it has been rolled back to an earlier state");
   }
   return wanted;
 }

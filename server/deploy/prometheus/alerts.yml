@@ -67,7 +67,7 @@ groups:
           summary: >-
             The TLS certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }} and has not been
             replaced. "logctl cluster status" has the details.
-          page: docs/operating/access.md#certificates-that-expire
+          page: docs/operating/access.md#certificate-expiry
 
       - alert: LignumCertificateInvalid
         expr: lignum_certificate_valid == 0
@@ -77,7 +77,7 @@ groups:
           summary: >-
             The TLS certificate of {{ $labels.instance }} has expired or is not valid yet, so HTTPS and Kafka clients
             cannot connect. Replace the files of tls.certificate and tls.key.
-          page: docs/operating/access.md#certificates-that-expire
+          page: docs/operating/access.md#certificate-expiry
 
       - alert: LignumRecordsRejected
         expr: increase(lignum_http_rejected_records_total[15m]) > 0
@@ -202,7 +202,7 @@ groups:
         annotations:
           summary: >-
             There has been no complete backup for {{ $value | humanizeDuration }}. "logctl cluster status" says why.
-          page: docs/operating/backup.md#is-it-working
+          page: docs/operating/backup.md#monitoring-backups
 
       # An incomplete backup is repeated after an hour.
       - alert: LignumBackupIsIncomplete
@@ -211,7 +211,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The newest backup lacks records. "logctl cluster status" says which.
-          page: docs/operating/backup.md#is-it-working
+          page: docs/operating/backup.md#monitoring-backups
 
       - alert: LignumBackupFailing
         expr: lignum_backup_trouble == 1
@@ -221,7 +221,7 @@ groups:
           summary: >-
             {{ $labels.instance }} cannot access the backup location, or its last backup had warnings.
             "logctl cluster status" has the message.
-          page: docs/operating/backup.md#is-it-working
+          page: docs/operating/backup.md#monitoring-backups
 
       # Consumer groups
 

@@ -48,7 +48,8 @@ namespace {
 
 Refusal not_applied(ProposalOutcome outcome) {
   if (outcome == ProposalOutcome::kLost) {
-    return {.error = Error(Errc::kNotLeader, "the entry was overwritten by another leader and was not committed")};
+    return {.error = Error(Errc::kNotLeader,
+                           "the entry was overwritten by another leader and was not committed")};
   }
   return {.error = Error(Errc::kUnknownOutcome,
                          "the entry was proposed, but may or may not have been committed")};
@@ -245,7 +246,8 @@ bool DataGroup::serve_first() {
   if (!replica_.admitting()) return reject(not_admitting());
   if (mover_.holds_appends()) {
     return reject({.error = Error(Errc::kUnavailable,
-                                  "the group was recovered from a lost quorum and accepts appends once the metadata group has been reachable for 10 s; retry")});
+                                  "the group was recovered from a lost quorum and accepts appends "
+                                  "once the metadata group has been reachable for 10 s; retry")});
   }
   const storage::SpaceStatus space = replica_.space(request.batch.size());
   disk_full_ = space == storage::SpaceStatus::kNoSpace;
@@ -409,7 +411,8 @@ void DataGroup::refuse_when_applied(const Refused& refused, const AppendRequest&
           return refuse_when_confirmed<AppendOutcome>(deadline, make_reply, std::move(reply));
         }
         // This batch was never admitted, regardless of the outcome of earlier ones.
-        reply(refuse(Errc::kUnavailable, "an earlier entry that this append depends on was not committed; retry"));
+        reply(refuse(Errc::kUnavailable,
+                     "an earlier entry that this append depends on was not committed; retry"));
       });
   CHECK(waits.has_value());
 }
@@ -510,11 +513,12 @@ void DataGroup::trim(ShardKey key, Offset before, std::int64_t deadline_monotoni
   }
   // Probably a mistake by the caller. Clamping the offset would delete everything.
   if (before > shard->next) {
-    return reply(std::unexpected(
-        Refusal{.error = Error(Errc::kOffsetOutOfRange,
-                               fmt::format("offset {} is beyond the end of the shard ({}); nothing was trimmed",
-                                           before.value(), shard->next.value())),
-                .bounds = bounds_of(*shard)}));
+    return reply(std::unexpected(Refusal{
+        .error =
+            Error(Errc::kOffsetOutOfRange,
+                  fmt::format("offset {} is beyond the end of the shard ({}); nothing was trimmed",
+                              before.value(), shard->next.value())),
+        .bounds = bounds_of(*shard)}));
   }
   if (before <= shard->start) return reply(TrimOutcome{.start = shard->start});
   const auto id = propose_command(encode_trim_shard(key, before), EntryUse::kFreesSpace);

@@ -56,9 +56,11 @@ void IdleWork::complete(const Result<void>& outcome) {
   if (outcome) return run_next();
   next_poll_ = env_.now().monotonic_us + kPauseUs;
   if (kept) return;
-  env_.report(Severity::kWarn,
-              fmt::format("group {}: cannot index or compress a segment; skipping it until the next restart: {}",
-                          replica_.group().value(), kept.error().message()));
+  env_.report(
+      Severity::kWarn,
+      fmt::format(
+          "group {}: cannot index or compress a segment; skipping it until the next restart: {}",
+          replica_.group().value(), kept.error().message()));
 }
 
 }  // namespace lignum::server

@@ -260,7 +260,8 @@ void ShardMover::send_request(ShardKey stored, GroupId group, wire::SectionReque
 void ShardMover::offer(TimeUs append_time, std::int64_t deadline_monotonic_us, Reply<Done> reply) {
   Replica& replica = deps_.replica;
   const auto refuse_for = [&](Errc code, const char* why) {
-    reply(refuse(code, fmt::format("group {} cannot accept the shard: {}", replica.group().value(), why)));
+    reply(refuse(
+        code, fmt::format("group {} cannot accept the shard: {}", replica.group().value(), why)));
   };
   if (!replica.admitting())
     return reply_when_applied(fail(Errc::kNotLeader, ""), 0, std::move(reply));

@@ -61,10 +61,11 @@ Error describe(const storage::ReadError& error, ShardKey shard) {
 }
 
 std::unexpected<Refusal> other_history(const ShardBounds& bounds) {
-  return std::unexpected(
-      Refusal{.error = Error(Errc::kOtherHistory,
-                             "the log does not match the reader's position; it was rolled back since the last read"),
-              .bounds = bounds});
+  return std::unexpected(Refusal{
+      .error = Error(
+          Errc::kOtherHistory,
+          "the log does not match the reader's position; it was rolled back since the last read"),
+      .bounds = bounds});
 }
 
 std::unexpected<Refusal> shutting_down() {
@@ -85,8 +86,9 @@ storage::ShardReadOptions read_options(const ReadRequest& request, const ShardBo
 std::unexpected<Refusal> beyond_seal(Offset from, const net::Section& successor) {
   if (from >= successor.first) return refuse(Errc::kNotLeader, "the shard has moved");
   return std::unexpected(Refusal{
-      .error = Error(Errc::kCorrupt, fmt::format("offsets {} to {} were lost when their group lost its quorum",
-                                                 from.value(), successor.first.value() - 1)),
+      .error = Error(Errc::kCorrupt,
+                     fmt::format("offsets {} to {} were lost when their group lost its quorum",
+                                 from.value(), successor.first.value() - 1)),
       .readable_from = successor.first});
 }
 
@@ -99,7 +101,8 @@ std::size_t expected_read_bytes(const storage::ShardReadOptions& options) {
 
 Error no_memory_for_read() {
   return {Errc::kOverloaded,
-          "the reply exceeds your share of this node's memory pool; retry later, or raise limits.memory"};
+          "the reply exceeds your share of this node's memory pool; retry later, or raise "
+          "limits.memory"};
 }
 
 }  // namespace
@@ -132,11 +135,11 @@ void ShardReader::read(const ReadRequest& request, Reply<ReadOutcome> reply) {
                            request.shard.shard.value(), replica_.group().value())));
   }
   if (request.from < bounds->start) {
-    reply(std::unexpected(Refusal{
-        .error =
-            Error(Errc::kTrimmed, fmt::format("offset {} was trimmed; the first retained offset is {}",
-                                              request.from.value(), bounds->start.value())),
-        .bounds = bounds}));
+    reply(std::unexpected(
+        Refusal{.error = Error(Errc::kTrimmed,
+                               fmt::format("offset {} was trimmed; the first retained offset is {}",
+                                           request.from.value(), bounds->start.value())),
+                .bounds = bounds}));
     return;
   }
   if (bounds->successor && request.from >= bounds->next) {
@@ -198,9 +201,9 @@ std::optional<Refusal> ShardReader::refuse_wait(std::optional<TimeUs> close, con
   }
   if (!close || *close <= latest_close(replica_, now)) return std::nullopt;
   return Refusal{
-      .error = Error(Errc::kSkew,
-                     fmt::format("the requested closed time is {} ms ahead of this node's clock and later than every known record",
-                                 (*close - now.wall_us) / 1000))};
+      .error = Error(Errc::kSkew, fmt::format("the requested closed time is {} ms ahead of this "
+                                              "node's clock and later than every known record",
+                                              (*close - now.wall_us) / 1000))};
 }
 
 bool ShardReader::continues(const ReadRequest& request, const ShardBounds& bounds) const {
@@ -335,8 +338,10 @@ void ShardReader::check_for_holes(const ReadRequest& request, Offset below, Fetc
   const auto missing = first_missing(entries, request.from, below);
   if (!missing) return;
   fetched.error = storage::ReadError{
-      .error = Error(Errc::kCorrupt, fmt::format("the batch at offset {} is below the watermark {} but missing from the log",
-                                                 missing->from.value(), below.value())),
+      .error = Error(
+          Errc::kCorrupt,
+          fmt::format("the batch at offset {} is below the watermark {} but missing from the log",
+                      missing->from.value(), below.value())),
       .offsets = missing};
   std::erase_if(entries,
                 [&](const Entry& entry) { return entry.header.base_offset >= missing->to; });
@@ -365,7 +370,8 @@ void ShardReader::finish(const ReadRequest& request, const ShardBounds& planned,
                          Reply<ReadOutcome> reply) {
   if (fetched.has_hole && replica_.repaired()) {
     // The records were trimmed on other replicas, and this one has not applied the trim yet.
-    return reply(refuse(Errc::kUnavailable, "the records are temporarily unavailable on this node; retry"));
+    return reply(
+        refuse(Errc::kUnavailable, "the records are temporarily unavailable on this node; retry"));
   }
   if (fetched.error) {
     Error error = describe(*fetched.error, request.shard);

@@ -78,7 +78,9 @@ Result<void> make_directory(storage::Directory& root, const BootstrapOptions& op
       TRY_ASSIGN(exists, root.exists(name));
       if (!exists) continue;
       return fail(Errc::kCorrupt,
-                  fmt::format("{}: '{}' exists but the file '{}' is missing, so this data directory has lost its identity. Nothing was changed; restore the file from a copy, or choose another directory",
+                  fmt::format("{}: '{}' exists but the file '{}' is missing, so this data "
+                              "directory has lost its identity. Nothing was changed; restore the "
+                              "file from a copy, or choose another directory",
                               root.path(), name, storage::kIdentityFileName));
     }
     TRY_ASSIGN(marker, root.open(kBootstrapFileName, storage::OpenMode::kCreate));
@@ -134,10 +136,9 @@ Result<std::vector<storage::LocalReplica>> list_replicas(storage::Directory& roo
 Result<void> check_not_restoring(const storage::Directory& root) {
   TRY_ASSIGN(restoring, root.exists(storage::kRestoringFileName));
   if (!restoring) return {};
-  return fail(
-      Errc::kCorrupt,
-      fmt::format("{}: a restore was interrupted, so records are missing. Run the same 'logd restore' again to start over",
-                  root.path()));
+  return fail(Errc::kCorrupt, fmt::format("{}: a restore was interrupted, so records are missing. "
+                                          "Run the same 'logd restore' again to start over",
+                                          root.path()));
 }
 
 Result<OpenDirectory> open_data_directory(storage::Directory& root, const BootstrapOptions& options,
@@ -161,9 +162,11 @@ Result<OpenDirectory> open_data_directory(storage::Directory& root, const Bootst
   auto hard_state = storage::HardStateFile::open(root);
   if (!hard_state) {
     const Error& error = hard_state.error();
-    return fail(error.code() == Errc::kNotFound ? Errc::kCorrupt : error.code(),
-                fmt::format("cannot load this node's Raft terms and votes, so none of its groups may serve: {}",
-                            error.message()));
+    return fail(
+        error.code() == Errc::kNotFound ? Errc::kCorrupt : error.code(),
+        fmt::format(
+            "cannot load this node's Raft terms and votes, so none of its groups may serve: {}",
+            error.message()));
   }
   opened.hard_state = std::move(*hard_state);
   TRY_ASSIGN(replicas, list_replicas(root, opened.identity));

@@ -38,7 +38,8 @@ namespace {
 
 std::string describe(const storage::TornTail& torn) {
   return fmt::format(
-      "truncated {} bytes at {} byte {}: a torn write that was never acknowledged (from entry {} on)",
+      "truncated {} bytes at {} byte {}: a torn write that was never acknowledged (from entry {} "
+      "on)",
       torn.bytes, torn.file, torn.position, torn.index.value());
 }
 
@@ -112,9 +113,9 @@ raft::HardState at_boot(const std::optional<raft::HardState>& stored, Term last)
 }  // namespace
 
 bool OpenedGroup::unread() const {
-  constexpr std::array kPassing = {Errc::kIo, Errc::kTooManyFiles, Errc::kNoSpace,
-                                   Errc::kOverloaded, Errc::kPermissionDenied};
-  return error && std::ranges::find(kPassing, error->code()) != kPassing.end();
+  constexpr std::array kTransientErrors = {Errc::kIo, Errc::kTooManyFiles, Errc::kNoSpace,
+                                           Errc::kOverloaded, Errc::kPermissionDenied};
+  return error && std::ranges::find(kTransientErrors, error->code()) != kTransientErrors.end();
 }
 
 GroupIncarnation GroupFiles::incarnation() const {

@@ -132,7 +132,8 @@ Result<bool> OfflineNode::recover(const GroupSurvivor& reported, const raft::Rec
   }
   if (replica == nullptr) {
     return fail(Errc::kNotFound,
-                fmt::format("group {} cannot be opened on this node, so its replica cannot be a survivor; remove this node's line from the report",
+                fmt::format("group {} cannot be opened on this node, so its replica cannot be a "
+                            "survivor; remove this node's line from the report",
                             reported.group.value()));
   }
   const raft::Survivor now =
@@ -142,7 +143,8 @@ Result<bool> OfflineNode::recover(const GroupSurvivor& reported, const raft::Rec
       return false;
     case raft::RecoveryStep::kChanged:
       return fail(Errc::kInvalidArgument,
-                  fmt::format("group {}: the replica on node {} has changed since the report was written; stop every survivor and write the report again",
+                  fmt::format("group {}: the replica on node {} has changed since the report was "
+                              "written; stop every survivor and write the report again",
                               reported.group.value(), node().value()));
     case raft::RecoveryStep::kTodo:
       break;
@@ -164,7 +166,8 @@ Result<void> OfflineNode::append(storage::Log& log, Entry entry) {
   if (space != storage::SpaceStatus::kReady) {
     const auto& error = log.prepare_error();
     return error ? std::unexpected(*error)
-                 : fail(Errc::kNoSpace, "no disk space for the recovery entry; free some space and retry");
+                 : fail(Errc::kNoSpace,
+                        "no disk space for the recovery entry; free some space and retry");
   }
   entry.header.append_time = std::max(deps_.now.wall_us, log.last_append_time() + 1);
   entry.header.previous_chain = log.last_chain();

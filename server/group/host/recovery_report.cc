@@ -134,15 +134,16 @@ std::string nodes(const std::vector<ReplicaId>& replicas) {
 }
 
 std::string print_one(const raft::RecoveryPlan& plan, const raft::Survivor& survivor) {
-  std::string text = fmt::format(
-      "  node {}: log ends at {}/{} (term/entry), known to be committed up to entry {}",
-      survivor.self.node.value(), survivor.last.term.value(), survivor.last.index.value(),
-      survivor.commit.value());
+  std::string text =
+      fmt::format("  node {}: log ends at {}/{} (term/entry), known to be committed up to entry {}",
+                  survivor.self.node.value(), survivor.last.term.value(),
+                  survivor.last.index.value(), survivor.commit.value());
   if (survivor.self == plan.seed) return text + "; its log is kept\n";
   const std::uint64_t risk = raft::entries_at_risk(plan, survivor);
   if (risk == 0) return text + '\n';
-  return text + fmt::format("; its last {} entries are discarded if they differ from the log of node {}\n", risk,
-                            plan.seed.node.value());
+  return text +
+         fmt::format("; its last {} entries are discarded if they differ from the log of node {}\n",
+                     risk, plan.seed.node.value());
 }
 
 }  // namespace
@@ -170,7 +171,8 @@ Result<std::vector<GroupSurvivor>> parse_survivors(std::string_view text, std::s
     auto found = parse_line(line);
     if (!found) {
       return fail(Errc::kInvalidArgument,
-                  fmt::format("{}:{}: invalid or altered line; copy the complete output of 'logd recover-group' again",
+                  fmt::format("{}:{}: invalid or altered line; copy the complete output of 'logd "
+                              "recover-group' again",
                               source, number));
     }
     survivors.push_back(*std::move(found));

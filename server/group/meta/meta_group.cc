@@ -192,9 +192,8 @@ void MetaGroup::begin() {
     if (!outcome) {
       // Retry while this replica leads. A new leader retries on its own.
       if (!std::exchange(begin_failed_, true)) {
-        env_.report(Severity::kError,
-                    fmt::format("cannot initialize the cluster; retrying: {}",
-                                outcome.error().error.describe()));
+        env_.report(Severity::kError, fmt::format("cannot initialize the cluster; retrying: {}",
+                                                  outcome.error().error.describe()));
       }
       if (replica_.admitting()) {
         begin_at_ = env_.now().monotonic_us + kBeginRetryUs;
@@ -343,7 +342,8 @@ void MetaGroup::propose(Payload command, std::int64_t deadline_monotonic_us, Rep
         if (outcome == ProposalOutcome::kLost) {
           return reply(refuse(Errc::kNotLeader, "the cluster metadata was not changed; retry"));
         }
-        reply(refuse(Errc::kUnknownOutcome, "the metadata change may or may not have been committed"));
+        reply(refuse(Errc::kUnknownOutcome,
+                     "the metadata change may or may not have been committed"));
       });
   CHECK(waits.has_value());
 }
@@ -617,8 +617,8 @@ std::string MetaGroup::removal_advice(const net::NodeRoute& node) const {
     return fmt::format("node {} at {} is still running; stop it first", id, node.address);
   }
   return fmt::format(
-      "node {} at {} is still running, and the cluster has no quorum without it; {}, then stop it", id,
-      node.address,
+      "node {} at {} is still running, and the cluster has no quorum without it; {}, then stop it",
+      id, node.address,
       allocator_.can_drain(node.replica.node) ? fmt::format("run 'logctl node drain {}'", id)
                                               : "start or replace the unreachable nodes");
 }
@@ -648,7 +648,8 @@ void MetaGroup::report_unavailable(const Now& now) {
   if (now.monotonic_us - *leaderless_since_ < kLeaderlessUs ||
       std::exchange(reported_leaderless_, true))
     return;
-  env_.report(Severity::kWarn, fmt::format("{}. Run 'logctl cluster status' to see which nodes are reachable and whether this one is still a member",
+  env_.report(Severity::kWarn, fmt::format("{}. Run 'logctl cluster status' to see which nodes are "
+                                           "reachable and whether this one is still a member",
                                            replica_.refusal().message()));
 }
 
@@ -689,8 +690,10 @@ std::optional<std::int64_t> MetaGroup::place_if_due(const Now& now) {
   if (places.size() > kPlacementsPerCommandMax) places.resize(kPlacementsPerCommandMax);
   for (const GroupReplicas& placement : places) {
     if (!placement.stalled) continue;
-    env_.report(Severity::kWarn, fmt::format("group {}: node {} is not responding; placing its new replica on another node",
-                                             placement.group.value(), placement.stalled->value()));
+    env_.report(
+        Severity::kWarn,
+        fmt::format("group {}: node {} is not responding; placing its new replica on another node",
+                    placement.group.value(), placement.stalled->value()));
   }
   placing_ = true;
   propose(encode_set_replicas(places), now.monotonic_us + kOwnDeadlineUs,

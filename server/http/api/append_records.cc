@@ -103,7 +103,8 @@ Result<void> set_levels(const Request& request, ingest::InputOptions& options) {
     if (!options.level) {
       return fail(
           Errc::kInvalidArgument,
-          fmt::format("level: '{}' is not a valid level; use debug, info, warn, error or fatal", *level));
+          fmt::format("level: '{}' is not a valid level; use debug, info, warn, error or fatal",
+                      *level));
     }
   }
   if (const auto scale = request.parameter("levels")) {
@@ -202,7 +203,8 @@ Result<BodyForm> form_of(std::string_view media) {
     return BodyForm::kText;
   }
   return fail(Errc::kUnsupported,
-              fmt::format("Content-Type '{}' is not supported; send application/json, application/x-ndjson, text/plain or application/octet-stream",
+              fmt::format("Content-Type '{}' is not supported; send application/json, "
+                          "application/x-ndjson, text/plain or application/octet-stream",
                           media));
 }
 

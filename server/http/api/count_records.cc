@@ -62,7 +62,8 @@ Result<CountBy> count_by(const Request& request) {
   if (by.interval > 0 || !by.second_field.empty() || (by.level && !by.field.empty()) ||
       !by.of.empty()) {
     return fail(Errc::kInvalidArgument,
-                "step requires by=level or a single field; for more dimensions omit step, as in by=1m,host");
+                "step requires by=level or a single field; for more dimensions omit step, as in "
+                "by=1m,host");
   }
   by.interval = step->count();
   by.level = by.field.empty();
@@ -149,7 +150,8 @@ HandlerResult count_records(const Backend& backend, Exchange& exchange) {
     TRY_ASSIGN(item, tail->next(kCountsWait));
     if (std::holds_alternative<Tail::End>(item)) break;
     if (const auto text = unreadable_text(item)) {
-      return fail(Errc::kCorrupt, *text + "; use 'logctl count --skip-gaps' to count the remaining records");
+      return fail(Errc::kCorrupt,
+                  *text + "; use 'logctl count --skip-gaps' to count the remaining records");
     }
     TRY(stats.add(counts_in(stats.request(), item)));
     TRY(charge.set(stats.bytes()));

@@ -136,7 +136,8 @@ void add_groups(Families& out, const wire::StatReply& stat) {
   });
   out.begin(MetricType::Gauge, "group_log_bytes", "Size of the log before segment compression");
   add_for_groups(out, stat, [](const Group& group) { return group.log_bytes(); });
-  out.begin(MetricType::Gauge, "group_disk_bytes", "Size of the log and its search indexes on disk");
+  out.begin(MetricType::Gauge, "group_disk_bytes",
+            "Size of the log and its search indexes on disk");
   add_for_groups(out, stat, [](const Group& group) { return group.disk_bytes(); });
   out.begin(MetricType::Gauge, "group_waiting_segments",
             "Segments waiting to be indexed or compressed");
@@ -155,7 +156,8 @@ void add_rejections(Families& out, const Rejections& rejections) {
            {{.name = "reason", .value = "forbidden"}})
       .add(static_cast<double>(rejections.invalid_records.load()),
            {{.name = "reason", .value = "invalid"}});
-  out.counter("http_rate_limited_writes_total", "HTTP writes refused because the user exceeded the write quota",
+  out.counter("http_rate_limited_writes_total",
+              "HTTP writes refused because the user exceeded the write quota",
               static_cast<double>(rejections.rate_limited_requests.load()));
 }
 
@@ -172,8 +174,7 @@ void add_pools(Families& out, const wire::StatReply& stat) {
   add(MetricType::Gauge, "pool_waiting", "Requests currently waiting for the pool", &Pool::waiting);
   add(MetricType::Counter, "pool_waits_total", "Requests that had to wait for the pool",
       &Pool::waits);
-  add(MetricType::Counter, "pool_refusals_total", "Requests refused by the pool",
-      &Pool::refusals);
+  add(MetricType::Counter, "pool_refusals_total", "Requests refused by the pool", &Pool::refusals);
   out.begin(MetricType::Gauge, "pool_user_used", "Amount of the pool held by its largest users");
   for (const Pool& pool : stat.pools()) {
     for (const wire::PoolAccount& account : pool.largest()) {
@@ -196,7 +197,8 @@ void add_certificate(Families& out, const wire::StatReply& stat) {
         static_cast<double>(certificate.remaining_ms()) / 1000);
   gauge("certificate_valid", "0 if the TLS certificate has expired or is not valid yet",
         certificate.valid() ? 1 : 0);
-  gauge("certificate_trouble", "1 if the TLS certificate is invalid, expires soon, or cannot be reloaded",
+  gauge("certificate_trouble",
+        "1 if the TLS certificate is invalid, expires soon, or cannot be reloaded",
         certificate.error().empty() ? 0 : 1);
 }
 
@@ -213,7 +215,8 @@ void add_backups(Families& out, const wire::StatReply& stat) {
         static_cast<double>(backup.every_ms()) / 1000);
   gauge("backup_complete", "0 if the latest backup is missing records",
         backup.missing().empty() ? 1 : 0);
-  gauge("backup_trouble", "1 if this node cannot access the backup store, or its last backup had warnings",
+  gauge("backup_trouble",
+        "1 if this node cannot access the backup store, or its last backup had warnings",
         backup.error().empty() ? 0 : 1);
 }
 
@@ -292,7 +295,8 @@ void add_consumers(Families& out, const Backend& backend, const Caller& caller,
   std::erase_if(lags, [](const StreamLag& lag) { return !lag.committed; });
   out.begin(MetricType::Gauge, "consumer_lag_records", "Records after the committed offsets");
   for (const StreamLag& lag : lags) out.add(static_cast<double>(lag.records), lag.labels);
-  out.begin(MetricType::Gauge, "consumer_lag_seconds", "Age of the oldest record after the committed offsets");
+  out.begin(MetricType::Gauge, "consumer_lag_seconds",
+            "Age of the oldest record after the committed offsets");
   for (const StreamLag& lag : lags) out.add(static_cast<double>(lag.time_us) / 1e6, lag.labels);
   out.begin(MetricType::Gauge, "consumer_lag_known",
             "0 if the lag of a consumer group is missing or partial");

@@ -93,7 +93,8 @@ Result<void> set_start(const Request& request, std::optional<TimeUs> since,
   TRY_ASSIGN(last, request.number("last"));
   const int starts = (since ? 1 : 0) + (last ? 1 : 0) + (request.parameter("from") ? 1 : 0);
   if (starts > 1) {
-    return fail(Errc::kInvalidArgument, "since, last and from are mutually exclusive; use one of them");
+    return fail(Errc::kInvalidArgument,
+                "since, last and from are mutually exclusive; use one of them");
   }
   TailStart& start = selection.options.start;
   if (!after.empty()) {
@@ -125,7 +126,8 @@ Result<std::unique_ptr<Tail>> open_backwards(Client& client, RecordSelection sel
 Result<RecordSelection> parse_record_selection(const Request& request, TimeUs now, TimeOf by,
                                                net::MemoryMeter& memory) {
   RecordSelection selection{.names = split(request.path.at(2)), .options = {}};
-  if (selection.names.empty()) return fail(Errc::kInvalidArgument, "the URL does not name a stream");
+  if (selection.names.empty())
+    return fail(Errc::kInvalidArgument, "the URL does not name a stream");
   TailOptions& options = selection.options;
   options.skip_gaps = true;
   TRY_ASSIGN(follow, request.flag("follow"));

@@ -70,7 +70,8 @@ Result<void> take_setting(std::string_view name, const std::string& text, Stream
   if (name == "shards") {
     const auto shards = parse_size(text);
     if (!shards || *shards == 0 || *shards > UINT32_MAX) {
-      return fail(Errc::kInvalidArgument, fmt::format("shards: '{}' is not a valid shard count", text));
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("shards: '{}' is not a valid shard count", text));
     }
     options.shards = static_cast<std::uint32_t>(*shards);
   } else if (name == "retention") {
@@ -92,8 +93,9 @@ Result<void> take_setting(std::string_view name, const std::string& text, Stream
     }
     options.retention_bytes = static_cast<std::int64_t>(bytes);
   } else {
-    return fail(Errc::kInvalidArgument,
-                fmt::format("unknown setting '{}'; use shards, retention or retention_bytes", name));
+    return fail(
+        Errc::kInvalidArgument,
+        fmt::format("unknown setting '{}'; use shards, retention or retention_bytes", name));
   }
   return {};
 }

@@ -173,7 +173,8 @@ HandlerResult follow_loki_lines(const Backend& backend, Exchange& exchange) {
   TRY_ASSIGN(delay, delay_of(request));
   TRY_ASSIGN(query,
              loki_query(backend.client, request.parameter("query").value_or(""), backend.memory));
-  if (query.metric) return fail(Errc::kInvalidArgument, "tail requires a log query, not a metric query");
+  if (query.metric)
+    return fail(Errc::kInvalidArgument, "tail requires a log query, not a metric query");
   TRY_ASSIGN(tail, open_live_tail(backend.client, query));
   LokiReader reader(backend.client, exchange, backend.memory);
   TRY_ASSIGN(earlier,

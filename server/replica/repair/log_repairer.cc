@@ -233,17 +233,19 @@ void LogRepairer::fetched(const std::optional<storage::LogPosition>& position) {
     why = fmt::format("no other member still has log entries {} to {}",
                       missing_->after.id.index.value() + 1, missing_->end->index.value());
   } else if (missing_) {
-    why = fmt::format("the leader no longer has log entry {}",
-                      missing_->after.id.index.value() + 1);
+    why =
+        fmt::format("the leader no longer has log entry {}", missing_->after.id.index.value() + 1);
   } else {
     CHECK(state_missing_);
-    why = fmt::format("the local state does not reach the log, which begins at entry {}", state_from());
+    why = fmt::format("the local state does not reach the log, which begins at entry {}",
+                      state_from());
   }
   const bool here = state_missing_ && !deps_.rebuild_log;
   deps_.env.report(
       Severity::kWarn,
-      fmt::format("group {}: {}; the replica {} another member's snapshot file at entry {}", deps_.group.value(),
-                  why, here ? "takes" : "is rebuilt from", position->id.index.value()));
+      fmt::format("group {}: {}; the replica {} another member's snapshot file at entry {}",
+                  deps_.group.value(), why, here ? "takes" : "is rebuilt from",
+                  position->id.index.value()));
   repaired_ = true;
   if (here) return finish();
   rebuilding_ = std::exchange(state_missing_, false);
@@ -371,7 +373,8 @@ std::string LogRepairer::describe_missing() const {
   if (deps_.peers.empty()) return "no other member is known yet";
   if (!missing_) {
     return fmt::format(
-        "the local state does not reach the log, which begins at entry {}, and no other member has supplied a snapshot file",
+        "the local state does not reach the log, which begins at entry {}, and no other member has "
+        "supplied a snapshot file",
         state_from());
   }
   const std::uint64_t first = missing_->after.id.index.value() + 1;

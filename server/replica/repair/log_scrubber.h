@@ -23,7 +23,7 @@ struct ScrubRate {
 };
 
 // Periodically reads the whole log of a replica, to find corruption while other members still have
-// the affected entries (docs/design/0007-repair-of-damaged-ranges.md).
+// the affected entries (docs/design/0007-log-repair.md).
 //
 // A pass reads all retained and durable entries in rate-limited chunks on the read pool, and
 // verifies every checksum. A read error counts as corruption after kTriesMax attempts, because

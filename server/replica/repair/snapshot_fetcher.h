@@ -1,7 +1,7 @@
 #pragma once
 
 // Downloads a snapshot file during log repair (net/peer/repair_messages.h,
-// docs/design/0007-repair-of-damaged-ranges.md).
+// docs/design/0007-log-repair.md).
 
 #include <cstddef>
 #include <cstdint>

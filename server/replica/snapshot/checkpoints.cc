@@ -37,7 +37,7 @@ namespace {
 // Ignores errors such as corruption, for which there is a fallback. A lack of file descriptors says
 // nothing about the file and is propagated.
 template <class T>
-Result<void> lived_with(const Result<T>& read) {
+Result<void> tolerate_corruption(const Result<T>& read) {
   if (!read && read.error().code() == Errc::kTooManyFiles) return std::unexpected(read.error());
   return {};
 }
@@ -96,7 +96,7 @@ Result<void> Checkpoints::scan_snapshot_files(const std::vector<std::string>& na
                                               std::string& warning) {
   for (const std::string& name : names) {
     const auto info = storage::read_snapshot_file_info(*snapshot_files_, name);
-    TRY(lived_with(info));
+    TRY(tolerate_corruption(info));
     if (info && info->incarnation == incarnation_) {
       retained_.push_back(info->applied.index);
     } else {
@@ -127,7 +127,7 @@ Result<storage::LogEvidence> Checkpoints::evidence() const {
   TRY_ASSIGN(names, storage::list_snapshot_files(*snapshot_files_));
   for (const std::string& name : names) {
     const auto info = storage::read_snapshot_file_info(*snapshot_files_, name);
-    TRY(lived_with(info));
+    TRY(tolerate_corruption(info));
     // A file with a read error may be intact and readable later. Until then, trust the index in its
     // name.
     if (!info && info.error().code() != Errc::kCorrupt &&
@@ -167,7 +167,7 @@ Result<Checkpoints::Restored> Checkpoints::restore(StateMachine& machine, Index 
                 [&](Index index) { return index.next() < log_floor || index > log_last; });
 
   auto from_store = restore_from_store(machine);
-  TRY(lived_with(from_store));
+  TRY(tolerate_corruption(from_store));
   if (!from_store && is_shortage(from_store.error())) {
     add_warning(restored.warning, from_store.error().message());
     rewrite_ = true;
@@ -203,20 +203,22 @@ Result<Checkpoints::Restored> Checkpoints::restore(StateMachine& machine, Index 
       rewrite_ = true;
       return restored;
     }
-    TRY(lived_with(position));
-    add_warning(restored.warning,
-                position
-                    ? fmt::format("the snapshot file {} is at entry {}, outside the log's range {} to {}", name,
-                                  position->id.index.value(), log_floor.value(), log_last.value())
-                    : position.error().message());
+    TRY(tolerate_corruption(position));
+    add_warning(
+        restored.warning,
+        position
+            ? fmt::format("the snapshot file {} is at entry {}, outside the log's range {} to {}",
+                          name, position->id.index.value(), log_floor.value(), log_last.value())
+            : position.error().message());
   }
   machine.reset();
   if (log_floor <= Index(1)) return restored;
   out_of_reach_ = true;
-  return fail(Errc::kCorrupt,
-              fmt::format("the log begins at entry {} and no checkpoint or snapshot file reaches it{}",
-                          log_floor.value(),
-                          restored.warning.empty() ? "" : " (" + restored.warning + ")"));
+  return fail(
+      Errc::kCorrupt,
+      fmt::format("the log begins at entry {} and no checkpoint or snapshot file reaches it{}",
+                  log_floor.value(),
+                  restored.warning.empty() ? "" : " (" + restored.warning + ")"));
 }
 
 Result<std::optional<AppliedPosition>> Checkpoints::restore_from_store(
@@ -266,8 +268,7 @@ Result<std::string> Checkpoints::settle_snapshot(const storage::EntryLookup& id_
   TRY_ASSIGN(left, snapshot_files_->exists(storage::kSnapshotFilePartName));
   if (!left) return std::string();
   TRY_ASSIGN(index, storage::settle_staged_snapshot_file(*snapshot_files_, incarnation_, id_at));
-  return index ? fmt::format("kept the fully received snapshot file at entry {}",
-                             index->value())
+  return index ? fmt::format("kept the fully received snapshot file at entry {}", index->value())
                : std::string("discarded a partially received snapshot");
 }
 

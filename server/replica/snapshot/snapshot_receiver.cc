@@ -208,7 +208,8 @@ Result<void> SnapshotReceiver::check(Staged& staged, const Deps& deps,
       .id = info.applied, .chain = info.chain, .append_time = info.append_time};
   if (info.group != deps.group || info.incarnation != deps.incarnation || end != offer.last ||
       end != staged.log->position() || !config || config->membership != offer.snapshot.membership) {
-    return fail(Errc::kCorrupt, "the received snapshot file does not match the log that came with it");
+    return fail(Errc::kCorrupt,
+                "the received snapshot file does not match the log that came with it");
   }
   return {};
 }

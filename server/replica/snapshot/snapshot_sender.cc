@@ -126,8 +126,8 @@ void SnapshotSender::opened(Transfer& transfer,
   transfer.snapshot_file = std::move(snapshot_file);
   transfer.snapshot = {.id = applied, .membership = membership};
   env_.report(Severity::kInfo,
-              fmt::format("group {}: sending node {} a snapshot up to entry {}",
-                          group_.value(), transfer.request.to.node.value(), applied.index.value()));
+              fmt::format("group {}: sending node {} a snapshot up to entry {}", group_.value(),
+                          transfer.request.to.node.value(), applied.index.value()));
 }
 
 void SnapshotSender::offer(const Transfer& transfer, const raft::Core& core) {
@@ -237,9 +237,10 @@ void SnapshotSender::send_later(Transfer& transfer, const std::shared_ptr<Body>&
              if (outcome.error().code() == Errc::kCorrupt) return corrupt_(outcome.error());
              // The follower retries.
              if (outcome.error().code() != Errc::kOverloaded) {
-               env_.report(Severity::kWarn,
-                           fmt::format("group {}: cannot send a snapshot to node {}: {}", group_.value(),
-                                       body->to.node.value(), outcome.error().describe()));
+               env_.report(
+                   Severity::kWarn,
+                   fmt::format("group {}: cannot send a snapshot to node {}: {}", group_.value(),
+                               body->to.node.value(), outcome.error().describe()));
              }
            });
 }

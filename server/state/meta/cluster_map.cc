@@ -91,8 +91,7 @@ Result<NodeId> ClusterMap::add_node(NodeIncarnation incarnation, std::optional<N
     std::erase_if(nodes_, [&](const auto& node) { return node.replica.node == *replaces; });
   }
   if (nodes_.size() >= kNodesMax) {
-    return fail(Errc::kOverloaded,
-                fmt::format("node limit reached ({} nodes)", nodes_.size()));
+    return fail(Errc::kOverloaded, fmt::format("node limit reached ({} nodes)", nodes_.size()));
   }
   const NodeId id = next_node_;
   next_node_ = NodeId(id.value() + 1);
@@ -163,8 +162,7 @@ Result<void> ClusterMap::set_replicas(const GroupReplicas& wanted, Epoch epoch) 
 
 Result<void> ClusterMap::add_group(const GroupReplicas& wanted, Epoch epoch) {
   if (groups_.contains(wanted.group)) {
-    return fail(Errc::kAlreadyExists,
-                fmt::format("group {} already exists", wanted.group.value()));
+    return fail(Errc::kAlreadyExists, fmt::format("group {} already exists", wanted.group.value()));
   }
   TRY_ASSIGN(replicas, replicas_on(wanted, {}, epoch));
   net::GroupRoute route{.replicas = replicas, .first_members = std::move(replicas)};

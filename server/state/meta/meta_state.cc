@@ -72,8 +72,8 @@ MetaState::MetaState() = default;
 
 Result<void> MetaState::apply(const Entry& entry) {
   if (entry.header.kind == EntryKind::kBatch) {
-    return fail(Errc::kCorrupt,
-                fmt::format("entry {} of the metadata group is a record batch", entry.header.index.value()));
+    return fail(Errc::kCorrupt, fmt::format("entry {} of the metadata group is a record batch",
+                                            entry.header.index.value()));
   }
   if (entry.header.kind == EntryKind::kMembership) return note_recovery(entry);
   if (entry.header.kind != EntryKind::kCommand) return {};
@@ -81,8 +81,9 @@ Result<void> MetaState::apply(const Entry& entry) {
   const Bytes bytes = entry.payload.bytes();
   if (!command.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) ||
       command.body_case() == schema::MetaCommand::BODY_NOT_SET) {
-    return fail(Errc::kCorrupt, fmt::format("entry {} of the metadata group is not a command this build knows",
-                                            entry.header.index.value()));
+    return fail(Errc::kCorrupt,
+                fmt::format("entry {} of the metadata group is not a command this build knows",
+                            entry.header.index.value()));
   }
   last_outcome_ = execute(command, entry.header.append_time);
   return {};
@@ -269,7 +270,8 @@ MetaOutcome MetaState::allocate_producers(std::uint32_t count) {
   const std::int64_t ids = count * kIdsPerProducer;
   if (count == 0 || count > kProducersAtOnceMax ||
       next_producer_.value() > kContentIds.value() - ids) {
-    return Error(Errc::kInvalidArgument, fmt::format("cannot allocate ids for {} producers at once", count));
+    return Error(Errc::kInvalidArgument,
+                 fmt::format("cannot allocate ids for {} producers at once", count));
   }
   const ProducerId first = next_producer_;
   next_producer_ = ProducerId(first.value() + ids);

@@ -96,7 +96,8 @@ std::string user_record(const User& user) {
 Result<void> check_rule(const Rule& rule) {
   if (rule.permission == Permission::kAdmin) {
     if (rule.names.empty()) return {};
-    return fail(Errc::kInvalidArgument, "the permission 'admin' covers everything; it takes no name");
+    return fail(Errc::kInvalidArgument,
+                "the permission 'admin' covers everything; it takes no name");
   }
   if (permission_name(rule.permission).empty()) {
     return fail(Errc::kInvalidArgument, "a permission must be read, write, manage, group or admin");
@@ -133,10 +134,9 @@ Result<void> check_user(const User& user) {
     bytes += rule.names.size() + kRuleBytes;
   }
   if (bytes <= kUserBytesMax) return {};
-  return fail(
-      Errc::kInvalidArgument,
-      fmt::format("the rules of user '{}' take {} bytes; the limit is {}. Use name prefixes, such as 'app-*'",
-                  user.name, bytes, kUserBytesMax));
+  return fail(Errc::kInvalidArgument, fmt::format("the rules of user '{}' take {} bytes; the limit "
+                                                  "is {}. Use name prefixes, such as 'app-*'",
+                                                  user.name, bytes, kUserBytesMax));
 }
 
 Result<void> UserTable::apply(const schema::MetaCommand& command, TimeUs now) {
@@ -167,16 +167,15 @@ Result<void> UserTable::add(const schema::UserSettings& settings, std::string_vi
                             user.name, user.name));
   }
   if (users_.size() >= kUsersMax) {
-    return fail(Errc::kOverloaded,
-                fmt::format("user limit reached ({} users)", users_.size()));
+    return fail(Errc::kOverloaded, fmt::format("user limit reached ({} users)", users_.size()));
   }
   TRY_ASSIGN(hash, read_hash(key));
   user.keys.push_back({.number = user.next_key++, .hash = hash, .created = now});
   if (users_.empty() && !is_administrator(user)) {
-    return fail(
-        Errc::kInvalidArgument,
-        fmt::format("the first user must be an administrator, because all clients must log in from then on: logctl users add {} --admin",
-                    user.name));
+    return fail(Errc::kInvalidArgument,
+                fmt::format("the first user must be an administrator, because all clients must log "
+                            "in from then on: logctl users add {} --admin",
+                            user.name));
   }
   put(std::move(user));
   return {};
@@ -250,7 +249,8 @@ Result<void> UserTable::check_last_administrator(const User& user, bool stays) c
   };
   if (stays || std::ranges::any_of(users_, other)) return {};
   return fail(Errc::kInvalidArgument,
-              fmt::format("user '{}' is the only administrator who can log in; create another one first: logctl users add NAME --admin",
+              fmt::format("user '{}' is the only administrator who can log in; create another one "
+                          "first: logctl users add NAME --admin",
                           user.name));
 }
 

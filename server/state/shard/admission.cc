@@ -59,7 +59,8 @@ std::span<const Admission::ProducerInFlight> Admission::ShardQueue::of(ProducerI
 }
 
 AdmissionVerdict Admission::decide(const AdmissionRequest& request) const {
-  if (!active_) return Refused{.error = Error(Errc::kNotLeader, "this replica is not the active leader")};
+  if (!active_)
+    return Refused{.error = Error(Errc::kNotLeader, "this replica is not the active leader")};
   CHECK(request.record_count > 0);
   const Shard* shard = state_.find(request.shard);
   // A batch after the drop in the log could not be applied, and would halt the replica.

@@ -35,10 +35,10 @@ ProducerVerdict check_unknown_producer(std::optional<ProducerId> evicted,
                              producer_info.id.value(), producer_info.base_sequence));
   }
   if (evicted && producer_info.id <= *evicted) {
-    return Error(
-        Errc::kUnknownProducer,
-        fmt::format("this shard may have evicted producer {} (it has evicted producers up to {}), so the batch may be a duplicate; request a new producer id",
-                    producer_info.id.value(), evicted->value()));
+    return Error(Errc::kUnknownProducer,
+                 fmt::format("this shard may have evicted producer {} (it has evicted producers up "
+                             "to {}), so the batch may be a duplicate; request a new producer id",
+                             producer_info.id.value(), evicted->value()));
   }
   return ProducerAccepts{};
 }

@@ -126,9 +126,9 @@ Result<void> LogQueryParser::read() {
   // A tail refuses level filters that contradict each other; in Loki they select nothing.
   if (query && query->levels() == 0) found_.lines.query = kNoRecord;
   if (query) return {};
-  return fail(Errc::kInvalidArgument,
-              "the LogQL query has too many conditions, or an unsupported one: " +
-                  query.error().message());
+  return fail(
+      Errc::kInvalidArgument,
+      "the LogQL query has too many conditions, or an unsupported one: " + query.error().message());
 }
 
 Result<void> LogQueryParser::read_selector() {

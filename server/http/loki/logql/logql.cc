@@ -138,7 +138,8 @@ class Parser {
   Result<void> refuse_offset() {
     if (!LogqlLexer(in_).take_word("offset")) return {};
     return in_.refuse(
-        "'offset' must directly follow the range, as in count_over_time({stream=\"app\"}[5m] offset 1h)");
+        "'offset' must directly follow the range, as in count_over_time({stream=\"app\"}[5m] "
+        "offset 1h)");
   }
 
   Result<void> expect(std::string_view symbol) {
@@ -284,7 +285,8 @@ class Parser {
     if (kind != Kind::kTop && kind != Kind::kBottom) return 0;
     const auto count = take_number();
     if (!count || *count < 1 || *count != std::floor(*count) || !in_.take(",")) {
-      return in_.refuse(fmt::format("expected a positive integer as the first argument, as in {}(3, ...)", name));
+      return in_.refuse(
+          fmt::format("expected a positive integer as the first argument, as in {}(3, ...)", name));
     }
     // No result has so many series.
     return static_cast<std::size_t>(std::min(*count, 1e15));
@@ -324,7 +326,8 @@ class Parser {
     if (function == Function::kQuantile) {
       const auto quantile = take_number();
       if (!quantile || !in_.take(",")) {
-        return in_.refuse("expected a number as the first argument, as in quantile_over_time(0.99, ...)");
+        return in_.refuse(
+            "expected a number as the first argument, as in quantile_over_time(0.99, ...)");
       }
       aggregation.quantile = *quantile;
     }

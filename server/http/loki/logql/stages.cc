@@ -25,7 +25,7 @@ namespace lignum::server::http {
 namespace {
 
 // Adds the position in the query to an error.
-Result<LokiStage> placed(LogqlLexer& in, Result<LokiStage> stage) {
+Result<LokiStage> with_position(LogqlLexer& in, Result<LokiStage> stage) {
   if (!stage) return in.refuse(stage.error().message());
   return stage;
 }
@@ -69,7 +69,7 @@ Result<LokiStage> read_patterns(LogqlLexer& in,
                                 const std::function<Result<LokiStage>(std::string_view)>& stage) {
   const auto text = in.take_string();
   if (!text) return in.refuse("expected a quoted string");
-  return placed(in, stage(*text));
+  return with_position(in, stage(*text));
 }
 
 // ---------------------------------------------------------------- templates
@@ -212,7 +212,7 @@ bool decolorize(LokiRow& row) {
 Result<LokiStage> read_stage(LogqlLexer& in) {
   if (in.take_word("json")) {
     TRY_ASSIGN(wanted, read_wanted(in));
-    return placed(in, json_stage(wanted));
+    return with_position(in, json_stage(wanted));
   }
   if (in.take_word("logfmt")) return read_logfmt(in);
   if (in.take_word("pattern")) return read_patterns(in, pattern_stage);
