@@ -183,8 +183,7 @@ or from a pattern such as 'app-\*', are merged by append time. *tail -f* also fo
 streams that are created later.
 
 A _FILTER_ is _FIELD=VALUE_, also with !=, >=, <=, > or <, or a query: words, "phrases", -word, AND,
-OR,
-( ), field:word, field:~"pattern", level:>=warn, status:500..599. Words match the message and the
+OR, ( ), field:word, field:~"pattern", level:>=warn, status:500..599. Words match the message and the
 fields; *msg:word* matches only the message. Multiple values for one field are combined with OR.
 *user.id=7* matches a JSON member.
 
@@ -256,8 +255,8 @@ fields; *msg:word* matches only the message. Multiple values for one field are c
 *create* _STREAM_ [*-s*, *--shards* _N_] [*--retention* _DURATION_] [*--retention-bytes* _SIZE_] [*--config* _NAME=VALUE_]...
 	Create a stream. Retention may be _forever_ and _unlimited_. *--config* sets a Kafka topic setting,
 	such as _cleanup.policy=compact_. Succeeds if the stream already exists with the same settings. A
-	name consists of 1 to 249 characters from [A-Za-z0-9.\_-], and cannot start with a dash or with two
-	underscores.
+	name consists of 1 to 249 characters from [A-Za-z0-9.\_-], cannot start with a dash, and cannot be
+	".", ".." or "\_\_consumer\_offsets".
 *ls*, *describe* _STREAM_
 	List the streams; show the shards of a stream. Supports *-o* *json*.
 *set* _STREAM_ [*--retention* _DURATION_] [*--retention-bytes* _SIZE_]

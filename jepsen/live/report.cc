@@ -63,7 +63,7 @@ code { font: 13px/1.5 ui-monospace, Menlo, Consolas, "DejaVu Sans Mono", monospa
 .heading { font-size: 13px; font-weight: 600 }
 .heading tspan { fill: var(--soft); font-size: 12px; font-weight: 400 }
 .heading .key { fill: var(--node); font-size: 14px }
-.lane { text-anchor: end; fill: var(--soft) }
+.track { text-anchor: end; fill: var(--soft) }
 text.tick { text-anchor: middle; fill: var(--soft); paint-order: stroke; stroke: var(--card);
   stroke-width: 5 } path.tick, .level { stroke: var(--line) }
 text.moment { text-anchor: end; font-weight: 600 }

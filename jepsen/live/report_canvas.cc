@@ -100,7 +100,7 @@ void Canvas::heading(std::string_view name, std::string_view legend) {
 }
 
 void Canvas::track_name(std::string_view name, double middle) {
-  add(R"(<text class="lane" x="{}" y="{:.1f}">{}</text>)", kLeft - 8, middle + 4, escaped(name));
+  add(R"(<text class="track" x="{}" y="{:.1f}">{}</text>)", kLeft - 8, middle + 4, escaped(name));
 }
 
 std::string Canvas::finish(std::string_view under) const {

@@ -174,8 +174,8 @@ void App::Impl::watch_directory() {
     certificate_->on_tick(keys_.keys().get(), clock_.now().wall_us / 1000);
     return;
   }
-  end(Error(there.error().code(),
-            there.error().message() + ". Stopping the node because new records would be lost; see "
+  end(Error(there.error().code(), there.error().message() +
+                                      ". Stopping the node because new records would be lost; see "
                                       "docs/operating/disk-failure.md"));
 }
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Measures a logd of its own beside what this machine allows without a log.
+# Starts a temporary logd and benchmarks it against this machine's baseline.
 # usage: bench.sh DIRECTORY_OF_BINARIES [flags of logctl bench append]      (./dev bench calls it)
 set -euo pipefail
 
@@ -9,6 +9,6 @@ shift
 . "${BASH_SOURCE[0]%/*}/../support/node.sh"
 
 [ $# -gt 0 ] || set -- --size 100,1KiB,16KiB --in-flight 1,64,1024 --groups 1,8
-make_room bench
+make_work_dir bench
 start_node "$bin" 1
 "$bin/logctl" --endpoints "${endpoints[1]}" bench append "$@"

@@ -1,7 +1,7 @@
-// What one step of the core costs, and whether it allocates. Not run by ctest:
+// Measures the time and allocations of one step of the Raft core. Not run by ctest:
 //   bin/core_bench --benchmark_min_time=0.5
-// The counter "allocs" is calls of operator new for each iteration, inside the core and for its
-// output; what the messages were made of before is the network's.
+// The counter "allocs" is the number of calls to operator new per iteration, inside the core and
+// for its output. It excludes building the input messages, which is the network layer's work.
 
 #include <benchmark/benchmark.h>
 
@@ -68,19 +68,19 @@ Message message(std::uint32_t from, std::uint32_t to, decltype(Message::body) bo
   return {.from = member(from), .to = member(to), .recovery = 0, .body = std::move(body)};
 }
 
-// Stands in for disk, network and log of one core; uses its memory again.
+// Replaces the disk, network and log of one core, and reuses its buffers.
 class Host {
  public:
   explicit Host(Core core) : core_(std::move(core)) {}
   Core& core() { return core_; }
-  // An append on its way to a follower.
+  // An append in flight to a follower.
   struct Sent {
     std::uint32_t to = 0;
     Session session = kNoSession;
     Index previous;
     Index last;
   };
-  // Since the last call.
+  // Takes the appends that were sent since the previous call.
   void take_sent(std::vector<Sent>& into) {
     into.clear();
     into.swap(sent_);
@@ -99,7 +99,7 @@ class Host {
     }
   }
 
-  // The memory of entries that were sent serves those that are sent next.
+  // Reuses the memory of sent entries for the next ones.
   std::vector<Entry> entries(LogId previous, std::size_t count, const Payload& payload) {
     std::vector<Entry> made;
     if (!spare_.empty()) {
@@ -164,7 +164,7 @@ Host leader_of(std::uint32_t voters, const Payload& payload) {
   return host;
 }
 
-// Followers answer all that was sent to them. The vector is kept from call to call.
+// Makes the followers reply to everything that was sent to them. The vector is reused across calls.
 void acknowledge(Host& host, std::vector<Host::Sent>& sent, const Payload& payload) {
   host.take_sent(sent);
   for (const Host::Sent& each : sent) {
@@ -195,7 +195,7 @@ class AllocationCount {
   std::uint64_t before_ = allocations;
 };
 
-// A follower hears a heartbeat and answers.
+// A follower receives a heartbeat and replies.
 void follower_heartbeat(benchmark::State& state) {
   const Payload payload = payload_of(kPayloadBytes);
   Host host(core_of(2, static_cast<std::uint32_t>(state.range(0))));
@@ -208,7 +208,7 @@ void follower_heartbeat(benchmark::State& state) {
   for (auto _ : state) beat();
 }
 
-// A leader hears the answer to a heartbeat.
+// A leader receives a heartbeat reply.
 void leader_heartbeat_reply(benchmark::State& state) {
   const Payload payload = payload_of(kPayloadBytes);
   const auto voters = static_cast<std::uint32_t>(state.range(0));
@@ -228,7 +228,7 @@ void leader_heartbeat_reply(benchmark::State& state) {
   for (auto _ : state) answer();
 }
 
-// A follower takes entries, flushes them and acknowledges.
+// A follower receives entries, flushes them and acknowledges them.
 void follower_append(benchmark::State& state) {
   const Payload payload = payload_of(kPayloadBytes);
   Host host(core_of(2, static_cast<std::uint32_t>(state.range(0))));
@@ -246,7 +246,7 @@ void follower_append(benchmark::State& state) {
     const std::uint64_t made = allocations - before;
     host.core().step(message(1, 2, std::move(body)));
     host.drain(payload);
-    // Not the core's.
+    // This work is not attributed to the core.
     allocations -= made;
   };
   for (int i = 0; i < 100; ++i) append();
@@ -255,7 +255,7 @@ void follower_append(benchmark::State& state) {
   state.SetItemsProcessed(state.iterations() * state.range(1));
 }
 
-// A leader takes proposals, sends them to all, flushes them, hears every ack and commits.
+// A leader accepts proposals, replicates and flushes them, receives every ack and commits.
 void leader_round(benchmark::State& state) {
   const Payload payload = payload_of(kPayloadBytes);
   const auto voters = static_cast<std::uint32_t>(state.range(0));
@@ -272,7 +272,7 @@ void leader_round(benchmark::State& state) {
     }
     host.drain(payload);
     acknowledge(host, sent, payload);
-    // The news of the commit.
+    // The commit notification.
     acknowledge(host, sent, payload);
   };
   for (int i = 0; i < 100; ++i) round();
@@ -292,8 +292,9 @@ void leader_round(benchmark::State& state) {
   state.SetItemsProcessed(state.iterations() * state.range(1));
 }
 
-// A leader hears one ack of one entry, flushed long since, and tells what that commits. Of the acks
-// of all followers in turn, so that some commit and some come after.
+// A leader receives one ack for one entry that it has already flushed, and outputs what that
+// commits. The followers take turns, so some acks commit an entry and others arrive after the
+// commit.
 void leader_ack(benchmark::State& state) {
   const Payload payload = payload_of(kPayloadBytes);
   const auto voters = static_cast<std::uint32_t>(state.range(0));
@@ -304,7 +305,7 @@ void leader_ack(benchmark::State& state) {
   constexpr std::size_t kEntries = 32;
   const std::size_t acks = kEntries * (voters - 1);
   const auto send_entries = [&] {
-    // The news of the last commit need no answer.
+    // The notification of the last commit needs no reply.
     host.take_sent(sent);
     for (std::size_t i = 0; i < kEntries; ++i) {
       Entry entry;
@@ -333,9 +334,9 @@ void leader_ack(benchmark::State& state) {
     state.PauseTiming();
     const std::uint64_t before = allocations;
     send_entries();
-    // Not the acks'.
+    // This work is not attributed to the acks.
     allocations = before;
-    if (sent.size() != acks) return state.SkipWithError("not every entry left by itself");
+    if (sent.size() != acks) return state.SkipWithError("not every entry was sent separately");
     state.ResumeTiming();
     for (const Host::Sent& each : sent) hear(each);
   }

@@ -1,4 +1,4 @@
-// How fast the formats are: checksum, the front door's walk, building. Not run by ctest:
+// Measures the record formats: checksums, batch validation and batch building. Not run by ctest:
 //   bin/formats_bench --benchmark_min_time=0.2
 
 #include <benchmark/benchmark.h>

@@ -42,7 +42,7 @@ TLS.check_hostname = False
 TLS.verify_mode = ssl.CERT_NONE
 USERS = {"admin": ["--admin"], "victim": ["--read", "app", "--write", "app"], "idle": [],
          "writer": ["--write", "junk", "--write", "wide"], "limited": ["--write", "junk", "--write-rate", "100KiB/s"],
-         "reader": ["--read", "small", "--read", "big", "--read", "packed", "--group", "reader-*"]}
+         "reader": ["--read", "small", "--read", "big", "--read", "compressed", "--group", "reader-*"]}
 
 
 def crc32c(data):
@@ -173,7 +173,7 @@ def attacks(target):
         "slow-pattern": (8, bind(call, "reader", "/v1/streams/big/counts?query=" + pattern, timeout=3)),
         "slow-scan": (8, bind(call, "reader", "/v1/streams/big/counts?query=" + costly, timeout=3)),
         "slow-last": (4, bind(call, "reader", "/v1/streams/big/records?last=5&query=" + costly, timeout=3)),
-        "count-bomb": (4, bind(call, "reader", "/v1/streams/packed/counts?by=a&query=a:0", timeout=3)),
+        "count-bomb": (4, bind(call, "reader", "/v1/streams/compressed/counts?by=a&query=a:0", timeout=3)),
         "describe-flood": (4, bind(pipeline, target, "writer", field(19, field(1, "wide")))),
         "stat-flood": (8, bind(pipeline, target, "limited", field(22, b""))),
         "offsets": (4, bind(commit_offsets, target)),
@@ -181,7 +181,7 @@ def attacks(target):
         "anonymous-page": (1, bind(hold, 300, 4, secure_web, head(None, "GET", "/") * 60)),
         "anonymous-silent": (1, bind(hold, 1200, 6, web)),
         "connections": (1, bind(hold, 1000, 20, bind(target.kafka_login, "idle"))),
-        "followers-without-rights": (1, bind(hold, 128, 10, web, head("idle", "GET", "/v1/streams/*/records?follow"))),
+        "followers-without-permission": (1, bind(hold, 128, 10, web, head("idle", "GET", "/v1/streams/*/records?follow"))),
         "followers": (1, bind(hold, 200, 10, web, head("reader", "GET", "/v1/streams/small/records?follow"))),
         "slow-senders": (1, bind(hold, 300, 10, web, head("writer", "POST", junk, f"Content-Length: {MIB}\r\n") + b"x")),
         "slow-readers": (1, bind(hold, 150, 10, web, head("reader", "GET", "/v1/streams/big/records"))),
@@ -260,15 +260,15 @@ def report(name, samples, target_seconds):
 
 def run(node, options):
     def logctl(*words, text=None):
-        return subprocess.run([options.programs / "logctl", "--token-file", node.folder / "data/token", "--endpoints",
-                               node.endpoint, *words], env=os.environ | {"LOGCTL_CONFIG": str(node.folder / "none")},
+        return subprocess.run([options.programs / "logctl", "--token-file", node.directory / "data/token", "--endpoints",
+                               node.endpoint, *words], env=os.environ | {"LOGCTL_CONFIG": str(node.directory / "none")},
                               input=text, capture_output=True, text=True, check=True).stdout
-    target = Target(node, {name: key_in(logctl("users", "add", name, *rights)) for name, rights in USERS.items()})
-    for stream, shards in ("app", 1), ("big", 1), ("small", 16), ("junk", 1), ("packed", 1), ("wide", 1024):
+    target = Target(node, {name: key_in(logctl("users", "add", name, *flags)) for name, flags in USERS.items()})
+    for stream, shards in ("app", 1), ("big", 1), ("small", 16), ("junk", 1), ("compressed", 1), ("wide", 1024):
         logctl("streams", "create", stream, "--shards", str(shards), "--retention-bytes", "256MiB")
     logctl("append", "small", text="x\n" * 100)
     logctl("append", "big", text="\n".join(random.randbytes(250_000).hex() for _ in range(8)))
-    logctl("append", "packed", "--compress", "zstd", text=('{"a":[0' + ",0" * 400_000 + "]}\n") * 20)
+    logctl("append", "compressed", "--compress", "zstd", text=('{"a":[0' + ",0" * 400_000 + "]}\n") * 20)
     body = b"".join(b"needle %s\n" % random.randbytes(96).hex().encode() for _ in range(1000))
     requests = {"append": (lambda: target.call("victim", "/v1/streams/app/records", body), 1),
                 "search": (lambda: target.call("victim", "/v1/streams/app/records?query=needle&last=10"), 1),
@@ -294,7 +294,7 @@ def run(node, options):
     passed = [report(name, samples[name], limit) for name, (_, limit) in requests.items()]
     print(f"peak RSS: {peak / MIB:.0f} MiB of {options.memory} MiB")
     if node.process.poll() is not None:
-        print(f"logd has ended with code {node.process.returncode}:\n{(node.folder / 'log').read_text()[-2000:]}")
+        print(f"logd has ended with code {node.process.returncode}:\n{(node.directory / 'log').read_text()[-2000:]}")
         return False
     print(*(part for part in logctl("stat").split("\n\n") if part.startswith("POOL")))
     return all(passed) and peak < options.memory * MIB
@@ -313,10 +313,10 @@ def main():
     resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
     with contextlib.ExitStack() as cleanup:
         processes = cleanup.enter_context(memory_cgroup(256 * MIB)) if options.cgroup else None
-        folder = pathlib.Path(cleanup.enter_context(tempfile.TemporaryDirectory()))
+        directory = pathlib.Path(cleanup.enter_context(tempfile.TemporaryDirectory()))
         # The shell joins the cgroup before it becomes logd, so that all memory is charged there.
         wrapper = ["sh", "-c", 'echo $$ > "$0" && exec "$@"', processes] if processes else []
-        node = Node(options.programs, folder, ["--limits-memory", f"{options.memory}MiB"], wrapper)
+        node = Node(options.programs, directory, ["--limits-memory", f"{options.memory}MiB"], wrapper)
         cleanup.callback(node.stop)
         passed = run(node, options)
     print("passed" if passed else "FAILED")

@@ -1,5 +1,5 @@
-// Compares Kafka's protocol with Lignum's own: the same batches, written and read in turns through
-// one connection each. Usage: kafka_bench PORT, against a single node on this machine.
+// Compares the Kafka protocol with the native protocol by alternately writing and reading the same
+// batches over one connection each. Usage: kafka_bench PORT, against a single local node.
 
 #include <fmt/format.h>
 #include <netinet/in.h>
@@ -36,7 +36,7 @@ namespace lignum::server::kafka {
 namespace {
 
 constexpr int kPairs = 5;
-// What an idempotent Kafka producer has in flight.
+// The number of requests that an idempotent Kafka producer keeps in flight.
 constexpr std::size_t kInFlight = 5;
 constexpr std::int32_t kFetchBytes = 1 << 20;
 
@@ -46,7 +46,7 @@ struct Load {
   std::size_t batches = 0;
 };
 
-// Single records, then the batch sizes of Java and of Lignum's own client.
+// Single records, then the batch sizes of the Java client and the native client.
 constexpr std::array<Load, 4> kLoads = {{
     {.record_bytes = 100, .records_in_batch = 1, .batches = 5000},
     {.record_bytes = 100, .records_in_batch = 150, .batches = 4000},
@@ -74,13 +74,13 @@ class Wire {
  protected:
   void send(std::span<const Payload> buffers) {
     out_.clear();
-    for (const Payload& piece : buffers)
-      out_.insert(out_.end(), piece.bytes().begin(), piece.bytes().end());
+    for (const Payload& chunk : buffers)
+      out_.insert(out_.end(), chunk.bytes().begin(), chunk.bytes().end());
     CHECK(::send(socket_, out_.data(), out_.size(), 0) == static_cast<ssize_t>(out_.size()));
   }
   void receive_into(auto& buffer) const {
-    const std::span<std::byte> room = buffer.prepare();
-    const ssize_t bytes = ::recv(socket_, room.data(), room.size(), 0);
+    const std::span<std::byte> space = buffer.prepare();
+    const ssize_t bytes = ::recv(socket_, space.data(), space.size(), 0);
     CHECK(bytes > 0);
     buffer.commit(static_cast<std::size_t>(bytes));
   }
@@ -106,7 +106,7 @@ class NativeWire : public Wire {
     ask(request, batch);
   }
   void await_ack() { static_cast<void>(reply()); }
-  // Returns the bytes of the batches.
+  // Returns the total size of the batches in bytes.
   std::size_t read(std::uint64_t offset) {
     wire::Request request;
     request.mutable_read()->set_stream(stream_.id.value());
@@ -251,7 +251,7 @@ int main(int argc, char** argv) {
   }
   const std::string port = argv[1];
   const auto client = lignum::Client::connect({.endpoints = {"127.0.0.1:" + port}}).value();
-  fmt::print("Kafka's protocol, as a part of Lignum's own; medians of pairs\n");
+  fmt::print("Kafka protocol throughput relative to the native protocol; medians of paired runs\n");
   for (const Load& load : lignum::server::kafka::kLoads) {
     lignum::server::kafka::compare(*client, static_cast<std::uint16_t>(std::stoi(port)), load);
   }

@@ -1,5 +1,6 @@
-// The cost of a logging call: logger_bench [HOST:PORT]. Run by hand, beside a logd of the same
-// preset. Counts the processor time of the calling thread, which other programs do not change.
+// Measures the cost of a logging call: logger_bench [HOST:PORT]. Run it manually against a logd
+// from the same preset. It counts the CPU time of the calling thread, which other processes do not
+// affect.
 
 #include <fmt/format.h>
 
@@ -34,7 +35,7 @@ double nanoseconds_of(Call call) {
   return (thread_nanoseconds() - start) / kCalls;
 }
 
-// The median of bursts, each into an empty buffer.
+// Uses the median of several bursts, each into an empty buffer.
 template <class Call>
 void measure(std::string_view name, const Logger& log, Call call) {
   std::vector<double> rounds;
@@ -52,13 +53,13 @@ void run(const std::string& endpoint) {
                     .endpoints = {endpoint},
                     .buffer_bytes_max = std::size_t{64} << 20});
   log.info("first");
-  if (!log.flush()) return;  // the logger says why
+  if (!log.flush()) return;  // The logger reports the reason.
   measure("debug, below the level", log, [&](int i) { log.debug("cache miss", {{"key", i}}); });
   measure("info", log, [&](int) { log.info("user logged in"); });
   measure("info with two fields", log,
           [&](int i) { log.info("user logged in", {{"user", "ada"}, {"attempt", i}}); });
   std::thread other([&] { static_cast<void>(nanoseconds_of([&](int) { log.info("other"); })); });
-  measure("the same beside another thread", log,
+  measure("the same with a concurrent thread", log,
           [&](int i) { log.info("user logged in", {{"user", "ada"}, {"attempt", i}}); });
   other.join();
   fmt::print("dropped: {}\n", log.dropped());

@@ -1,9 +1,10 @@
-// What the transport costs: round trips and pipelined small requests through the RPC server and a
-// raw client, beside a bare loop of blocking sockets that moves the same bytes. By hand only:
+// Measures the cost of the transport: round trips and small pipelined requests between the RPC
+// server and a raw client, compared with blocking sockets that transfer the same bytes. Run it
+// manually:
 //
 //     rpc_bench [seconds for each figure]
 //
-// Only ratios of one run count: the machine's own speed moves.
+// Compare only ratios within one run, because the speed of the machine varies.
 
 #include <fmt/format.h>
 #include <netinet/in.h>
@@ -57,7 +58,7 @@ class Echo final : public RequestHandler {
   }
 };
 
-// Receives and sends back what came: no framing, no checksums, no event loop.
+// Echoes what it receives, without framing, checksums or an event loop.
 class RawEchoServer {
  public:
   RawEchoServer() : listener_(::socket(AF_INET, SOCK_STREAM, 0)) {
@@ -112,7 +113,7 @@ std::vector<std::byte> request_bytes(std::uint64_t id) {
   return bytes;
 }
 
-// One at a time.
+// One request is in flight at a time.
 void ping_pong(std::string_view name, RawClient& client, Clock::duration time) {
   const std::vector<std::byte> request = request_bytes(2);
   std::vector<double> micros;
@@ -132,8 +133,8 @@ void ping_pong(std::string_view name, RawClient& client, Clock::duration time) {
              at(0.99), at(0.999));
 }
 
-// kPipeline requests in flight, sent in one piece and read without parsing on the client's side, so
-// that the client costs the same for both servers.
+// Keeps kPipeline requests in flight. The client sends them in one write and does not parse the
+// replies, so its cost is the same for both servers.
 void pipelined(std::string_view name, RawClient& client, Clock::duration time) {
   std::vector<std::byte> burst;
   for (std::uint64_t id = 1; id <= kPipeline; ++id) {

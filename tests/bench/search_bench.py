@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
-"""Searches and counts of one node beside VictoriaLogs, and the disk that both need.
+"""Compares one node with VictoriaLogs: search latency, count latency and disk usage.
 
     tests/bench/search_bench.py build/release/bin --victoria-logs ~/go/bin/victoria-logs
 
-Both get the same JSON lines and are asked over HTTP, in turn. Their answers must agree. Times are
-medians. As root, searches are also made with an empty page cache. docs/design/0020-search.md has
-results.
+Both ingest the same JSON lines and are queried alternately over HTTP. Their results must agree.
+Times are medians. As root, searches also run with an empty page cache. See
+docs/design/0020-search.md for results.
 """
 
 import argparse
@@ -23,8 +23,8 @@ import urllib.parse
 import urllib.request
 
 SERVICES = ["checkout", "cart", "search", "auth", "payment", "catalog", "shipping", "mail"]
-PATHS = [f"/api/v1/{thing}{verb}" for thing in ["cart", "orders", "users", "items", "search", "pay"]
-         for verb in ["", "/list", "/add", "/status"]]
+PATHS = [f"/api/v1/{thing}{action}" for thing in ["cart", "orders", "users", "items", "search", "pay"]
+         for action in ["", "/list", "/add", "/status"]]
 AGENTS = ["Mozilla/5.0 (X11; Linux x86_64) Firefox/128.0", "curl/8.5.0", "okhttp/4.12.0",
           "Mozilla/5.0 (iPhone; CPU iPhone OS 17_5) Safari/604.1"]
 MESSAGES = ["request completed", "cache miss, loading from database", "calling upstream service",
@@ -37,7 +37,7 @@ def rfc3339(moment):
 
 
 def write_service_log(path, records):
-    """A day of 40 hosts. A trace has ten records."""
+    """Writes one day of logs from 40 hosts, with ten records per trace."""
     draw = random.Random(1)
     begin = time.time() - DAY
     traces = []
@@ -67,7 +67,7 @@ def write_service_log(path, records):
 
 
 def samples_of(path, count):
-    """Lines from all over the file."""
+    """Yields `count` records, evenly spaced across the file."""
     size = os.path.getsize(path)
     with open(path, "rb") as lines:
         for number in range(count):
@@ -82,13 +82,13 @@ def free_port():
         return probe.getsockname()[1]
 
 
-def bytes_in(folder):
-    return sum(file.stat().st_size for file in pathlib.Path(folder).rglob("*") if file.is_file())
+def bytes_in(directory):
+    return sum(file.stat().st_size for file in pathlib.Path(directory).rglob("*") if file.is_file())
 
 
 class Server:
-    def __init__(self, name, folder):
-        self.name, self.folder, self.port = name, os.path.join(folder, name), free_port()
+    def __init__(self, name, directory):
+        self.name, self.directory, self.port = name, os.path.join(directory, name), free_port()
 
     def start(self, command, ready):
         self.process = subprocess.Popen(command, stderr=subprocess.DEVNULL)
@@ -97,7 +97,7 @@ class Server:
                 return self.get(ready)
             except OSError:
                 time.sleep(0.05)
-        sys.exit(f"{command[0]} has ended")
+        sys.exit(f"{command[0]} has exited")
 
     def get(self, path, **parameters):
         address = f"http://127.0.0.1:{self.port}{path}?{urllib.parse.urlencode(parameters)}"
@@ -110,11 +110,11 @@ class Server:
 
 
 class Lignum(Server):
-    def __init__(self, name, folder, binaries):
-        super().__init__(name, folder)
+    def __init__(self, name, directory, binaries):
+        super().__init__(name, directory)
         endpoint = f"127.0.0.1:{free_port()}"
         self.logctl = [f"{binaries}/logctl", "--endpoints", endpoint]
-        self.start([f"{binaries}/logd", "--data", self.folder, "--listen", endpoint, "--http",
+        self.start([f"{binaries}/logd", "--data", self.directory, "--listen", endpoint, "--http",
                     f"127.0.0.1:{self.port}"], "/readyz")
 
     def groups(self):
@@ -135,20 +135,20 @@ class Lignum(Server):
         return sorted(json.loads(line)["records"] for line in lines.splitlines())
 
     def disk(self):
-        """Of the sealed segments with their finders; and the share of the log that they hold."""
-        sealed = [path for path in pathlib.Path(self.folder).glob("groups/*/*.seg")
+        """Returns the bytes of sealed segments and of their search indexes, and their share of the log."""
+        sealed = [path for path in pathlib.Path(self.directory).glob("groups/*/*.seg")
                   if path.with_suffix(".find").exists()]
-        finders = sum(path.with_suffix(".find").stat().st_size for path in sealed)
-        packed = sum(path.stat().st_size for path in sealed)
+        indexes = sum(path.with_suffix(".find").stat().st_size for path in sealed)
+        compressed = sum(path.stat().st_size for path in sealed)
         groups = self.groups()
         saved = sum(group["log_bytes"] + group["search_index_bytes"] - group["disk_bytes"] for group in groups)
-        return packed, finders, min(1, (packed + saved) / sum(group["live_bytes"] for group in groups))
+        return compressed, indexes, min(1, (compressed + saved) / sum(group["live_bytes"] for group in groups))
 
 
 class VictoriaLogs(Server):
-    def __init__(self, folder, binary):
-        super().__init__("VictoriaLogs", folder)
-        self.start([binary, f"-storageDataPath={self.folder}",
+    def __init__(self, directory, binary):
+        super().__init__("VictoriaLogs", directory)
+        self.start([binary, f"-storageDataPath={self.directory}",
                     f"-httpListenAddr=127.0.0.1:{self.port}"], "/health")
 
     def load(self, path):
@@ -162,7 +162,7 @@ class VictoriaLogs(Server):
         time.sleep(6)
         self.get("/internal/force_merge")
         size = 0
-        while size != (size := bytes_in(self.folder)) or 'vl_active_force_merges 0' not in self.get("/metrics"):
+        while size != (size := bytes_in(self.directory)) or 'vl_active_force_merges 0' not in self.get("/metrics"):
             time.sleep(2)
 
     def find(self, _, query, since=None, until=None):
@@ -187,7 +187,7 @@ def compare(servers, title, questions, cold=False):
             answers.append(question(server))
             times[server].append(time.perf_counter() - begin)
         if any(answer != answers[0] for answer in answers):
-            sys.exit(f"{title}: the answers differ: {str(answers)[:300]}")
+            sys.exit(f"{title}: the results differ: {str(answers)[:300]}")
     print(f"{title:<34}" + "".join(f"{1000 * statistics.median(times[server]):>14.1f}" for server in servers),
           flush=True)
 
@@ -215,33 +215,33 @@ def ask_all(servers, path, rare):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
-    parser.add_argument("binaries", help="the folder with logd and logctl")
-    parser.add_argument("--victoria-logs", help="its binary")
-    parser.add_argument("--before", help="the folder with an older logd and logctl")
-    parser.add_argument("--records", type=int, default=2_000_000, help="of the log that is made up")
-    parser.add_argument("--input", help="JSON lines of the last day with a field host, in its place")
+    parser.add_argument("binaries", help="the directory with logd and logctl")
+    parser.add_argument("--victoria-logs", help="the VictoriaLogs binary")
+    parser.add_argument("--before", help="the directory with an older logd and logctl")
+    parser.add_argument("--records", type=int, default=2_000_000, help="the number of records to generate")
+    parser.add_argument("--input", help="use these JSON lines instead; they must be from the last day and have a field host")
     parser.add_argument("--rare", default="trace_id", help="a field with rare values")
     options = parser.parse_args()
     servers = []
-    with tempfile.TemporaryDirectory(dir="/var/tmp") as folder:
+    with tempfile.TemporaryDirectory(dir="/var/tmp") as directory:
         try:
-            path = options.input or os.path.join(folder, "input")
+            path = options.input or os.path.join(directory, "input")
             if not options.input:
                 write_service_log(path, options.records)
-            servers.append(Lignum("Lignum", folder, options.binaries))
+            servers.append(Lignum("Lignum", directory, options.binaries))
             if options.before:
-                servers.append(Lignum("before", folder, options.before))
+                servers.append(Lignum("before", directory, options.before))
             if options.victoria_logs:
-                servers.append(VictoriaLogs(folder, options.victoria_logs))
+                servers.append(VictoriaLogs(directory, options.victoria_logs))
             for server in servers:
                 server.load(path)
             ask_all(servers, path, options.rare)
-            print(f"{'most memory, MiB':<34}" + "".join(f"{server.peak_memory():>14}" for server in servers))
+            print(f"{'peak memory, MiB':<34}" + "".join(f"{server.peak_memory():>14}" for server in servers))
             print(f"{f'disk for {os.path.getsize(path) >> 20} MiB, MiB':<34}" +
-                  "".join(f"{bytes_in(server.folder) >> 20:>14}" for server in servers))
-            packed, finders, share = servers[0].disk()
-            print(f"sealed segments hold about {share:.0%} of the log in {packed / 2**20:.1f} MiB, "
-                  f"and have {finders / 2**20:.1f} MiB of finders")
+                  "".join(f"{bytes_in(server.directory) >> 20:>14}" for server in servers))
+            compressed, indexes, share = servers[0].disk()
+            print(f"sealed segments hold about {share:.0%} of the log in {compressed / 2**20:.1f} MiB, "
+                  f"and have {indexes / 2**20:.1f} MiB of search indexes")
         finally:
             for server in servers:
                 server.process.terminate()

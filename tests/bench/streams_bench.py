@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
-"""What reads, tails and new streams cost a cluster of three nodes with many streams.
+"""Measures the cost of reads, tails and stream creation in a three-node cluster with many streams.
 
     tests/bench/streams_bench.py build/release/bin --streams 10000
 
 Every stream has four shards and one record; every hundredth record is an error. The table has the
 wall time of each operation, and its CPU time in the three nodes together and in logctl. CPU times
-come from /proc, so they remain meaningful on a busy machine. Answers are checked.
+come from /proc, so they remain meaningful on a busy machine. Results are verified.
 docs/design/0029-many-streams.md has results.
 """
 
@@ -52,7 +52,7 @@ class Cluster(contextlib.ExitStack):
     def __init__(self, programs):
         super().__init__()
         self.programs = pathlib.Path(programs)
-        self.folder = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory()))
+        self.directory = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory()))
         self.nodes = []
 
     def spawn(self, command, **options):
@@ -63,11 +63,11 @@ class Cluster(contextlib.ExitStack):
 
     def start(self, count):
         for number in range(count):
-            log = self.folder / f"log{number}"
+            log = self.directory / f"log{number}"
             join = ["--join", self.endpoint] if number else []
             with log.open("wb") as output:
                 self.nodes.append(self.spawn(
-                    [self.programs / "logd", "--data", self.folder / f"data{number}", "--listen",
+                    [self.programs / "logd", "--data", self.directory / f"data{number}", "--listen",
                      "127.0.0.1:0", "--http", "127.0.0.1:0", *join], stderr=output))
             web = wait_until(lambda: re.search(r"HTTP on [\d.]+:(\d+)", log.read_text()), "a node")
             if number == 0:

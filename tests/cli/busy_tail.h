@@ -1,7 +1,7 @@
 #pragma once
 
-// A client with one stream of one shard, and nothing but tails of it. A tail that follows is given
-// what is new without a pause: it idles only where the script says so.
+// A fake client that supports only tails of one single-shard stream. A following tail receives new
+// records without a pause and idles only where its script specifies.
 
 #include <chrono>
 #include <cstddef>
@@ -22,7 +22,7 @@
 
 namespace lignum::cli {
 
-// Values of records; none: the tail idles there.
+// Record values. The tail idles at each std::nullopt.
 using TailScript = std::vector<std::optional<std::string>>;
 
 class BusyTail final : public Tail {
@@ -65,7 +65,8 @@ class BusyTail final : public Tail {
 
 class BusyClient final : public Client {
  public:
-  // `old`: what is there when a tail begins; `fresh`: what comes while it is read.
+  // `old` holds the records that exist when a tail starts, and `fresh` those that arrive while it
+  // reads.
   BusyClient(TailScript old, const TailScript& fresh) : old_(std::move(old)), all_(old_) {
     all_.insert(all_.end(), fresh.begin(), fresh.end());
     for (const auto& value : old_) {

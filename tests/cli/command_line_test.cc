@@ -1,3 +1,6 @@
+// Tests logctl's command line: flag parsing and validation, environment variables, help and shell
+// completion.
+
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <stdlib.h>
@@ -86,8 +89,8 @@ GlobalOptions global_of(const std::vector<std::string>& arguments) {
   return parsed ? std::get<CommandLine>(*parsed).global : GlobalOptions{};
 }
 
-// -1 would be the end of every shard: a trim to there deletes everything.
-TEST(CommandLine, AnOffsetIsAWholeNumberFromZeroOn) {
+// -1 would wrap around to the end of every shard, and a trim to that offset deletes everything.
+TEST(CommandLine, OffsetMustBeNonNegativeInteger) {
   for (const std::string text : {"-1", "1.5", "0x10", " 7", "1e3", ""}) {
     EXPECT_THAT(parse_error_of({"streams", "trim", "app/0", "--before=" + text}),
                 HasSubstr("--before"))
@@ -98,10 +101,10 @@ TEST(CommandLine, AnOffsetIsAWholeNumberFromZeroOn) {
   }
 }
 
-// Taken for the largest number there is, it would delete everything.
-TEST(CommandLine, AnOffsetBeyondTheLargestNumberIsRefused) {
+// If the value were clamped to the maximum, a trim would delete everything.
+TEST(CommandLine, RejectsOverflowingOffset) {
   for (const std::string text : {"18446744073709551616", "99999999999999999999"}) {
-    const std::string why = "'" + text + "' is too large; the largest is 18446744073709551615";
+    const std::string why = "'" + text + "' is too large; the maximum is 18446744073709551615";
     EXPECT_EQ(parse_error_of({"streams", "trim", "app/0", "--yes", "--before", text}),
               "--before: " + why);
     EXPECT_EQ(parse_error_of({"append", "app/0", "--expect-offset", text}),
@@ -109,7 +112,7 @@ TEST(CommandLine, AnOffsetBeyondTheLargestNumberIsRefused) {
   }
 }
 
-TEST(CommandLine, AZeroInFrontMakesNoOctalNumber) {
+TEST(CommandLine, LeadingZeroIsNotOctal) {
   for (const auto& [text, number] : {std::pair("010", 10U), std::pair("08", 8U)}) {
     EXPECT_EQ(append_options({"append", "app/0", "--expect-offset", text}).expected_offset, number);
     EXPECT_EQ(bench_read_options({"bench", "read", "--stream", "s", "--repeat", text}).repeat,
@@ -118,9 +121,9 @@ TEST(CommandLine, AZeroInFrontMakesNoOctalNumber) {
   }
 }
 
-TEST(CommandLine, WrongNumbersNameTheirFlag) {
+TEST(CommandLine, InvalidNumberErrorNamesFlag) {
   EXPECT_EQ(parse_error_of({"streams", "create", "app", "--shards", "4294967297"}),
-            "--shards: '4294967297' is too large; the largest is 4294967295");
+            "--shards: '4294967297' is too large; the maximum is 4294967295");
   EXPECT_THAT(parse_error_of({"bench", "read", "--stream", "s", "--repeat", "x"}),
               HasSubstr("--repeat: 'x' is not a whole number"));
   EXPECT_THAT(parse_error_of({"bench", "limit", "--replicas", "-1"}),
@@ -132,7 +135,7 @@ TEST(CommandLine, WrongNumbersNameTheirFlag) {
   EXPECT_THAT(parse_error_of({"bench", "limit", "--files", "x"}), HasSubstr("--files: 'x'"));
 }
 
-TEST(CommandLine, GlobalFlagsStandBeforeOrBehindTheVerb) {
+TEST(CommandLine, AcceptsGlobalFlagsBeforeOrAfterCommand) {
   const std::vector<std::string> endpoints = {"a:1", "b:2"};
   EXPECT_EQ(global_of({"-e", "a:1,b:2", "stat"}).access_flags.endpoints, endpoints);
   EXPECT_EQ(global_of({"stat", "--endpoints", "a:1,b:2"}).access_flags.endpoints, endpoints);
@@ -159,7 +162,7 @@ class Variable {
   const char* name_;
 };
 
-TEST(CommandLine, EnvironmentStandsBehindFlags) {
+TEST(CommandLine, FlagsOverrideEnvironment) {
   const Variable endpoints("LOGCTL_ENDPOINTS", "env:1");
   const Variable context("LOGCTL_CONTEXT", "prod");
   const Variable timeout("LOGCTL_TIMEOUT", "3s");
@@ -176,16 +179,16 @@ TEST(CommandLine, EnvironmentStandsBehindFlags) {
   EXPECT_EQ(given.timeout, milliseconds(1000));
 }
 
-TEST(CommandLine, LoginsAreInFilesAndVariablesNeverInFlags) {
+TEST(CommandLine, CredentialsComeOnlyFromFilesAndEnvironment) {
   const Variable login("LOGCTL_LOGIN", "lignum://...");
   EXPECT_EQ(global_of({"stat"}).access_flags.environment_login, "lignum://...");
   EXPECT_EQ(global_of({"--login-file", "l", "stat"}).access_flags.login_file, "l");
   EXPECT_EQ(global_of({"stat", "--token-file", "t"}).access_flags.token_file, "t");
-  EXPECT_THAT(parse_error_of({"stat", "--login", "x"}), HasSubstr("there is no flag '--login'"));
-  EXPECT_THAT(parse_error_of({"stat", "--token", "x"}), HasSubstr("there is no flag '--token'"));
+  EXPECT_THAT(parse_error_of({"stat", "--login", "x"}), HasSubstr("unknown flag '--login'"));
+  EXPECT_THAT(parse_error_of({"stat", "--token", "x"}), HasSubstr("unknown flag '--token'"));
 }
 
-TEST(CommandLine, InsecureIsAFlagOrAVariable) {
+TEST(CommandLine, InsecureIsSetByFlagOrVariable) {
   EXPECT_FALSE(global_of({"stat"}).access_flags.insecure);
   EXPECT_TRUE(global_of({"stat", "--insecure"}).access_flags.insecure);
   for (const auto& [text, insecure] :
@@ -198,23 +201,23 @@ TEST(CommandLine, InsecureIsAFlagOrAVariable) {
   EXPECT_THAT(parse_error_of({"stat"}), HasSubstr("LOGCTL_INSECURE: 'yes'"));
 }
 
-TEST(CommandLine, AnEmptyVariableCountsAsNotSet) {
+TEST(CommandLine, EmptyVariableCountsAsUnset) {
   const Variable endpoints("LOGCTL_ENDPOINTS", "");
   const Variable timeout("LOGCTL_TIMEOUT", "");
   EXPECT_EQ(global_of({"stat"}).access_flags.environment_endpoints, std::nullopt);
   EXPECT_EQ(global_of({"stat"}).timeout, milliseconds(10000));
-  // An empty flag is a mistake: a variable of a script that was not set.
+  // An empty flag is an error: it usually comes from an unset variable in a script.
   EXPECT_THAT(parse_error_of({"-e", "", "stat"}), HasSubstr("--endpoints: no endpoint"));
 }
 
-TEST(CommandLine, AWrongVariableIsNamed) {
+TEST(CommandLine, InvalidVariableErrorNamesVariable) {
   const Variable timeout("LOGCTL_TIMEOUT", "soon");
   EXPECT_THAT(parse_error_of({"stat"}), HasSubstr("LOGCTL_TIMEOUT: 'soon'"));
   EXPECT_EQ(global_of({"--timeout", "1s", "stat"}).timeout, milliseconds(1000));
 }
 
-// Giving up at once, or after all time there is, is nobody's wish.
-TEST(CommandLine, WaitsAreLongerThanNothingAndShorterThanALifetime) {
+// A timeout of zero or of more than 100 years is almost certainly a mistake.
+TEST(CommandLine, RejectsZeroAndExcessiveTimeouts) {
   for (const std::string flag : {"--timeout", "--deadline"}) {
     for (const std::string text :
          {"0s", "0ms", "0.0001us", "36501d", "99999999w", "-5s", "", "5"}) {
@@ -230,7 +233,7 @@ TEST(CommandLine, WaitsAreLongerThanNothingAndShorterThanALifetime) {
   EXPECT_EQ(append_options({"append", "app", "--linger", "0s"}).linger, milliseconds(0));
 }
 
-TEST(CommandLine, SizesAndCountsHaveBounds) {
+TEST(CommandLine, RejectsOutOfRangeSizesAndCounts) {
   for (const std::string text : {"0", "-1", "7.1MiB", "8MiB", "99999999TiB"}) {
     EXPECT_THAT(parse_error_of({"append", "app", "--batch=" + text}), HasSubstr("--batch: "))
         << text;
@@ -255,11 +258,11 @@ TEST(CommandLine, SizesAndCountsHaveBounds) {
         << text;
   }
   EXPECT_THAT(parse_error_of({"bench", "read", "--stream", "s", "--repeat", "0"}),
-              HasSubstr("--repeat goes from 1"));
+              HasSubstr("--repeat must be between 1"));
 }
 
 // 50 bytes would delete nearly everything at once.
-TEST(CommandLine, SmallSizeLimitsNeedAUnit) {
+TEST(CommandLine, SmallSizeLimitRequiresUnit) {
   for (const std::string command : {"create", "set"}) {
     EXPECT_THAT(parse_error_of({"streams", command, "app", "--retention-bytes", "50"}),
                 HasSubstr("--retention-bytes: '50' has no unit; write 50GiB, or 50B for bytes"));
@@ -268,7 +271,7 @@ TEST(CommandLine, SmallSizeLimitsNeedAUnit) {
   }
 }
 
-TEST(CommandLine, DaysThatDoNotExistAreNoTimes) {
+TEST(CommandLine, RejectsNonexistentDates) {
   EXPECT_THAT(parse_error_of({"tail", "app", "--since", "2026-02-30"}),
               HasSubstr("--since: '2026-02-30'"));
   EXPECT_THAT(parse_error_of({"tail", "app", "--until", "2026-02-30"}),
@@ -277,7 +280,7 @@ TEST(CommandLine, DaysThatDoNotExistAreNoTimes) {
   EXPECT_THAT(parse_error_of({"read", "app", "--to", "2025-02-29"}), HasSubstr("--to: '2025-"));
 }
 
-TEST(CommandLine, AppendTakesEverything) {
+TEST(CommandLine, AppendParsesFlags) {
   const auto options = append_options(
       {"append",     "app",   "-l",       "warn",  "-k",      "key",  "-F",       "a=1",
        "-F",         "b=x=y", "-z",       "zstd",  "--batch", "1MiB", "--linger", "5ms",
@@ -312,7 +315,7 @@ TEST(CommandLine, AppendDefaultsToLinesOfStandardInput) {
   EXPECT_EQ(append_options({"append", "app/0", "--expect-offset", "42"}).expected_offset, 42U);
 }
 
-TEST(CommandLine, AppendRefuses) {
+TEST(CommandLine, AppendRejectsInvalidFlags) {
   EXPECT_THAT(parse_error_of({"append"}), HasSubstr("STREAM"));
   EXPECT_THAT(parse_error_of({"append", "app", "-l", "loud"}), HasSubstr("not a level"));
   EXPECT_THAT(parse_error_of({"append", "app", "-F", "novalue"}), HasSubstr("name=value"));
@@ -335,7 +338,7 @@ TEST(CommandLine, AppendRefuses) {
   EXPECT_THAT(parse_error_of({"append", "app", "-z", "rar"}), HasSubstr("rar"));
 }
 
-TEST(CommandLine, TailBeginsWithTheLastTen) {
+TEST(CommandLine, TailDefaultsToLastTenRecords) {
   const auto options = read_options({"tail", "-f", "app", "web-*", "host=web1"});
   EXPECT_THAT(options.streams, ElementsAre("app", "web-*"));
   EXPECT_EQ(options.query, "((host=web1) )");
@@ -346,7 +349,7 @@ TEST(CommandLine, TailBeginsWithTheLastTen) {
   EXPECT_EQ(read_options({"tail", "-n", "0", "-f", "app"}).start.kind, TailStart::Kind::kLatest);
 }
 
-TEST(CommandLine, TailTakesTimesLevelsAndPatterns) {
+TEST(CommandLine, TailParsesTimesLevelsAndPatterns) {
   const auto options = read_options({"tail",
                                      "app",
                                      "-S",
@@ -379,7 +382,7 @@ TEST(CommandLine, TailTakesTimesLevelsAndPatterns) {
   EXPECT_EQ(options.cursor_file, "c");
 }
 
-TEST(CommandLine, ReadTakesOffsetsOfOneShard) {
+TEST(CommandLine, ReadOffsetsRequireSingleShard) {
   const auto options = read_options({"read", "app/3", "--from", "10", "--to", "20", "-n", "5"});
   EXPECT_EQ(options.start.kind, TailStart::Kind::kOffset);
   EXPECT_EQ(options.start.offset, Offset(10));
@@ -404,8 +407,8 @@ TEST(CommandLine, ReadTakesOffsetsOfOneShard) {
   EXPECT_THAT(parse_error_of({"tail", "app", "-o", "yaml"}), HasSubstr("output format"));
 }
 
-// Some records may be stamped later than now, by a clock that was ahead.
-TEST(CommandLine, UntilNowIsTheEndAndNoComparisonOfTimes) {
+// A clock that was ahead may have given some records an append time in the future.
+TEST(CommandLine, UntilNowReadsToEndWithoutTimeBound) {
   for (const std::string flag : {"--until", "--to"}) {
     for (const std::string command : {"read", "tail"}) {
       if (command == "tail" && flag == "--to") continue;
@@ -420,8 +423,8 @@ TEST(CommandLine, UntilNowIsTheEndAndNoComparisonOfTimes) {
   EXPECT_TRUE(later.follow && later.until);
 }
 
-// --from takes both, and tells them apart.
-TEST(CommandLine, SinceAndUntilTakeTimesOnly) {
+// In contrast, --from and --to accept both times and offsets.
+TEST(CommandLine, SinceAndUntilAcceptOnlyTimes) {
   for (const std::string stream : {"app", "app/0"}) {
     for (const std::string flag : {"--since", "--until"}) {
       EXPECT_THAT(parse_error_of({"read", stream, flag, "3"}),
@@ -432,7 +435,7 @@ TEST(CommandLine, SinceAndUntilTakeTimesOnly) {
   EXPECT_THAT(parse_error_of({"read", "app", "--to", "3"}), HasSubstr("--to: an offset needs"));
 }
 
-TEST(CommandLine, AFormatHasKnownLettersOnly) {
+TEST(CommandLine, FormatRejectsUnknownSpecifiers) {
   for (const std::string text : {"%x", "%s %", "%%%d", "\\n%q"}) {
     EXPECT_THAT(parse_error_of({"read", "app", "--format", text}),
                 HasSubstr("is unknown; use %t stream"))
@@ -444,7 +447,7 @@ TEST(CommandLine, AFormatHasKnownLettersOnly) {
   }
 }
 
-TEST(CommandLine, AReadThatIsToFollowIsATail) {
+TEST(CommandLine, ReadWithFollowSuggestsTail) {
   EXPECT_THAT(parse_error_of({"read", "-f", "app"}), HasSubstr("use 'logctl tail -f'"));
   EXPECT_THAT(parse_error_of({"read", "app", "--follow"}), HasSubstr("use 'logctl tail -f'"));
   EXPECT_THAT(parse_error_of({"stat", "-f"}), Not(HasSubstr("tail")));
@@ -455,7 +458,7 @@ TEST(CommandLine, StreamsRejectsMissingSubcommandAndUnknownFormat) {
   EXPECT_THAT(parse_error_of({"streams", "ls", "-o", "yaml"}), HasSubstr("table or json"));
 }
 
-TEST(CommandLine, BenchesTakeLists) {
+TEST(CommandLine, BenchAcceptsLists) {
   const auto append = bench_append_options(
       {"bench", "append", "--size", "100,1KiB,16KiB", "--in-flight", "1,64", "--groups", "1,8",
        "--duration", "1s", "--repeat", "3", "--rate", "1000", "--no-limit", "--verify"});
@@ -481,7 +484,7 @@ TEST(CommandLine, BenchesTakeLists) {
   EXPECT_THAT(parse_error_of({"bench", "read"}), HasSubstr("--stream"));
 }
 
-TEST(CommandLine, MembersAreOfJsonObjects) {
+TEST(CommandLine, FieldMappingFlagsRequireJson) {
   for (const std::string flag :
        {"--key-field", "--level-field", "--time-field", "--message-field"}) {
     EXPECT_EQ(parse_error_of({"append", "app", flag, "m"}), flag + " needs --json");
@@ -495,12 +498,12 @@ TEST(CommandLine, MembersAreOfJsonObjects) {
   EXPECT_EQ(input.message_field, "m");
 }
 
-TEST(CommandLine, OneBatchIsNotCopied) {
+TEST(CommandLine, ExpectOffsetConflictsWithTee) {
   EXPECT_THAT(parse_error_of({"append", "app/0", "--expect-offset", "0", "--tee"}),
               HasSubstr("cannot be used together"));
 }
 
-TEST(CommandLine, WrongWordsNameTheNearestRightOne) {
+TEST(CommandLine, UnknownArgumentSuggestsClosestMatch) {
   EXPECT_THAT(parse_error_of({"tial", "app"}), HasSubstr("did you mean 'tail'?"));
   EXPECT_THAT(parse_error_of({"streams", "craete", "app"}), HasSubstr("did you mean 'create'?"));
   EXPECT_THAT(parse_error_of({"tail", "app", "--folow"}), HasSubstr("did you mean '--follow'?"));
@@ -511,16 +514,16 @@ TEST(CommandLine, WrongWordsNameTheNearestRightOne) {
   EXPECT_THAT(parse_error_of({"streams", "rm", "app"}), HasSubstr("did you mean 'delete'?"));
   EXPECT_THAT(parse_error_of({"context", "delete", "app"}), HasSubstr("did you mean 'rm'?"));
   EXPECT_THAT(parse_error_of({"xyzzy"}), Not(HasSubstr("did you mean")));
-  EXPECT_THAT(parse_error_of({"streams", "create", "-x"}), HasSubstr("no flag '-x' here"));
-  EXPECT_THAT(parse_error_of({"-v"}), HasSubstr("no flag '-v' here"));
+  EXPECT_THAT(parse_error_of({"streams", "create", "-x"}), HasSubstr("unknown flag '-x'"));
+  EXPECT_THAT(parse_error_of({"-v"}), HasSubstr("unknown flag '-v'"));
   EXPECT_THAT(parse_error_of({"read", "app", "-started"}),
-              HasSubstr("no flag '-s' here; a query is written --query '-started'"));
-  // What stands behind a flag that takes a value is none.
-  EXPECT_THAT(parse_error_of({"append", "-l", "-x"}), Not(HasSubstr("no flag")));
+              HasSubstr("unknown flag '-s'; a query is written --query '-started'"));
+  // The argument after a flag that takes a value is not parsed as a flag.
+  EXPECT_THAT(parse_error_of({"append", "-l", "-x"}), Not(HasSubstr("unknown flag")));
   EXPECT_THAT(parse_error_of({}), HasSubstr("logctl --help"));
 }
 
-TEST(NearestWord, CountsEdits) {
+TEST(ClosestMatch, MatchesByEditDistance) {
   const std::vector<std::string> known = {"append", "read", "tail"};
   EXPECT_EQ(closest_match("apend", known), "append");
   EXPECT_EQ(closest_match("raed", known), "read");
@@ -528,8 +531,8 @@ TEST(NearestWord, CountsEdits) {
   EXPECT_EQ(closest_match(std::string(1000, 'a'), known), std::nullopt);
 }
 
-// Every verb has help, and help ends with how to use it.
-TEST(CommandLine, EveryVerbHasHelp) {
+// Every command has help text that includes a usage line.
+TEST(CommandLine, EveryCommandHasHelp) {
   const std::vector<std::vector<std::string>> commands = {{},
                                                           {"append"},
                                                           {"read"},
@@ -559,7 +562,7 @@ TEST(CommandLine, EveryVerbHasHelp) {
   }
 }
 
-TEST(CommandLine, HelpMayStandInFront) {
+TEST(CommandLine, HelpCommandMatchesHelpFlag) {
   const auto text = [](const std::vector<std::string>& arguments) {
     const auto parsed = parse_command_line(arguments, kNow);
     return parsed && std::holds_alternative<HelpText>(*parsed) ? std::get<HelpText>(*parsed).text
@@ -573,7 +576,7 @@ TEST(CommandLine, HelpMayStandInFront) {
   EXPECT_EQ(text({"help", "append", "app"}), text({"append", "--help"}));
 }
 
-TEST(Completion, OffersNamesWhereOneMayStand) {
+TEST(Completion, DetectsWhichKindOfNameIsExpected) {
   EXPECT_EQ(name_that_follows({"tail", ""}), NameKind::kStream);
   EXPECT_EQ(name_that_follows({"-q", "streams", "describe", "a"}), NameKind::kStream);
   EXPECT_EQ(name_that_follows({"streams", "set", "a"}), NameKind::kStream);
@@ -595,7 +598,7 @@ TEST(Completion, OffersNamesWhereOneMayStand) {
   EXPECT_EQ(name_that_follows({"login", ""}), NameKind::kContext);
 }
 
-TEST(Completion, OffersTheValuesOfAFlag) {
+TEST(Completion, OffersFlagValues) {
   EXPECT_THAT(complete_arguments({"tail", "-o", "js"}), ElementsAre("json", "json-pretty"));
   EXPECT_THAT(complete_arguments({"append", "app", "-o", ""}), ElementsAre("json"));
   EXPECT_THAT(complete_arguments({"streams", "ls", "--output", ""}), ElementsAre("table", "json"));
@@ -611,8 +614,8 @@ TEST(Completion, OffersTheValuesOfAFlag) {
   EXPECT_THAT(complete_arguments({"streams", "--timeout", ""}), ElementsAre());
 }
 
-// What a shell is offered must be taken.
-TEST(Completion, EveryValueItOffersIsAccepted) {
+// The parser must accept every value that completion offers.
+TEST(Completion, EveryOfferedValueIsAccepted) {
   const std::vector<std::vector<std::string>> commands = {
       {"tail", "app", "-o"},
       {"tail", "app", "-p"},
@@ -635,7 +638,7 @@ TEST(Completion, EveryValueItOffersIsAccepted) {
   }
 }
 
-TEST(Completion, OffersVerbsOrFlags) {
+TEST(Completion, OffersCommandsAndFlags) {
   EXPECT_THAT(complete_arguments({""}), IsSupersetOf({"append", "tail", "streams", "bench"}));
   EXPECT_THAT(complete_arguments({"st"}), IsSupersetOf({"streams", "stat"}));
   EXPECT_THAT(complete_arguments({"streams", ""}), IsSupersetOf({"create", "ls", "delete"}));

@@ -1,3 +1,5 @@
+// Implements FakeClient, the in-memory client of the logctl tests.
+
 #include "tests/cli/fake_client.h"
 
 #include <fmt/format.h>
@@ -30,7 +32,7 @@ std::unexpected<Error> no_stream(std::string_view name) {
   return fail(Errc::kNotFound, fmt::format("stream '{}' does not exist", name));
 }
 
-// Walks over what was there when it was made.
+// Iterates over the records that existed when the tail was created.
 class FakeTail final : public Tail {
  public:
   struct Entry {
@@ -38,7 +40,7 @@ class FakeTail final : public Tail {
     StreamId id;
     FakeClient::Stored stored;
   };
-  // `begin`: the first offset wanted.
+  // `begin` is the first requested offset.
   FakeTail(std::uint64_t begin, std::vector<Entry> entries, std::vector<Gap> gaps,
            std::optional<Error> stalled)
       : begin_(begin),
@@ -78,7 +80,7 @@ class FakeTail final : public Tail {
     if (record.key) read.key = *record.key;
     return read;
   }
-  // Of a stream that is alone and has one shard.
+  // Valid only for a tail of one single-shard stream.
   [[nodiscard]] std::string cursor() const override {
     return fmt::format("v2:1:0={}", at_ == 0 ? begin_ : entries_[at_ - 1].stored.offset + 1);
   }
@@ -172,15 +174,15 @@ Result<void> FakeClient::append_view(std::string_view stream, const BorrowedReco
   });
 }
 
-void FakeClient::tell(Told next) {
-  told_.push_back(std::move(next));
-  // A listener appends from within its callback: told in turn, not deeper and deeper.
+void FakeClient::tell(Notification next) {
+  notifications_.push_back(std::move(next));
+  // A listener may append from its callback, so notifications are queued to avoid recursion.
   if (std::exchange(telling_, true)) return;
-  while (!told_.empty()) {
-    const Told told = told_.front();
-    told_.pop_front();
-    const std::array<std::uint64_t, 1> tags = {told.tag};
-    told.listener->on_appended(tags, told.ack);
+  while (!notifications_.empty()) {
+    const Notification notification = notifications_.front();
+    notifications_.pop_front();
+    const std::array<std::uint64_t, 1> tags = {notification.tag};
+    notification.listener->on_appended(tags, notification.ack);
   }
   telling_ = false;
 }

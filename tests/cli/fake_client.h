@@ -1,7 +1,7 @@
 #pragma once
 
-// A client without a node: streams in memory, one shard after the other, no threads. Acks and
-// listeners are called before append returns; time rises by one microsecond per record.
+// An in-memory Client that needs no node and no threads. Callbacks and listeners run before
+// append() returns, and the append time advances by one microsecond per record.
 
 #include <algorithm>
 #include <chrono>
@@ -37,18 +37,18 @@ class FakeClient final : public Client {
     std::vector<std::uint64_t> next;
   };
 
-  // What the outcome of the n-th append (from 0) is instead of an ack.
+  // If this returns an error, append number `append` (counted from 0) completes with that error.
   std::function<std::optional<Error>(std::uint64_t append)> outcome;
-  // append() is answered at the next flush(), not before it returns.
+  // If true, append() completes at the next flush() instead of before it returns.
   bool replies_at_flush = false;
-  // What append() itself says instead of queueing, and append_expecting() instead of an ack.
+  // If this returns an error, append() and append_expecting() return it immediately.
   std::function<std::optional<Error>(const Record&)> refusal;
-  // What a tail reports before its records, or after which it idles for ever.
+  // A tail reports `gaps` before its records, and `stalled` when it becomes idle.
   std::vector<Gap> gaps;
   std::optional<Error> stalled;
   Balance balance_state;
   NodeStat node;
-  // host:port of `node`.
+  // The HOST:PORT of `node`.
   std::string address;
   std::string log_level = "info";
   std::map<std::string, User, std::less<>> users;
@@ -122,13 +122,13 @@ class FakeClient final : public Client {
   AppendAck store(Stream& stream, Record record, std::uint32_t shard);
   void reply_to_all();
 
-  struct Told {
+  struct Notification {
     AppendListener* listener = nullptr;
     std::uint64_t tag = 0;
     Result<AppendAck> ack;
   };
-  void tell(Told next);
-  std::deque<Told> told_;
+  void tell(Notification next);
+  std::deque<Notification> notifications_;
   std::deque<std::function<void()>> replies_;
   bool telling_ = false;
   std::uint64_t appends_ = 0;

@@ -1,7 +1,7 @@
-// The oracle's cases of changes of membership: `simple`, `enter-joint [autoleave=true]` with
-// changes such as "v1 l2 r3 u4" (voter, learner, remove, update), and `leave-joint`. Each file is
-// the life of one configuration. Compared are the configuration, who is followed and as what, and
-// whether the change is refused.
+// Runs the oracle's membership change cases: `simple`, `enter-joint [autoleave=true]` with changes
+// such as "v1 l2 r3 u4" (voter, learner, remove, update), and `leave-joint`. Each file is the
+// history of one configuration. The test compares the configuration, the tracked members and their
+// roles, and whether the change is rejected.
 
 #include <gtest/gtest.h>
 
@@ -32,7 +32,7 @@ using raft::Membership;
 
 constexpr std::size_t kCases = 58;
 
-// The number that `text` begins with.
+// Parses the number at the start of `text`.
 ReplicaId replica_of(std::string_view text) {
   std::uint32_t number = 0;
   const auto parsed = std::from_chars(text.data(), text.data() + text.size(), number);
@@ -46,7 +46,7 @@ std::vector<MemberChange> changes_of(const Block& block) {
     std::istringstream words(line);
     for (std::string word; words >> word;) {
       const ReplicaId replica = replica_of(std::string_view(word).substr(1));
-      // Node 0 is nobody, and an update (u) changes what is not Raft's.
+      // Node 0 means no node, and an update (u) changes nothing that Raft tracks.
       if (replica.node == NodeId(0) || word.front() == 'u') continue;
       const MemberRole role = word.front() == 'v'   ? MemberRole::kVoter
                               : word.front() == 'l' ? MemberRole::kLearner
@@ -57,7 +57,7 @@ std::vector<MemberChange> changes_of(const Block& block) {
   return changes;
 }
 
-// What stands in the parentheses after `name`, which is at the start of a word.
+// Parses the parenthesized list after `name`, which must start a word.
 std::vector<ReplicaId> list_after(std::string_view text, std::string_view name) {
   std::vector<ReplicaId> replicas;
   const std::size_t at = text.find(name);
@@ -68,7 +68,8 @@ std::vector<ReplicaId> list_after(std::string_view text, std::string_view name) 
   return replicas;
 }
 
-// "voters=(1 2)&&(3) learners=(4) learners_next=(1) autoleave"; none for the text of an error.
+// Parses "voters=(1 2)&&(3) learners=(4) learners_next=(1) autoleave". Returns std::nullopt for an
+// error message.
 std::optional<Membership> membership_of(const Block& block) {
   const std::string_view line = block.expected.empty() ? std::string_view() : block.expected[0];
   if (!line.starts_with("voters=(")) return std::nullopt;
@@ -113,7 +114,7 @@ void run_case(Membership& current, const Block& block) {
   current = *next;
 }
 
-TEST(OracleConfchange, EveryChangeLeadsToTheSameConfiguration) {
+TEST(OracleConfchange, EveryChangeMatchesOracleConfiguration) {
   const auto directory = oracle_directory();
   if (!directory) GTEST_SKIP() << kOracleAbsent;
   const auto files = read_oracle_files(*directory / "etcd-confchange");

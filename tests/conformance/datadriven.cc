@@ -1,3 +1,5 @@
+// Implements the parser for data-driven test scripts.
+
 #include "tests/conformance/datadriven.h"
 
 #include <algorithm>
@@ -27,7 +29,7 @@ std::string_view trim(std::string_view text) {
   return text.substr(first, text.find_last_not_of(kBlanks) + 1 - first);
 }
 
-// Takes the first line off `text`, without its end.
+// Removes the first line from `text` and returns it without its terminator.
 std::string_view take_line(std::string_view& text) {
   const std::size_t end = text.find('\n');
   const std::string_view line = text.substr(0, end);
@@ -46,7 +48,8 @@ std::vector<std::string> split_list(std::string_view list) {
   return values;
 }
 
-// Takes one argument off a line that begins with it; none when a parenthesis is not closed.
+// Removes one argument from the start of a line. Returns std::nullopt if a parenthesis is not
+// closed.
 std::optional<Argument> take_argument(std::string_view& line) {
   const std::size_t key_end = std::min(line.find_first_of(" \t="), line.size());
   Argument argument{.key = std::string(line.substr(0, key_end)), .values = {}};
@@ -66,7 +69,7 @@ std::optional<Argument> take_argument(std::string_view& line) {
   return argument;
 }
 
-// Reads one text from front to back, counting lines.
+// Reads a script sequentially and counts its lines.
 class Parser {
  public:
   Parser(std::string_view name, std::string_view text) : name_(name), rest_(text) {}

@@ -1,6 +1,6 @@
 #pragma once
 
-// A reader of data-driven test scripts, the text format of cockroachdb/datadriven:
+// A parser for data-driven test scripts in the format of cockroachdb/datadriven:
 //
 //     # a comment, between blocks only
 //     command position key key=value key=(a,b, c)
@@ -8,8 +8,8 @@
 //     ----
 //     expected lines, up to the next empty line or the end
 //
-// The two-line form of `----`, which lets expected lines be empty, is refused: no script here uses
-// it. Pure values; any thread.
+// The two-line form of `----`, which allows empty expected lines, is rejected because no script
+// uses it. The types are plain values and can be used on any thread.
 
 #include <cstddef>
 #include <filesystem>
@@ -22,36 +22,36 @@
 
 namespace lignum::conformance {
 
-// `key` has no values, `key=value` one, `key=(a,b)` as many as stand between the parentheses:
-// `key=()` none.
+// `key` and `key=()` have no values, `key=value` has one, and `key=(a,b)` has those in the
+// parentheses.
 struct Argument {
   std::string key;
   std::vector<std::string> values;
 };
 
 struct Block {
-  // Where the command stands: "replicate_pause.txt:12".
+  // The location of the command, such as "replicate_pause.txt:12".
   std::string place;
   std::string command;
-  // In the order of the line; those without a value are the positions.
+  // In line order. Arguments without a value are positional.
   std::vector<Argument> arguments;
-  // Without blanks at either end.
+  // Leading and trailing whitespace is removed.
   std::vector<std::string> body;
-  // As written.
+  // Verbatim.
   std::vector<std::string> expected;
 
-  // The first argument of that key; null when there is none. Lives as long as the block.
+  // Returns the first argument with that key, or null. The result is valid as long as the block.
   [[nodiscard]] const Argument* find(std::string_view key) const;
-  // The value of `key=value`; none where that key is absent or has not exactly one value. Lives as
-  // long as the block.
+  // Returns the value of `key=value`, or std::nullopt if the key is absent or does not have exactly
+  // one value. The result is valid as long as the block.
   [[nodiscard]] std::optional<std::string_view> value(std::string_view key) const;
 };
 
-// Blocks of `text`, in order. `name` says in messages where it came from. kInvalidArgument naming
-// the line that cannot be read.
+// Returns the blocks of `text` in order. `name` identifies the source in messages. Fails with
+// kInvalidArgument, naming the line that cannot be parsed.
 Result<std::vector<Block>> parse_blocks(std::string_view name, std::string_view text);
 
-// The same of a file; kIo when it cannot be read.
+// Like parse_blocks(), for a file. Fails with kIo if the file cannot be read.
 Result<std::vector<Block>> read_blocks(const std::filesystem::path& file);
 
 }  // namespace lignum::conformance

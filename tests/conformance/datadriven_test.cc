@@ -1,4 +1,4 @@
-// The reader of scripts, on texts that hold every form it knows.
+// Tests the script parser with every supported form.
 
 #include "tests/conformance/datadriven.h"
 
@@ -63,7 +63,7 @@ TEST(DataDriven, LinesThatLookLikeCommentsBelongToTheirBlock) {
   EXPECT_THAT(blocks->front().expected, ElementsAre("# expected", "----", "last"));
 }
 
-TEST(DataDriven, SaysWhichLineItCannotRead) {
+TEST(DataDriven, ErrorNamesMalformedLine) {
   const auto open = parse_blocks("three.txt", "\nvote cfg=(1,2\n----\n");
   ASSERT_FALSE(open);
   EXPECT_THAT(open.error().message(), HasSubstr("three.txt:2"));

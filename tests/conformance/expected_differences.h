@@ -1,21 +1,25 @@
 #pragma once
 
-// Scripts of the oracle in which this core is meant to behave differently, written down before the
-// first run against it. Every other script has to agree in every hard class; inside these, what
-// differs from the first change of membership (or forgotten leader) on is counted, and printed
-// where LIGNUM_ORACLE_SHOW is set.
+// Lists the oracle's scripts in which this core intentionally behaves differently. The list was
+// written before the first run against the oracle. Every other script must agree in every hard
+// class. In the listed scripts, differences from the first membership change (or forgotten leader)
+// onward are counted, and printed if LIGNUM_ORACLE_SHOW is set.
 //
-// Found after the first run. No file had to be added and none could go; these differences of
-// timing are the adapter's to level (oracle_settings in replay.cc):
-//   - Requests for votes and answers to heartbeats name a term, so here they wait until that is
-//     durable; there they leave at once. Seen in async_storage_writes_append_aba_race.txt alone.
-//   - A change of membership is refused until the leader has committed an entry of its own term;
-//     there it is taken. In groups of one the leader's host acts once before it is proposed.
-//   - A change that is refused leaves no trace in the log; there an empty entry takes its place, so
-//     one is proposed.
-//   - Nobody tells a leader there that its snapshot has arrived: only the follower's ack does.
-// One was this core's to mend: a new leader sent heartbeats beside its first entry, and the answers
-// had every follower probed twice (snapshot_succeed_via_app_resp_behind.txt).
+// The first run did not add or remove any file. It revealed these timing differences, for which the
+// adapter compensates (oracle_settings in replay.cc):
+// - Vote requests and heartbeat replies carry a term, so this core holds them until the term is
+//   durable; the oracle sends them immediately. This affects only
+//   async_storage_writes_append_aba_race.txt.
+// - This core rejects a membership change until the leader has committed an entry of its own term;
+//   the oracle accepts it. In single-node groups, the leader's host runs once before the change is
+//   proposed.
+// - A rejected change leaves no entry in the log. The oracle appends an empty entry instead, so the
+//   adapter proposes one.
+// - In the oracle, only the follower's ack informs the leader that its snapshot has arrived.
+//
+// One difference was a bug in this core and has been fixed: a new leader sent heartbeats along with
+// its first entry, and the replies caused every follower to be probed twice
+// (snapshot_succeed_via_app_resp_behind.txt).
 
 #include <array>
 #include <string_view>

@@ -1,3 +1,5 @@
+// Parses the oracle's recorded results from JSON lines.
+
 #include "tests/conformance/golden.h"
 
 #include <boost/json.hpp>
@@ -120,7 +122,7 @@ GoldenStep step_of(const json::object& object) {
   return step;
 }
 
-// Hands each line's object to `take`. Boost.JSON throws; here that ends.
+// Passes the object on each line to `take`. Exceptions from Boost.JSON are caught here.
 template <class Take>
 Result<void> read_lines(const std::filesystem::path& file, Take take) {
   std::ifstream in(file);

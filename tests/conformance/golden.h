@@ -1,10 +1,10 @@
 #pragma once
 
-// What another implementation did: the records of the oracle, read from its folder.
+// The recorded behavior of another Raft implementation, the oracle, as read from its directory.
 //
-// Terms here are the oracle's. There a node begins at term 0 behind a snapshot of term 1; a core
-// of this project cannot (its term is not below its log's), so it begins at term 1, and its terms
-// are by one higher: kTermShift. Values; any thread.
+// The terms in these types are the oracle's. An oracle node starts at term 0 with a snapshot of
+// term 1. In this core, the term is never below that of the log, so a node starts at term 1 and its
+// terms are higher by one (kTermShift). The types are plain values and can be used on any thread.
 
 #include <cstdint>
 #include <filesystem>
@@ -34,7 +34,7 @@ struct GoldenNode {
   // 'F' follower, 'P' pre-candidate, 'C' candidate, 'L' leader.
   char role = 'F';
   std::uint64_t term = 0;
-  // 0: none.
+  // 0 means none.
   std::uint64_t vote = 0;
   std::uint64_t lead = 0;
   std::uint64_t commit = 0;
@@ -52,7 +52,7 @@ struct GoldenDirective {
   std::vector<GoldenNode> nodes;
 };
 
-// Of one file, in order.
+// The directives of each script file, in order.
 using GoldenScripts = std::map<std::string, std::vector<GoldenDirective>>;
 
 struct GoldenMessage {
@@ -72,9 +72,9 @@ struct GoldenStep {
   std::string test;
   bool pre_vote = false;
   bool check_quorum = false;
-  // It would refuse a vote now because it heard a leader.
+  // The node would reject a vote request because it recently heard from a leader.
   bool lease = false;
-  // The handler was called below the check of terms.
+  // The handler was called directly, bypassing the term check.
   bool direct = false;
   GoldenNode before;
   GoldenMessage message;
@@ -82,7 +82,7 @@ struct GoldenStep {
   std::vector<GoldenMessage> out;
 };
 
-// kIo or kCorrupt naming the file.
+// Fails with kIo or kCorrupt, naming the file.
 Result<GoldenScripts> read_golden_scripts(const std::filesystem::path& file);
 Result<std::vector<GoldenStep>> read_golden_steps(const std::filesystem::path& file);
 

@@ -1,3 +1,5 @@
+// Locates and loads the oracle's scripts.
+
 #include "tests/conformance/oracle.h"
 
 #include <algorithm>

@@ -1,7 +1,7 @@
 #pragma once
 
-// The folder of the independent oracle: cases that came from another Raft core, which is not part
-// of this project. Tests that need it are skipped, and say so, where it is absent.
+// Access to the independent oracle: test cases from another Raft implementation, which is not part
+// of this project. If its directory is absent, the tests that need it are skipped with a message.
 
 #include <filesystem>
 #include <optional>
@@ -17,7 +17,7 @@ namespace lignum::conformance {
 inline constexpr std::string_view kOracleAbsent =
     "LIGNUM_ORACLE_DIR is not set: the data of the independent oracle is elsewhere";
 
-// Where its data lies; none where LIGNUM_ORACLE_DIR is not set.
+// Returns the oracle's data directory, or std::nullopt if LIGNUM_ORACLE_DIR is not set.
 [[nodiscard]] std::optional<std::filesystem::path> oracle_directory();
 
 struct OracleFile {
@@ -25,8 +25,8 @@ struct OracleFile {
   std::vector<Block> blocks;
 };
 
-// Every script of a folder of it, by name. kIo where there is none, kInvalidArgument as
-// parse_blocks.
+// Returns every script in one of the oracle's directories, by name. Fails with kIo if there is
+// none, or with kInvalidArgument like parse_blocks().
 Result<std::vector<OracleFile>> read_oracle_files(const std::filesystem::path& directory);
 
 }  // namespace lignum::conformance

@@ -1,5 +1,5 @@
-// The oracle's cases of committed indexes and votes: `committed cfg=(1,2) [cfgj=(2)] idx=(5,_)`,
-// `vote cfg=(1,2) [cfgj=zero] votes=(y,_)`. A replica in both sets is named once.
+// Runs the oracle's commit index and vote cases: `committed cfg=(1,2) [cfgj=(2)] idx=(5,_)` and
+// `vote cfg=(1,2) [cfgj=zero] votes=(y,_)`. A replica that is in both sets is listed once.
 
 #include <gtest/gtest.h>
 
@@ -41,7 +41,7 @@ std::vector<std::string> values_of(const Block& block, std::string_view key) {
   return argument == nullptr ? std::vector<std::string>() : argument->values;
 }
 
-// `zero`, which is no number, stands for the empty set.
+// The non-numeric value `zero` denotes the empty set.
 std::vector<ReplicaId> voters_of(const Block& block, std::string_view key) {
   std::vector<ReplicaId> voters;
   for (const std::string& value : values_of(block, key)) {
@@ -53,8 +53,7 @@ std::vector<ReplicaId> voters_of(const Block& block, std::string_view key) {
   return voters;
 }
 
-// What the replicas of both sets answered, in the order in which they are first named; `_` is
-// nothing.
+// The replies of the replicas in both sets, in order of first appearance. `_` means no reply.
 std::map<ReplicaId, std::string> replies_of(const Membership& sets,
                                             const std::vector<std::string>& values) {
   std::map<ReplicaId, std::string> answers;
@@ -65,12 +64,12 @@ std::map<ReplicaId, std::string> replies_of(const Membership& sets,
       answers[replica] = values[next++];
     }
   }
-  EXPECT_EQ(next, values.size()) << "more answers than replicas";
+  EXPECT_EQ(next, values.size()) << "more replies than replicas";
   std::erase_if(answers, [](const auto& answer) { return answer.second == "_"; });
   return answers;
 }
 
-// The last line, but for what an empty set says of itself.
+// The last line, without the text that the oracle prints for an empty set.
 std::string_view verdict_of(const Block& block) {
   std::string_view line = block.expected.empty() ? std::string_view() : block.expected.back();
   return line.ends_with("∞") ? std::string_view("∞") : line;
@@ -118,7 +117,7 @@ void run_vote(const Block& block, const Membership& sets) {
   if (!sets.joint()) EXPECT_EQ(name_of(raft::vote_result(sets.voters, vote)), wanted);
 }
 
-TEST(OracleQuorum, EveryCaseIsDecidedAlike) {
+TEST(OracleQuorum, EveryCaseMatchesOracle) {
   const auto directory = oracle_directory();
   if (!directory) GTEST_SKIP() << kOracleAbsent;
   const auto files = read_oracle_files(*directory / "etcd-quorum");

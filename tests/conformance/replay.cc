@@ -1,3 +1,5 @@
+// Replays the oracle's scripts and compares the resulting state.
+
 #include "tests/conformance/replay.h"
 
 #include <algorithm>
@@ -84,7 +86,7 @@ std::string describe(const std::vector<T>& list) {
   return "[" + text + "]";
 }
 
-// Collects what differs of one node.
+// Collects the differences for one node.
 class Differences {
  public:
   explicit Differences(std::uint64_t node) : node_(node) {}
@@ -103,7 +105,7 @@ class Differences {
   std::string text_;
 };
 
-// The kind of a configuration is compared, not its bytes: they are of another form.
+// For a configuration entry, only the kind is compared, because the encodings differ.
 std::vector<GoldenEntry> without_configurations(std::vector<GoldenEntry> entries) {
   for (GoldenEntry& entry : entries) {
     if (entry.kind == 'C') {
@@ -170,7 +172,7 @@ Node node_of(const Block& block) {
   return node;
 }
 
-// Ticks until `node` campaigns, which nobody disturbs.
+// Ticks `node` without interference until it campaigns.
 std::uint64_t ticks_to_campaign(RaftCluster& world, Node node) {
   while (world.process_ready(node)) {
   }

@@ -1,7 +1,7 @@
 #pragma once
 
-// Runs a script of the oracle against a world of this project's cores, and says how their state
-// compares. One thread.
+// Runs one of the oracle's scripts against a world of this project's cores and compares their
+// state. Not thread-safe.
 
 #include <cstddef>
 #include <functional>
@@ -17,31 +17,33 @@
 
 namespace lignum::conformance {
 
-// What the log of a host holds, in the oracle's terms and kinds; also entries that the core has
-// accepted and not yet handed over.
+// Returns the log of a host in the oracle's terms and entry kinds, including entries that the core
+// has accepted but not yet output.
 std::vector<GoldenEntry> entries_of(const world::RaftHost& host);
-// What its disk holds.
+// Returns what is on the host's disk.
 std::vector<GoldenEntry> durable_entries_of(const world::RaftHost& host);
 std::string describe(const GoldenEntry& entry);
 
-// Role, term, vote and log of every node right after a directive; empty where they agree.
+// Compares the role, term, vote and log of every node immediately after a directive. The result is
+// empty if they agree.
 std::string compare_state(world::RaftCluster& world, const GoldenDirective& golden);
-// Role, term, leader, commit, log and configuration of every node at rest. kAnywhere: the log may
-// begin elsewhere, since what one core sends as entries the other may send within a snapshot.
+// Compares the role, term, leader, commit index, log and configuration of every node once settled.
+// With kAnywhere, the logs may start at different indexes, because one core may send a snapshot
+// where the other sends entries.
 enum class LogStart : std::uint8_t { kSame, kAnywhere };
 std::string compare_settled(world::RaftCluster& world, const GoldenDirective& golden,
                             LogStart start);
-// The answers that scripts print.
+// Comparisons of the query results that scripts print.
 std::string compare_raft_log(world::RaftCluster& world, const Block& block);
 std::string compare_raft_state(world::RaftCluster& world, const Block& block);
-// `flow`: also next, and what is paused.
+// If `flow` is set, also compares the next index and the paused state.
 enum class StatusDetail : std::uint8_t { kState, kFlow };
 std::string compare_status(world::RaftCluster& world, const Block& block, StatusDetail detail);
 
-// How scripts of the oracle are read: options, terms and refusals as there.
+// The settings that match the oracle's options, terms and rejections.
 world::ScriptSettings oracle_settings(world::OutputPolicy taking);
 
-// Seeds that give a node the election timeout which the script sets, found by trying.
+// Searches for seeds that give a node the election timeout that the script sets.
 std::map<world::Node, std::uint64_t> seeds_for(std::span<const Block> blocks,
                                                world::OutputPolicy taking);
 

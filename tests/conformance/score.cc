@@ -1,3 +1,5 @@
+// Counts and prints the results of the oracle's cases.
+
 #include "tests/conformance/score.h"
 
 #include <gtest/gtest.h>
@@ -14,7 +16,7 @@ namespace lignum::conformance {
 
 namespace {
 
-// Differences printed in full.
+// The number of differences that are printed in full.
 constexpr std::size_t kShownMax = 20;
 
 std::size_t total(const std::map<std::string, std::size_t>& counts) {

@@ -1,6 +1,6 @@
 #pragma once
 
-// The count of one class of the oracle's cases, and the table of all of them.
+// Counts the results for one class of the oracle's cases and prints them as a table row.
 
 #include <cstddef>
 #include <map>
@@ -16,18 +16,18 @@ class Score {
   explicit Score(std::string name) : name_(std::move(name)) {}
 
   void equal() { ++equal_; }
-  // In a place that expected_differences.h names; `what` is printed where LIGNUM_ORACLE_SHOW is
-  // set.
+  // Records a difference that expected_differences.h lists. `what` is printed if LIGNUM_ORACLE_SHOW
+  // is set.
   void expected(std::string_view place, std::string_view what);
-  // `what` says where, and what differs.
+  // `what` describes the location and the difference.
   void unexpected(std::string what) { unexpected_.push_back(std::move(what)); }
   void skipped(std::string_view reason) { ++skipped_[std::string(reason)]; }
 
   [[nodiscard]] std::size_t cases() const;
   [[nodiscard]] const std::vector<std::string>& unexpected() const { return unexpected_; }
-  // One row of the table, and one line for each place and reason.
+  // Returns one table row, followed by one line per location and reason.
   [[nodiscard]] std::string describe() const;
-  // Prints the row, and fails the running test for everything unexpected.
+  // Prints the row, and fails the running test for every unexpected difference.
   void judge() const;
 
  private:

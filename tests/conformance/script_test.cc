@@ -1,5 +1,5 @@
-// The scripts of the oracle, directive by directive and settled: the hard classes that its README
-// names. Where a difference is meant is written in expected_differences.h.
+// Runs the oracle's scripts and compares state after each directive and once settled. These are the
+// hard classes in the oracle's README. expected_differences.h lists the intentional differences.
 
 #include <gtest/gtest.h>
 
@@ -35,8 +35,8 @@ struct Script {
   std::vector<GoldenDirective> golden;
 };
 
-// A meant difference cannot begin before the first directive that asks for what is done
-// differently.
+// An intentional difference cannot start before the first directive that uses the differing
+// feature.
 std::size_t first_departure(const Script& script) {
   const auto found = std::ranges::find_if(script.blocks, [](const Block& block) {
     return block.command == "propose-conf-change" || block.command == "forget-leader";
@@ -49,7 +49,7 @@ std::string place_of(const Script& script, std::size_t number) {
   return block.place + " directive " + std::to_string(number + 1) + " (" + block.command + ")";
 }
 
-// Counts the comparison after a directive; `difference` is empty where all is equal.
+// Counts the comparison after a directive. `difference` is empty if the states are equal.
 void count(Score& score, const Script& script, std::size_t number, const std::string& difference) {
   const auto* const expected =
       std::ranges::find(kExpectedDifferences, script.file, &ExpectedDifference::file);
@@ -90,7 +90,7 @@ class OracleScripts : public ::testing::Test {
   std::filesystem::path directory_;
 };
 
-// Runs a script to its end, or up to `end`; calls `after` behind each directive.
+// Runs a script to its end, or up to `end`, and calls `after` after each directive.
 void replay(const Script& script, std::size_t end, world::RaftScript& world,
             const std::function<void(std::size_t)>& after) {
   for (std::size_t number = 0; number < end; ++number) {
@@ -111,7 +111,7 @@ world::RaftScript world_for(const Script& script, world::OutputPolicy taking) {
   return world::RaftScript(settings);
 }
 
-TEST_F(OracleScripts, StateAfterEachDirective) {
+TEST_F(OracleScripts, StateMatchesAfterEachDirective) {
   Score score("2c state per directive");
   for (const Script& script : scripts("golden_per_directive.jsonl")) {
     world::RaftScript world = world_for(script, world::OutputPolicy::kEager);
@@ -142,18 +142,18 @@ void settled(std::span<const Script> scripts, world::OutputPolicy taking, Score&
   score.judge();
 }
 
-TEST_F(OracleScripts, StateSettled) {
+TEST_F(OracleScripts, SettledStateMatches) {
   Score score("2d settled");
   settled(scripts("golden_settled.jsonl"), world::OutputPolicy::kEager, score);
 }
 
-// The host takes output only when it rests: writes and fetches gather.
-TEST_F(OracleScripts, StateSettledWithOutputTakenLate) {
+// The host takes output only when it is idle, so writes and fetches accumulate.
+TEST_F(OracleScripts, SettledStateMatchesWithDelayedOutput) {
   Score score("2d settled, output taken late");
   settled(scripts("golden_settled.jsonl"), world::OutputPolicy::kLazy, score);
 }
 
-TEST_F(OracleScripts, AnswersToQueries) {
+TEST_F(OracleScripts, QueryResultsMatch) {
   Score raft_log("3 raft-log");
   Score raft_state("3 raft-state");
   Score status("3 status");

@@ -1,4 +1,5 @@
-// The recorded steps of the oracle: one state, one message, the state and the answer after it.
+// Runs the oracle's recorded steps. Each has an initial state, a message, and the resulting state
+// and reply.
 
 #include <gtest/gtest.h>
 
@@ -12,7 +13,7 @@
 namespace lignum::conformance {
 namespace {
 
-TEST(OracleSteps, EachMessageMeetsEachState) {
+TEST(OracleSteps, EveryRecordedStepMatches) {
   const auto directory = oracle_directory();
   if (!directory) {
     GTEST_SKIP() << kOracleAbsent;

@@ -1,3 +1,6 @@
+// Reconstructs the state of a recorded step in a core, delivers the message and compares the
+// result.
+
 #include "tests/conformance/step_vector.h"
 
 #include <algorithm>
@@ -52,7 +55,8 @@ Entry entry_of(const GoldenEntry& golden, const raft::Membership& membership) {
   Entry entry = world::text_entry(golden.text);
   entry.header.kind = golden.kind == '0' ? EntryKind::kNoOp : EntryKind::kBatch;
   if (golden.kind == 'C') {
-    // Its changes say nothing here: the vector names the configuration in force.
+    // The changes in the entry are irrelevant, because the vector specifies the effective
+    // configuration.
     entry.header.kind = EntryKind::kMembership;
     entry.payload = raft::encode(membership);
   }
@@ -64,7 +68,7 @@ Entry entry_of(const GoldenEntry& golden, const raft::Membership& membership) {
 std::vector<GoldenEntry> log_of(const RaftHost& host) {
   std::vector<GoldenEntry> entries = entries_of(host);
   for (GoldenEntry& entry : entries) {
-    entry.term += kTermShift;  // vectors begin with term 0
+    entry.term += kTermShift;  // Vectors start at term 0.
   }
   return entries;
 }
@@ -77,21 +81,21 @@ std::string text_of(const std::vector<GoldenEntry>& entries) {
   return text;
 }
 
-// A core in the state `before`, with what it sends.
+// A core in the state `before`, and the messages that it sends.
 class Subject {
  public:
   explicit Subject(const GoldenStep& step) : step_(step), state_(step.before) {}
 
-  // Empty, or why the state cannot be made.
+  // Returns an empty string on success, or the reason why the state cannot be constructed.
   std::string load();
   void step();
   [[nodiscard]] RaftHost& host() { return *host_; }
-  // What left since the message was stepped.
+  // The messages sent since the message under test was delivered.
   [[nodiscard]] const std::vector<raft::Message>& sent() const { return sent_; }
 
  private:
   [[nodiscard]] std::string refusal() const;
-  // Entries the state had when its own term began.
+  // The number of entries in the log when the node's own term began.
   [[nodiscard]] std::size_t inherited() const;
   void boot(raft::HardState hard_state, std::size_t entries, std::uint64_t seed);
   std::string load_follower();
@@ -155,7 +159,7 @@ void Subject::boot(raft::HardState hard_state, std::size_t entries, std::uint64_
       [](const std::string&) {});
 }
 
-// Writes what the core asks for, and collects what leaves, until it rests.
+// Performs the core's writes and collects its messages until it is idle.
 void Subject::run() {
   host_->pump();
   while (host_->has_ready()) {
@@ -216,7 +220,7 @@ std::string Subject::load_follower() {
     if (step_.lease || !step_.check_quorum) {
       return {};
     }
-    // It heard the leader an election timeout ago, and has not campaigned.
+    // The node last heard from the leader one election timeout ago and has not campaigned.
     for (raft::Ticks tick = 0; tick < host_->settings().options.election_ticks; ++tick) {
       host_->core().tick();
       run();
@@ -271,7 +275,7 @@ std::string Subject::load_leader() {
     }
     run();
   }
-  // Acks of all followers up to the commit index; they name the session of what was sent.
+  // All followers acknowledge up to the commit index. Each ack carries the session of its request.
   for (const raft::Message& message : std::vector(sent_)) {
     const auto* append = std::get_if<raft::AppendEntries>(&message.body);
     if (append != nullptr && state_.commit >= append->previous.index.value()) {
@@ -316,14 +320,14 @@ decltype(raft::Message::body) body_of(const GoldenMessage& message,
 
 void Subject::step() { deliver(step_.message.from, body_of(step_.message, membership())); }
 
-// What was answered, in the oracle's words: "granted", "acked 5", "" for anything else.
+// Describes the reply in the oracle's notation: "granted", "acked 5", or "" for anything else.
 std::string answer_of(const std::vector<raft::Message>& sent, Term term) {
   std::string answer;
   for (const raft::Message& message : sent) {
     if (const auto* vote = std::get_if<raft::RequestVoteReply>(&message.body)) {
       answer += vote->granted ? "granted" : "";
     } else if (const auto* ack = std::get_if<raft::AppendEntriesReply>(&message.body)) {
-      // Of a newer term than the request's: it only tells an old leader so.
+      // A reply with a newer term than the request's only notifies a stale leader of that term.
       answer +=
           ack->conflict || ack->term != term ? "" : "acked " + std::to_string(ack->match.value());
     }

@@ -1,7 +1,7 @@
 #pragma once
 
-// One recorded (state, message) -> (state, reply): puts a core into the state, steps the message,
-// says what differs. One thread.
+// Checks one recorded (state, message) -> (state, reply) step: puts a core into the state, delivers
+// the message and reports the differences. Not thread-safe.
 
 #include <string>
 
@@ -10,9 +10,9 @@
 namespace lignum::conformance {
 
 struct StepOutcome {
-  // Why the state could not be made or the vector does not apply; else empty.
+  // Why the state could not be constructed or the vector does not apply. Otherwise empty.
   std::string skipped;
-  // What differs; empty where all is equal.
+  // The differences. Empty if the results are equal.
   std::string difference;
 };
 

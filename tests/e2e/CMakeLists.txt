@@ -1,4 +1,4 @@
-# Tests of the real processes: they start build/PRESET/bin/logd and logctl.
+# End-to-end tests with real processes: they start build/PRESET/bin/logd and logctl.
 lignum_library(lignum_cluster_support
   SOURCES append_history.cc load_generator.cc
   PUBLIC lignum_processes lignum_base lignum_client PRIVATE fmt::fmt)

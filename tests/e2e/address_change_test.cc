@@ -1,4 +1,4 @@
-// A cluster whose nodes come back with other addresses is whole again, and takes appends.
+// Tests that a cluster recovers and accepts appends after its nodes restart with new addresses.
 
 #include <gtest/gtest.h>
 #include <netinet/in.h>
@@ -29,11 +29,11 @@ class Addresses : public testing::Test {
     for (std::size_t i = 0; i < kNodes; ++i) {
       start(i, 0, i == 0 ? std::vector<std::string>() : std::vector{join(0)});
     }
-    ASSERT_TRUE(is_whole()) << errors();
+    ASSERT_TRUE(is_complete()) << errors();
     ASSERT_EQ(nodes_[0]->logctl({"streams", "create", "app", "--shards", "8"}).exit_code, 0);
   }
 
-  // On a free port if `port` is 0.
+  // Uses a free port if `port` is 0.
   void start(std::size_t i, std::uint16_t port, std::vector<std::string> flags) {
     flags.insert(flags.end(), {"--http", "off"});
     nodes_.at(i) = std::make_unique<Node>(Node::Options{
@@ -52,27 +52,27 @@ class Addresses : public testing::Test {
     return ports;
   }
 
-  // Waits until all nodes that were not removed from `nodes_` reach each other: every one of them
-  // leads groups or follows them.
-  [[nodiscard]] bool is_whole() const {
+  // Waits until all nodes that remain in `nodes_` reach each other, and each is a leader or
+  // follower.
+  [[nodiscard]] bool is_complete() const {
     const auto end = std::chrono::steady_clock::now() + kPatience;
     const auto up = static_cast<std::size_t>(
         std::ranges::count_if(nodes_, [](const auto& node) { return node != nullptr; }));
     const std::string wanted = "\"can_lose\":" + std::to_string(up - 2) + ",";
     while (std::chrono::steady_clock::now() < end) {
-      std::size_t whole = 0;
+      std::size_t complete = 0;
       for (const auto& node : nodes_) {
         if (node == nullptr) continue;
         const RunResult status = node->logctl({"cluster", "status", "-o", "json"});
-        // Without one of them the cluster serves, but is not healthy.
+        // With one node missing, the cluster is available but not healthy.
         const bool serves = status.exit_code == 0 || up < kNodes;
-        if (serves && status.out.contains(wanted)) ++whole;
+        if (serves && status.out.contains(wanted)) ++complete;
       }
-      if (whole == up) return true;
+      if (complete == up) return true;
     }
     return false;
   }
-  // Waits until the node's log has `text` after its first `after` bytes.
+  // Waits until the node's log contains `text` after its first `after` bytes.
   [[nodiscard]] bool logs(std::size_t i, const std::string& text, std::size_t after = 0) {
     const auto end = std::chrono::steady_clock::now() + kPatience;
     while (nodes_.at(i)->errors().find(text, after) == std::string::npos) {
@@ -81,7 +81,7 @@ class Addresses : public testing::Test {
     }
     return true;
   }
-  // Every node can tell clients where the leaders are.
+  // Checks that every node can direct clients to the leaders.
   void expect_appends() const {
     for (const auto& node : nodes_) {
       if (node == nullptr) continue;
@@ -102,7 +102,7 @@ class Addresses : public testing::Test {
   std::array<std::unique_ptr<Node>, kNodes> nodes_;
 };
 
-// Somebody who accepts connections and never says a word.
+// Returns a socket that accepts connections but never responds.
 Handle silent_client(std::uint16_t port) {
   Handle listener(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
   const int yes = 1;
@@ -116,33 +116,33 @@ Handle silent_client(std::uint16_t port) {
   return listener;
 }
 
-TEST_F(Addresses, OneAddressIsEnoughToFindAll) {
-  std::vector<Handle> strangers;
-  for (const std::uint16_t port : stop_all()) strangers.push_back(silent_client(port));
-  // Nobody is told more than where node 1 is.
+TEST_F(Addresses, FindsAllNodesFromOneKnownAddress) {
+  std::vector<Handle> silent_clients;
+  for (const std::uint16_t port : stop_all()) silent_clients.push_back(silent_client(port));
+  // The nodes are given only the address of node 1.
   start(0, 0, {});
   start(1, 0, {join(0)});
   start(2, 0, {join(0)});
-  EXPECT_TRUE(is_whole()) << errors();
+  EXPECT_TRUE(is_complete()) << errors();
 
-  // The same by a file, for those who can change no flags.
+  // The addresses file has the same effect, for deployments that cannot change flags.
   stop_all();
   start(1, 0, {});
   start(2, 0, {});
   write_file(home_.path() / "0" / "addresses",
              "2 " + nodes_[1]->endpoint() + "\n3 " + nodes_[2]->endpoint() + "\n");
   start(0, 0, {});
-  EXPECT_TRUE(is_whole()) << errors();
+  EXPECT_TRUE(is_complete()) << errors();
 }
 
-TEST_F(Addresses, ANodeThatFindsNobodySaysWhatToDo) {
+TEST_F(Addresses, IsolatedNodeLogsHowToRejoin) {
   stop_all();
   start(0, 0, {});
-  EXPECT_TRUE(logs(0, "no other node of the cluster can be heard (node 2 at ")) << errors();
-  EXPECT_TRUE(nodes_[0]->errors().contains("start this node with --join")) << errors();
+  EXPECT_TRUE(logs(0, "no other node of the cluster is reachable (node 2 at ")) << errors();
+  EXPECT_TRUE(nodes_[0]->errors().contains("restart this node with --join")) << errors();
 }
 
-TEST_F(Addresses, TheLogSaysThatANodeIsBack) {
+TEST_F(Addresses, LogsWhenNodeIsReachableAgain) {
   const std::string place = nodes_[1]->endpoint();
   const std::uint16_t port = nodes_[1]->port();
   const std::size_t before = nodes_[0]->errors().size();
@@ -152,27 +152,28 @@ TEST_F(Addresses, TheLogSaysThatANodeIsBack) {
   EXPECT_TRUE(logs(0, "node 2 can be reached at " + place, before)) << errors();
 }
 
-TEST_F(Addresses, AnOldAddressMayBelongToAnotherNodeOfTheCluster) {
+TEST_F(Addresses, RecoversWhenNodesSwapAddresses) {
   const auto ports = stop_all();
   for (std::size_t i = 0; i < kNodes; ++i) start(i, ports.at((i + 1) % kNodes), {});
-  EXPECT_TRUE(is_whole()) << errors();
+  EXPECT_TRUE(is_complete()) << errors();
   expect_appends();
 
-  // Two of them exchange theirs. After kill -9 the nodes have to read the catalogue from the log.
+  // Two nodes swap addresses. After kill -9, the nodes must replay the cluster metadata from the
+  // log.
   for (const auto& node : nodes_) node->kill();
   start(0, ports[1], {});
   start(1, ports[0], {});
   start(2, ports[2], {});
-  EXPECT_TRUE(is_whole()) << errors();
+  EXPECT_TRUE(is_complete()) << errors();
   expect_appends();
 }
 
-TEST_F(Addresses, ANodeMayTakeTheAddressOfOneThatIsGone) {
+TEST_F(Addresses, NodeCanReuseAddressOfLostNode) {
   const auto ports = stop_all();
   nodes_[1].reset();
   start(0, ports[0], {});
   start(2, ports[1], {});
-  EXPECT_TRUE(is_whole()) << errors();
+  EXPECT_TRUE(is_complete()) << errors();
   expect_appends();
 }
 

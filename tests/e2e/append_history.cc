@@ -179,7 +179,7 @@ void Audit::observe(const ReadRecord& record) {
   const std::string value = text_of(record.value);
   const auto name = name_in(value);
   if (!name || value != value_of(*name)) {
-    complain(counts_.wrong, fmt::format("shard {} offset {} holds bytes that nobody wrote",
+    complain(counts_.wrong, fmt::format("shard {} offset {} holds a value that no writer produced",
                                         record.shard.value(), record.offset.value()));
     return;
   }
@@ -194,14 +194,14 @@ void Audit::observe(const ReadRecord& record) {
   std::vector<bool>& seen = seen_[name->writer];
   seen.resize(std::max<std::size_t>(seen.size(), name->sequence + 1));
   if (seen[name->sequence]) {
-    complain(counts_.duplicated, place + " is there twice");
+    complain(counts_.duplicated, place + " is duplicated");
   }
   seen[name->sequence] = true;
 
   const auto [last, first_of_shard] =
       last_.try_emplace({name->writer, record.shard}, name->sequence);
   if (!first_of_shard && last->second >= name->sequence) {
-    complain(counts_.reordered, fmt::format("{} stands behind record {}", place, last->second));
+    complain(counts_.reordered, fmt::format("{} follows record {}", place, last->second));
   }
   last->second = name->sequence;
 
@@ -221,7 +221,7 @@ void Audit::finish() {
     if (name.sequence >= seen.size() || !seen[name.sequence]) {
       const AppendHistory::Entry entry = append_history_.entry(name);
       complain(counts_.lost,
-               fmt::format("{} was acked at shard {} offset {} and is gone", describe(name),
+               fmt::format("{} was acked at shard {} offset {} but is missing", describe(name),
                            entry.shard.value(), entry.offset.value()));
     }
   }

@@ -1,13 +1,12 @@
 #pragma once
 
-// What producers were told about their records, and whether a reader's account agrees.
+// Records the outcome of each append, and checks the records that a reader returns against it.
 //
-// Each record is named by (writer, sequence) in its value, whose bytes follow from that name. The
-// Ledger notes the outcome of each append; an Audit goes through the records of a stream in the
-// order a reader gives them and notes every breach of the promises: an acked record is there
-// exactly once, at the shard and offset of its ack; a failed one is not there; an unknown one is
-// there at most once; a writer's records of one shard stand in the order of their appends; offsets
-// are dense.
+// Each record is identified by (writer, sequence), and its value is derived from that pair.
+// AppendHistory records the outcomes. Audit consumes a stream in read order and reports violations
+// of these invariants: an acknowledged record appears exactly once, at the acknowledged shard and
+// offset; a failed record is absent; a record with an unknown outcome appears at most once; the
+// records of one writer in one shard are in append order; offsets have no gaps.
 
 #include <chrono>
 #include <cstdint>
@@ -29,10 +28,10 @@ struct RecordName {
   std::uint64_t sequence = 0;
 };
 
-// "3 1017 xyz...": 20 to 1500 bytes that follow from the name alone.
+// Returns a value such as "3 1017 xyz...": 20 to 1500 bytes that depend only on `name`.
 [[nodiscard]] std::string value_of(RecordName name);
 
-// Thread-safe: writers' callbacks and the test's thread share it.
+// The outcomes of all appends. Thread-safe: shared by the writers' callbacks and the test thread.
 class AppendHistory {
  public:
   // The outcome of one append.
@@ -48,24 +47,24 @@ class AppendHistory {
 
   explicit AppendHistory(std::uint32_t writers) : entries_(writers), pending_(writers) {}
 
-  // Notes the start of the writer's next append, once fewer than `pending_max` of its appends have
-  // no outcome. None once the ledger is closed.
+  // Blocks until fewer than `pending_max` of the writer's appends are pending, then records the
+  // start of its next one. Returns nullopt after close().
   std::optional<RecordName> begin(std::uint32_t writer, std::uint64_t pending_max) EXCLUDES(mutex_);
-  // No appends begin any more.
+  // Prevents further appends from starting.
   void close() EXCLUDES(mutex_);
   void end(RecordName name, const Result<AppendAck>& outcome) EXCLUDES(mutex_);
 
-  // Waits until `more` further appends are acked; false when `patience` is over first.
+  // Waits until `more` additional appends are acknowledged. Returns false on timeout.
   bool wait_for_acks(std::uint64_t more, std::chrono::milliseconds patience) EXCLUDES(mutex_);
-  // The same for each of the shards that have acked something before.
+  // Like wait_for_acks(), for each shard that has already acknowledged an append.
   bool wait_for_acks_on_all_shards(std::uint64_t more, std::chrono::milliseconds patience)
       EXCLUDES(mutex_);
 
   [[nodiscard]] Entry entry(RecordName name) const EXCLUDES(mutex_);
   [[nodiscard]] Totals totals() const EXCLUDES(mutex_);
-  // The first few errors that appends ended with, for people.
+  // Returns the first few append errors, for failure messages.
   [[nodiscard]] std::vector<std::string> errors() const EXCLUDES(mutex_);
-  // Names of all appends whose outcome is `state`.
+  // Returns the names of all appends whose outcome is `state`.
   [[nodiscard]] std::vector<RecordName> names(State state) const EXCLUDES(mutex_);
 
  private:
@@ -79,7 +78,7 @@ class AppendHistory {
   std::vector<std::string> errors_ GUARDED_BY(mutex_);
 };
 
-// One thread uses it.
+// Checks the records of a stream against an AppendHistory. Not thread-safe.
 class Audit {
  public:
   struct Counts {
@@ -89,13 +88,14 @@ class Audit {
 
   explicit Audit(const AppendHistory& append_history) : append_history_(append_history) {}
 
-  // The next record of the stream.
+  // Checks the next record of the stream.
   void observe(const ReadRecord& record);
-  // After the last record, when no append is pending: what was acked and never seen is lost.
+  // Counts acknowledged records that were never observed as lost. Call after the last record, when
+  // no append is pending.
   void finish();
 
   [[nodiscard]] const Counts& counts() const { return counts_; }
-  // The first few breaches, in words.
+  // Describes the first few violations.
   [[nodiscard]] const std::string& complaints() const { return complaints_; }
 
  private:
@@ -104,11 +104,11 @@ class Audit {
   const AppendHistory& append_history_;
   Counts counts_;
   std::string complaints_;
-  // By shard: where its records go on.
+  // The next expected offset of each shard.
   std::map<ShardNumber, Offset> next_offset_;
-  // By writer and shard: the sequence seen last.
+  // The last observed sequence, by writer and shard.
   std::map<std::pair<std::uint32_t, ShardNumber>, std::uint64_t> last_;
-  // By writer: which sequences were seen.
+  // The observed sequences of each writer.
   std::map<std::uint32_t, std::vector<bool>> seen_;
 };
 

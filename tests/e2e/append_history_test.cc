@@ -1,4 +1,4 @@
-// The judge of the crash proof sees what it is there to see.
+// Tests that Audit, the checker of the crash tests, detects each kind of violation.
 
 #include <gtest/gtest.h>
 
@@ -42,7 +42,7 @@ class AuditTest : public testing::Test {
   Audit audit_{append_history_};
 };
 
-TEST_F(AuditTest, AcceptsWhatWasPromised) {
+TEST_F(AuditTest, AcceptsValidHistory) {
   const auto first = acked(0);
   const auto unknown = ended_with(Errc::kUnknownOutcome);
   ended_with(Errc::kUnknownOutcome);
@@ -54,20 +54,20 @@ TEST_F(AuditTest, AcceptsWhatWasPromised) {
   EXPECT_EQ(judged(), (Audit::Counts{.read = 3})) << audit_.complaints();
 }
 
-TEST_F(AuditTest, SeesALostRecord) {
+TEST_F(AuditTest, DetectsLostRecord) {
   read(acked(0), 0);
   acked(1);
   EXPECT_EQ(judged().lost, 1);
 }
 
-TEST_F(AuditTest, SeesARecordTwice) {
+TEST_F(AuditTest, DetectsDuplicateRecord) {
   const auto name = acked(0);
   read(name, 0);
   read(name, 1);
   EXPECT_EQ(judged().duplicated, 1);
 }
 
-TEST_F(AuditTest, SeesRecordsInAnotherOrder) {
+TEST_F(AuditTest, DetectsReorderedRecords) {
   const auto first = ended_with(Errc::kUnknownOutcome);
   const auto second = ended_with(Errc::kUnknownOutcome);
   read(second, 0);
@@ -75,24 +75,24 @@ TEST_F(AuditTest, SeesRecordsInAnotherOrder) {
   EXPECT_EQ(judged().reordered, 1);
 }
 
-TEST_F(AuditTest, SeesOtherBytes) {
+TEST_F(AuditTest, DetectsAlteredValue) {
   std::string value = value_of(acked(0));
   value.back() ^= 1;
   read_value(value, 0);
   EXPECT_EQ(judged().wrong, 1);
 }
 
-TEST_F(AuditTest, SeesAHoleInTheOffsets) {
+TEST_F(AuditTest, DetectsOffsetGap) {
   read(acked(1), 1);
   EXPECT_EQ(judged().wrong, 1);
 }
 
-TEST_F(AuditTest, SeesAnAckOfAnotherPlace) {
+TEST_F(AuditTest, DetectsAckWithWrongOffset) {
   read(acked(7), 0);
   EXPECT_EQ(judged().wrong, 1);
 }
 
-TEST_F(AuditTest, SeesAFailedRecord) {
+TEST_F(AuditTest, DetectsRecordOfFailedAppend) {
   read(ended_with(Errc::kOverloaded), 0);
   EXPECT_EQ(judged().wrong, 1);
 }

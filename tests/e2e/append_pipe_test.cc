@@ -1,5 +1,5 @@
-// service | logctl append app: whatever the service prints and whatever happens to the node, append
-// neither loses a line nor ends before the service does, which would end that as well.
+// Tests `service | logctl append app`. Regardless of the input and of node failures, append must
+// not lose a line, nor exit before the service does, which would break the service's pipe.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -25,7 +25,7 @@ using testing::Not;
 constexpr int kUnavailable = 5;
 constexpr int kUnknown = 8;
 constexpr int kInterrupted = 130;
-// Signals that follow each other faster count as one.
+// Signals that arrive closer together than this count as one.
 constexpr std::chrono::milliseconds kBetweenSignals{300};
 
 class Pipe : public testing::Test {
@@ -35,7 +35,7 @@ class Pipe : public testing::Test {
     ASSERT_EQ(node_.logctl({"streams", "create", "app", "--shards", "1"}).exit_code, 0);
   }
 
-  // A running append, whose acks are its output.
+  // Returns the options for an append process that prints its acknowledgements.
   [[nodiscard]] ProcessOptions append(std::vector<std::string> flags = {}) const {
     std::vector<std::string> command = {"logctl", "--endpoints", node_.endpoint(), "append", "app",
                                         "-o",     "json"};
@@ -49,8 +49,8 @@ class Pipe : public testing::Test {
     return node_.logctl({"read", "app", "-o", "cat"}).out;
   }
   static std::string ack(int line) { return "\"line\":" + std::to_string(line) + ","; }
-  // Waits for words on the standard error of append.
-  [[nodiscard]] bool told(Process& process, std::string_view words) const {
+  // Waits until `words` appear on the standard error of append.
+  [[nodiscard]] bool printed(Process& process, std::string_view words) const {
     const auto until = std::chrono::steady_clock::now() + kPatience;
     while (read_file(errors()).find(words) == std::string::npos) {
       if (std::chrono::steady_clock::now() > until) return false;
@@ -71,7 +71,7 @@ int count_of(std::string_view text, std::string_view words) {
   return count;
 }
 
-TEST_F(Pipe, AnOddLineEndsNothing) {
+TEST_F(Pipe, ContinuesAfterInvalidLines) {
   Process process(append({"--json"}));
   ASSERT_TRUE(process.write("{\"level\":\"info\",\"msg\":\"up\"}\n"));
   ASSERT_TRUE(process.read_until(ack(1)));
@@ -92,14 +92,14 @@ TEST_F(Pipe, AnOddLineEndsNothing) {
               HasSubstr("1 line with text that is not UTF-8, stored unchanged; first: line 5"));
 }
 
-TEST_F(Pipe, ANodeThatIsNotUpYetIsWaitedFor) {
+TEST_F(Pipe, WaitsForNodeAtStartup) {
   node_.kill();
   Process process(append());
-  // More than a pipe holds.
+  // The input exceeds the capacity of a pipe.
   std::string lines;
   for (int i = 0; i < 20'000; ++i) lines += "line " + std::to_string(i) + "\n";
   ASSERT_TRUE(process.write(lines));
-  ASSERT_TRUE(told(process, "append waits for a node"));
+  ASSERT_TRUE(printed(process, "append is waiting for a node"));
   ASSERT_TRUE(node_.start()) << node_.errors();
   ASSERT_TRUE(process.read_until(ack(20'000)));
   process.exchange("");
@@ -108,25 +108,25 @@ TEST_F(Pipe, ANodeThatIsNotUpYetIsWaitedFor) {
   EXPECT_THAT(read_file(errors()), HasSubstr("a node replied; append continues"));
 }
 
-TEST_F(Pipe, AnOutageIsRiddenOut) {
+TEST_F(Pipe, ResumesAfterOutage) {
   Process process(append());
   ASSERT_TRUE(process.write("one\n"));
   ASSERT_TRUE(process.read_until(ack(1)));
   node_.kill();
   ASSERT_TRUE(process.write("two\n"));
-  ASSERT_TRUE(told(process, "append waits"));
+  ASSERT_TRUE(printed(process, "append is waiting"));
   ASSERT_TRUE(process.write("three\n"));
   ASSERT_TRUE(node_.start()) << node_.errors();
   ASSERT_TRUE(process.read_until(ack(3)));
-  ASSERT_TRUE(told(process, "records are appended again"));
+  ASSERT_TRUE(printed(process, "appending resumed"));
   process.exchange("four\n");
   EXPECT_EQ(process.wait()->exit_code, 0);
   EXPECT_EQ(records(), "one\ntwo\nthree\nfour\n");
-  EXPECT_EQ(count_of(read_file(errors()), "append waits"), 1);
+  EXPECT_EQ(count_of(read_file(errors()), "append is waiting"), 1);
 }
 
-// The service is held up while the node is away, and nothing it wrote is lost.
-TEST_F(Pipe, AnOutageMayBringMoreThanFitsInMemory) {
+// Backpressure blocks the service while the node is down, and none of its output is lost.
+TEST_F(Pipe, LosesNothingWhenOutageExceedsBuffer) {
   const std::string service =
       "x=$(head -c 100000 /dev/zero | tr '\\0' x); echo first; read go; "
       "i=0; while [ $i -lt 900 ]; do echo \"$i $x\"; i=$((i+1)); done";
@@ -137,7 +137,7 @@ TEST_F(Pipe, AnOutageMayBringMoreThanFitsInMemory) {
   ASSERT_TRUE(process.read_until(ack(1)));
   node_.kill();
   ASSERT_TRUE(process.write("go\n"));
-  ASSERT_TRUE(told(process, "append waits"));
+  ASSERT_TRUE(printed(process, "append is waiting"));
   ASSERT_TRUE(node_.start()) << node_.errors();
   process.exchange("");
   EXPECT_EQ(process.wait()->exit_code, 0);
@@ -148,26 +148,26 @@ TEST_F(Pipe, AnOutageMayBringMoreThanFitsInMemory) {
               testing::StartsWith("899 xxx"));
 }
 
-TEST_F(Pipe, AfterItsEndThereIsADeadline) {
+TEST_F(Pipe, FailsAtDeadlineAfterEndOfInput) {
   node_.kill();
   const auto result = run(append({"--deadline", "300ms"}), "lost\n");
   EXPECT_EQ(result.exit_code, kUnavailable);
-  EXPECT_THAT(result.err, HasSubstr("nothing is appended: "));
+  EXPECT_THAT(result.err, HasSubstr("nothing was appended: "));
   EXPECT_THAT(result.err, HasSubstr("Connection refused"));
 }
 
-TEST_F(Pipe, ADeadlineGivesARecordUpAndNotTheRest) {
+TEST_F(Pipe, DeadlineFailsOneRecordAndContinues) {
   Process process(append({"--deadline", "2s"}));
   ASSERT_TRUE(process.write("one\n"));
   ASSERT_TRUE(process.read_until(ack(1)));
   node_.kill();
   ASSERT_TRUE(process.write("two\n"));
-  ASSERT_TRUE(told(process, "a record could not be appended: "));
+  ASSERT_TRUE(printed(process, "a record could not be appended: "));
   ASSERT_TRUE(node_.start()) << node_.errors();
   ASSERT_TRUE(process.write("three\n"));
   ASSERT_TRUE(process.read_until(ack(3)));
   process.exchange("");
-  // Line 2 may have gone to the node that was just dying: then nobody can say what became of it.
+  // Line 2 may have been sent to the dying node, in which case its outcome is unknown.
   const int exit_code = process.wait()->exit_code;
   const bool unknown = exit_code == kUnknown;
   EXPECT_EQ(exit_code, unknown ? kUnknown : kUnavailable);
@@ -176,8 +176,8 @@ TEST_F(Pipe, ADeadlineGivesARecordUpAndNotTheRest) {
   EXPECT_EQ(records(), "one\nthree\n");
 }
 
-// Ctrl-C comes to both ends of the pipe; the service has something left to say.
-TEST_F(Pipe, TheLastLinesOfAServiceAreKeptAfterCtrlC) {
+// Ctrl-C signals both ends of the pipe, and the service still writes its final lines.
+TEST_F(Pipe, AppendsFinalLinesAfterFirstSignal) {
   for (const int signal : {SIGINT, SIGTERM}) {
     Process process(append());
     ASSERT_TRUE(process.write("one\n"));
@@ -191,7 +191,7 @@ TEST_F(Pipe, TheLastLinesOfAServiceAreKeptAfterCtrlC) {
   }
 }
 
-TEST_F(Pipe, ASecondCtrlCEndsIt) {
+TEST_F(Pipe, ExitsOnSecondSignal) {
   Process process(append());
   ASSERT_TRUE(process.write("one\nhalf"));
   ASSERT_TRUE(process.read_until(ack(1)));

@@ -17,24 +17,24 @@ SEAL_BYTES = 2 + 64 + 32
 
 
 def replace_file(backup, content):
-    """Gives the file of a backup another content, and the hash of that in its name."""
+    """Replaces the content of a backup file, and updates the hash in its name."""
     backup.unlink()
     backup.with_name(backup.name[:-64] + hashlib.sha256(content).hexdigest()).write_bytes(content)
 
 
 class BackupCase(NodeCase):
-    def new_folder(self):
-        return pathlib.Path(tempfile.mkdtemp(dir=self.folder))
+    def new_directory(self):
+        return pathlib.Path(tempfile.mkdtemp(dir=self.directory))
 
     def run_alone(self, program, *words):
         """Runs a program without a login."""
         environment = {name: value for name, value in os.environ.items() if not name.startswith("LOGCTL_")}
         return subprocess.run([self.programs / program, *words], capture_output=True, text=True, timeout=60,
-                              check=False, env=environment | {"LOGCTL_CONFIG": str(self.folder / "none")})
+                              check=False, env=environment | {"LOGCTL_CONFIG": str(self.directory / "none")})
 
     def restore(self, store, *flags):
-        """Returns the result of `logd restore`, with the folder for a new node in `home`."""
-        home = self.new_folder()
+        """Returns the result of `logd restore`, with the directory for a new node in `home`."""
+        home = self.new_directory()
         done = self.run_alone("logd", "restore", store, "--data", home / "data", *flags)
         done.home = home
         return done
@@ -50,7 +50,7 @@ class BackupCase(NodeCase):
 
     @classmethod
     def new_key_file(cls, name, *older):
-        path = cls.folder / name
+        path = cls.directory / name
         path.touch(mode=0o600)
         path.write_text(cls.logctl("backup", "key") + "".join(file.read_text() for file in older))
         return path
@@ -61,27 +61,27 @@ class Backups(BackupCase):
     def setUpClass(cls):
         super().setUpClass()
         cls.logctl("append", "app", "--create", stdin=SECRET + "\n")
-        cls.login = cls.folder / "ada"
+        cls.login = cls.directory / "ada"
         cls.login.touch(mode=0o600)
         cls.login.write_text(cls.logctl("users", "add", "ada", "--admin"))
         cls.key, cls.cluster_key = re.search(r"ada:([^@]+)@.*/([\w-]{43})", cls.login.read_text()).groups()
         cls.trust = f"--cluster-key={cls.cluster_key}"
-        cls.in_place = ["--token-file", cls.folder / "data/token", "--old-cluster-is-gone"]
+        cls.in_place = ["--token-file", cls.directory / "data/token", "--old-cluster-is-gone"]
 
     def back_up(self, *flags, store=None):
-        store = store or self.new_folder()
+        store = store or self.new_directory()
         # An administrator has no token: the node signs.
         self.made, = self.logctl_json("backup", "create", store, *flags, login=self.login)
         return store
 
     def run_on(self, node, *words):
-        return self.run_alone("logctl", "--token-file", node.folder / "data/token", "--endpoints", node.endpoint,
+        return self.run_alone("logctl", "--token-file", node.directory / "data/token", "--endpoints", node.endpoint,
                               "--timeout", "30s", *words)
 
     def ada_reads(self, node, key):
-        """True if the key opens the restored node. Any login line can name the node's own cluster key."""
+        """True if the key opens the restored node. The connection string uses that node's cluster key."""
         cluster_key = self.run_on(node, "cluster", "key").stdout.strip()
-        login = node.folder / "login"
+        login = node.directory / "login"
         login.touch(mode=0o600)
         login.write_text(f"lignum://ada:{key}@{node.endpoint}/{cluster_key}")
         done = self.run_alone("logctl", "--login-file", login, "--timeout", "30s", "read", "app", "-o", "raw")
@@ -96,15 +96,15 @@ class Backups(BackupCase):
         forged = catalog.read_bytes().replace(genuine, hashlib.sha256(b"lgn_" + b"M" * 43).digest())
         catalog.with_name(hashlib.sha256(forged).hexdigest()).write_bytes(forged)
         content = backup.read_bytes().replace(bytes.fromhex(catalog.name), hashlib.sha256(forged).digest())
-        for file, why in (content, "its signature is wrong"), (content[:-SEAL_BYTES], "it has no signature"):
+        for file, why in (content, "its signature is invalid"), (content[:-SEAL_BYTES], "it has no signature"):
             replace_file(next(store.glob("*/backups/*")), file)
             self.expect(self.run_logctl("backup", "verify", store), 7, why)
             for flags in [], self.in_place:
                 self.expect_no_restore(store, flags, 7, why)
 
     def test_backup_of_another_signer_is_refused_by_token_login_and_cluster_key(self):
-        other = self.start_node(self.new_folder())
-        store = self.new_folder()
+        other = self.start_node(self.new_directory())
+        store = self.new_directory()
         self.assertEqual(self.run_on(other, "streams", "create", "app").returncode, 0)
         self.assertEqual(self.run_on(other, "backup", "create", store).returncode, 0)
         refusal = f"not with {self.cluster_key}"
@@ -160,29 +160,29 @@ class Backups(BackupCase):
         self.expect(self.run_logctl("backup", "verify", store, "--key-file", old), 7, "3 of 5")
 
     def test_unusable_key_file_is_an_error(self):
-        store, path = self.new_folder(), self.folder / "bad.key"
+        store, path = self.new_directory(), self.directory / "bad.key"
         create = ["backup", "create", store, "--key-file"]
         self.expect(self.run_logctl(*create, ""), 2, "it is empty")
         self.expect(self.run_logctl(*create, path), 3, "does not exist")
         path.touch(mode=0o600)
         self.expect(self.run_logctl(*create, path), 2, "has no backup key")
-        shutil.copyfile(self.folder / "data/token", path)
-        self.expect(self.run_logctl(*create, path), 2, "bad.key:1: a backup key is")
+        shutil.copyfile(self.directory / "data/token", path)
+        self.expect(self.run_logctl(*create, path), 2, "bad.key:1: a backup key must be")
         path.chmod(0o644)
         self.expect(self.run_logctl(*create, path), 4, "chmod 600")
         self.assertEqual(list(store.iterdir()), [])
 
 
 class Schedule(BackupCase):
-    flags = ("--backup-to", "{folder}/backups", "--backup-every", "1s", "--backup-key-file", "{folder}/backup.key")
+    flags = ("--backup-to", "{directory}/backups", "--backup-every", "1s", "--backup-key-file", "{directory}/backup.key")
 
     def test_no_backup_is_made_until_the_key_file_exists(self):
-        store = self.folder / "backups"
+        store = self.directory / "backups"
         self.logctl("append", "app", "--create", stdin=SECRET + "\n")
         self.wait_until(lambda: "backup.key does not exist" in self.run_logctl("cluster", "status").stdout,
                         "the missing file is reported")
         self.assertEqual(list(store.glob("*/*/*")), [])
-        key = self.new_key_file("new.key").rename(self.folder / "backup.key")
+        key = self.new_key_file("new.key").rename(self.directory / "backup.key")
         self.wait_until(lambda: list(store.glob("*/backups/*Z-*")), "there is a backup")
         listed = json.loads(self.logctl("backup", "ls", store, "--key-file", key, "-o", "json").splitlines()[0])
         self.assertTrue(listed["authenticated"])

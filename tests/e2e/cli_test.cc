@@ -1,4 +1,4 @@
-// logctl against a real logd: what a person at a shell relies on.
+// Tests the output, messages and exit codes of logctl against a real logd.
 
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -28,7 +28,7 @@ constexpr int kUsage = 2;
 constexpr int kNotFound = 3;
 constexpr int kUnavailable = 5;
 constexpr int kConflict = 6;
-constexpr int kLocalTrouble = 7;
+constexpr int kLocalError = 7;
 
 class Cli : public testing::Test {
  protected:
@@ -41,7 +41,7 @@ class Cli : public testing::Test {
                                  std::string_view input = {}) const {
     return node_.logctl(std::move(arguments), input);
   }
-  // What a command prints; it must succeed.
+  // Returns the output of a command that must succeed.
   std::string output(std::vector<std::string> arguments, std::string_view input = {}) const {
     const auto result = logctl(std::move(arguments), input);
     EXPECT_EQ(result.exit_code, 0) << result.err;
@@ -67,7 +67,7 @@ std::string numbered_lines(int count) {
   return text;
 }
 
-TEST_F(Cli, LinesComeBackInOrder) {
+TEST_F(Cli, ReadReturnsLinesInOrder) {
   const std::string lines = numbered_lines(5000);
   const auto appended = logctl({"append", "app"}, lines);
   EXPECT_EQ(appended.exit_code, 0);
@@ -76,7 +76,7 @@ TEST_F(Cli, LinesComeBackInOrder) {
   EXPECT_EQ(output({"read", "app", "-o", "cat"}), lines);
 }
 
-TEST_F(Cli, LinesOfManyShardsComeBackInTheOrderTheyWereAcknowledged) {
+TEST_F(Cli, ReadMergesShardsInAcknowledgementOrder) {
   output({"streams", "create", "wide", "--shards", "4"});
   std::string expected;
   for (int i = 0; i < 12; ++i) {
@@ -85,28 +85,28 @@ TEST_F(Cli, LinesOfManyShardsComeBackInTheOrderTheyWereAcknowledged) {
     expected += line;
   }
   EXPECT_EQ(output({"read", "wide", "-o", "cat"}), expected);
-  // The same on every run.
+  // The order is deterministic.
   EXPECT_EQ(output({"read", "wide", "-o", "cat"}), expected);
 }
 
-TEST_F(Cli, FilesAreReadAndLastLinesNeedNoNewline) {
+TEST_F(Cli, AppendsFilesWithoutFinalNewline) {
   write_file(here_.path() / "one", "from a file");
   write_file(here_.path() / "two", "from another\nand more");
   output({"append", "app", (here_.path() / "one").string(), (here_.path() / "two").string()});
   EXPECT_EQ(output({"read", "app", "-o", "cat"}), "from a file\nfrom another\nand more\n");
   const auto missing = logctl({"append", "app", (here_.path() / "three").string()});
-  EXPECT_EQ(missing.exit_code, kLocalTrouble);
+  EXPECT_EQ(missing.exit_code, kLocalError);
   EXPECT_THAT(missing.err, HasSubstr("three"));
 }
 
-TEST_F(Cli, ItemsMayEndWithNul) {
+TEST_F(Cli, AppendsNulTerminatedItems) {
   using std::string_literals::operator""s;
   output({"append", "app", "--null"}, "two\nlines\0another\0"s);
   EXPECT_THAT(output({"read", "app", "-o", "json"}), HasSubstr("two\\nlines"));
 }
 
-// The clock on the wall is five and a half hours ahead of UTC here.
-TEST_F(Cli, UtcIsForTimesThatArePrintedAndWritten) {
+// Local time is UTC+05:30 in this test.
+TEST_F(Cli, UtcFlagAppliesToPrintedAndParsedTimes) {
   const auto in_india = [this](std::string_view arguments) {
     const auto result = shell(fmt::format("TZ=IST-5:30 {} {}", logctl_command(), arguments));
     EXPECT_EQ(result.exit_code, 0) << result.err;
@@ -121,7 +121,7 @@ TEST_F(Cli, UtcIsForTimesThatArePrintedAndWritten) {
   EXPECT_NE(in_india("streams describe app"), in_india("streams describe app --utc"));
 }
 
-TEST_F(Cli, LevelsAreFiltered) {
+TEST_F(Cli, FiltersByLevel) {
   output({"append", "app", "-l", "debug"}, "quiet\n");
   output({"append", "app", "-l", "info"}, "plain\n");
   output({"append", "app", "-l", "warn"}, "loud\n");
@@ -134,7 +134,7 @@ TEST_F(Cli, LevelsAreFiltered) {
   EXPECT_THAT(wrong.err, HasSubstr("shouting"));
 }
 
-TEST_F(Cli, LinesHaveTheLevelThatTheyBeginWith) {
+TEST_F(Cli, DetectsLevelAtStartOfLine) {
   output({"append", "app"}, "just the word ERROR\n\x1b[31mERROR\x1b[0m: disk is hot\n");
   output({"append", "app", "--raw"}, "ERROR: raw\n");
   EXPECT_EQ(output({"read", "app", "-p", "trace", "-o", "cat"}),
@@ -154,13 +154,13 @@ TEST_F(Cli, JsonMembersBecomeLevelTimeAndFields) {
   EXPECT_THAT(json, HasSubstr("web1"));
 }
 
-TEST_F(Cli, SyslogPrioritiesAreTakenWhenAsked) {
+TEST_F(Cli, SyslogFlagParsesPriorities) {
   output({"append", "app", "--syslog"}, "<11>user error\n<14>user info\n");
   EXPECT_THAT(output({"read", "app", "-p", "error", "-o", "cat"}), HasSubstr("user error"));
   EXPECT_THAT(output({"read", "app", "-p", "error", "-o", "cat"}), Not(HasSubstr("user info")));
 }
 
-TEST_F(Cli, PatternsSelectMessages) {
+TEST_F(Cli, FiltersByPattern) {
   output({"append", "app"}, "timeout of web1\nall fine\ntimeout of web2\n");
   EXPECT_EQ(output({"read", "app", "-g", "timeout.*2", "-o", "cat"}), "timeout of web2\n");
   EXPECT_EQ(output({"read", "app", "-v", "timeout", "-o", "cat"}), "all fine\n");
@@ -168,7 +168,7 @@ TEST_F(Cli, PatternsSelectMessages) {
   EXPECT_EQ(wrong.exit_code, kUsage);
 }
 
-TEST_F(Cli, TailShowsTheLastOfWhatLiesBetween) {
+TEST_F(Cli, TailShowsLastRecordsOfRange) {
   output({"streams", "create", "one", "--shards", "1"});
   output({"append", "one"}, numbered_lines(30));
   EXPECT_EQ(output({"tail", "one", "-S", "1h", "-n", "2", "-o", "cat"}),
@@ -179,7 +179,7 @@ TEST_F(Cli, TailShowsTheLastOfWhatLiesBetween) {
             "line 28 of a log\nline 29 of a log\n");
   EXPECT_EQ(output({"tail", "one/0", "--from", "27", "-o", "cat"}),
             "line 27 of a log\nline 28 of a log\nline 29 of a log\n");
-  // And follows, without what was there.
+  // With -f, tail also skips the earlier records of the range.
   Process tail({.command = {"logctl", "--endpoints", node_.endpoint(), "tail", "-f", "-S", "1h",
                             "-n", "1", "-o", "cat", "one"}});
   ASSERT_TRUE(tail.read_until("line 29"));
@@ -190,7 +190,7 @@ TEST_F(Cli, TailShowsTheLastOfWhatLiesBetween) {
   ASSERT_TRUE(tail.wait().has_value());
 }
 
-TEST_F(Cli, TailShowsTheLastAndFollows) {
+TEST_F(Cli, TailShowsLastRecordsAndFollows) {
   output({"append", "app"}, numbered_lines(30));
   const std::string last = output({"tail", "app", "-n", "2", "-o", "cat"});
   EXPECT_EQ(last, "line 28 of a log\nline 29 of a log\n");
@@ -206,7 +206,7 @@ TEST_F(Cli, TailShowsTheLastAndFollows) {
   EXPECT_THAT(ending->exit_code, AnyOf(0, 130));
 }
 
-TEST_F(Cli, AFollowingTailOutlivesAKilledServer) {
+TEST_F(Cli, FollowingTailSurvivesServerKill) {
   Process tail({.command = {"logctl", "--endpoints", node_.endpoint(), "tail", "-f", "-n", "all",
                             "-o", "cat", "app"},
                 .errors = here_.path() / "errors"});
@@ -219,7 +219,7 @@ TEST_F(Cli, AFollowingTailOutlivesAKilledServer) {
   EXPECT_EQ(tail.output(), "before\nafter\n");
 }
 
-TEST_F(Cli, ACursorFileGoesOnWhereItStopped) {
+TEST_F(Cli, TailResumesFromCursorFile) {
   const std::string cursor = (here_.path() / "cursor").string();
   output({"append", "app"}, "one\ntwo\n");
   EXPECT_EQ(output({"tail", "app", "-n", "all", "-o", "cat", "--cursor-file", cursor}),
@@ -229,14 +229,14 @@ TEST_F(Cli, ACursorFileGoesOnWhereItStopped) {
   EXPECT_EQ(output({"tail", "app", "-n", "all", "-o", "cat", "--cursor-file", cursor}), "three\n");
 }
 
-TEST_F(Cli, OneKeyStaysInOneShard) {
+TEST_F(Cli, SameKeyGoesToSameShard) {
   output({"streams", "create", "keyed", "--shards", "8"});
   output({"append", "keyed", "-k", "customer 7"}, numbered_lines(20));
   const std::string shards = output({"read", "keyed", "--format", "%p\n"});
   EXPECT_EQ(std::string(shards).substr(0, 2), shards.substr(shards.size() - 2));
 }
 
-TEST_F(Cli, AnExpectedOffsetGuardsTheAppend) {
+TEST_F(Cli, ExpectOffsetRejectsStaleAppend) {
   output({"append", "app/0", "--expect-offset", "0"}, "first\n");
   const auto stale = logctl({"append", "app/0", "--expect-offset", "0"}, "again\n");
   EXPECT_EQ(stale.exit_code, kConflict);
@@ -244,13 +244,13 @@ TEST_F(Cli, AnExpectedOffsetGuardsTheAppend) {
   EXPECT_EQ(output({"read", "app", "-o", "cat"}), "first\nsecond\n");
 }
 
-TEST_F(Cli, AcksAreDataWhenAskedFor) {
+TEST_F(Cli, AppendPrintsAcksAsJson) {
   const std::string acks = output({"append", "app", "-o", "json"}, "one\ntwo\n");
   EXPECT_THAT(acks, HasSubstr("\"offset\":0"));
   EXPECT_THAT(acks, HasSubstr("\"offset\":1"));
 }
 
-TEST_F(Cli, StreamsAreMadeListedDescribedAndDeleted) {
+TEST_F(Cli, CreatesListsDescribesAndDeletesStreams) {
   output({"streams", "create", "orders", "--shards", "3", "--retention", "1h"});
   output({"streams", "create", "orders", "--shards", "3", "--retention", "1h"});
   EXPECT_EQ(logctl({"streams", "create", "orders", "--shards", "5"}).exit_code, kConflict);
@@ -261,25 +261,25 @@ TEST_F(Cli, StreamsAreMadeListedDescribedAndDeleted) {
   EXPECT_THAT(output({"streams", "ls"}), Not(HasSubstr("orders")));
 }
 
-TEST_F(Cli, DeletingAsksFirst) {
+TEST_F(Cli, DeleteRequiresConfirmation) {
   const auto refused = logctl({"streams", "delete", "app"}, "");
   EXPECT_NE(refused.exit_code, 0);
   EXPECT_EQ(logctl({"streams", "describe", "app"}).exit_code, 0);
 }
 
-TEST_F(Cli, TrimmedRecordsAreAGapAndNotPassedOverInSilence) {
+TEST_F(Cli, ReadReportsTrimmedRecordsAsGap) {
   output({"append", "app"}, "one\ntwo\nthree\n");
   output({"streams", "trim", "app/0", "--before", "2", "--yes"});
   const auto stopped = logctl({"read", "app/0", "--from", "0", "-o", "cat"});
   EXPECT_NE(stopped.exit_code, 0);
   EXPECT_THAT(stopped.out, IsEmpty());
-  EXPECT_THAT(stopped.err, HasSubstr("app/0: offsets 0 to 1 are gone (trimmed)"));
+  EXPECT_THAT(stopped.err, HasSubstr("app/0: offsets 0 to 1 have been trimmed"));
   EXPECT_THAT(stopped.err, HasSubstr("--skip-gaps"));
   EXPECT_EQ(output({"read", "app/0", "--from", "0", "--skip-gaps", "-o", "cat"}), "three\n");
   EXPECT_EQ(output({"read", "app", "-o", "cat"}), "three\n");
 }
 
-TEST_F(Cli, ATrimDeletesWhatItSaysAndNothingAboveTheEnd) {
+TEST_F(Cli, TrimDeletesReportedRangeAndRejectsOffsetPastEnd) {
   output({"append", "app"}, "one\ntwo\nthree\n");
   const auto dry = logctl({"streams", "trim", "app/0", "--before", "2", "--dry-run"});
   EXPECT_THAT(dry.err, HasSubstr("deletes 2 records (offsets 0 to 1)"));
@@ -300,7 +300,7 @@ TEST_F(Cli, ATrimDeletesWhatItSaysAndNothingAboveTheEnd) {
   EXPECT_THAT(missing.err, HasSubstr("stream app has no shard 7"));
 }
 
-TEST_F(Cli, ATrimByTimeGoesOverAllShards) {
+TEST_F(Cli, TrimByTimeCoversAllShards) {
   output({"streams", "create", "wide", "--shards", "3"});
   const auto append = [&](const std::string& text) {
     for (const char* const key : {"a", "b", "c", "d", "e", "f", "g", "h"}) {
@@ -308,7 +308,7 @@ TEST_F(Cli, ATrimByTimeGoesOverAllShards) {
     }
   };
   append("old");
-  // Of the first record behind them.
+  // The cutoff is the append time of the first new record.
   output({"append", "wide"}, "first new\n");
   std::string time = output({"read", "wide", "-g", "first new", "--format", "%T"});
   time = "@" + time.insert(time.size() - 3, ".");
@@ -317,7 +317,7 @@ TEST_F(Cli, ATrimByTimeGoesOverAllShards) {
   EXPECT_THAT(logctl({"streams", "trim", "wide", "--before", "1h", "--yes"}).err,
               HasSubstr("nothing to trim: wide holds no records from before"));
   const auto dry = logctl({"streams", "trim", "wide", "--before", time, "--dry-run"});
-  EXPECT_THAT(dry.err, HasSubstr("Trimming wide deletes 8 records of 17 for good")) << time;
+  EXPECT_THAT(dry.err, HasSubstr("Trimming wide deletes 8 records of 17 permanently")) << time;
   EXPECT_EQ(logctl({"streams", "trim", "wide", "--before", time}, "").exit_code, kUsage);
   EXPECT_EQ(logctl({"streams", "trim", "wide", "--before", "5", "--yes"}).exit_code, kUsage);
   output({"streams", "trim", "wide", "--before", time, "--yes"});
@@ -326,7 +326,7 @@ TEST_F(Cli, ATrimByTimeGoesOverAllShards) {
   EXPECT_EQ(std::ranges::count(left, '\n'), 9);
 }
 
-// The node counts as many values as fit into its answers, and logctl the others.
+// The node counts as many values as fit into its replies, and logctl counts the rest.
 TEST_F(Cli, CountsRecordsOfSeveralShards) {
   constexpr int kLines = 900;
   output({"streams", "create", "wide", "--shards", "3"});
@@ -344,7 +344,7 @@ TEST_F(Cli, CountsRecordsOfSeveralShards) {
   EXPECT_THAT(values, Not(HasSubstr("\"records\":2")));
 }
 
-TEST_F(Cli, RetentionOfAStreamCanChange) {
+TEST_F(Cli, ChangesStreamRetention) {
   output({"streams", "create", "orders", "--shards", "2"});
   const auto other = logctl({"streams", "create", "orders", "--shards", "3", "--retention", "1d"});
   EXPECT_EQ(other.exit_code, kConflict);
@@ -360,7 +360,7 @@ TEST_F(Cli, RetentionOfAStreamCanChange) {
   EXPECT_EQ(logctl({"streams", "set", "nothing", "--retention", "1d"}).exit_code, kNotFound);
 }
 
-TEST_F(Cli, AStrictAppendNamesAndRefusesRecordsOverTheLimit) {
+TEST_F(Cli, StrictAppendRejectsOversizedRecord) {
   const auto result =
       logctl({"append", "app", "--strict"}, "fine\n" + std::string(2 << 20, 'x') + "\n");
   EXPECT_NE(result.exit_code, 0);
@@ -368,7 +368,7 @@ TEST_F(Cli, AStrictAppendNamesAndRefusesRecordsOverTheLimit) {
   EXPECT_EQ(output({"read", "app", "-o", "cat"}), "fine\n");
 }
 
-TEST_F(Cli, AStrictAppendGoesOnBehindALineThatWasBad) {
+TEST_F(Cli, StrictAppendShowsHowToResumeAtInvalidLine) {
   const auto bad = here_.path() / "bad";
   write_file(bad, "{\"message\":\"one\"}\n{\"message\":\"two\",\"message\":\"2\"}\n");
   const auto stopped = logctl({"append", "app", "--json", "--strict", bad.string()});
@@ -378,15 +378,15 @@ TEST_F(Cli, AStrictAppendGoesOnBehindALineThatWasBad) {
   const std::string rest = "tail -n +2 '" + bad.string() + "'";
   EXPECT_THAT(stopped.err, HasSubstr(rest + " | logctl append app"));
   EXPECT_EQ(output({"read", "app", "-o", "cat"}), "one\n");
-  // What it says can be done.
+  // The suggested command works.
   write_file(bad, "{\"message\":\"one\"}\n{\"message\":\"two\"}\n{\"message\":\"three\"}\n");
   const auto going_on = shell(rest + " | " + logctl_command() + " append app --json");
   EXPECT_EQ(going_on.exit_code, 0) << going_on.err;
   EXPECT_EQ(output({"read", "app", "-o", "cat"}), "one\ntwo\nthree\n");
 }
 
-// A command that reads standard input again would wait for what is gone.
-TEST_F(Cli, AnAppendOfStandardInputSaysFromWhereOn) {
+// Standard input cannot be read again, so the message must not suggest a command that does.
+TEST_F(Cli, StrictAppendFromStdinNamesResumeLine) {
   const auto stopped =
       logctl({"append", "app", "--json", "--strict"}, "{\"message\":\"one\"}\n{\n");
   EXPECT_EQ(stopped.exit_code, kUsage);
@@ -394,8 +394,8 @@ TEST_F(Cli, AnAppendOfStandardInputSaysFromWhereOn) {
   EXPECT_THAT(stopped.err, Not(HasSubstr("tail")));
 }
 
-// As timeout(1) does it: the process and its group are signalled, one right after the other.
-TEST_F(Cli, AnAppendThatIsSignalledTwiceAtOnceStillTellsWhatItAppended) {
+// timeout(1) signals the process and then its group in quick succession.
+TEST_F(Cli, AppendPrintsSummaryAfterTwoImmediateSignals) {
   const auto errors = here_.path() / "errors";
   Process append(
       {.command = {"logctl", "--endpoints", node_.endpoint(), "append", "app", "-o", "json"},
@@ -410,37 +410,38 @@ TEST_F(Cli, AnAppendThatIsSignalledTwiceAtOnceStillTellsWhatItAppended) {
   EXPECT_THAT(read_file(errors), HasSubstr("1 record appended"));
 }
 
-TEST_F(Cli, AnOffsetAboveTheEndSaysWhatWaits) {
+TEST_F(Cli, ReadPastEndSuggestsFollowingTail) {
   output({"append", "app"}, "one\n");
   const auto above = logctl({"read", "app/0", "--from", "99"});
   EXPECT_EQ(above.exit_code, kConflict);
-  EXPECT_THAT(above.err, HasSubstr("lies above its end, 1; 'logctl tail -f'"));
+  EXPECT_THAT(above.err, HasSubstr("is beyond the end offset, 1; 'logctl tail -f'"));
 }
 
-TEST_F(Cli, WhatCannotBeWrittenIsAnError) {
+TEST_F(Cli, FailsWhenStdoutIsNotWritable) {
   output({"append", "app"}, "one\n");
-  for (const std::string verb :
+  for (const std::string subcommand :
        {"--help", "--version", "read --help", "version", "version -o json", "completion bash",
         "read app", "tail app -o json", "stat", "stat -o json", "streams ls", "streams ls -o json",
         "streams describe app", "context show", "bench read --stream app --repeat 1",
         "append app --tee", "append app -o json"}) {
-    const auto full = shell("echo x | " + logctl_command() + " " + verb + " >/dev/full");
-    EXPECT_EQ(full.exit_code, kLocalTrouble) << verb;
-    EXPECT_THAT(full.err, HasSubstr("cannot write to standard output: No space left")) << verb;
-    const auto closed = shell("echo x | " + logctl_command() + " " + verb + " >&-");
-    EXPECT_EQ(closed.exit_code, kLocalTrouble) << verb;
+    const auto full = shell("echo x | " + logctl_command() + " " + subcommand + " >/dev/full");
+    EXPECT_EQ(full.exit_code, kLocalError) << subcommand;
+    EXPECT_THAT(full.err, HasSubstr("cannot write to standard output: No space left"))
+        << subcommand;
+    const auto closed = shell("echo x | " + logctl_command() + " " + subcommand + " >&-");
+    EXPECT_EQ(closed.exit_code, kLocalError) << subcommand;
   }
 }
 
-// Its exit code 0 says that everything is on disk, so it cannot be the answer to a closed pipe.
-TEST_F(Cli, AnAppendWhoseReaderGoesAwayIsNoSuccess) {
+// Exit code 0 means that all input is on disk, so append must not return it after a broken pipe.
+TEST_F(Cli, AppendFailsOnBrokenOutputPipe) {
   const auto result = shell("{ yes | head -n 200000 | " + logctl_command() +
                             " append app --tee; echo $? >&2; } | head -n 1");
   EXPECT_THAT(result.err, HasSubstr("Broken pipe"));
   EXPECT_THAT(result.err, HasSubstr("7\n"));
 }
 
-TEST_F(Cli, AFlagBeatsTheEnvironment) {
+TEST_F(Cli, FlagsOverrideEnvironment) {
   const auto config = here_.path() / "config.toml";
   write_file(config, "[contexts.here]\nendpoints = [\"" + node_.endpoint() + "\"]\n");
   const std::string set = "LOGCTL_CONFIG='" + config.string() + "' ";
@@ -456,28 +457,28 @@ TEST_F(Cli, AFlagBeatsTheEnvironment) {
   EXPECT_EQ(by_variable.exit_code, kUnavailable);
   const auto wrong = shell(set + "LOGCTL_ENDPOINTS=foo:bar " + program + "stat");
   EXPECT_EQ(wrong.exit_code, kUsage);
-  EXPECT_THAT(wrong.err, HasSubstr("LOGCTL_ENDPOINTS: 'foo:bar'"));
+  EXPECT_THAT(wrong.err, HasSubstr("LOGCTL_ENDPOINTS: invalid endpoint 'foo:bar'"));
 }
 
-TEST_F(Cli, DamagedCursorsHaveOneExitCode) {
+TEST_F(Cli, CorruptCursorFilesShareOneExitCode) {
   output({"append", "app"}, "one\n");
   const auto cursor = here_.path() / "cursor";
   for (const std::string_view text :
        {"", "v2:1:0=1", "v1:1:0=1\n", "v2:1:0\n", "\x01\x02\n", "x\ny\n"}) {
     write_file(cursor, text);
     const auto corrupt = logctl({"read", "app", "--cursor-file", cursor.string()});
-    EXPECT_EQ(corrupt.exit_code, kLocalTrouble) << text;
-    EXPECT_THAT(corrupt.err, HasSubstr("cursor file '" + cursor.string() + "' is damaged: "));
+    EXPECT_EQ(corrupt.exit_code, kLocalError) << text;
+    EXPECT_THAT(corrupt.err, HasSubstr("cursor file '" + cursor.string() + "' is corrupt: "));
     EXPECT_THAT(corrupt.out, IsEmpty());
-    EXPECT_EQ(read_file(cursor), text) << "evidence stays";
+    EXPECT_EQ(read_file(cursor), text) << "the corrupt file must be preserved";
   }
   const auto nowhere = logctl({"tail", "-f", "app", "--cursor-file", "/nowhere/cursor"});
-  EXPECT_EQ(nowhere.exit_code, kLocalTrouble);
+  EXPECT_EQ(nowhere.exit_code, kLocalError);
   EXPECT_THAT(nowhere.err, HasSubstr("'/nowhere/cursor'"));
   EXPECT_THAT(nowhere.out, IsEmpty());
 }
 
-TEST_F(Cli, NoStreamHasADashInFront) {
+TEST_F(Cli, RejectsStreamNameWithLeadingDash) {
   for (const char* const name : {"-x", "--yes"}) {
     const auto refused = logctl({"streams", "create", "--", name});
     EXPECT_EQ(refused.exit_code, kUsage) << name;
@@ -489,9 +490,9 @@ TEST_F(Cli, NoStreamHasADashInFront) {
   EXPECT_EQ(logctl({"read", "--", "-x"}).exit_code, kNotFound);
 }
 
-// A node that hangs in the middle of a read: the read ends, and says so.
-TEST_F(Cli, AReadEndsWhereTheNodeFallsSilent) {
-  // More than a tail fetches ahead and a pipe holds.
+// If the node hangs during a read, the read fails with a timeout.
+TEST_F(Cli, ReadTimesOutWhenNodeHangs) {
+  // The data exceeds the tail's prefetch buffer plus the capacity of a pipe.
   std::string lines;
   for (int i = 0; i < 48; ++i) lines += std::string(1'000'000, 'x') + "\n";
   output({"append", "app"}, lines);
@@ -507,10 +508,10 @@ TEST_F(Cli, AReadEndsWhereTheNodeFallsSilent) {
   EXPECT_EQ(ending->exit_code, kUnavailable);
   EXPECT_LT(read.output().size(), lines.size());
   EXPECT_THAT(read_file(here_.path() / "errors"),
-              HasSubstr("nothing arrived of app/0 for 1000 ms"));
+              HasSubstr("timed out waiting for shard app/0 after 1000 ms"));
 }
 
-TEST_F(Cli, ErrorsHaveExitCodesAndSayWhatToDo) {
+TEST_F(Cli, ErrorsHaveExitCodesAndAdvice) {
   const auto unknown = logctl({"append", "nothing"}, "x\n");
   EXPECT_EQ(unknown.exit_code, kNotFound);
   EXPECT_THAT(unknown.err, HasSubstr("streams create nothing"));
@@ -526,21 +527,21 @@ TEST_F(Cli, ErrorsHaveExitCodesAndSayWhatToDo) {
   EXPECT_THAT(gone.err, HasSubstr("(" + node_.endpoint() + ": Connection refused)"));
 }
 
-TEST_F(Cli, AReaderThatGoesAwayIsNoError) {
+TEST_F(Cli, ReadIgnoresBrokenOutputPipe) {
   output({"append", "app"}, numbered_lines(50'000));
   const auto result = shell(logctl_command() + " read app -o cat | head -n 1");
   EXPECT_EQ(result.out, "line 0 of a log\n");
   EXPECT_THAT(result.err, IsEmpty());
 }
 
-TEST_F(Cli, StatTellsOfTheNodeAndItsGroups) {
+TEST_F(Cli, StatShowsNodeAndGroups) {
   const std::string json = output({"stat", "-o", "json"});
   EXPECT_THAT(json, StartsWith("{"));
   EXPECT_THAT(json, HasSubstr("\"groups\""));
   EXPECT_THAT(output({"stat"}), HasSubstr(node_.data().string()));
 }
 
-TEST_F(Cli, ARestartChangesNothing) {
+TEST_F(Cli, RestartPreservesStreamsAndRecords) {
   const std::string lines = numbered_lines(1000);
   output({"append", "app"}, lines);
   ASSERT_TRUE(node_.terminate().has_value());
@@ -557,14 +558,14 @@ TEST_F(Cli, CompletionAndVersionNeedNoServer) {
   EXPECT_THAT(logctl({"version"}).out, HasSubstr("logctl 0."));
 }
 
-// Where tests run in a terminal, a command that asks would wait for an answer.
-TEST(Tests, HaveAStandardInputOfTheirOwn) {
+// If the tests inherited a terminal, a command that prompts would wait for input.
+TEST(Tests, DoNotReadFromTerminal) {
   const RunResult terminal = run({.command = {"/usr/bin/script", "-qec", "true", "/dev/null"}});
-  if (terminal.exit_code != 0) GTEST_SKIP() << "no terminal can be made here: " << terminal.out;
+  if (terminal.exit_code != 0) GTEST_SKIP() << "cannot create a terminal: " << terminal.out;
   const auto result =
       run({.command = {"/usr/bin/script", "-qec",
                        "'" LIGNUM_BIN_DIR
-                       "/cli_command_tests' --gtest_filter=*NothingIsDestroyedUnasked",
+                       "/cli_command_tests' --gtest_filter=*DeleteAndTrimRequireConfirmation",
                        "/dev/null"}});
   EXPECT_EQ(result.exit_code, 0) << result.out;
 }

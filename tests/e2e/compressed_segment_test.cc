@@ -1,4 +1,4 @@
-// Finders and packed segments on real nodes.
+// Tests search indexes and compressed segments on real nodes.
 
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -21,7 +21,7 @@ namespace {
 namespace fs = std::filesystem;
 using testing::HasSubstr;
 
-// Leaves the processors free meanwhile: idle jobs get no others.
+// Sleeps between polls, because idle jobs run only on idle CPUs.
 bool eventually(Node& node, const std::function<bool()>& condition) {
   const auto end = std::chrono::steady_clock::now() + 4 * kPatience;
   while (!condition()) {
@@ -33,7 +33,7 @@ bool eventually(Node& node, const std::function<bool()>& condition) {
 
 bool has_compressed_all(const Node& node) {
   const std::string stat = node.logctl({"stat"}).out;
-  return stat.contains("packing saves") && !stat.contains("for a free core");
+  return stat.contains("compression saves") && !stat.contains("for an idle CPU");
 }
 
 std::uint32_t format_of(const Node& node) {
@@ -42,7 +42,7 @@ std::uint32_t format_of(const Node& node) {
   return read->value_or(storage::IdentityRead()).identity.format_version;
 }
 
-// Three segments are sealed.
+// Appends enough to seal three segments.
 void fill(const Node& node) {
   ASSERT_EQ(node.logctl({"streams", "create", "app", "--shards", "1"}).exit_code, 0);
   for (int part = 0; part < 8; ++part) {
@@ -65,7 +65,7 @@ void expect_replies(const Node& node) {
   EXPECT_EQ(node.logctl({"count", "app", "-g", "serv"}).out, "80000\n");
 }
 
-TEST(CompressingNode, AnswersTheSameAndKeepsOlderBuildsOutOnceItHasPacked) {
+TEST(CompressingNode, CompressionPreservesResultsAndRaisesFormatVersion) {
   Node node({.flags = {"--compress-segments=false", "--search-index=false"}});
   ASSERT_TRUE(node.start()) << node.errors();
   fill(node);
@@ -85,7 +85,7 @@ TEST(CompressingNode, AnswersTheSameAndKeepsOlderBuildsOutOnceItHasPacked) {
   expect_replies(node);
 }
 
-TEST(CompressingNode, ADamagedPackedSegmentIsRepairedFromNodesThatDoNotPack) {
+TEST(CompressingNode, RepairsCorruptSegmentFromUncompressedReplicas) {
   Node packer({.flags = {"--groups", "1"}});
   ASSERT_TRUE(packer.start()) << packer.errors();
   const Node::Options others{.flags = {"--join", packer.endpoint(), "--compress-segments=false"}};

@@ -1,5 +1,5 @@
-// Damage that a running logd meets, as its users see it: what is whole is served, what is not is
-// named, and who appends is told at once. And a data directory that goes away under it.
+// Tests corruption as the users of a running logd see it: intact records are served, corrupt ones
+// are reported, and appends fail immediately. Also covers the removal of a data directory in use.
 
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -26,7 +26,7 @@ using testing::AllOf;
 using testing::HasSubstr;
 using testing::Not;
 
-constexpr int kLocalTrouble = 7;
+constexpr int kLocalError = 7;
 constexpr int kUnhealthy = 10;
 constexpr int kRecords = 300;
 
@@ -39,10 +39,10 @@ std::unique_ptr<Client> connect(const Node& node) {
   return std::move(*client);
 }
 
-// A record's value: its number, then so much that a segment is filled.
+// Returns a value that starts with `number` and is large enough for the records to fill a segment.
 std::string value_of(int number) { return fmt::format("{:05}/{}", number, std::string(2000, 'x')); }
 
-// One shard, one record a batch, over more than one segment.
+// Fills more than one segment of a single shard, with one record per batch.
 void fill(const Node& node) {
   const auto client = connect(node);
   ASSERT_NE(client, nullptr);
@@ -52,7 +52,7 @@ void fill(const Node& node) {
   }
 }
 
-// Changes a byte of record `number` on the disk; which file it was.
+// Corrupts one byte of record `number` on disk, and returns the affected file.
 fs::path corrupt_record(const fs::path& data, int number) {
   for (const auto& file : fs::recursive_directory_iterator(data / "groups")) {
     if (file.path().extension() != ".seg") continue;
@@ -63,12 +63,12 @@ fs::path corrupt_record(const fs::path& data, int number) {
     write_file(file.path(), bytes);
     return file.path();
   }
-  ADD_FAILURE() << "record " << number << " is nowhere";
+  ADD_FAILURE() << "record " << number << " was not found";
   return {};
 }
 
-TEST(Corruption, WhatIsWholeIsServedAndTheRestNamed) {
-  // In a packed segment hurt() would not find the records.
+TEST(Corruption, ServesIntactRecordsAndReportsCorruptOnes) {
+  // corrupt_record() cannot find records in a compressed segment.
   Node node({.flags = {"--compress-segments=false"}});
   ASSERT_TRUE(node.start()) << node.errors();
   ASSERT_NO_FATAL_FAILURE(fill(node));
@@ -78,7 +78,7 @@ TEST(Corruption, WhatIsWholeIsServedAndTheRestNamed) {
   ASSERT_TRUE(node.start()) << node.errors();
 
   const auto whole = node.logctl({"read", "app/0", "-o", "cat"});
-  EXPECT_EQ(whole.exit_code, kLocalTrouble);
+  EXPECT_EQ(whole.exit_code, kLocalError);
   EXPECT_THAT(whole.out, AllOf(HasSubstr("00039/"), Not(HasSubstr("00040/"))));
   EXPECT_THAT(whole.err,
               AllOf(HasSubstr("offsets 40 to 41"), HasSubstr(file.string() + ": byte "),
@@ -96,24 +96,24 @@ TEST(Corruption, WhatIsWholeIsServedAndTheRestNamed) {
   const auto begun = std::chrono::steady_clock::now();
   const auto appended = node.logctl({"append", "app"}, "late\n");
   EXPECT_LT(std::chrono::steady_clock::now() - begun, std::chrono::seconds(10));
-  EXPECT_EQ(appended.exit_code, kLocalTrouble);
+  EXPECT_EQ(appended.exit_code, kLocalError);
   EXPECT_THAT(appended.err,
               AllOf(HasSubstr("is halted on node 1"), HasSubstr(file.string() + ": byte "),
                     HasSubstr("logctl verify")));
 }
 
-TEST(Corruption, ADataDirectoryThatGoesAwayStopsTheNode) {
+TEST(Corruption, NodeStopsWhenDataDirectoryIsRemoved) {
   Node node;
   ASSERT_TRUE(node.start()) << node.errors();
   ASSERT_NO_FATAL_FAILURE(fill(node));
   fs::remove_all(node.data());
   const auto ending = node.process().wait();
-  ASSERT_TRUE(ending.has_value()) << "logd goes on without its files";
-  EXPECT_EQ(ending->exit_code, kLocalTrouble);
+  ASSERT_TRUE(ending.has_value()) << "logd kept running without its files";
+  EXPECT_EQ(ending->exit_code, kLocalError);
   EXPECT_THAT(node.errors(), HasSubstr("removed"));
 }
 
-TEST(Corruption, NothingIsAcknowledgedOnceTheFilesAreGone) {
+TEST(Corruption, NoAckAfterFilesAreRemoved) {
   Node node;
   ASSERT_TRUE(node.start()) << node.errors();
   const auto client = connect(node);
@@ -123,20 +123,20 @@ TEST(Corruption, NothingIsAcknowledgedOnceTheFilesAreGone) {
   fs::remove_all(node.data() / "groups");
   const auto late =
       client->append_expecting("app", ShardNumber(0), Offset(1), {{.value = to_bytes("late")}});
-  EXPECT_FALSE(late) << "acknowledged, and gone with the process";
+  EXPECT_FALSE(late) << "a write to a deleted file was acknowledged";
   const auto ending = node.process().wait();
   ASSERT_TRUE(ending.has_value());
-  EXPECT_EQ(ending->exit_code, kLocalTrouble);
+  EXPECT_EQ(ending->exit_code, kLocalError);
 }
 
-TEST(Corruption, AMovedDataDirectoryStopsTheNodeToo) {
+TEST(Corruption, NodeStopsWhenDataDirectoryIsMoved) {
   Node node;
   ASSERT_TRUE(node.start()) << node.errors();
   fs::rename(node.data(), node.data().string() + ".moved");
   const auto ending = node.process().wait();
   ASSERT_TRUE(ending.has_value());
-  EXPECT_EQ(ending->exit_code, kLocalTrouble);
-  EXPECT_THAT(node.errors(), HasSubstr(node.data().string() + ": it was removed or moved away"));
+  EXPECT_EQ(ending->exit_code, kLocalError);
+  EXPECT_THAT(node.errors(), HasSubstr(node.data().string() + ": removed or moved while in use"));
 }
 
 }  // namespace

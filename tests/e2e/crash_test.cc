@@ -1,8 +1,9 @@
-// kill -9 at random instants under load: nothing acked is lost, doubled or out of order, and every
-// restart succeeds. LIGNUM_STRESS=full runs 500 cycles and the restart with 1 GiB of data.
+// Kills logd at random times under load. No acknowledged record may be lost, duplicated or
+// reordered, and every restart must succeed. LIGNUM_STRESS=full runs 500 cycles and the restart
+// with 1 GiB of data.
 //
-// A killed process says nothing about fsync, because the page cache survives it; the crashes of
-// the simulated disk (tests/storage) do.
+// Killing a process does not test fsync, because the page cache survives. The simulated disk
+// crashes in tests/storage cover that.
 
 #include <fmt/format.h>
 #include <gtest/gtest.h>
@@ -35,7 +36,7 @@ using std::chrono::milliseconds;
 
 constexpr std::uint32_t kWriters = 4;
 
-// LIGNUM_SEED repeats the instants of a run, though not what the machine does in between.
+// LIGNUM_SEED reproduces the kill times of a run, but not the scheduling in between.
 std::uint64_t seed() {
   const char* text = std::getenv("LIGNUM_SEED");
   const std::uint64_t chosen = text != nullptr ? std::stoull(text) : std::random_device()();
@@ -52,8 +53,8 @@ std::unique_ptr<Client> connect(const Node& node) {
   return std::move(*client);
 }
 
-// Hands every record of the stream to the audit, from `cursor` (else the beginning) to the present
-// end, and moves the cursor there.
+// Passes every record from `cursor` (or the beginning, if empty) to the current end to `audit`, and
+// advances the cursor.
 void audit_to_the_end(const Node& node, const std::string& stream, std::string& cursor,
                       Audit& audit) {
   const auto client = connect(node);
@@ -109,11 +110,11 @@ class CrashStress {
   int pick(int low, int high) { return std::uniform_int_distribution<int>(low, high)(random_); }
 
   void crash_and_restart() {
-    // Any instant: after some acks, or after some time when those do not come.
+    // Kills after a random number of acks or a random timeout, whichever comes first.
     static_cast<void>(append_history_.wait_for_acks(static_cast<std::uint64_t>(pick(1, 4000)),
                                                     milliseconds(pick(5, 250))));
     node_.kill();
-    // Now and then the restart is killed too, in the middle of its recovery.
+    // Occasionally kills the node again during recovery.
     while (pick(0, 4) == 0) {
       node_.start_and_kill_after(milliseconds(pick(0, 40)));
       ++killed_recoveries_;
@@ -134,9 +135,9 @@ class CrashStress {
     const auto totals = append_history_.totals();
     std::ranges::sort(start_times_);
     fmt::print(
-        "crash proof: {} kill -9 under load of {} producers ({} more during recovery): "
-        "{} acked, {} unknown, {} failed, {} read; {} lost, {} duplicated, {} reordered, {} wrong; "
-        "restart {} ms median, {} ms worst\n",
+        "crash test: {} kill -9 under load of {} producers ({} more during recovery): {} acked, {} "
+        "unknown, {} failed, {} read; {} lost, {} duplicated, {} reordered, {} wrong; restart {} "
+        "ms median, {} ms worst\n",
         cycles, kWriters, killed_recoveries_, totals.acked, totals.unknown, totals.failed,
         audit.counts().read, audit.counts().lost, audit.counts().duplicated,
         audit.counts().reordered, audit.counts().wrong,
@@ -148,7 +149,7 @@ class CrashStress {
     EXPECT_EQ(audit.counts(), Audit::Counts{.read = audit.counts().read}) << audit.complaints();
     EXPECT_GE(audit.counts().read, totals.acked);
     EXPECT_LE(audit.counts().read, totals.acked + totals.unknown);
-    // What was read piece by piece between the crashes is what is read in one go at the end.
+    // The incremental reads between crashes must match the full read at the end.
     EXPECT_EQ(running_.counts(), audit.counts()) << running_.complaints();
   }
 
@@ -196,7 +197,7 @@ class Fill : public AppendListener {
   std::optional<Error> failed_;
 };
 
-TEST(Crash, RestartsInASecondWithAGibibyte) {
+TEST(Crash, RestartsWithinOneSecondWithOneGibibyte) {
   if (!full_stress()) {
     GTEST_SKIP() << "only with LIGNUM_STRESS=full";
   }

@@ -1,4 +1,4 @@
-// logd as a process: what it refuses, what it says, how it stops.
+// Tests logd as a process: startup errors, log messages and shutdown.
 
 #include <fcntl.h>
 #include <gmock/gmock.h>
@@ -31,9 +31,9 @@ using testing::StartsWith;
 
 constexpr int kUsage = 2;
 constexpr int kUnservable = 5;
-constexpr int kLocalTrouble = 7;
+constexpr int kLocalError = 7;
 
-// logd in a directory of its own, so that nothing it makes by default stays behind.
+// Runs logd in a temporary directory, so that its default files are cleaned up.
 RunResult logd(std::vector<std::string> arguments, std::vector<std::string> environment = {}) {
   const TemporaryDirectory here;
   arguments.insert(arguments.begin(), "logd");
@@ -42,7 +42,7 @@ RunResult logd(std::vector<std::string> arguments, std::vector<std::string> envi
               .directory = here.path()});
 }
 
-TEST(Daemon, TellsItsVersion) {
+TEST(Daemon, PrintsVersion) {
   const auto result = logd({"--version"});
   EXPECT_EQ(result.exit_code, 0);
   EXPECT_THAT(result.out, StartsWith("logd 0."));
@@ -56,13 +56,13 @@ TEST(Daemon, HelpNamesFlagsVariablesAndExitCodes) {
   EXPECT_THAT(result.out, HasSubstr("Exit codes"));
 }
 
-TEST(Daemon, RefusesAnUnknownFlagAndNamesTheNearest) {
+TEST(Daemon, RejectsUnknownFlagWithSuggestion) {
   const auto result = logd({"--lisen", "127.0.0.1:0"});
   EXPECT_EQ(result.exit_code, kUsage);
   EXPECT_THAT(result.err, HasSubstr("'--listen'"));
 }
 
-TEST(Daemon, RefusesAnUnknownKeyOfItsFileAndNamesTheNearest) {
+TEST(Daemon, RejectsUnknownConfigKeyWithSuggestion) {
   const TemporaryDirectory here;
   write_file(here.path() / "logd.toml", "lisen = \"127.0.0.1:0\"\n");
   const auto result = logd({"check-config", "--config", (here.path() / "logd.toml").string()});
@@ -71,14 +71,14 @@ TEST(Daemon, RefusesAnUnknownKeyOfItsFileAndNamesTheNearest) {
   EXPECT_THAT(result.err, HasSubstr("'listen'"));
 }
 
-TEST(Daemon, RefusesAWrongValueOfAVariable) {
+TEST(Daemon, RejectsInvalidEnvironmentValue) {
   const auto result = logd({"--print-config"}, {"LOGD_LOG_LEVEL=loud"});
   EXPECT_EQ(result.exit_code, kUsage);
   EXPECT_THAT(result.err, HasSubstr("LOGD_LOG_LEVEL"));
   EXPECT_THAT(result.err, HasSubstr("loud"));
 }
 
-TEST(Daemon, PrintsTheSettingsInEffectAndWhoSetThem) {
+TEST(Daemon, PrintsEffectiveSettingsAndSources) {
   const auto result = logd({"--print-config", "--groups", "3"}, {"LOGD_LOG_LEVEL=debug"});
   EXPECT_EQ(result.exit_code, 0) << result.err;
   EXPECT_THAT(result.out, HasSubstr("groups = 3"));
@@ -91,7 +91,7 @@ TEST(Daemon, PrintsTheSettingsInEffectAndWhoSetThem) {
   EXPECT_EQ(logd({"check-config", "--config", (here.path() / "logd.toml").string()}).exit_code, 0);
 }
 
-TEST(Daemon, SaysWhichAddressIsTaken) {
+TEST(Daemon, ReportsAddressInUse) {
   Node node;
   ASSERT_TRUE(node.start()) << node.errors();
   const auto result = logd({"--listen", node.endpoint()});
@@ -100,25 +100,25 @@ TEST(Daemon, SaysWhichAddressIsTaken) {
   EXPECT_THAT(result.err, HasSubstr("or choose another with --listen"));
 }
 
-TEST(Daemon, RefusesADataDirectoryThatIsInUse) {
+TEST(Daemon, RejectsDataDirectoryInUse) {
   Node node;
   ASSERT_TRUE(node.start()) << node.errors();
   const auto result = logd({"--listen", "127.0.0.1:0", "--data", node.data().string()});
-  EXPECT_EQ(result.exit_code, kLocalTrouble);
+  EXPECT_EQ(result.exit_code, kLocalError);
   EXPECT_THAT(result.err, HasSubstr(node.data().string()));
-  // The first one did not notice.
+  // The first node is unaffected.
   EXPECT_EQ(node.logctl({"streams", "ls"}).exit_code, 0);
 }
 
-TEST(Daemon, SaysThatADataDirectoryCannotBeUsed) {
+TEST(Daemon, ReportsUnusableDataDirectory) {
   const TemporaryDirectory here;
   write_file(here.path() / "file", "not a directory");
   const auto result = logd({"--listen", "127.0.0.1:0", "--data", (here.path() / "file").string()});
-  EXPECT_EQ(result.exit_code, kLocalTrouble);
+  EXPECT_EQ(result.exit_code, kLocalError);
   EXPECT_THAT(result.err, HasSubstr((here.path() / "file").string()));
 }
 
-TEST(Daemon, SaysWhoMayNotUseTheDataDirectoryAndWhatToDo) {
+TEST(Daemon, ReportsPermissionErrorWithAdvice) {
   if (::geteuid() != 0) GTEST_SKIP() << "needs root";
   const TemporaryDirectory here;
   std::filesystem::permissions(here.path(), std::filesystem::perms::all);
@@ -129,20 +129,20 @@ TEST(Daemon, SaysWhoMayNotUseTheDataDirectoryAndWhatToDo) {
                             "--listen", "127.0.0.1:0", "--data", directory}});
   };
   const auto foreign = start(data);
-  EXPECT_EQ(foreign.exit_code, kLocalTrouble);
+  EXPECT_EQ(foreign.exit_code, kLocalError);
   EXPECT_THAT(foreign.err, HasSubstr("sudo chown -R nobody " + data));
   const auto missing = start("/root-only/lignum");
   EXPECT_THAT(missing.err, HasSubstr("sudo install -d -o nobody /root-only/lignum"));
-  // A new token that root has put there.
+  // Root has installed a new token that the user cannot read.
   std::filesystem::permissions(data, std::filesystem::perms::all);
   write_file(data + "/token", std::string(64, '1'));
   std::filesystem::permissions(data + "/token", std::filesystem::perms::owner_read);
   const auto token = start(data);
-  EXPECT_EQ(token.exit_code, kLocalTrouble);
+  EXPECT_EQ(token.exit_code, kLocalError);
   EXPECT_THAT(token.err, HasSubstr("/token': Permission denied"));
 }
 
-TEST(Daemon, StopsInTimeOnSigtermAlsoUnderAFollowingReader) {
+TEST(Daemon, StopsPromptlyOnSigtermWithFollowingReader) {
   Node node;
   ASSERT_TRUE(node.start()) << node.errors();
   ASSERT_EQ(node.logctl({"streams", "create", "app"}).exit_code, 0);
@@ -156,12 +156,12 @@ TEST(Daemon, StopsInTimeOnSigtermAlsoUnderAFollowingReader) {
   ASSERT_TRUE(ending.has_value());
   EXPECT_EQ(ending->exit_code, 0) << node.errors();
   EXPECT_LT(took, std::chrono::seconds(5));
-  // What was acked before is there afterwards.
+  // Acknowledged records survive the restart.
   ASSERT_TRUE(node.start()) << node.errors();
   EXPECT_THAT(node.logctl({"read", "-o", "cat", "app"}).out, HasSubstr("one\n"));
 }
 
-TEST(Daemon, LogsInTheFormatItIsTold) {
+TEST(Daemon, LogsInConfiguredFormat) {
   Node node({.flags = {"--log-format", "json"}});
   ASSERT_TRUE(node.start()) << node.errors();
   ASSERT_TRUE(node.terminate().has_value());
@@ -171,47 +171,48 @@ TEST(Daemon, LogsInTheFormatItIsTold) {
   EXPECT_THAT(log, HasSubstr("}\n"));
 }
 
-TEST(Daemon, AFirstStartNeedsNothing) {
+TEST(Daemon, FirstStartCreatesDataDirectory) {
   const TemporaryDirectory here;
   Node node({.data = here.path() / "not" / "there" / "yet"});
   ASSERT_TRUE(node.start()) << node.errors();
   EXPECT_TRUE(std::filesystem::is_directory(node.data()));
 }
 
-TEST(Daemon, AFileIsNoDataDirectory) {
+TEST(Daemon, RejectsFileAsDataDirectory) {
   const TemporaryDirectory here;
   const std::string file = (here.path() / "afile").string();
   write_file(file, "something");
   for (const std::string& data : {file, file + "/below"}) {
     const auto result = logd({"--listen", "127.0.0.1:0", "--data", data});
-    EXPECT_EQ(result.exit_code, kLocalTrouble);
-    EXPECT_THAT(result.err, HasSubstr(data + ": a file is in the way"));
+    EXPECT_EQ(result.exit_code, kLocalError);
+    EXPECT_THAT(result.err,
+                HasSubstr(data + ": the path or one of its parents is not a directory"));
     EXPECT_THAT(result.err, HasSubstr("Choose a directory with --data"));
   }
   EXPECT_EQ(read_file(file), "something");
 }
 
-// Runs under a shell that lowers the limits first.
+// Returns a wrapper command that lowers the limits before it runs the program.
 std::vector<std::string> with_file_limit(const std::string& limits) {
   return {"/bin/sh", "-c", limits + R"( && exec "$0" "$@")"};
 }
 
-TEST(Daemon, RaisesItsFileLimitAndSaysHowManyItMayOpen) {
+TEST(Daemon, RaisesAndLogsOpenFileLimit) {
   Node node({.under = with_file_limit("ulimit -Sn 200 && ulimit -Hn 600")});
   ASSERT_TRUE(node.start()) << node.errors();
-  EXPECT_THAT(node.errors(), HasSubstr("600 files may be open"));
+  EXPECT_THAT(node.errors(), HasSubstr("open file limit 600"));
   EXPECT_THAT(node.errors(), HasSubstr("LimitNOFILE="));
   EXPECT_EQ(node.logctl({"streams", "create", "app"}).exit_code, 0);
 }
 
-TEST(Daemon, TooFewFilesAreNoDamage) {
+TEST(Daemon, FileLimitIsNotReportedAsCorruption) {
   Node node;
   ASSERT_TRUE(node.start()) << node.errors();
   ASSERT_TRUE(node.terminate().has_value());
-  // As for a full disk: a service manager tries again.
+  // The same exit code as for a full disk, so that a service manager retries.
   constexpr int kShortage = 5;
   int refused = 0;
-  // Wherever in the start it is that they do not do.
+  // Each limit exhausts the descriptors at a different stage of startup.
   for (int limit = 12; limit <= 72; limit += 4) {
     SCOPED_TRACE(limit);
     Node poor(
@@ -226,22 +227,22 @@ TEST(Daemon, TooFewFilesAreNoDamage) {
     EXPECT_EQ(ending->exit_code, kShortage) << poor.errors();
     EXPECT_THAT(poor.errors(),
                 testing::AllOf(HasSubstr("oo many open files"), HasSubstr("LimitNOFILE="),
-                               testing::Not(HasSubstr("damage"))));
+                               testing::Not(HasSubstr("corrupt"))));
   }
   EXPECT_GT(refused, 3);
   ASSERT_TRUE(node.start()) << node.errors();
   EXPECT_THAT(node.errors(), HasSubstr("(0 halted)"));
 }
 
-// A stop within the promised five seconds, and what a busy machine adds.
+// The documented five seconds, plus a margin for a busy machine.
 constexpr std::chrono::seconds kStopTimeout{6};
 
-// Runs under a shell that leads stderr elsewhere first.
+// Returns a wrapper command that redirects stderr to `target`.
 std::vector<std::string> with_stderr(const std::string& target) {
   return {"/bin/sh", "-c", R"(exec "$0" "$@" 2>)" + target};
 }
 
-// A pipe with a name that is full, and that nobody reads.
+// Creates a named pipe that is full and is never read.
 Handle full_pipe(const std::string& path) {
   EXPECT_EQ(::mkfifo(path.c_str(), 0600), 0);
   Handle ends(::open(path.c_str(), O_RDWR | O_NONBLOCK | O_CLOEXEC));
@@ -251,7 +252,7 @@ Handle full_pipe(const std::string& path) {
   return ends;
 }
 
-TEST(Daemon, ServesAndStopsWhileNobodyReadsItsLog) {
+TEST(Daemon, ServesAndStopsWhileStderrIsBlocked) {
   const TemporaryDirectory here;
   const std::string pipe = (here.path() / "log").string();
   const Handle unread = full_pipe(pipe);
@@ -265,7 +266,7 @@ TEST(Daemon, ServesAndStopsWhileNobodyReadsItsLog) {
   EXPECT_EQ(ending->exit_code, 0);
 }
 
-TEST(Daemon, AStartThatFailsEndsWhileNobodyReadsIt) {
+TEST(Daemon, FailedStartExitsWhileStderrIsBlocked) {
   const TemporaryDirectory here;
   const std::string pipe = (here.path() / "log").string();
   const Handle unread = full_pipe(pipe);
@@ -276,7 +277,7 @@ TEST(Daemon, AStartThatFailsEndsWhileNobodyReadsIt) {
   EXPECT_EQ(ending->exit_code, kUsage);
 }
 
-TEST(Daemon, ANotifySocketThatNobodyReadsHoldsNothingUp) {
+TEST(Daemon, FullNotifySocketDoesNotBlock) {
   const TemporaryDirectory here;
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
@@ -294,11 +295,11 @@ TEST(Daemon, ANotifySocketThatNobodyReadsHoldsNothingUp) {
   const auto ending = node.terminate(kStopTimeout);
   ASSERT_TRUE(ending.has_value());
   EXPECT_EQ(ending->exit_code, 0);
-  // In order, not by the watch over the stop.
+  // The shutdown was graceful, not forced by the shutdown watchdog.
   EXPECT_THAT(node.errors(), HasSubstr("stopped\n"));
 }
 
-// A logd whose start hangs after the ready line: nobody reads its port file, which is a pipe.
+// A logd that hangs after the ready line, because its port file is a pipe without a reader.
 class HangingStart {
  public:
   HangingStart() : process_({.command = command(here_.path())}) {}
@@ -318,7 +319,7 @@ class HangingStart {
   Process process_;
 };
 
-TEST(Daemon, AStopEndsInTimeWhereverTheMainThreadHangs) {
+TEST(Daemon, StopsInTimeWhenMainThreadHangs) {
   HangingStart logd;
   ASSERT_TRUE(logd.process().read_until("ready: "));
   logd.process().send_signal(SIGTERM);
@@ -327,10 +328,10 @@ TEST(Daemon, AStopEndsInTimeWhereverTheMainThreadHangs) {
   EXPECT_EQ(ending->exit_code, 0);
 }
 
-TEST(Daemon, SaysWhatItWaitsForWhenItJoins) {
-  // Nobody listens on port 1.
+TEST(Daemon, LogsWhyJoinIsWaiting) {
+  // Port 1 has no listener.
   for (const auto& [member, reason] :
-       {std::pair("nosuchhost.invalid:7400", "the name cannot be resolved"),
+       {std::pair("nosuchhost.invalid:7400", "cannot resolve the host name"),
         std::pair("127.0.0.1:1", "127.0.0.1:1: Connection refused")}) {
     const TemporaryDirectory here;
     std::vector<std::string> command = with_stderr("&1");
@@ -341,7 +342,7 @@ TEST(Daemon, SaysWhatItWaitsForWhenItJoins) {
   }
 }
 
-TEST(Daemon, SaysWhereHttpIsServed) {
+TEST(Daemon, LogsHttpAddress) {
   for (const auto& [http, said] :
        {std::pair("auto", "HTTP is off"), std::pair("127.0.0.1:0", "HTTP on 127.0.0.1:")}) {
     const TemporaryDirectory here;
@@ -360,12 +361,12 @@ TEST(Daemon, DoesNotJoinItself) {
   EXPECT_THAT(result.err, HasSubstr("--join names this node itself (a:7400)"));
 }
 
-TEST(Daemon, ASecondSignalEndsItAtOnce) {
+TEST(Daemon, ExitsImmediatelyOnSecondSignal) {
   HangingStart logd;
   ASSERT_TRUE(logd.process().read_until("ready: "));
   const auto first = std::chrono::steady_clock::now();
   logd.process().send_signal(SIGTERM);
-  // What follows at once is the same request.
+  // An immediately following signal counts as the same request.
   logd.process().send_signal(SIGINT);
   const bool at_once = std::chrono::steady_clock::now() - first < std::chrono::milliseconds(100);
   const auto early = logd.process().wait(std::chrono::milliseconds(400));
@@ -377,7 +378,7 @@ TEST(Daemon, ASecondSignalEndsItAtOnce) {
   EXPECT_EQ(ending->exit_code, 0);
 }
 
-// A logd whose log is read line by line, with a configuration file.
+// A logd with a configuration file, whose log the test reads incrementally.
 class ObservedDaemon {
  public:
   explicit ObservedDaemon(const std::string& configuration)
@@ -393,7 +394,7 @@ class ObservedDaemon {
   Node node_;
 };
 
-TEST(Daemon, AConfigurationThatCannotBeReadAgainChangesNothing) {
+TEST(Daemon, FailedReloadKeepsConfiguration) {
   ObservedDaemon logd("[log]\nlevel = \"info\"\n");
   ASSERT_TRUE(logd.node().start());
   const std::string file = logd.file().string();
@@ -417,11 +418,11 @@ TEST(Daemon, AConfigurationThatCannotBeReadAgainChangesNothing) {
   EXPECT_EQ(ending->exit_code, 0);
 }
 
-TEST(Daemon, AConfigurationThatIsADirectoryIsNamed) {
+TEST(Daemon, ReportsConfigPathThatIsDirectory) {
   const TemporaryDirectory here;
-  for (const std::vector<std::string>& verb :
+  for (const std::vector<std::string>& subcommand :
        {std::vector<std::string>{"check-config"}, std::vector<std::string>{}}) {
-    std::vector<std::string> arguments = verb;
+    std::vector<std::string> arguments = subcommand;
     arguments.insert(arguments.end(), {"--config", here.path().string()});
     const auto result = logd(arguments);
     EXPECT_EQ(result.exit_code, kUsage);
@@ -429,7 +430,7 @@ TEST(Daemon, AConfigurationThatIsADirectoryIsNamed) {
   }
 }
 
-TEST(Daemon, TellsAChangeOfItsLogLevelAndThenWhatIsChanged) {
+TEST(Daemon, LogsLevelChangeAndStreamChanges) {
   ObservedDaemon logd("");
   ASSERT_TRUE(logd.node().start());
   EXPECT_EQ(logd.node().logctl({"node", "log-level", "debug"}).exit_code, 0);
@@ -440,7 +441,7 @@ TEST(Daemon, TellsAChangeOfItsLogLevelAndThenWhatIsChanged) {
   EXPECT_TRUE(logd.says(" action=\"delete stream\" name=app outcome=done\n"));
 }
 
-TEST(Daemon, TellsWhereItsDataIsFromTheRoot) {
+TEST(Daemon, LogsAbsolutePathOfDataDirectory) {
   const TemporaryDirectory here;
   Process process(
       {.command = {"/bin/sh", "-c", R"(exec "$0" "$@" 2>&1)", std::string(LIGNUM_BIN_DIR) + "/logd",

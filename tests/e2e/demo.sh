@@ -4,7 +4,7 @@
 set -euo pipefail
 
 bin=$(cd "${1:?}" && pwd)
-# Each program writes so many records twenty times a second.
+# Each program writes this many records, twenty times per second.
 burst=500
 case ${2:-} in
   "") ;;
@@ -17,7 +17,7 @@ esac
 # shellcheck source=tests/support/node.sh
 . "${BASH_SOURCE[0]%/*}/../support/node.sh"
 
-make_room demo
+make_work_dir demo
 logctl() { "$bin/logctl" --endpoints "$(printf '%s,' "${endpoints[@]}")" "$@"; }
 # Shows a command, then runs it.
 show() {
@@ -48,7 +48,7 @@ packages_log() {
     }'
 }
 
-# The log of the build: what was made, and a warning if it took long.
+# The log of the build: each target, with a warning if it took long.
 builds_log() {
   { cat build/*/.ninja_log 2>/dev/null || true; } | LC_ALL=C awk "$quoted"'
     /^[0-9]/ {
@@ -69,7 +69,7 @@ kernel_log() {
     }'
 }
 
-# What stands for which command, by update-alternatives.
+# The log of update-alternatives.
 alternatives_log() {
   { cat /var/log/alternatives.log 2>/dev/null || true; } | LC_ALL=C awk "$quoted"'
     { printf "{\"level\":\"info\",\"message\":%s}\n", quoted($0) }'
@@ -77,10 +77,10 @@ alternatives_log() {
 
 # ---------------------------------------------------------------- the programs that write them
 
-# Writes a log line by line, again from the start when it ends, until $room/stop exists. Numbers the
-# records, and leaves their count in $room/STREAM.written.
+# Writes a log line by line, again from the start when it ends, until $work_dir/stop exists. Numbers the
+# records, and leaves their count in $work_dir/STREAM.written.
 write_log() { # stream
-  awk -v burst="$burst" -v stop="$room/stop" -v written="$room/$1.written" '
+  awk -v burst="$burst" -v stop="$work_dir/stop" -v written="$work_dir/$1.written" '
     { lines[NR] = substr($0, 2) }
     END {
       do {
@@ -91,24 +91,24 @@ write_log() { # stream
         fflush()
       } while (system("sleep 0.05; test -e " stop) != 0)
       print count > written
-    }' "$room/$1.log"
+    }' "$work_dir/$1.log"
 }
 
 # Starts a program that logs to a stream of its own. It begins with one of the servers, and uses the
 # others when that one is down.
 start_program() { # stream, server
-  mkfifo "$room/$1.pipe"
-  write_log "$1" >"$room/$1.pipe" &
+  mkfifo "$work_dir/$1.pipe"
+  write_log "$1" >"$work_dir/$1.pipe" &
   helpers+=($!)
   logctl --quiet streams create "$1" --shards 1
   "$bin/logctl" --endpoints "${endpoints[$2]},$(printf '%s,' "${endpoints[@]}")" append "$1" --json \
-    <"$room/$1.pipe" >"$room/$1.out" 2>&1 &
+    <"$work_dir/$1.pipe" >"$work_dir/$1.out" 2>&1 &
   appends+=($!)
   helpers+=($!)
   say "   \$ $1 | logctl append $1 --json        (through server $2)"
 }
 
-# Prints a port that nobody listens on, below those that the kernel gives to clients.
+# Prints an unused port below the kernel's ephemeral range.
 free_port() {
   local port=$((20000 + RANDOM % 10000))
   while (: <"/dev/tcp/127.0.0.1/$port") 2>/dev/null; do port=$((port + 1)); done
@@ -128,7 +128,7 @@ all_continue() { # milliseconds since 1970
     [ "$(logctl tail -n 1 --format '%T' "$stream" 2>/dev/null)" -gt "$1" ] 2>/dev/null || return 1
   done
 }
-# The longest time in which a stream took no record, from just before a moment on.
+# The longest time without an append in any one stream, starting just before the given time.
 longest_pause() { # milliseconds since 1970
   local stream
   for stream in "${streams[@]}"; do
@@ -143,9 +143,9 @@ busiest() {
 # Compares a stream with what its program wrote: the numbers 1, 2, 3 ...
 check() { # stream
   local written
-  written=$(cat "$room/$1.written")
-  grep -q "^$written records appended to $1$" "$room/$1.out" || {
-    cat "$room/$1.out" >&2
+  written=$(cat "$work_dir/$1.written")
+  grep -q "^$written records appended to $1$" "$work_dir/$1.out" || {
+    cat "$work_dir/$1.out" >&2
     die "$1: not all of its $written records were acknowledged"
   }
   logctl read "$1" -o json | sed -n 's/.*"line":"\([0-9]*\)".*/\1/p' |
@@ -164,8 +164,8 @@ check() { # stream
 # The first three logs that this machine has.
 streams=() appends=()
 for stream in packages builds kernel alternatives; do
-  "${stream}_log" >"$room/$stream.log"
-  if [ -s "$room/$stream.log" ] && [ ${#streams[@]} -lt 3 ]; then streams+=("$stream"); fi
+  "${stream}_log" >"$work_dir/$stream.log"
+  if [ -s "$work_dir/$stream.log" ] && [ ${#streams[@]} -lt 3 ]; then streams+=("$stream"); fi
 done
 [ ${#streams[@]} -gt 0 ] || die "this machine has no log to show"
 
@@ -197,19 +197,19 @@ say "   \$ kill -9 ${processes[victim]}        (server $victim)"
 killed=$(now_ms)
 end_node "$victim" KILL
 wait_until all_continue $((killed + 1000)) || die "the appends do not continue"
-say "   The other two elect a leader, and no program notices: appends pause for" \
+say "   The other two elect a leader and no append fails; appends pause for" \
   "$(longest_pause "$killed") ms"
 killed=$(now_ms)
 start_node "$bin" "$victim" --join "${endpoints[victim % 3 + 1]}"
 wait_until redundant || die "server $victim did not catch up"
-say "   Server $victim is started again, and has caught up after $(seconds_since "$killed") s"
+say "   Server $victim restarts and catches up in $(seconds_since "$killed") s"
 
 say
 victim=$((victim % 3 + 1))
 say "4. Server $victim loses its disk"
 say "   \$ kill -9 ${processes[victim]}; rm -r data-$victim"
 end_node "$victim" KILL
-rm -r "$room/data-$victim"
+rm -r "$work_dir/data-$victim"
 killed=$(now_ms)
 start_node "$bin" "$victim" --join "${endpoints[victim % 3 + 1]}"
 say "   \$ logd --data data-$victim --listen ${endpoints[victim]} --join ${endpoints[victim % 3 + 1]}"
@@ -217,7 +217,7 @@ wait_until redundant || die "server $victim did not get its records back"
 say "   It has copied every record from the others after $(seconds_since "$killed") s"
 
 say
-say "5. Server 4 takes the place of server 1, which is drained and removed"
+say "5. Server 4 replaces server 1, which is drained and removed"
 start_node "$bin" 4 --join "${endpoints[2]}"
 say "   \$ logd --data data-4 --listen ${endpoints[4]} --join ${endpoints[2]}"
 wait_until joined "${endpoints[4]}" || die "server 4 did not join"
@@ -227,10 +227,10 @@ show logctl node remove 1
 
 say
 say "6. The programs end. Is everything there?"
-touch "$room/stop"
+touch "$work_dir/stop"
 for process in "${appends[@]}"; do
   wait "$process" || {
-    cat "$room"/*.out >&2
+    cat "$work_dir"/*.out >&2
     die "an append failed"
   }
 done
@@ -242,10 +242,10 @@ say
 say "7. The servers stop, and their data directories are checked"
 for node in 2 3 4; do end_node "$node" TERM; done
 for node in 2 3 4; do
-  (cd "$room" && show logctl verify "data-$node")
+  (cd "$work_dir" && show logctl verify "data-$node")
 done
 
-total=$(cat "$room"/*.written | awk '{ n += $1 } END { print n }')
+total=$(cat "$work_dir"/*.written | awk '{ n += $1 } END { print n }')
 say
 say "Every acknowledged record is there, once and in order:" \
   "$total in $((took / 1000)) s," \

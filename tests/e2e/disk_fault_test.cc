@@ -1,7 +1,7 @@
-// A disk that is full and a disk that fails, under a real logd: no ack depends on a failed flush,
-// a full disk refuses appends and keeps the rest working, and heals by itself.
+// Tests a real logd on full and failing disks. No acknowledgement may depend on a failed flush. On
+// a full disk, appends are refused, other requests work, and the node recovers without a restart.
 //
-// Each test needs something of the machine (root, strace) and is skipped, with a word, without it.
+// The tests need root or strace, and are skipped otherwise.
 
 #include <fcntl.h>
 #include <fmt/format.h>
@@ -39,7 +39,7 @@ namespace {
 
 using testing::HasSubstr;
 
-// A file system in memory with an end.
+// A tmpfs of limited size.
 class SmallDisk {
  public:
   explicit SmallDisk(std::string_view size) {
@@ -57,7 +57,7 @@ class SmallDisk {
       ::umount2(directory_.path().c_str(), MNT_DETACH);
     }
   }
-  // Why there is none.
+  // The reason why mounting failed, if it did.
   [[nodiscard]] const std::optional<std::string>& refusal() const { return refusal_; }
   [[nodiscard]] const std::filesystem::path& path() const { return directory_.path(); }
 
@@ -66,19 +66,19 @@ class SmallDisk {
   std::optional<std::string> refusal_;
 };
 
-// Takes all that is left of the disk.
+// Uses up all free space on the disk.
 void fill_up(const std::filesystem::path& file) {
   const Handle out(::open(file.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600));
   ASSERT_GE(out.get(), 0);
-  // Ever smaller pieces, down to the last block.
-  for (std::size_t piece = 1 << 20; piece >= 512; piece /= 2) {
-    const std::string zeros(piece, '\0');
-    while (::write(out.get(), zeros.data(), zeros.size()) == static_cast<ssize_t>(piece)) {
+  // Halves the write size until the last block is used.
+  for (std::size_t chunk_size = 1 << 20; chunk_size >= 512; chunk_size /= 2) {
+    const std::string zeros(chunk_size, '\0');
+    while (::write(out.get(), zeros.data(), zeros.size()) == static_cast<ssize_t>(chunk_size)) {
     }
   }
 }
 
-// Another program, which writes 1 KiB again and again, also where there is no room for it.
+// Simulates another program that keeps writing 1 KiB at a time, even when the disk is full.
 class GreedyProgram {
  public:
   explicit GreedyProgram(const std::filesystem::path& file)
@@ -103,7 +103,8 @@ std::unique_ptr<Client> connect(const Node& node) {
   return std::move(*client);
 }
 
-// Appends 64 KiB records until one is refused; how many went in. The error goes to `refused`.
+// Appends 64 KiB records until one is refused. Returns the number appended, and stores the error in
+// `refused`.
 std::uint64_t append_until_refused(Client& client, std::optional<Error>& refused) {
   constexpr std::uint64_t kRecordsMax = 10'000;
   const std::vector<std::byte> value(65536, std::byte{'x'});
@@ -116,7 +117,7 @@ std::uint64_t append_until_refused(Client& client, std::optional<Error>& refused
   return kRecordsMax;
 }
 
-TEST(Disk, AFullOneRefusesAppendsServesTheRestAndHeals) {
+TEST(Disk, FullDiskRefusesAppendsServesReadsAndRecovers) {
   const SmallDisk disk("96m");
   if (disk.refusal()) {
     GTEST_SKIP() << "mounting a small disk needs root: " << *disk.refusal();
@@ -131,31 +132,31 @@ TEST(Disk, AFullOneRefusesAppendsServesTheRestAndHeals) {
   ASSERT_NO_FATAL_FAILURE(fill_up(disk.path() / "filler"));
   std::optional<Error> refused;
   const std::uint64_t accepted = append_until_refused(*client, refused);
-  ASSERT_TRUE(refused.has_value()) << "a full disk refuses nothing";
+  ASSERT_TRUE(refused.has_value()) << "no append was refused on a full disk";
   EXPECT_EQ(refused->code(), Errc::kNoSpace) << refused->describe();
 
-  // Reads, descriptions and trims go on.
+  // Reads and trims still work.
   const auto reading = node.logctl({"read", "-o", "cat", "app"});
   EXPECT_EQ(reading.exit_code, 0) << reading.err;
   EXPECT_THAT(reading.out, HasSubstr("before\n"));
   const auto trimmed = client->trim("app", ShardNumber(0), Offset(accepted / 2));
   EXPECT_TRUE(trimmed) << trimmed.error().describe();
 
-  // With room again the next append goes through, without a restart.
+  // Once space is available, the next append succeeds without a restart.
   std::filesystem::remove(disk.path() / "filler");
   auto patient = Client::connect({.endpoints = {node.endpoint()}, .append_deadline = kPatience});
   ASSERT_TRUE(patient) << patient.error().describe();
   const auto after = (*patient)->append_wait("app", {.value = to_bytes("after")});
   EXPECT_TRUE(after) << after.error().describe();
-  fmt::print("full disk: {} records of 64 KiB went in, then: {}; it healed by itself\n", accepted,
-             refused->describe());
+  fmt::print("full disk: {} records of 64 KiB appended, then: {}; recovered without a restart\n",
+             accepted, refused->describe());
 
   node.kill();
   ASSERT_TRUE(node.start()) << node.errors();
   EXPECT_THAT(node.logctl({"read", "-o", "cat", "app"}).out, HasSubstr("after\n"));
 }
 
-TEST(Disk, AKilledNodeStartsOnAFullOneAndATrimMakesRoomEveryTime) {
+TEST(Disk, RestartsOnFullDiskAndTrimFreesSpaceRepeatedly) {
   constexpr std::uintmax_t kTrimmedBytesBack = std::uintmax_t{64} << 20;
   const SmallDisk disk("160m");
   if (disk.refusal()) {
@@ -185,7 +186,7 @@ TEST(Disk, AKilledNodeStartsOnAFullOneAndATrimMakesRoomEveryTime) {
       EXPECT_EQ(reading.exit_code, 0) << reading.err;
       EXPECT_THAT(reading.out, HasSubstr("xxxx"));
     }
-    // It may have been quick enough to take what the trim gave back.
+    // The other program may have taken the space that the trim freed.
     std::filesystem::remove(disk.path() / "other");
     // The node recovers without a restart, while the disk is still as full as it was.
     auto patient = Client::connect({.endpoints = {node.endpoint()}, .append_deadline = kPatience});
@@ -194,10 +195,10 @@ TEST(Disk, AKilledNodeStartsOnAFullOneAndATrimMakesRoomEveryTime) {
     ASSERT_TRUE(after) << after.error().describe() << node.errors();
     ++end;
     std::filesystem::remove(disk.path() / "filler");
-    // What was trimmed comes back by itself.
+    // The space of the trimmed records is reclaimed automatically.
     const auto deadline = std::chrono::steady_clock::now() + kPatience;
     while (std::filesystem::space(disk.path()).available < kTrimmedBytesBack) {
-      ASSERT_LT(std::chrono::steady_clock::now(), deadline) << "no room came back";
+      ASSERT_LT(std::chrono::steady_clock::now(), deadline) << "no space was reclaimed";
       ASSERT_EQ(node.logctl({"streams", "ls"}).exit_code, 0);
     }
     fmt::print("round {}: {} records so far; started in {} ms without a free byte\n", round, end,
@@ -205,20 +206,21 @@ TEST(Disk, AKilledNodeStartsOnAFullOneAndATrimMakesRoomEveryTime) {
   }
 }
 
-// Runs logd so that its n-th call of `call` fails with EIO; appends until logd stops; checks that
-// every acked record is there after a restart on a sound disk. `acked` counts them.
+// Runs logd with its n-th and later calls of `call` failing with EIO, and appends until logd stops.
+// Then checks that every acknowledged record is present after a restart on a healthy disk, and adds
+// their number to `acked`.
 void expect_no_ack_depends_on_a_failed(std::string_view call, int nth, std::uint64_t& acked) {
   SCOPED_TRACE(fmt::format("{} number {}", call, nth));
   const TemporaryDirectory data;
   AppendHistory append_history(1);
   {
-    // -D: logd itself is the child, so that it is what is waited for and killed.
+    // With -D, logd is the direct child, so waiting and killing apply to logd rather than strace.
     Node node({.data = data.path() / "data",
                .under = {"/usr/bin/strace", "-D", "-f", "-qq", "-o", "/dev/null", "-e",
                          fmt::format("trace={}", call), "-e",
                          fmt::format("inject={}:error=EIO:when={}+", call, nth)}});
     if (!node.start()) {
-      return;  // it failed before it served anybody
+      return;  // logd failed during startup.
     }
     const auto client = connect(node);
     if (client == nullptr || !client->create_stream("app", {.shards = 1})) {
@@ -234,7 +236,7 @@ void expect_no_ack_depends_on_a_failed(std::string_view call, int nth, std::uint
       }
     }
     const auto ending = node.process().wait();
-    ASSERT_TRUE(ending.has_value()) << "logd goes on although its disk fails";
+    ASSERT_TRUE(ending.has_value()) << "logd kept running on a failing disk";
     EXPECT_NE(ending->exit_code, 0);
     EXPECT_THAT(node.errors(), HasSubstr("docs/operating/disk-failure.md"));
   }
@@ -262,7 +264,7 @@ void expect_no_ack_depends_on_a_failed(std::string_view call, int nth, std::uint
              audit.counts().lost);
 }
 
-TEST(Disk, AFailedFlushIsFatalAndNothingAckedIsLost) {
+TEST(Disk, FailedFlushIsFatalAndLosesNoAckedRecord) {
   if (::access("/usr/bin/strace", X_OK) != 0) {
     GTEST_SKIP() << "strace is not installed";
   }
@@ -275,7 +277,7 @@ TEST(Disk, AFailedFlushIsFatalAndNothingAckedIsLost) {
     ASSERT_NO_FATAL_FAILURE(expect_no_ack_depends_on_a_failed("fdatasync", nth, acked));
   }
   ASSERT_NO_FATAL_FAILURE(expect_no_ack_depends_on_a_failed("pwrite64", 150, acked));
-  EXPECT_GT(acked, 0U) << "every disk failed before anything was promised";
+  EXPECT_GT(acked, 0U) << "every run failed before the first acknowledgement";
 }
 
 }  // namespace

@@ -1,5 +1,5 @@
-// What the documents say about the programs is true: every flag has its place in the manual, every
-// command that a document shows exists.
+// Checks the documentation against the programs: every flag is in the manual, and every command
+// that a document shows exists.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -33,7 +33,7 @@ std::string help(std::vector<std::string> command) {
   return run({.command = std::move(command)}).out;
 }
 
-// Every --flag in a help text.
+// Returns every --flag in a help text.
 std::set<std::string> flags_in(std::string_view text) {
   std::set<std::string> flags;
   for (std::size_t at = text.find("--"); at != std::string_view::npos; at = text.find("--", at)) {
@@ -50,7 +50,7 @@ std::set<std::string> flags_in(std::string_view text) {
   return flags;
 }
 
-TEST(DocsTest, OfLogdNamesEveryFlag) {
+TEST(DocsTest, LogdManualListsEveryFlag) {
   const std::string manual = document("docs/man/logd.8.scd");
   const auto flags = flags_in(help({"logd"}));
   EXPECT_GT(flags.size(), 10);
@@ -69,18 +69,18 @@ std::string options_in(const std::string& text) {
   return options;
 }
 
-// The verbs that a help text lists.
+// Returns the commands that a help text lists.
 std::vector<std::string> commands_in(const std::string& text) {
   std::istringstream lines(text);
-  std::vector<std::string> verbs;
+  std::vector<std::string> subcommands;
   std::string line;
   while (std::getline(lines, line) && line != "Subcommands:") {
   }
   while (std::getline(lines, line) && !line.empty()) {
     std::istringstream words(line);
-    words >> verbs.emplace_back();
+    words >> subcommands.emplace_back();
   }
-  return verbs;
+  return subcommands;
 }
 
 // The synopsis has a line such as "*logctl* *node* *drain*|*undrain* _NODE_".
@@ -104,23 +104,23 @@ int expect_described(const std::string& manual, const std::vector<std::string>& 
   for (const std::string& flag : flags_in(options_in(text))) {
     EXPECT_TRUE(manual.contains(flag)) << command.back() << " " << flag;
   }
-  const std::vector<std::string> verbs = commands_in(text);
-  if (verbs.empty()) expect_synopsis(manual, command);
+  const std::vector<std::string> subcommands = commands_in(text);
+  if (subcommands.empty()) expect_synopsis(manual, command);
   int count = 1;
-  for (const std::string& verb : verbs) {
+  for (const std::string& subcommand : subcommands) {
     std::vector<std::string> longer = command;
-    longer.push_back(verb);
+    longer.push_back(subcommand);
     count += expect_described(manual, longer);
   }
   return count;
 }
 
-TEST(DocsTest, OfLogctlNamesEveryVerbAndItsFlags) {
+TEST(DocsTest, LogctlManualListsEveryCommandAndFlag) {
   EXPECT_GT(expect_described(document("docs/man/logctl.1.scd"), {"logctl"}), 30);
 }
 
-// `./dev package` stops at an error in a page.
-TEST(DocsTest, ScdocUnderstandsThePages) {
+// An error in a page would fail `./dev package`.
+TEST(DocsTest, ScdocAcceptsManualPages) {
   if (run({.command = {"/bin/sh", "-c", "command -v scdoc"}}).exit_code != 0) {
     GTEST_SKIP() << "scdoc is not installed";
   }
@@ -131,7 +131,7 @@ TEST(DocsTest, ScdocUnderstandsThePages) {
   }
 }
 
-// "logctl streams create app" as words, from the start of a shown command to its end.
+// Splits a command line at whitespace.
 std::vector<std::string> words_of(std::string_view command) {
   std::istringstream in{std::string(command)};
   std::vector<std::string> words;
@@ -141,7 +141,7 @@ std::vector<std::string> words_of(std::string_view command) {
   return words;
 }
 
-// The verbs of a command line: what leads it before the first flag or argument.
+// Returns true if the command at the start of `words` exists. Flags and arguments are ignored.
 bool exists(const std::vector<std::string>& words) {
   std::vector<std::string> command = {"logctl"};
   if (words.empty()) {
@@ -156,7 +156,7 @@ bool exists(const std::vector<std::string>& words) {
   return run({.command = command}).exit_code == 0;
 }
 
-TEST(DocsTest, CommandsThatDocumentsShowExist) {
+TEST(DocsTest, DocumentedCommandsExist) {
   for (const char* name : {"README.md", "docs/HACKING.md", "docs/operating/running.md",
                            "docs/operating/disk-failure.md"}) {
     const std::string text = document(name);
@@ -171,8 +171,8 @@ TEST(DocsTest, CommandsThatDocumentsShowExist) {
   }
 }
 
-// A test builds and runs them (tests/net/client/install_test.cmake).
-TEST(DocsTest, OfTheLoggerShowsThePrograms) {
+// tests/net/client/install_test.cmake builds and runs these examples.
+TEST(DocsTest, LoggerPageContainsTestedExamples) {
   const std::string manual = document("docs/logger.md");
   EXPECT_THAT(manual, HasSubstr(document("tests/net/client/consumer/logging.cc")));
   EXPECT_THAT(manual, HasSubstr(document("tests/net/client/consumer/spdlog_logging.cc")));

@@ -1,5 +1,5 @@
-// Three real nodes: one grows to three under load, and whoever dies, nothing acknowledged is lost,
-// doubled or out of order, and the others go on.
+// Tests growth and failover of real clusters under load. If any node dies, the others keep serving,
+// and no acknowledged record is lost, duplicated or reordered.
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -34,7 +34,7 @@ using std::chrono::steady_clock;
 
 constexpr std::uint32_t kWriters = 4;
 
-// The most entries that a node lacks.
+// Returns the largest lag of any node, in entries.
 unsigned long most_behind(const std::string& status) {
   constexpr std::string_view kNeedle = "\"behind\":";
   unsigned long most = 0;
@@ -47,7 +47,7 @@ unsigned long most_behind(const std::string& status) {
 
 class Cluster {
  public:
-  // One node that begins a cluster, and two that join it.
+  // Starts one node that creates a cluster, and two that join it.
   [[nodiscard]] bool start() { return start_first() && start_others(); }
   [[nodiscard]] bool start_first() { return nodes_[0]->start(); }
   [[nodiscard]] bool start_others() {
@@ -68,7 +68,7 @@ class Cluster {
     return all;
   }
 
-  // Waits until `logctl cluster status` says that one node may be lost, and no node lacks much.
+  // Waits until `logctl cluster status` reports that one node may be lost, and no node lags far.
   [[nodiscard]] bool wait_until_redundant() {
     const auto end = steady_clock::now() + kPatience;
     while (steady_clock::now() < end) {
@@ -80,7 +80,7 @@ class Cluster {
     return false;
   }
 
-  // Which node leads the most groups.
+  // Returns the node that leads the most groups.
   [[nodiscard]] std::size_t busiest() {
     const std::string status = node(0).logctl({"cluster", "status", "-o", "json"}).out;
     std::array<std::size_t, 3> led{};
@@ -98,7 +98,7 @@ class Cluster {
   std::array<std::unique_ptr<Node>, 3> nodes_ = {std::make_unique<Node>(), nullptr, nullptr};
 };
 
-// Every record as `node` has it, from the beginning to the present end.
+// Checks all records, read through `node`, against `append_history`.
 void audit(const Node& node, const std::string& stream, const AppendHistory& append_history) {
   SCOPED_TRACE(node.endpoint());
   auto client = Client::connect({.endpoints = {node.endpoint()}, .name = "audit"});
@@ -121,8 +121,8 @@ void audit(const Node& node, const std::string& stream, const AppendHistory& app
       << audit.complaints();
 }
 
-// A cluster of three, and clients that append to a stream of it. Each of them is given one node
-// only, and learns of the others when it connects.
+// A three-node cluster with clients that append to one stream. Each client is given one node and
+// discovers the others when it connects.
 class UnderLoad {
  public:
   explicit UnderLoad(Cluster& cluster) : cluster_(cluster) {}
@@ -141,11 +141,11 @@ class UnderLoad {
     ASSERT_TRUE(cluster_.wait_until_redundant()) << cluster_.errors();
   }
 
-  // Waits until each shard has acknowledged records that were appended after this call, and notes
+  // Waits until each shard has acknowledged records that were appended after this call, and records
   // how long that took.
   void measure_pause() {
     const auto begun = steady_clock::now();
-    // More than was on its way.
+    // More acknowledgements than there were appends in flight.
     ASSERT_TRUE(append_history_.wait_for_acks_on_all_shards(kWriters * kPendingMax + 1, kPatience))
         << cluster_.errors();
     pauses_.push_back(std::chrono::duration_cast<milliseconds>(steady_clock::now() - begun));
@@ -154,7 +154,7 @@ class UnderLoad {
     ASSERT_TRUE(append_history_.wait_for_acks(500, kPatience)) << cluster_.errors();
   }
 
-  // Ends the load, prints the pauses, and compares what each node has with what was acknowledged.
+  // Stops the load, prints the pauses, and checks each node against the acknowledged appends.
   void finish(std::string_view what) {
     load_->stop();
     const AppendHistory::Totals totals = append_history_.totals();
@@ -192,7 +192,7 @@ TEST(Failover, OneNodeGrowsToThreeUnderLoad) {
   for (std::size_t i = 0; i < 3; ++i) audit(cluster.node(i), "app", append_history);
 }
 
-TEST(Failover, GroupsServeOnceTheyAreAdded) {
+TEST(Failover, AddedGroupsAreHealthyImmediately) {
   Cluster cluster;
   ASSERT_TRUE(cluster.start()) << cluster.errors();
   ASSERT_TRUE(cluster.wait_until_redundant()) << cluster.errors();
@@ -203,7 +203,7 @@ TEST(Failover, GroupsServeOnceTheyAreAdded) {
   EXPECT_TRUE(status.out.starts_with("3 nodes: can lose 1 of them\n")) << status.out;
 }
 
-TEST(Failover, WhoJoinsWaitsForANodeThatStartsLater) {
+TEST(Failover, JoinWaitsForNodeThatStartsLater) {
   Node founder;
   ASSERT_TRUE(founder.start()) << founder.errors();
   ASSERT_TRUE(founder.terminate());
@@ -231,7 +231,7 @@ TEST(Failover, KilledLeadersLoseNothing) {
   work.finish("leader killed");
 }
 
-TEST(Failover, AStoppedLeaderIsReplaced) {
+TEST(Failover, StoppedLeaderIsReplaced) {
   const int rounds = full_stress() ? 10 : 1;
   Cluster cluster;
   UnderLoad work(cluster);
@@ -248,7 +248,7 @@ TEST(Failover, AStoppedLeaderIsReplaced) {
   work.finish("leader stopped");
 }
 
-TEST(Failover, ARollingRestartLosesNothing) {
+TEST(Failover, RollingRestartLosesNothing) {
   Cluster cluster;
   UnderLoad work(cluster);
   ASSERT_NO_FATAL_FAILURE(work.start());
@@ -263,14 +263,15 @@ TEST(Failover, ARollingRestartLosesNothing) {
   work.finish("node restarted");
 }
 
-// Before anything was written but the logs, whose newest entries name the members.
-TEST(Failover, AYoungClusterOutlivesTheEndOfAllItsNodes) {
+// Only the logs have been written so far, so the membership is known only from their latest
+// entries.
+TEST(Failover, NewClusterSurvivesKillOfAllNodes) {
   Cluster cluster;
   ASSERT_TRUE(cluster.start()) << cluster.errors();
   ASSERT_TRUE(cluster.wait_until_redundant()) << cluster.errors();
   ASSERT_EQ(cluster.node(0).logctl({"append", "app", "--create"}, "one\n").exit_code, 0);
   for (std::size_t i = 0; i < 3; ++i) cluster.node(i).kill();
-  // Each of them waits for the others.
+  // Each node waits for the others, so they start concurrently.
   std::vector<std::future<bool>> started;
   for (std::size_t i = 0; i < 3; ++i) {
     started.push_back(std::async(std::launch::async, [&, i] { return cluster.node(i).start(); }));
@@ -281,7 +282,7 @@ TEST(Failover, AYoungClusterOutlivesTheEndOfAllItsNodes) {
   EXPECT_EQ(cluster.node(2).logctl({"read", "app", "-o", "cat"}).out, "one\ntwo\n");
 }
 
-TEST(Failover, ANodeWithoutItsDiskTakesItsPlaceAgain) {
+TEST(Failover, NodeRejoinsAfterDiskLoss) {
   Cluster cluster;
   ASSERT_TRUE(cluster.start()) << cluster.errors();
   Node& founder = cluster.node(0);
@@ -291,7 +292,7 @@ TEST(Failover, ANodeWithoutItsDiskTakesItsPlaceAgain) {
   lost.kill();
   std::filesystem::remove_all(lost.data());
   ASSERT_TRUE(lost.start()) << lost.errors();
-  // Redundant again, which takes the two that hold the records and the new one.
+  // Redundancy requires the two intact nodes and the rebuilt one.
   ASSERT_TRUE(cluster.wait_until_redundant()) << cluster.errors();
   founder.kill();
   const RunResult read = lost.logctl({"read", "app", "-o", "cat"});
@@ -299,11 +300,11 @@ TEST(Failover, ANodeWithoutItsDiskTakesItsPlaceAgain) {
   EXPECT_EQ(lost.logctl({"append", "app"}, "three\n").exit_code, 0);
 }
 
-TEST(Failover, ANodeThatHasLostItsClusterTakesNoRecordsForItself) {
+TEST(Failover, WipedFounderExitsInsteadOfFormingNewCluster) {
   Cluster cluster;
   ASSERT_TRUE(cluster.start()) << cluster.errors();
   ASSERT_TRUE(cluster.wait_until_redundant()) << cluster.errors();
-  // It began the cluster, so it is started without --join.
+  // The founder created the cluster, so it starts without --join.
   Node& founder = cluster.node(0);
   founder.kill();
   std::filesystem::remove_all(founder.data());
@@ -314,8 +315,8 @@ TEST(Failover, ANodeThatHasLostItsClusterTakesNoRecordsForItself) {
   EXPECT_TRUE(founder.errors().contains("start it with --join")) << founder.errors();
 }
 
-// The entries that name the members who joined are lost with the logs.
-TEST(Failover, AFounderThatLosesItsYoungLogsGetsThemBack) {
+// The entries that added the other members are lost with the logs.
+TEST(Failover, FounderRepairsLogsLostBeforeFirstSnapshot) {
   Cluster cluster;
   ASSERT_TRUE(cluster.start()) << cluster.errors();
   ASSERT_TRUE(cluster.wait_until_redundant()) << cluster.errors();
@@ -335,10 +336,10 @@ TEST(Failover, AFounderThatLosesItsYoungLogsGetsThemBack) {
   EXPECT_EQ(verified.exit_code, 0) << verified.out << verified.err << cluster.errors();
 }
 
-// It answers no client before its catalogue is whole, but it has to hear the other nodes. Young: no
-// image of the catalogue names the members yet. What the founder was started with names none
-// either.
-TEST(Failover, ANodeThatLosesItsYoungCatalogueGetsItBack) {
+// The node serves no client until its cluster metadata is intact, but must accept connections from
+// the other nodes. No snapshot file of the metadata lists the members yet, and neither do the
+// founder's flags.
+TEST(Failover, NodeRepairsMetadataLostBeforeFirstSnapshot) {
   Cluster cluster;
   ASSERT_TRUE(cluster.start()) << cluster.errors();
   ASSERT_TRUE(cluster.wait_until_redundant()) << cluster.errors();
@@ -353,8 +354,8 @@ TEST(Failover, ANodeThatLosesItsYoungCatalogueGetsItBack) {
   }
 }
 
-// With more nodes than replicas each node lacks some groups, also the one that leads the catalogue.
-TEST(Failover, StreamsAreMadeAndChangedInAClusterOfFive) {
+// With more nodes than replicas, every node lacks some groups, including the metadata leader.
+TEST(Failover, ManagesStreamsInFiveNodeCluster) {
   Node founder;
   ASSERT_TRUE(founder.start());
   ASSERT_EQ(founder.logctl({"streams", "create", "first", "--shards", "8"}).exit_code, 0);
@@ -373,12 +374,12 @@ TEST(Failover, StreamsAreMadeAndChangedInAClusterOfFive) {
     for (std::size_t at = 0; (at = stat.find("\"group\":", at)) != std::string::npos; ++at) ++count;
     return count;
   };
-  // The founder began with all of them.
+  // The founder starts with all groups.
   const std::size_t all = groups();
   ASSERT_GT(all, 1U);
   const auto end = steady_clock::now() + kPatience;
   while (groups() + 2 > all) ASSERT_LT(steady_clock::now(), end) << founder.errors();
-  // A counter does not fall when a group moves away.
+  // Counters do not decrease when a group moves to another node.
   const std::string stat = founder.logctl({"stat", "-o", "json"}).out;
   EXPECT_TRUE(stat.contains("\"appended_records\":800,")) << stat;
   for (int i = 0; i < 5; ++i) {
@@ -393,7 +394,7 @@ TEST(Failover, StreamsAreMadeAndChangedInAClusterOfFive) {
   }
 }
 
-TEST(Failover, VerifyComparesTheReplicasOfAllNodes) {
+TEST(Failover, VerifyComparesReplicasOfAllNodes) {
   Cluster cluster;
   ASSERT_TRUE(cluster.start()) << cluster.errors();
   ASSERT_TRUE(cluster.wait_until_redundant()) << cluster.errors();
@@ -414,11 +415,11 @@ TEST(Failover, VerifyComparesTheReplicasOfAllNodes) {
   cluster.node(2).kill();
   const RunResult partial = cluster.node(0).logctl({"verify", "--cluster"});
   EXPECT_EQ(partial.exit_code, 5) << partial.out << partial.err;
-  EXPECT_TRUE(partial.out.contains("node 3 does not answer")) << partial.out;
+  EXPECT_TRUE(partial.out.contains("node 3 does not respond")) << partial.out;
   EXPECT_TRUE(partial.err.contains("2 nodes agree on 4 shards")) << partial.err;
 }
 
-TEST(Failover, AnOldCopyOfANodeIsRefused) {
+TEST(Failover, RejectsStaleCopyOfDataDirectory) {
   Cluster cluster;
   ASSERT_TRUE(cluster.start()) << cluster.errors();
   ASSERT_TRUE(cluster.wait_until_redundant()) << cluster.errors();
@@ -432,7 +433,7 @@ TEST(Failover, AnOldCopyOfANodeIsRefused) {
   ASSERT_TRUE(node.terminate());
   std::filesystem::remove_all(node.data());
   std::filesystem::copy(copy, node.data(), std::filesystem::copy_options::recursive);
-  // It may serve for a moment, until it hears of another node.
+  // The node may serve briefly, until it contacts another node.
   static_cast<void>(node.start());
   const auto ending = node.process().wait(kPatience);
   ASSERT_TRUE(ending) << node.errors();

@@ -1,5 +1,5 @@
-// logctl follow --journal: whatever happens to the journal and the agent, every entry is in the log
-// once, with all that it says.
+// Tests `logctl follow --journal`. Across journal rotations and agent failures, every entry must be
+// appended exactly once, with all its content.
 
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -31,8 +31,8 @@ using testing::HasSubstr;
 
 constexpr const char* kWriter = "/lib/systemd/systemd-journal-remote";
 
-// Runs journald beside that of the machine, and the agent with its positions in $1. Nobody else
-// sees its files, and no process outlives it.
+// Runs a private journald, and the agent $1 with its state file $2. The namespaces hide its files
+// from the host and ensure that no process outlives the script.
 constexpr const char* kJournald = R"sh(
 set -e
 [ -s /etc/machine-id ] && mount -t tmpfs tmpfs /run && mount -t tmpfs tmpfs /var/log || exit 77
@@ -64,7 +64,7 @@ write 3001 4000
 await 4000
 )sh";
 
-// A field whose value may have any bytes, in the export format of journals.
+// Encodes a field with a binary value in the journal export format.
 std::string bytes_field(std::string_view name, std::string_view value) {
   std::string text = std::string(name) + "\n";
   for (std::size_t i = 0; i < sizeof(std::uint64_t); ++i) {
@@ -84,7 +84,8 @@ class Journal : public testing::Test {
     ASSERT_EQ(node_.logctl({"streams", "create", "app", "--shards", "1"}).exit_code, 0);
   }
 
-  // An entry in the export format, a microsecond after the last one. `fields` ends with a newline.
+  // Returns an entry in the export format, one microsecond after the previous one. `fields` must
+  // end with a newline.
   std::string entry(std::string_view fields) {
     return fmt::format(
         "__REALTIME_TIMESTAMP={}\n__MONOTONIC_TIMESTAMP=5\n"
@@ -98,7 +99,7 @@ class Journal : public testing::Test {
         run({.command = {kWriter, "--output=" + (directory_ / name).string(), "-"}}, entries);
     ASSERT_EQ(result.exit_code, 0) << result.err;
   }
-  // The names that journald gives.
+  // Renames the active file as journald does.
   void rotate(int number) const {
     fs::rename(directory_ / "system.journal",
                directory_ / fmt::format("system@{:04}.journal", number));
@@ -125,7 +126,7 @@ class Journal : public testing::Test {
   std::int64_t time_us_ = 1'700'000'000'000'000;
 };
 
-TEST_F(Journal, RotationsAndRestartsLoseAndRepeatNothing) {
+TEST_F(Journal, DeliversExactlyOnceAcrossRotationsAndRestarts) {
   write("system.journal", message("one") + message("two"));
   EXPECT_EQ(follow().exit_code, 0);
   EXPECT_EQ(records(), "one\ntwo\n");
@@ -141,7 +142,7 @@ TEST_F(Journal, RotationsAndRestartsLoseAndRepeatNothing) {
 }
 
 // Entries of another host arrive late, and a clock may be set back.
-TEST_F(Journal, OlderEntriesThatComeLaterAreRead) {
+TEST_F(Journal, ReadsLateEntriesWithOlderTimestamps) {
   const std::string late = message("late");
   write("remote-web1.journal", message("one"));
   EXPECT_EQ(follow().exit_code, 0);
@@ -151,7 +152,7 @@ TEST_F(Journal, OlderEntriesThatComeLaterAreRead) {
   EXPECT_EQ(records(), "one\nlate\nlate\n");
 }
 
-TEST_F(Journal, KillsLoseAndRepeatNothing) {
+TEST_F(Journal, DeliversExactlyOnceAcrossKills) {
   constexpr int kRounds = 12;
   std::multiset<std::string> expected;
   const auto write_some = [&](const std::string& name) {
@@ -159,7 +160,8 @@ TEST_F(Journal, KillsLoseAndRepeatNothing) {
     for (int i = 0; i < 300; ++i) {
       const std::string text = std::to_string(expected.size());
       expected.insert(text);
-      // As lines of a service, which wait for the next one.
+      // The entries are lines from a service's stdout, which the agent holds back for multiline
+      // joining.
       entries += entry(fmt::format("MESSAGE={}\n_TRANSPORT=stdout\n_PID=7\n", text));
     }
     write(name, entries);
@@ -172,11 +174,11 @@ TEST_F(Journal, KillsLoseAndRepeatNothing) {
     write_some("system.journal");
     write_some("user-1000.journal");
     write_some("system.journal");
-    // Sometimes nothing is read yet, sometimes all of it, mostly a part.
+    // The delay varies, so that the agent has read none, some or all of the input.
     static_cast<void>(running.wait(std::chrono::milliseconds(round * 15)));
     const bool outage = round % 3 == 2;
     if (outage) {
-      // Entries are read that are not in the log. A new file makes the agent store its positions.
+      // The agent reads entries that it cannot append. A new file makes it store its positions.
       node_.kill();
       write_some("system.journal");
       static_cast<void>(running.wait(std::chrono::milliseconds(300)));
@@ -196,12 +198,12 @@ TEST_F(Journal, KillsLoseAndRepeatNothing) {
     found.insert(text.substr(at, end - at));
     at = end + 1;
   }
-  // EXPECT_EQ would print all of it.
+  // EXPECT_EQ would print all records.
   EXPECT_TRUE(found == expected) << found.size() << " records of " << expected.size();
 }
 
 // journald renames its files, and copies all entries once it may write to /var/log/journal.
-TEST_F(Journal, TheFilesOfARunningJournaldAreReadOnce) {
+TEST_F(Journal, ReadsRunningJournaldExactlyOnce) {
   if (::geteuid() != 0) GTEST_SKIP() << "only root can run a journald of its own";
   const auto result =
       run({.command = {"/usr/bin/timeout", "50", "unshare", "--mount", "--pid", "--fork",
@@ -214,7 +216,7 @@ TEST_F(Journal, TheFilesOfARunningJournaldAreReadOnce) {
   ASSERT_EQ(result.exit_code, 0) << result.err;
   std::string expected;
   for (int i = 1; i <= 4000; ++i) expected += std::to_string(i) + "\n";
-  // EXPECT_EQ would print all of it.
+  // EXPECT_EQ would print all records.
   EXPECT_TRUE(node_.logctl({"read", "app", "syslog_identifier=test", "-o", "cat"}).out == expected);
 }
 
@@ -229,7 +231,7 @@ TEST_F(Journal, RecordsHaveLevelTimeUnitAndHost) {
             entry("MESSAGE=ERROR no route\nPRIORITY=7\n_TRANSPORT=journal\n"));
   EXPECT_EQ(follow().exit_code, 0);
   const std::string out = node_.logctl({"read", "app", "--format", "%E %l %s %h\\n"}).out;
-  // Fields that are the same in every entry are left out.
+  // Fields that are the same in every entry are omitted.
   EXPECT_THAT(out, HasSubstr("1700000000000 warn Failed password host=web1,unit=ssh.service,"
                              "syslog_identifier=sshd,pid=17,request_id=r7,host_=fake,file_pos"));
   EXPECT_THAT(out, HasSubstr("notice Main process exited host=web1,unit=ssh.service,"));
@@ -239,8 +241,8 @@ TEST_F(Journal, RecordsHaveLevelTimeUnitAndHost) {
   EXPECT_THAT(node_.logctl({"read", "app", "-o", "logfmt"}).out, HasSubstr("machine_id=0123"));
 }
 
-// journald makes an entry of each line.
-TEST_F(Journal, AStackTraceIsOneRecord) {
+// journald stores each line as a separate entry.
+TEST_F(Journal, JoinsStackTraceIntoOneRecord) {
   const auto line = [&](std::string_view text, int pid) {
     return entry(fmt::format("MESSAGE={}\n_TRANSPORT=stdout\n_STREAM_ID=a1\n_PID={}\nPRIORITY=6\n",
                              text, pid));
@@ -258,7 +260,7 @@ TEST_F(Journal, AStackTraceIsOneRecord) {
   EXPECT_EQ(node_.logctl({"count", "app"}).out, "11\n");
 }
 
-TEST_F(Journal, OddEntriesAreStoredWhole) {
+TEST_F(Journal, StoresUnusualEntriesCompletely) {
   const std::string large(3U << 20U, 'x');
   write("system.journal",
         entry(bytes_field("MESSAGE", "two\nlines")) + entry(bytes_field("MESSAGE", "caf\xe9")) +
@@ -267,7 +269,7 @@ TEST_F(Journal, OddEntriesAreStoredWhole) {
   EXPECT_EQ(follow().exit_code, 0);
   std::string text = records();
   EXPECT_TRUE(text.starts_with("two\nlines\ncaf\xe9\nREQUEST_ID=r7\nRESULT=done\nxxx"));
-  // Both large values are there, in parts.
+  // Both large values are stored, split into parts.
   EXPECT_EQ(std::ranges::count(text, 'x'), std::ssize(large) * 2);
   EXPECT_THAT(text, HasSubstr("\ndump\nDUMP=xxx"));
   const std::string marks = node_.logctl({"read", "app", "--format", "%h\\n"}).out;
@@ -275,7 +277,7 @@ TEST_F(Journal, OddEntriesAreStoredWhole) {
                            HasSubstr("are too many"), HasSubstr("partial_last=true")));
 }
 
-TEST_F(Journal, OnlyTheNamedUnitsAreRead) {
+TEST_F(Journal, ReadsOnlySelectedUnits) {
   const auto of_unit = [&](std::string_view text, std::string_view unit) {
     return entry(fmt::format("MESSAGE={}\n_SYSTEMD_UNIT={}\n", text, unit));
   };
@@ -285,7 +287,7 @@ TEST_F(Journal, OnlyTheNamedUnitsAreRead) {
   EXPECT_EQ(records(), "one\nthree\n");
 }
 
-TEST_F(Journal, FromEndSkipsWhatIsThere) {
+TEST_F(Journal, FromEndSkipsExistingEntries) {
   write("system.journal", message("old"));
   EXPECT_EQ(follow({"--from-end"}).exit_code, 0);
   write("system.journal", message("new"));
@@ -295,7 +297,7 @@ TEST_F(Journal, FromEndSkipsWhatIsThere) {
   EXPECT_EQ(records(), "new\nnewer\n");
 }
 
-TEST_F(Journal, WhatWasDeletedBeforeItWasReadIsReported) {
+TEST_F(Journal, ReportsFileDeletedBeforeRead) {
   write("system.journal", message("one"));
   const auto command = [&] {
     std::vector<std::string> words = {"logctl", "--endpoints", "127.0.0.1:1"};
@@ -303,7 +305,7 @@ TEST_F(Journal, WhatWasDeletedBeforeItWasReadIsReported) {
     words.insert(words.end(), arguments.begin(), arguments.end());
     return words;
   };
-  // It waits for a node, and has found the file.
+  // The agent finds the file, and then waits for a node.
   const fs::path errors = here_.path() / "errors";
   const Process running({.command = command(), .errors = errors});
   const auto tells = [&](std::string_view words) {
@@ -313,31 +315,31 @@ TEST_F(Journal, WhatWasDeletedBeforeItWasReadIsReported) {
     }
     return true;
   };
-  ASSERT_TRUE(tells("follow waits"));
+  ASSERT_TRUE(tells("follow is waiting"));
   fs::remove(directory_ / "system.journal");
   EXPECT_TRUE(tells("was deleted before it was read; its entries 1 to 1 are not in the log"));
 }
 
-TEST_F(Journal, ItSaysWhyItCannotBeRead) {
+TEST_F(Journal, ExplainsWhyJournalIsUnreadable) {
   const auto missing = node_.logctl({"follow", "--journal-directory", "/nonexistent", "app"});
   EXPECT_EQ(missing.exit_code, 3);
-  EXPECT_THAT(missing.err, HasSubstr("there is no folder '/nonexistent'"));
+  EXPECT_THAT(missing.err, HasSubstr("directory '/nonexistent' does not exist"));
   const auto empty = follow();
   EXPECT_EQ(empty.exit_code, 3);
   EXPECT_THAT(empty.err, HasSubstr("there is no journal in '" + directory_.string() + "'"));
   write("a.journal", message("one"));
   const std::string file = directory_ / "a.journal";
-  const std::string advice = "write '" + directory_.string() + "'";
+  const std::string advice = "use '" + directory_.string() + "'";
   EXPECT_THAT(node_.logctl({"follow", "--journal-directory", file, "app"}).err, HasSubstr(advice));
-  // As a log file it would be read as text.
+  // A journal that is passed as a log file must not be read as text.
   const auto as_text = node_.logctl({"follow", file, "app", "--once", "--state", state_});
   EXPECT_EQ(as_text.exit_code, 7);
   EXPECT_THAT(as_text.err, HasSubstr("--journal-directory '" + directory_.string() + "'"));
   EXPECT_EQ(records(), "");
-  if (::geteuid() != 0) GTEST_SKIP() << "only root can take its own rights away";
+  if (::geteuid() != 0) GTEST_SKIP() << "only root can drop privileges";
   write("system.journal", message("one"));
   fs::permissions(here_.path(), fs::perms::all);
-  // The folder of the programs may be closed to others.
+  // The build directory may be inaccessible to other users.
   const fs::path program = here_.path() / "logctl";
   fs::copy_file(program_directory() / "logctl", program);
   std::vector<std::string> command = {"/usr/bin/setpriv", "--reuid=65534", "--regid=65534",
@@ -347,7 +349,8 @@ TEST_F(Journal, ItSaysWhyItCannotBeRead) {
   const auto forbidden =
       run({.command = std::move(command), .environment = {"LOGCTL_CONFIG=/nonexistent"}});
   EXPECT_EQ(forbidden.exit_code, 4);
-  EXPECT_THAT(forbidden.err, AllOf(HasSubstr("may not be read"), HasSubstr("systemd-journal")));
+  EXPECT_THAT(forbidden.err,
+              AllOf(HasSubstr("no permission to read"), HasSubstr("systemd-journal")));
 }
 
 }  // namespace

@@ -1,5 +1,5 @@
-// logctl follow for a long time: 50 logs that rotate in three ways, four nodes, and kill -9 of the
-// agent and of nodes. Every line is in the log exactly once.
+// Stress test of `logctl follow`: 50 logs that rotate in three ways, four nodes, and kill -9 of the
+// agent and of nodes. Every line must be appended exactly once.
 //
 // LIGNUM_STRESS=full runs for 20 minutes, LIGNUM_SECONDS=180 for three.
 
@@ -54,13 +54,14 @@ std::uint64_t seed() {
   return chosen;
 }
 
-// The lines that were written and are not in the log yet, by file and text. Negative: too often.
+// Counts the lines that were written but not yet read back, by file and text. A negative count
+// means duplicates.
 class Balance {
  public:
   void write(const std::string& file, std::string_view line) { change(file, line, 1); }
   void read(std::string_view file, std::string_view line) { change(file, line, -1); }
   [[nodiscard]] bool is_even() const { return lines_.empty(); }
-  // The first lines that are missing or too many.
+  // Lists the first missing or duplicated lines.
   [[nodiscard]] std::string describe() const {
     std::string text = fmt::format("{} different lines\n", lines_.size());
     int left = 20;
@@ -93,7 +94,8 @@ class Service {
     for (std::uint64_t i = 0; i < lines; ++i) put(log, fmt::format("line {}", written_++));
   }
 
-  // Nothing is written between the copy and the truncation, because that would be in neither file.
+  // Writes nothing between the copy and the truncation, because such lines would be in neither
+  // file.
   void rotate() {
     if (number_ % 3 == 2) {
       ++run_;
@@ -109,18 +111,18 @@ class Service {
     begin();
   }
 
-  // Everything is in the log. The next files get the numbers of these ones.
+  // Call once all lines are appended. Later files reuse the inode numbers of the removed ones.
   void remove_old_files() {
     for (; rotated_ > 0; --rotated_) fs::remove(rotated_path(rotated_));
     for (; removed_runs_ < run_; ++removed_runs_) fs::remove(run_path(removed_runs_));
     if (number_ % 2 == 0) return;
-    // A new start of the service.
+    // Simulates a restart of the service.
     fs::resize_file(path_, 0);
     begin();
   }
 
  private:
-  // More than the agent compares of a file.
+  // Starts a file with a common prefix that is longer than the part that the agent compares.
   void begin() {
     path_ = number_ % 3 == 2 ? run_path(run_) : directory_ / fmt::format("{}.log", number_);
     std::ofstream log(path_, std::ios::app);
@@ -168,7 +170,7 @@ class Cluster {
     return all;
   }
 
-  // kill -9 of one node, or of two: then no record is acknowledged until they are back.
+  // Kills one or two nodes. With two, appends may stall until they restart.
   void kill(Random& random) {
     const std::size_t first = random.below(kNodes);
     down_ = {first};
@@ -176,7 +178,7 @@ class Cluster {
     for (const std::size_t i : down_) nodes_.at(i).kill();
     ++kills_;
   }
-  [[nodiscard]] bool is_whole() {
+  [[nodiscard]] bool all_nodes_running() {
     if (starting_.valid() && starting_.wait_for(milliseconds(0)) == std::future_status::ready) {
       EXPECT_TRUE(starting_.get());
     }
@@ -211,7 +213,7 @@ class FollowStress : public testing::Test {
     fs::create_directory(logs_);
     for (int i = 0; i < kLogs; ++i) services_.emplace_back(logs_, i, balance_);
     start_agent();
-    // Files that were rotated before the agent has ever looked are none of its files.
+    // The agent ignores files that were rotated before its first scan, so wait for that scan.
     compare();
   }
 
@@ -233,7 +235,7 @@ class FollowStress : public testing::Test {
     ++agent_kills_;
   }
 
-  // Writes and rotates for some time.
+  // Writes and rotates logs for the duration `time`.
   void work(milliseconds time) {
     const auto until = Clock::now() + time;
     while (Clock::now() < until) {
@@ -243,7 +245,7 @@ class FollowStress : public testing::Test {
         service.rotate();
         ++rotations_;
       }
-      static_cast<void>(cluster_.is_whole());
+      static_cast<void>(cluster_.all_nodes_running());
       const milliseconds pause(random_.below(20));
       if (agent_) {
         ASSERT_FALSE(agent_->wait(pause)) << read_file(here_.path() / "errors");
@@ -251,7 +253,7 @@ class FollowStress : public testing::Test {
     }
   }
 
-  // Waits until each line is in the log, and none twice.
+  // Waits until every line has been appended exactly once.
   void compare() {
     cluster_.wait_until_complete();
     const auto client = Client::connect({.endpoints = cluster_.endpoints(), .name = "audit"});
@@ -269,7 +271,7 @@ class FollowStress : public testing::Test {
     ASSERT_TRUE(tail) << tail.error().describe();
     while (true) {
       const auto item = (*tail)->next(kPatience);
-      // A node that has just started may not answer yet.
+      // A node that has just started may not respond yet.
       if (!item || std::holds_alternative<Tail::End>(*item)) break;
       const auto* const record = std::get_if<ReadRecord>(&*item);
       if (record == nullptr) continue;
@@ -296,11 +298,11 @@ class FollowStress : public testing::Test {
   int agent_kills_ = 0;
 };
 
-TEST_F(FollowStress, NoLineIsLostOrDoubled) {
+TEST_F(FollowStress, NoLineIsLostOrDuplicated) {
   const auto until = Clock::now() + length();
   while (Clock::now() < until && !HasFailure()) {
     for (int i = 0; i < 6; ++i) {
-      if (cluster_.is_whole() && random_.chance(1, 2)) cluster_.kill(random_);
+      if (cluster_.all_nodes_running() && random_.chance(1, 2)) cluster_.kill(random_);
       work(milliseconds(random_.below(600)));
       kill_agent();
       work(milliseconds(random_.below(300)));

@@ -1,4 +1,5 @@
-// logctl follow: whatever is killed while the file is rotated, every line is in the log once.
+// Tests `logctl follow`. Across rotations and kills of the agent or the node, every line must be
+// appended exactly once.
 
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -70,7 +71,7 @@ class Follow : public testing::Test {
     fs::resize_file(log_, 0);
   }
 
-  // Waits for words on the standard error of the agent.
+  // Waits until `words` appear on the standard error of the agent.
   [[nodiscard]] bool tells(std::string_view words) const {
     const auto until = std::chrono::steady_clock::now() + kPatience;
     while (read_file(here_.path() / "errors").find(words) == std::string::npos) {
@@ -88,7 +89,7 @@ class Follow : public testing::Test {
     const std::size_t from = found.rfind('\n', at) == std::string::npos ? 0 : found.rfind('\n', at);
     return found.substr(from, 60) + "\n... instead of ...\n" + expected_.substr(from, 60);
   }
-  // Waits for these words in the stored positions.
+  // Waits until `words` appear in the state file.
   [[nodiscard]] bool stores(std::string_view words) const {
     const auto until = std::chrono::steady_clock::now() + kPatience;
     while (!fs::exists(state_) || read_file(state_).find(words) == std::string::npos) {
@@ -96,13 +97,13 @@ class Follow : public testing::Test {
     }
     return true;
   }
-  // Waits until the agent has found the file that is at its path now.
+  // Waits until the agent has found the file that is currently at the log's path.
   [[nodiscard]] bool finds_log() const {
     struct stat status{};
     if (::stat(log_.c_str(), &status) != 0) return false;
     return stores("\"inode\":" + std::to_string(status.st_ino) + ",");
   }
-  // Waits until the log has the last line that was written.
+  // Waits until the last written line has been appended.
   [[nodiscard]] bool caught_up() const {
     const std::string last = "line " + std::to_string(written_ - 1) + "\n";
     const auto until = std::chrono::steady_clock::now() + kPatience;
@@ -120,14 +121,14 @@ class Follow : public testing::Test {
   std::string expected_;
 };
 
-TEST_F(Follow, KillsAndRotationsLoseAndRepeatNothing) {
+TEST_F(Follow, DeliversExactlyOnceAcrossKillsAndRotations) {
   constexpr int kRounds = 12;
   for (int round = 0; round < kRounds; ++round) {
     const auto agent = start_agent();
     write(2000);
-    // What is rotated before the first look is not followed.
+    // Files that are rotated before the first scan are not followed.
     if (round == 0) ASSERT_TRUE(finds_log());
-    // Sometimes nothing is read yet, sometimes all of it, mostly a part.
+    // The delay varies, so that the agent has read none, some or all of the input.
     static_cast<void>(agent->wait(std::chrono::milliseconds(round * 15)));
     if (round % 2 == 0) {
       rename();
@@ -143,7 +144,7 @@ TEST_F(Follow, KillsAndRotationsLoseAndRepeatNothing) {
     static_cast<void>(agent->wait(std::chrono::milliseconds(round % 3 * 50)));
     agent->send_signal(SIGKILL);
     ASSERT_TRUE(agent->wait());
-    // Rotated while no agent runs.
+    // Rotates while no agent is running.
     if (round % 3 == 0) rename();
     write(10);
   }
@@ -153,18 +154,18 @@ TEST_F(Follow, KillsAndRotationsLoseAndRepeatNothing) {
   const auto ending = agent->wait();
   ASSERT_TRUE(ending);
   EXPECT_EQ(ending->exit_code, 0);
-  // EXPECT_EQ would print all of it.
+  // EXPECT_EQ would print all records.
   EXPECT_TRUE(records() == expected_) << first_difference();
 }
 
-TEST_F(Follow, AnOutageIsReportedOnceAndLosesNothing) {
+TEST_F(Follow, ReportsOutageAndLosesNothing) {
   const auto agent = start_agent();
   write(1);
   ASSERT_TRUE(caught_up());
   node_.kill();
   write(1);
-  ASSERT_TRUE(tells("follow waits"));
-  // It reads these files although they are gone when the node is back.
+  ASSERT_TRUE(tells("follow is waiting"));
+  // The agent must read these files, although they are deleted before the node returns.
   for (int i = 0; i < 3; ++i) {
     rename();
     write(100);
@@ -174,11 +175,11 @@ TEST_F(Follow, AnOutageIsReportedOnceAndLosesNothing) {
   ASSERT_TRUE(node_.start()) << node_.errors();
   ASSERT_TRUE(caught_up());
   EXPECT_TRUE(records() == expected_);
-  EXPECT_TRUE(tells("records are appended again"));
+  EXPECT_TRUE(tells("appending resumed"));
 }
 
-// containerd cuts lines, and those of stdout and stderr alternate.
-TEST_F(Follow, AKillBetweenTheLinesOfAContainerLosesAndRepeatsNothing) {
+// containerd splits long lines and interleaves stdout and stderr.
+TEST_F(Follow, DeliversSplitContainerLinesExactlyOnceAcrossKills) {
   const auto line = [&](std::string_view text) {
     std::ofstream(log_, std::ios::app) << "2026-12-19T10:00:00.123456789Z " << text << "\n";
   };
@@ -202,7 +203,7 @@ TEST_F(Follow, AKillBetweenTheLinesOfAContainerLosesAndRepeatsNothing) {
   EXPECT_EQ(records(), expected_);
 }
 
-TEST_F(Follow, RecordsSayWhereTheyAreFrom) {
+TEST_F(Follow, RecordsHaveSourceFields) {
   write(1);
   std::ofstream(log_, std::ios::app) << "java.lang.Error: x\n\tat a.B.c(B.java:1)\nno newline";
   const auto once = start_agent({"--once"});
@@ -219,8 +220,8 @@ TEST_F(Follow, RecordsSayWhereTheyAreFrom) {
   EXPECT_THAT(node_.logctl({"read", "app", "-o", "json", "-n", "3"}).out, HasSubstr("no newline"));
 }
 
-// All at once: no node answers, the files are rotated in both ways, and the agent is killed.
-TEST_F(Follow, AnOutageWithRotationsAndKillsLosesAndRepeatsNothing) {
+// Combines an outage, both kinds of rotation, and kills of the agent.
+TEST_F(Follow, DeliversExactlyOnceAcrossOutageRotationsAndKills) {
   constexpr int kRounds = 4;
   const auto first = start_agent();
   write(1);
@@ -246,7 +247,7 @@ TEST_F(Follow, AnOutageWithRotationsAndKillsLosesAndRepeatsNothing) {
       agent->send_signal(SIGKILL);
       ASSERT_TRUE(agent->wait());
     }
-    // The next agent begins during the outage.
+    // The next agent starts during the outage.
     const auto agent = start_agent();
     write(100);
     rename();
@@ -261,7 +262,7 @@ TEST_F(Follow, AnOutageWithRotationsAndKillsLosesAndRepeatsNothing) {
   EXPECT_TRUE(records() == expected_) << first_difference();
 }
 
-TEST_F(Follow, DamagedPositionsAreFoundInTheLog) {
+TEST_F(Follow, RecoversCorruptPositionsFromStream) {
   write(3);
   ASSERT_TRUE(start_agent({"--once"})->wait());
   for (const std::string_view corruption : {std::string_view(), std::string_view("\0\0\0\0", 4),
@@ -273,11 +274,11 @@ TEST_F(Follow, DamagedPositionsAreFoundInTheLog) {
     const auto once = start_agent({"--once"});
     EXPECT_EQ(once->wait()->exit_code, 0);
     EXPECT_EQ(records(), expected_);
-    EXPECT_TRUE(tells("is damaged"));
+    EXPECT_TRUE(tells("is corrupt"));
   }
 }
 
-TEST_F(Follow, AStreamThatWasCreatedAgainGetsTheNewLines) {
+TEST_F(Follow, RecreatedStreamReceivesOnlyNewLines) {
   for (const char* shards : {"16", "1", "1"}) {
     {
       const auto agent = start_agent();
@@ -296,8 +297,8 @@ TEST_F(Follow, AStreamThatWasCreatedAgainGetsTheNewLines) {
   }
 }
 
-// The same after a node has lost its disk.
-TEST_F(Follow, ANewNodeGetsTheNewLines) {
+// Like the previous test, but the node loses its disk.
+TEST_F(Follow, WipedNodeReceivesOnlyNewLines) {
   write(3);
   {
     const auto agent = start_agent();
@@ -306,7 +307,7 @@ TEST_F(Follow, ANewNodeGetsTheNewLines) {
     fs::remove_all(node_.data());
     ASSERT_TRUE(node_.start()) << node_.errors();
     write(1);
-    // It ends, or waits for the stream.
+    // The agent either exits or waits for the stream.
     static_cast<void>(agent->wait(std::chrono::milliseconds(500)));
     agent->send_signal(SIGKILL);
     static_cast<void>(agent->wait());
@@ -316,7 +317,7 @@ TEST_F(Follow, ANewNodeGetsTheNewLines) {
   EXPECT_EQ(records(), "line 3\n");
 }
 
-TEST_F(Follow, MoreFilesThanDescriptorsAreRead) {
+TEST_F(Follow, ReadsMoreFilesThanDescriptorLimit) {
   constexpr int kFiles = 150;
   fs::create_directory(here_.path() / "many");
   for (int i = 0; i < kFiles; ++i) {

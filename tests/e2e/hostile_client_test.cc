@@ -1,5 +1,5 @@
-// Peers that send garbage, lie about lengths, dawdle or sit idle: each gets a clear error or a
-// closed connection, and nobody else notices.
+// Tests clients that send garbage or false lengths, or that are slow or idle. Each must get an
+// error or be disconnected, without affecting other clients.
 
 #include <fmt/format.h>
 #include <gtest/gtest.h>
@@ -51,7 +51,7 @@ class HostileClientTest : public testing::Test {
     const auto made = client_->create_stream("good", {.shards = 1});
     ASSERT_TRUE(made) << made.error().describe();
     stream_ = made->id.value();
-    // Memory that any first append takes is not growth.
+    // The baseline includes the memory that the first append allocates.
     expect_service();
     before_ = node_.resident_bytes();
   }
@@ -66,13 +66,13 @@ class HostileClientTest : public testing::Test {
     }
   }
 
-  // The well-behaved client is served as if nothing were.
+  // Checks that a well-behaved client is still served.
   void expect_service() {
     const auto ack = client_->append_wait("good", {.value = to_bytes("well behaved")});
     EXPECT_TRUE(ack) << ack.error().describe();
   }
 
-  // The answer to an append of these bytes.
+  // Appends `batch` on a new connection and returns the response.
   std::optional<wire::Response> append(Bytes batch) {
     RawPeer peer(node_.port());
     EXPECT_TRUE(peer.handshake());
@@ -86,7 +86,7 @@ class HostileClientTest : public testing::Test {
 
   void expect_refused(Bytes batch, Errc code) {
     const auto response = append(batch);
-    ASSERT_TRUE(response.has_value()) << "closed without an answer";
+    ASSERT_TRUE(response.has_value()) << "closed without a response";
     ASSERT_TRUE(response->has_failure()) << response->failure().message();
     EXPECT_EQ(response->failure().code(), static_cast<std::uint32_t>(code))
         << response->failure().message();
@@ -118,7 +118,7 @@ std::vector<std::byte> prefix(std::uint32_t header_bytes, std::uint32_t payload_
   return bytes;
 }
 
-TEST_F(HostileClientTest, GarbageIsCutOff) {
+TEST_F(HostileClientTest, DisconnectsOnGarbage) {
   std::mt19937_64 random(7);
   for (int i = 0; i < 50; ++i) {
     RawPeer peer(node_.port());
@@ -131,18 +131,18 @@ TEST_F(HostileClientTest, GarbageIsCutOff) {
   }
 }
 
-TEST_F(HostileClientTest, ABrowserIsCutOff) {
+TEST_F(HostileClientTest, DisconnectsOnHttpRequest) {
   RawPeer peer(node_.port());
   peer.send("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n");
   EXPECT_TRUE(peer.closed_within(kHandshakeDeadline));
 }
 
-TEST_F(HostileClientTest, LengthsThatLieTakeNoMemory) {
+TEST_F(HostileClientTest, FalseLengthsAllocateNoMemory) {
   for (const auto& [header, payload] : {std::pair{0xFFFFFFFFU, 0xFFFFFFFFU},
                                         std::pair{16U, 0xFFFFFFFFU}, std::pair{0xFFFFFFFFU, 0U}}) {
-    RawPeer stranger(node_.port());
-    stranger.send(prefix(header, payload));
-    EXPECT_TRUE(stranger.closed_within(kPatience));
+    RawPeer unauthenticated(node_.port());
+    unauthenticated.send(prefix(header, payload));
+    EXPECT_TRUE(unauthenticated.closed_within(kPatience));
     RawPeer friendly(node_.port());
     ASSERT_TRUE(friendly.handshake());
     friendly.send(prefix(header, payload));
@@ -150,14 +150,14 @@ TEST_F(HostileClientTest, LengthsThatLieTakeNoMemory) {
   }
 }
 
-TEST_F(HostileClientTest, HalfAMessageAndGoodbye) {
+TEST_F(HostileClientTest, SurvivesDisconnectsMidMessage) {
   for (int i = 0; i < 200; ++i) {
     RawPeer peer(node_.port());
     peer.send(Bytes(prefix(1000, 0)).first(1 + static_cast<std::size_t>(i) % 20));
   }
 }
 
-TEST_F(HostileClientTest, WhoeverDawdlesBeforeTheHandshakeIsCutOff) {
+TEST_F(HostileClientTest, DisconnectsOnHandshakeTimeout) {
   RawPeer silent(node_.port());
   RawPeer slow(node_.port());
   const auto begun = std::chrono::steady_clock::now();
@@ -171,7 +171,7 @@ TEST_F(HostileClientTest, WhoeverDawdlesBeforeTheHandshakeIsCutOff) {
   EXPECT_LT(std::chrono::steady_clock::now() - begun, 2 * kHandshakeDeadline);
 }
 
-TEST_F(HostileClientTest, TwoThousandIdleConnectionsHarmNobody) {
+TEST_F(HostileClientTest, ServesWithTwoThousandIdleConnections) {
   constexpr rlim_t kFiles = 4096;
   rlimit files{};
   ASSERT_EQ(::getrlimit(RLIMIT_NOFILE, &files), 0);
@@ -193,7 +193,7 @@ TEST_F(HostileClientTest, TwoThousandIdleConnectionsHarmNobody) {
   }
 }
 
-TEST_F(HostileClientTest, AHelloWithFieldsOfTheFutureIsTaken) {
+TEST_F(HostileClientTest, AcceptsHelloWithUnknownFields) {
   RawPeer peer(node_.port());
   wire::Request hello;
   hello.set_id(1);
@@ -206,12 +206,12 @@ TEST_F(HostileClientTest, AHelloWithFieldsOfTheFutureIsTaken) {
   EXPECT_TRUE(reply->has_hello()) << reply->failure().message();
 }
 
-TEST_F(HostileClientTest, BadNamesAreRefused) {
+TEST_F(HostileClientTest, RejectsInvalidStreamNames) {
   using std::string_literals::operator""s;
   for (const std::string& name :
        {"../up"s, "a/b"s, "."s, ".."s, ""s, "nul\0nul"s, "blank blank"s, std::string(250, 'x')}) {
     const auto made = client_->create_stream(name, {});
-    ASSERT_FALSE(made) << "'" << name << "' was taken";
+    ASSERT_FALSE(made) << "'" << name << "' was accepted";
     EXPECT_TRUE(made.error().code() == Errc::kInvalidArgument ||
                 made.error().code() == Errc::kTooLarge)
         << made.error().describe();
@@ -219,28 +219,28 @@ TEST_F(HostileClientTest, BadNamesAreRefused) {
   EXPECT_TRUE(client_->create_stream(std::string(249, 'x'), {.shards = 1}));
 }
 
-TEST_F(HostileClientTest, ABatchThatIsFineIsTaken) {
+TEST_F(HostileClientTest, AcceptsValidBatch) {
   const auto response = append(batch_of(3, 10, Codec::kNone));
   ASSERT_TRUE(response.has_value());
   EXPECT_TRUE(response->has_append()) << response->failure().message();
 }
 
-TEST_F(HostileClientTest, ABatchWithAFlippedBitIsRefused) {
+TEST_F(HostileClientTest, RejectsBatchWithFlippedBit) {
   auto batch = batch_of(3, 10, Codec::kNone);
   batch.back() ^= std::byte{1};
   expect_refused(batch, Errc::kCorrupt);
 }
 
-TEST_F(HostileClientTest, ABatchThatIsCutIsRefused) {
+TEST_F(HostileClientTest, RejectsTruncatedBatch) {
   const auto batch = batch_of(3, 10, Codec::kNone);
   expect_refused(Bytes(batch).first(batch.size() - 1), Errc::kInvalidArgument);
   expect_refused(Bytes(batch).first(20), Errc::kInvalidArgument);
   expect_refused({}, Errc::kInvalidArgument);
 }
 
-// Its checksum is right: only a walk over the records shows it. (A lie about levels cannot be told:
-// the node derives the level mask from the records.)
-TEST_F(HostileClientTest, ABatchThatLiesAboutItsCountIsRefused) {
+// The checksum is valid, so only parsing the records reveals the error. A client cannot falsify the
+// level mask, because the node derives it from the records.
+TEST_F(HostileClientTest, RejectsBatchWithWrongRecordCount) {
   constexpr std::size_t kCrcAt = 17;
   constexpr std::size_t kSummed = 21;
   constexpr std::size_t kLastDeltaAt = 23;
@@ -253,26 +253,26 @@ TEST_F(HostileClientTest, ABatchThatLiesAboutItsCountIsRefused) {
       if (delta_agrees) store_be<std::int32_t>(batch, kLastDeltaAt, count == 0 ? -1 : count - 1);
       store_be<std::uint32_t>(batch, kCrcAt, crc32c(Bytes(batch).subspan(kSummed)));
       const auto response = append(batch);
-      ASSERT_TRUE(response.has_value()) << "closed without an answer to a count of " << count;
-      EXPECT_TRUE(response->has_failure()) << "a count of " << count << " was taken";
+      ASSERT_TRUE(response.has_value()) << "closed without a response to a count of " << count;
+      EXPECT_TRUE(response->has_failure()) << "a count of " << count << " was accepted";
     }
   }
 }
 
-TEST_F(HostileClientTest, ABatchThatBlowsUpIsRefused) {
+TEST_F(HostileClientTest, RejectsDecompressionBomb) {
   constexpr std::size_t kBomb = std::size_t{128} << 20;
   expect_refused(batch_of(kBomb / 65536, 65536, Codec::kGzip), Errc::kTooLarge);
   expect_refused(batch_of(kBomb / 65536, 65536, Codec::kZstd), Errc::kTooLarge);
 }
 
-TEST_F(HostileClientTest, ARecordOverTheLimitIsRefused) {
+TEST_F(HostileClientTest, RejectsOversizedRecord) {
   BatchBuilder builder({.record_bytes_max = std::size_t{2} << 20});
   const std::vector<std::byte> value(kRecordBytesMax + 1);
   ASSERT_TRUE(builder.add({.value = value}));
   expect_refused(builder.build(std::nullopt, Codec::kNone).value(), Errc::kTooLarge);
 }
 
-TEST_F(HostileClientTest, AnUnknownRequestGetsAnError) {
+TEST_F(HostileClientTest, RejectsUnknownRequest) {
   RawPeer peer(node_.port());
   ASSERT_TRUE(peer.handshake());
   wire::Request nothing;

@@ -1,4 +1,4 @@
-// jepsen's command line: what a person who mistypes is told.
+// Tests the usage errors and the help of the jepsen command line.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -23,14 +23,14 @@ RunResult jepsen(std::vector<std::string> words) {
   return run({.command = std::move(words)});
 }
 
-TEST(JepsenCli, WrongOnesAreNamedWithTheNearestRightOneAndTheHelp) {
+TEST(JepsenCli, SuggestsClosestCommandOrFlag) {
   for (const auto& [words, message] : std::vector<std::pair<std::vector<std::string>, std::string>>{
-           {{"sin"}, "jepsen: there is no verb 'sin'; did you mean 'sim'?; see 'jepsen --help'\n"},
+           {{"sin"}, "jepsen: unknown command 'sin'; did you mean 'sim'?; see 'jepsen --help'\n"},
            {{"sim", "--sed", "7"},
-            "jepsen: there is no flag '--sed' here; did you mean '--seed'?; see 'jepsen sim "
+            "jepsen: unknown flag '--sed'; did you mean '--seed'?; see 'jepsen sim "
             "--help'\n"},
            {{"explore", "--replica=3"},
-            "jepsen: there is no flag '--replica' here; did you mean '--replicas'?; see 'jepsen "
+            "jepsen: unknown flag '--replica'; did you mean '--replicas'?; see 'jepsen "
             "explore --help'\n"}}) {
     const RunResult refused = jepsen(words);
     EXPECT_EQ(refused.exit_code, kUsage);
@@ -39,7 +39,7 @@ TEST(JepsenCli, WrongOnesAreNamedWithTheNearestRightOneAndTheHelp) {
   }
 }
 
-TEST(JepsenCli, EveryRefusalIsOneLineAndNamesTheHelp) {
+TEST(JepsenCli, UsageErrorsAreOneLineAndMentionHelp) {
   for (const auto& words :
        std::vector<std::vector<std::string>>{{},
                                              {"sim"},
@@ -61,11 +61,11 @@ TEST(JepsenCli, EveryRefusalIsOneLineAndNamesTheHelp) {
   }
 }
 
-TEST(JepsenCli, WrongValuesAreNamed) {
-  // Neither is the largest seed.
+TEST(JepsenCli, ErrorsNameInvalidValue) {
+  // Neither value may be parsed as the largest seed.
   for (const char* const seed : {"-1", "18446744073709551616"}) {
     EXPECT_THAT(jepsen({"sim", "--seed", seed}).err,
-                HasSubstr(std::string("'") + seed + "' is no seed"));
+                HasSubstr(std::string("invalid seed '") + seed + "'"));
   }
   EXPECT_THAT(jepsen({"sim", "--seeds", "1..2", "--mutant-seconds", "5"}).err,
               HasSubstr("--mutants"));
@@ -73,7 +73,7 @@ TEST(JepsenCli, WrongValuesAreNamed) {
   EXPECT_THAT(jepsen({"sim", "--corpus", "/nowhere"}).err, HasSubstr("'/nowhere'"));
 }
 
-TEST(JepsenCli, AReportThatCannotBeWrittenIsNoCleanRun) {
+TEST(JepsenCli, FailsWhenStdoutIsNotWritable) {
   for (const char* const words : {"sim --seed 1", "sim --seeds 1..2", "--help"}) {
     const std::string command = std::string("'" LIGNUM_BIN_DIR "/jepsen' ") + words + " >/dev/full";
     const RunResult full = run({.command = {"/bin/sh", "-c", command}});
@@ -82,7 +82,7 @@ TEST(JepsenCli, AReportThatCannotBeWrittenIsNoCleanRun) {
   }
 }
 
-TEST(JepsenCli, HelpIsNoError) {
+TEST(JepsenCli, HelpExitsWithZero) {
   for (const auto& words :
        std::vector<std::vector<std::string>>{{"--help"}, {"sim", "--help"}, {"explore", "-h"}}) {
     const RunResult help = jepsen(words);

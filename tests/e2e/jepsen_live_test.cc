@@ -1,5 +1,5 @@
-// `jepsen live` itself: it passes a healthy product, finds records that are lost, and leaves
-// nothing behind.
+// Tests `jepsen live` itself: it passes a healthy cluster, detects lost records, and leaves no
+// processes behind.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -22,7 +22,7 @@ using testing::HasSubstr;
 
 constexpr std::chrono::minutes kRunPatience{4};
 
-// Runs in a directory of its own, which gets the report and what explains a failure.
+// Runs in `directory`, which receives the report and the diagnostics of a failure.
 ProcessOptions live(const TemporaryDirectory& directory, std::vector<std::string> words) {
   words.insert(words.begin(), {"jepsen", "live"});
   return {.command = std::move(words),
@@ -34,7 +34,7 @@ std::string script(const std::string& name) {
   return LIGNUM_SOURCE_DIR "/jepsen/live/scripts/" + name;
 }
 
-// The processes that have `variable` in their environment.
+// Counts the processes that have `variable` in their environment.
 int count_processes(const std::string& variable) {
   int count = 0;
   for (const auto& entry : std::filesystem::directory_iterator("/proc")) {
@@ -46,12 +46,12 @@ int count_processes(const std::string& variable) {
 class Live : public testing::Test {
  protected:
   void SetUp() override {
-    // A sanitizer must be loaded before any other library, and faults are a preloaded one.
+    // A sanitizer must be the first library loaded, but fault injection uses a preloaded library.
     if (!kMemoryCounts) GTEST_SKIP() << "does not work with a sanitizer";
   }
 };
 
-TEST_F(Live, AClusterSurvivesEachKindOfFault) {
+TEST_F(Live, ClusterSurvivesEachKindOfFault) {
   const TemporaryDirectory directory;
   Process run(live(directory, {"--script", script("smoke"), "--seed", "1"}));
   run.exchange({}, kRunPatience);
@@ -61,8 +61,8 @@ TEST_F(Live, AClusterSurvivesEachKindOfFault) {
   EXPECT_TRUE(std::filesystem::exists(directory.path() / "report.html"));
 }
 
-TEST_F(Live, LostRecordsAreFound) {
-  // Now and then the nodes notice the damage. They then repair it from the third node, or halt
+TEST_F(Live, DetectsLostRecords) {
+  // Occasionally the nodes detect the corruption. They then repair it from the third node, or halt
   // their groups, which ends the run with code 4 before the check. Neither tests the checker.
   constexpr int kAttempts = 4;
   std::string output;
@@ -71,7 +71,7 @@ TEST_F(Live, LostRecordsAreFound) {
     Process run(live(directory, {"--script", script("lost-records"), "--seed", "1"}));
     run.exchange({}, kRunPatience);
     output = run.output();
-    if (output.contains("left out")) GTEST_SKIP() << "needs root and loop devices";
+    if (output.contains("skipped, not supported")) GTEST_SKIP() << "needs root and loop devices";
     const auto ending = run.wait();
     ASSERT_TRUE(ending) << output;
     const bool halted =
@@ -84,7 +84,7 @@ TEST_F(Live, LostRecordsAreFound) {
   EXPECT_THAT(output, HasSubstr("lost: "));
 }
 
-TEST_F(Live, NothingRemainsOfAnInterruptedRun) {
+TEST_F(Live, InterruptedRunLeavesNoProcesses) {
   const TemporaryDirectory directory;
   const std::string variable = "LIGNUM_LIVE_TEST=" + directory.path().string();
   for (const int signal : {SIGINT, SIGKILL}) {
@@ -97,7 +97,7 @@ TEST_F(Live, NothingRemainsOfAnInterruptedRun) {
     const auto ending = run.wait();
     ASSERT_TRUE(ending);
     EXPECT_THAT(signal == SIGINT ? ending->exit_code : ending->signal, AnyOf(Eq(130), Eq(SIGKILL)));
-    // The kernel ends the others a moment later.
+    // The kernel kills the remaining processes shortly afterwards.
     const auto end = std::chrono::steady_clock::now() + kPatience;
     while (count_processes(variable) > 0) ASSERT_LT(std::chrono::steady_clock::now(), end);
   }

@@ -1,5 +1,5 @@
 #!/usr/bin/env -S python3 -B
-"""Every listing of logctl, HTTP, Loki, Kafka and the metrics, compared with a model of the rights.
+"""Every listing of logctl, HTTP, Loki, Kafka and the metrics, compared with a permission model.
 
     tests/e2e/list_permissions_test.py build/dev/bin
 
@@ -64,13 +64,13 @@ class Lists(NodeCase):
                        f"{stream[-1]}=1", stdin=f"record of {stream}\n")
         for group, stream in GROUPS.items():
             cls.logctl("consumers", "seek", group, stream, "--from", "start")
-        authority = cls.folder / "ca.pem"
+        authority = cls.directory / "ca.pem"
         authority.write_text(cls.logctl("cluster", "certificate"))
         cls.users = [User(f"user{i}", *rule) for i, rule in enumerate(RULES)]
         for user in cls.users:
             line = cls.logctl("users", "add", user.name, f"--{user.right}",
                               *filter(None, [user.names]))
-            user.login = cls.folder / user.name
+            user.login = cls.directory / user.name
             user.login.touch(0o600)
             user.login.write_text(line)
             user.key = re.search(r":([^:@]+)@", line)[1]
@@ -120,7 +120,7 @@ class Lists(NodeCase):
                 self.assertLessEqual(before & after & user.visible(), listed)
 
     def test_logctl_consumers(self):
-        # Without a right on its streams a group is listed, but its lag is an error.
+        # Without a permission on its streams, a group is listed, but its lag is an error.
         self.check(lambda user: [json.loads(line)["name"] for line in self.run_logctl(
             "consumers", "ls", "-o", "json", login=user.login).stdout.splitlines()], User.groups)
 
@@ -188,7 +188,7 @@ class Lists(NodeCase):
         self.check(lambda user: user.kafka.groups(), User.groups)
 
     def test_kafka_committed_offsets(self):
-        # They need rights on both the group and the topic, which only the administrator has.
+        # They need permissions on both the group and the topic, which only the administrator has.
         for group, stream in GROUPS.items():
             self.check(lambda user: user.kafka.committed_topics(group),
                        lambda user: user.covered({stream}))

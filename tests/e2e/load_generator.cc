@@ -17,7 +17,7 @@ namespace lignum::cluster {
 namespace {
 
 constexpr std::uint64_t kKeys = 8;
-// Longer than any restart: an append survives it or the proof says so.
+// Longer than any restart, so an append that times out indicates a real failure.
 constexpr std::chrono::milliseconds kAppendDeadline{120000};
 
 }  // namespace
@@ -72,7 +72,7 @@ void Load::stop() {
 
 Load::~Load() {
   join();
-  // The end of a client ends its appends.
+  // Destroying a client completes its pending appends.
   clients_.clear();
 }
 

@@ -1,6 +1,6 @@
 #pragma once
 
-// Producers that append for as long as they are asked to, through whatever happens to the server.
+// Producers that append continuously until they are stopped, across server failures.
 
 #include <cstdint>
 #include <memory>
@@ -14,9 +14,9 @@
 
 namespace lignum::cluster {
 
-// Each writer is one idempotent producer: a client of its own with a thread that keeps a bounded
-// number of appends under way, spread over the shards by eight keys, and notes every outcome in
-// the ledger. start(), stop() and the destructor belong to one thread.
+// Each writer is an idempotent producer with its own client and thread. It keeps a bounded number
+// of appends in flight, spreads them over the shards with eight keys, and records every outcome in
+// the AppendHistory. Call start(), stop() and the destructor from one thread.
 class Load {
  public:
   struct Options {
@@ -26,7 +26,7 @@ class Load {
     bool insecure = false;
     std::string stream;
     std::uint32_t writers = 4;
-    // Appends of one writer without an outcome.
+    // Maximum number of in-flight appends per writer.
     std::uint64_t pending_max = 32;
   };
   Load(Options options, AppendHistory& append_history);
@@ -34,12 +34,12 @@ class Load {
   Load& operator=(const Load&) = delete;
   Load(Load&&) = delete;
   Load& operator=(Load&&) = delete;
-  // Appends without an outcome are given up.
+  // Abandons pending appends.
   ~Load();
 
-  // Connects the writers and sets them to work.
+  // Connects and starts the writers.
   Result<void> start();
-  // Begins no more appends and lets those under way come to their outcome.
+  // Starts no more appends, and waits for the pending ones to complete.
   void stop();
 
  private:

@@ -1,5 +1,5 @@
-// A program that logs with lignum::Logger loses nothing when its node is killed, and readers find
-// its levels and fields.
+// Tests that lignum::Logger loses no records when its node is killed, and that readers see its
+// levels and fields.
 
 #include "net/client/logger/logger.h"
 
@@ -16,7 +16,7 @@ namespace {
 
 using testing::HasSubstr;
 
-TEST(LoggerOnANode, SurvivesAKill) {
+TEST(LoggerOnANode, LosesNothingWhenNodeIsKilled) {
   Node node;
   ASSERT_TRUE(node.start()) << node.errors();
   std::string all;

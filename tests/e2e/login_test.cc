@@ -1,4 +1,4 @@
-// Users and logins with real processes: what people type to let others in, and what those may do.
+// Tests user management, login and permissions with real processes.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -28,19 +28,19 @@ class Login : public testing::Test {
  protected:
   void SetUp() override { ASSERT_TRUE(node_.start()) << node_.errors(); }
 
-  // What a command prints; it must succeed.
+  // Returns the output of a command that must succeed.
   std::string output(std::vector<std::string> arguments, std::string_view input = {}) const {
     const auto result = node_.logctl(std::move(arguments), input);
     EXPECT_EQ(result.exit_code, 0) << result.err;
     return result.out;
   }
-  // The message of a command that is not permitted.
+  // Returns the error message of a command that must be denied.
   std::string refusal(std::vector<std::string> arguments, std::string_view input = {}) const {
     const auto result = node_.logctl(std::move(arguments), input);
     EXPECT_EQ(result.exit_code, kNotPermitted) << result.out << result.err;
     return result.err;
   }
-  // Adds an administrator and logs in as it.
+  // Adds an administrator and logs in as that user.
   void log_in() const {
     const std::string line = output(
         {"--token-file", (node_.data() / "token").string(), "users", "add", "ada", "--admin"});
@@ -57,7 +57,7 @@ class Login : public testing::Test {
   TemporaryDirectory here_;
 };
 
-TEST_F(Login, IsNeededOnceThereIsAUser) {
+TEST_F(Login, IsRequiredOnceUserExists) {
   output({"streams", "create", "app"});
   log_in();
   output({"append", "app"}, "hello\n");
@@ -67,7 +67,7 @@ TEST_F(Login, IsNeededOnceThereIsAUser) {
   EXPECT_EQ(node_.logctl({"whoami"}).exit_code, kNotFound);
 }
 
-TEST_F(Login, GivesTheRightsOfTheUser) {
+TEST_F(Login, EnforcesUserPermissions) {
   log_in();
   output({"streams", "create", "app"});
   output({"append", "app"}, "hello\n");
@@ -85,7 +85,7 @@ TEST_F(Login, GivesTheRightsOfTheUser) {
   EXPECT_THAT(output({"users", "ls"}), Not(HasSubstr("bob")));
 }
 
-TEST_F(Login, PatternsLeaveOutWhatTheUserMayOnlyWrite) {
+TEST_F(Login, PatternsSkipWriteOnlyStreams) {
   log_in();
   for (const char* const stream : {"app-a", "app-w"})
     output({"append", stream, "--create"}, "hello\n");
@@ -96,8 +96,8 @@ TEST_F(Login, PatternsLeaveOutWhatTheUserMayOnlyWrite) {
   EXPECT_THAT(refusal({"--login-file", bob.string(), "read", "app-w"}), HasSubstr("may not read"));
 }
 
-// Nobody could be shown the key again that would be overwritten.
-TEST_F(Login, DoesNotReplaceThatOfAnotherUserUnasked) {
+// The overwritten key could not be recovered.
+TEST_F(Login, DoesNotOverwriteCredentialsOfAnotherUser) {
   log_in();
   const std::string bob = output({"users", "add", "bob", "--read", "app"});
   const auto refused = node_.logctl({"login"}, bob);
@@ -108,8 +108,8 @@ TEST_F(Login, DoesNotReplaceThatOfAnotherUserUnasked) {
   EXPECT_THAT(output({"--context", "prod", "whoami"}), StartsWith("ada, administrator"));
 }
 
-// All verbs connect with the login, also those that ask each node.
-TEST_F(Login, IsShownByEveryVerb) {
+// All commands use the credentials, including those that query each node.
+TEST_F(Login, EveryCommandUsesCredentials) {
   log_in();
   output({"streams", "create", "app", "--shards", "1"});
   const auto file = here_.path() / "app.log";

@@ -1,5 +1,5 @@
-// More nodes than replicas: every request works whatever node the client asks, also after the
-// cluster has grown.
+// Tests clusters with more nodes than replicas. Every request must work through any node, including
+// after the cluster has grown.
 
 #include <fmt/format.h>
 #include <gtest/gtest.h>
@@ -27,7 +27,7 @@ namespace lignum::cluster {
 namespace {
 
 constexpr std::size_t kNodes = 5;
-// So many that every group has some of them.
+// Enough that every group has some shards.
 constexpr std::uint32_t kShards = 32;
 
 std::unique_ptr<Client> connect(ClientOptions options) {
@@ -36,7 +36,7 @@ std::unique_ptr<Client> connect(ClientOptions options) {
   return client ? *std::move(client) : nullptr;
 }
 
-// Everything that a tail returns until its end.
+// Summarizes what a tail returned until its end.
 struct Found {
   std::uint64_t records = 0;
   std::string cursor;
@@ -60,7 +60,7 @@ Found read_all(Client& client, TailOptions options) {
   return found;
 }
 
-// One cluster for all tests: it began with three nodes, and grew to five.
+// All tests share one cluster, which starts with three nodes and grows to five.
 class ManyNodes : public testing::Test {
  protected:
   static void SetUpTestSuite() {
@@ -100,7 +100,7 @@ class ManyNodes : public testing::Test {
     return most < all.size();
   }
 
-  // The agent, which is given one node only, until it has appended so many lines.
+  // Runs the agent with `given` as its only endpoint, until the stream has `lines` records.
   static void follow(const Node& given, const std::filesystem::path& directory, int lines) {
     const std::filesystem::path errors = directory / "errors";
     Process agent(
@@ -125,7 +125,7 @@ class ManyNodes : public testing::Test {
   }
 };
 
-TEST_F(ManyNodes, AnAgentContinuesAfterTheClusterHasGrown) {
+TEST_F(ManyNodes, AgentResumesAfterClusterGrows) {
   const TemporaryDirectory directory;
   std::string text;
   int lines = 0;
@@ -162,7 +162,8 @@ void describe(Client& client, std::uint64_t records, StreamDescription& found) {
   } while (next != records);
 }
 
-// All kinds of requests that name a stream. `records` are there already.
+// Sends every kind of request that names a stream. `records` is the stream's record count, and is
+// updated.
 void use_everything(Client& client, std::uint64_t& records) {
   StreamDescription described;
   ASSERT_NO_FATAL_FAILURE(describe(client, records, described));
@@ -203,7 +204,7 @@ void manage_streams(Client& client, const std::string& name) {
   ASSERT_TRUE(made) << made.error().describe();
   const auto changed = client.change_stream(name, {.retention_bytes = 1 << 30});
   ASSERT_TRUE(changed) << changed.error().describe();
-  // Another node than the one that made it may list the streams, and hear of it a moment later.
+  // The list may come from a node that has not yet learned of the new stream.
   const auto end = std::chrono::steady_clock::now() + std::chrono::seconds(10);
   bool listed = false;
   while (!listed && std::chrono::steady_clock::now() < end) {
@@ -216,7 +217,7 @@ void manage_streams(Client& client, const std::string& name) {
   ASSERT_TRUE(deleted) << deleted.error().describe();
 }
 
-TEST_F(ManyNodes, EveryRequestWorksWhateverNodeIsAsked) {
+TEST_F(ManyNodes, EveryRequestWorksThroughAnyNode) {
   ASSERT_NO_FATAL_FAILURE(grow());
   std::uint64_t records = 0;
   for (std::size_t i = 0; i < size(); ++i) {
@@ -229,9 +230,9 @@ TEST_F(ManyNodes, EveryRequestWorksWhateverNodeIsAsked) {
   }
 }
 
-// A node that is off replies nothing, and nobody says that it is gone. Other nodes may name it to
-// clients, because it should have the group.
-TEST_F(ManyNodes, ANodeThatDoesNotReplyHoldsNoClientUpForLong) {
+// A powered-off node neither replies nor resets connections. Other nodes may still direct clients
+// to it, because it is assigned the group.
+TEST_F(ManyNodes, UnresponsiveNodeDoesNotStallClients) {
   ASSERT_NO_FATAL_FAILURE(grow());
   const auto admin = connect({.endpoints = {node(0).endpoint()}});
   ASSERT_TRUE(admin->create_stream("frozen", {.shards = kShards}));
@@ -239,7 +240,7 @@ TEST_F(ManyNodes, ANodeThatDoesNotReplyHoldsNoClientUpForLong) {
   frozen.send_signal(SIGSTOP);
   for (std::size_t i = 0; i + 1 < size(); ++i) {
     SCOPED_TRACE(i);
-    // As the command line does.
+    // logctl uses the same timeouts.
     const auto client = connect({.endpoints = {node(i).endpoint()},
                                  .connect_timeout = std::chrono::seconds(10),
                                  .request_timeout = std::chrono::seconds(10)});

@@ -1,4 +1,4 @@
-// A catalogue that does not fit into one message: listed completely, and found by patterns.
+// Tests listing and pattern matching when the stream metadata does not fit into one message.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -25,7 +25,7 @@ using testing::HasSubstr;
 
 constexpr int kStreams = 1100;
 
-// Names as long as they may be; numbered so that their order is that of the numbers.
+// Returns a name close to the maximum length. Names sort in the order of their numbers.
 std::string name_of(int number) {
   return std::string(240, 'n') + "-" + std::to_string(10'000 + number);
 }
@@ -40,7 +40,7 @@ class ManyStreams : public testing::Test {
     make_streams();
   }
 
-  // Many on their way at once share their flushes. Where there is no room for the moment, again.
+  // Pipelines the requests so that they share flushes, and retries those that fail under load.
   void make_streams() {
     RawPeer peer(node_.port());
     ASSERT_TRUE(peer.handshake());
@@ -70,7 +70,7 @@ class ManyStreams : public testing::Test {
 };
 
 TEST_F(ManyStreams, AreListedAndReadByPattern) {
-  // What one answer would have to hold, page after page.
+  // Sums the sizes of all pages, which is what a single reply would have to hold.
   RawPeer peer(node_.port());
   ASSERT_TRUE(peer.handshake());
   std::size_t bytes = 0;
@@ -92,7 +92,7 @@ TEST_F(ManyStreams, AreListedAndReadByPattern) {
   }
   EXPECT_EQ(listed, kStreams);
   EXPECT_GT(bytes, net::MessageLimits{}.header_bytes_max)
-      << "without pages the node could not have answered";
+      << "the list must be too large for a single reply";
 
   const auto streams = client_->list_streams();
   ASSERT_TRUE(streams) << streams.error().describe();
@@ -104,7 +104,7 @@ TEST_F(ManyStreams, AreListedAndReadByPattern) {
     EXPECT_THAT(ls.out, HasSubstr(name_of(number)));
   }
 
-  // By a pattern that all of them match, wherever the records are.
+  // A pattern that matches all streams finds the records in any of them.
   for (const int number : {kStreams - 1, 0, kStreams / 2}) {
     const auto ack =
         client_->append_wait(name_of(number), {.value = to_bytes(std::to_string(number))});

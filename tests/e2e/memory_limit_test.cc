@@ -1,7 +1,7 @@
-// A logd in a container of the smallest size that the documentation promises, under more load than
-// fits: it refuses what has to wait, loses nothing, and is not killed.
+// Tests an overloaded logd in a container of the smallest documented size. It must apply
+// backpressure, lose nothing, and not be killed.
 //
-// Needs a control group of its own, which root may make; skipped, with a word, without one.
+// The test needs to create a cgroup, which requires root, and is skipped otherwise.
 
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -29,7 +29,7 @@ namespace {
 
 using testing::HasSubstr;
 
-// A control group with a limit of memory, version 1 or 2.
+// A cgroup (v1 or v2) with a memory limit.
 class Container {
  public:
   explicit Container(std::uint64_t bytes) {
@@ -55,7 +55,7 @@ class Container {
   Container& operator=(const Container&) = delete;
 
   [[nodiscard]] bool made() const { return !path_.empty(); }
-  // Runs a program in it.
+  // Returns a wrapper command that runs a program in the cgroup.
   [[nodiscard]] std::vector<std::string> command() const {
     return {"/bin/sh", "-c", fmt::format("echo $$ > {}/cgroup.procs; exec \"$@\"", path_.string()),
             "sh"};
@@ -68,7 +68,7 @@ class Container {
 constexpr std::size_t kRecords = 24;
 constexpr std::size_t kProducers = 24;
 
-// Lines of nearly 1 MB that no codec makes much smaller.
+// Returns lines of nearly 1 MB that compress poorly.
 std::string large_lines() {
   std::mt19937_64 random(1);
   std::string text;
@@ -79,10 +79,10 @@ std::string large_lines() {
   return text;
 }
 
-TEST(Memory, ASmallContainerHoldsUnderMoreThanFits) {
+TEST(Memory, SurvivesOverloadInSmallContainer) {
   if (!kMemoryCounts) GTEST_SKIP() << "sanitizers need more memory";
   const Container container(std::uint64_t{128} << 20);
-  if (!container.made()) GTEST_SKIP() << "no control group can be made here";
+  if (!container.made()) GTEST_SKIP() << "cannot create a cgroup";
   Node node({.data = {}, .flags = {}, .under = container.command()});
   ASSERT_TRUE(node.start()) << node.errors();
   ASSERT_EQ(node.logctl({"streams", "create", "big", "--shards", "8"}).exit_code, 0);

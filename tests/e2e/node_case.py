@@ -1,4 +1,4 @@
-"""The base of the unittest scripts in this folder: one logd for each test class, and its clients.
+"""The base of the unittest scripts in this directory: one logd for each test class, and its clients.
 
 Each script takes the directory of the programs, then the arguments of unittest.
 """
@@ -18,7 +18,7 @@ from node import Node  # noqa: E402
 
 
 class NodeCase(unittest.TestCase):
-    # Further flags of logd. "{folder}" stands for the temporary directory of the class.
+    # Further flags of logd. "{directory}" stands for the temporary directory of the class.
     flags = ()
     groups = 2
     programs = None
@@ -26,20 +26,20 @@ class NodeCase(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.folder = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
-        (cls.folder / "backups").mkdir()
-        cls.node = cls.start_node(cls.folder, [flag.format(folder=cls.folder) for flag in cls.flags])
+        cls.directory = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
+        (cls.directory / "backups").mkdir()
+        cls.node = cls.start_node(cls.directory, [flag.format(directory=cls.directory) for flag in cls.flags])
 
     @classmethod
-    def start_node(cls, folder, flags=()):
-        node = Node(cls.programs, folder, ["--groups", str(cls.groups), *flags])
+    def start_node(cls, directory, flags=()):
+        node = Node(cls.programs, directory, ["--groups", str(cls.groups), *flags])
         cls.addClassCleanup(node.stop)
         return node
 
     @classmethod
     def run_logctl(cls, *words, login=None, stdin=""):
-        """Runs with the cluster's token, or with the login line in the file `login`."""
-        identity = ["--login-file", login] if login else ["--token-file", cls.folder / "data/token"]
+        """Runs with the cluster's token, or with the connection string in the file `login`."""
+        identity = ["--login-file", login] if login else ["--token-file", cls.directory / "data/token"]
         return subprocess.run([cls.programs / "logctl", *identity, "--endpoints", cls.node.endpoint,
                                "--timeout", "30s", *words], input=stdin, capture_output=True,
                               text=True, timeout=60, check=False)

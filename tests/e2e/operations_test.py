@@ -60,25 +60,25 @@ def run_in_tunnel(port, path, *command):
 
 class ClusterCase(unittest.TestCase):
     def setUp(self):
-        self.folder = pathlib.Path(tempfile.mkdtemp())
-        self.addCleanup(shutil.rmtree, self.folder)
+        self.directory = pathlib.Path(tempfile.mkdtemp())
+        self.addCleanup(shutil.rmtree, self.directory)
         self.nodes, self.addresses = {}, {}
 
     def spawn(self, command, log):
-        with (self.folder / log).open("wb") as output:
+        with (self.directory / log).open("wb") as output:
             process = subprocess.Popen(command, stdout=output, stderr=output)
         self.addCleanup(process.wait)
         self.addCleanup(process.kill)
         return process
 
     def text(self, name):
-        return (self.folder / name).read_text()
+        return (self.directory / name).read_text()
 
     def start(self, number, join=None):
-        port = self.folder / f"port{number}"
+        port = self.directory / f"port{number}"
         port.unlink(missing_ok=True)
         self.nodes[number] = self.spawn(
-            [PROGRAMS / "logd", "--data", self.folder / f"data{number}", "--http", "off",
+            [PROGRAMS / "logd", "--data", self.directory / f"data{number}", "--http", "off",
              "--listen", self.addresses.get(number, "127.0.0.1:0"), "--port-file", port,
              *(["--join", self.addresses[join]] if join else [])], f"log{number}")
         wait_for(lambda: port.exists() and "ready: " in self.text(f"log{number}"),
@@ -126,7 +126,7 @@ class Membership(ClusterCase):
         self.assertIn("run 'logctl node drain 3'", self.logctl("node", "remove", 3, fails=True))
 
         self.kill(3)
-        self.assertIn("no quorum, because node 1 was removed and node 3 does not answer",
+        self.assertIn("no quorum, because node 1 was removed and node 3 is not responding",
                       self.status())
         self.start(3)
 
@@ -148,7 +148,7 @@ class Membership(ClusterCase):
         self.grow(2, 3, 4)
         self.kill(3)
         drain = self.spawn(self.command("node", "drain", 1), "drain")
-        wait_for(lambda: "node 3 does not answer" in self.text("drain"), lambda: self.text("drain"))
+        wait_for(lambda: "node 3 is not responding" in self.text("drain"), lambda: self.text("drain"))
         self.start(3)
         self.assertEqual(drain.wait(90), 0, self.text("drain"))
 
@@ -193,7 +193,7 @@ class Tunnel(ClusterCase):
         self.logctl("append", "other", "--create", "--records", text=self.records)
         self.start(1)
         wait_for(lambda: "can lose 1 of them\n\n" in self.status(), self.status)
-        listener = socket.create_server(str(self.folder / "tunnel"), family=socket.AF_UNIX)
+        listener = socket.create_server(str(self.directory / "tunnel"), family=socket.AF_UNIX)
         self.addCleanup(listener.close)
         relay(listener, socket.AF_INET, ("127.0.0.1", self.port(1)))
 
@@ -203,7 +203,7 @@ class Tunnel(ClusterCase):
     def tunnel(self, *arguments, port=7400, **options):
         return self.run_command(
             ["unshare", "-rn", sys.executable, "-B", __file__, "--in-tunnel", str(port),
-             self.folder / "tunnel", PROGRAMS / "logctl", "--endpoints", f"127.0.0.1:{port}",
+             self.directory / "tunnel", PROGRAMS / "logctl", "--endpoints", f"127.0.0.1:{port}",
              *map(str, arguments)], **options)
 
     def test_requests_for_leaders_work_through_one_follower(self):
@@ -216,11 +216,11 @@ class Tunnel(ClusterCase):
         self.tunnel("streams", "create", "third")
         self.tunnel("verify", "--cluster")
 
-        token = ["--token-file", self.folder / "data1" / "token"]
+        token = ["--token-file", self.directory / "data1" / "token"]
         self.tunnel(*token, "users", "add", "root", "--admin")
         line = self.tunnel(*token, "users", "add", "shop", "--write", "app")
-        (self.folder / "login").write_text(line)
-        shop = ["--login-file", self.folder / "login"]
+        (self.directory / "login").write_text(line)
+        shop = ["--login-file", self.directory / "login"]
         self.tunnel(*shop, "append", "app", "--records", text=self.records)
         self.assertIn("user 'shop'", self.tunnel(*shop, "append", "other", text="x\n", fails=True))
         self.assertIn("user 'shop'", self.tunnel(*shop, "node", "undrain", 2, fails=True))
@@ -233,10 +233,10 @@ class FollowAfterLoss(ClusterCase):
     def setUp(self):
         super().setUp()
         self.start(1)
-        (self.folder / "backup").mkdir()
-        self.log = self.folder / "app.log"
+        (self.directory / "backup").mkdir()
+        self.log = self.directory / "app.log"
         self.lines = []
-        self.token = ["--token-file", shutil.copy(self.folder / "data1" / "token", self.folder)]
+        self.token = ["--token-file", shutil.copy(self.directory / "data1" / "token", self.directory)]
 
     def write(self, count):
         lines = [f"line {len(self.lines) + i}\n" for i in range(count)]
@@ -245,7 +245,7 @@ class FollowAfterLoss(ClusterCase):
             file.writelines(lines)
 
     def agent(self, *flags):
-        return self.command("follow", *flags, "app", "--create", "--state", self.folder / "state")
+        return self.command("follow", *flags, "app", "--create", "--state", self.directory / "state")
 
     def follow_once(self, *flags):
         self.assertEqual(self.spawn(self.agent("--once", *flags), "agent").wait(90), 0,
@@ -259,15 +259,15 @@ class FollowAfterLoss(ClusterCase):
         self.assertEqual(self.records(), self.lines)
 
     def back_up(self):
-        self.logctl(*self.token, "backup", "create", self.folder / "backup")
+        self.logctl(*self.token, "backup", "create", self.directory / "backup")
 
     def restore(self):
-        shutil.rmtree(self.folder / "data1")
-        self.run_command([PROGRAMS / "logd", "restore", self.folder / "backup", "--data",
-                          self.folder / "data1", *self.token, "--old-cluster-is-gone"])
+        shutil.rmtree(self.directory / "data1")
+        self.run_command([PROGRAMS / "logd", "restore", self.directory / "backup", "--data",
+                          self.directory / "data1", *self.token, "--old-cluster-is-gone"])
         self.start(1)
 
-    def test_a_running_agent_fills_the_hole_before_it_sends_new_lines(self):
+    def test_a_running_agent_resends_lost_lines_before_new_ones(self):
         self.write(100)
         self.spawn(self.agent(self.log), "agent")
         self.await_lines()
@@ -289,19 +289,19 @@ class FollowAfterLoss(ClusterCase):
         self.spawn(self.agent(self.log), "agent")
         self.await_lines()
         self.kill(1)
-        shutil.copytree(self.folder / "data1", self.folder / "copy")
+        shutil.copytree(self.directory / "data1", self.directory / "copy")
         self.start(1)
         self.write(10)
         self.await_lines()
         self.assertNotIn("lost", self.text("agent"))
         self.kill(1)
-        shutil.rmtree(self.folder / "data1")
-        (self.folder / "copy").rename(self.folder / "data1")
+        shutil.rmtree(self.directory / "data1")
+        (self.directory / "copy").rename(self.directory / "data1")
         self.start(1)
         self.await_lines()
 
     def test_a_new_run_sends_rotated_files_again_and_names_deleted_ones(self):
-        other = self.folder / "other.log"
+        other = self.directory / "other.log"
         other.write_text("skipped\n")
         self.log.write_text("skipped\n")
         time.sleep(0.05)  # --from-end compares times of creation
@@ -311,10 +311,10 @@ class FollowAfterLoss(ClusterCase):
         with other.open("a") as file:
             file.write("gone\n")
         self.follow_once(self.log, other)
-        self.log.rename(self.folder / "app.log.1")
+        self.log.rename(self.directory / "app.log.1")
         self.write(10)
         self.follow_once(self.log, other)
-        os.utime(self.folder / "app.log.1", (1, 1))
+        os.utime(self.directory / "app.log.1", (1, 1))
         other.unlink()
         self.kill(1)
         self.restore()
@@ -339,9 +339,9 @@ class FollowAfterLoss(ClusterCase):
 
     def test_a_user_that_may_not_read_repeats_lines_and_says_so(self):
         self.logctl(*self.token, "users", "add", "root", "--admin")
-        (self.folder / "login").write_text(
+        (self.directory / "login").write_text(
             self.logctl(*self.token, "users", "add", "agent", "--write", "app"))
-        flags = [self.log, "--login-file", self.folder / "login"]
+        flags = [self.log, "--login-file", self.directory / "login"]
         self.write(1)
         self.follow_once(*flags)
         self.back_up()
@@ -356,7 +356,7 @@ class FollowAfterLoss(ClusterCase):
 
     @unittest.skipUnless(JOURNAL_WRITER.exists(), "needs systemd-journal-remote")
     def test_entries_of_the_journal_are_sent_again(self):
-        journal = self.folder / "journal"
+        journal = self.directory / "journal"
         journal.mkdir()
         for number in range(3):
             self.lines.append(f"entry {number}\n")

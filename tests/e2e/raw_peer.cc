@@ -46,8 +46,8 @@ bool RawPeer::send(std::string_view text) {
 }
 
 bool RawPeer::send(const wire::Request& request, Bytes payload) {
-  const std::vector<Payload> pieces = {Payload::copy_of(payload)};
-  return send(net::encode_message(request, pieces)) && send(payload);
+  const std::vector<Payload> buffers = {Payload::copy_of(payload)};
+  return send(net::encode_message(request, buffers)) && send(payload);
 }
 
 bool RawPeer::read_some(std::chrono::milliseconds patience) {
@@ -55,8 +55,8 @@ bool RawPeer::read_some(std::chrono::milliseconds patience) {
   if (closed_ || ::poll(&readable, 1, static_cast<int>(patience.count())) != 1) {
     return false;
   }
-  const auto room = reader_.prepare();
-  const ssize_t count = ::recv(socket_.get(), room.data(), room.size(), 0);
+  const auto space = reader_.prepare();
+  const ssize_t count = ::recv(socket_.get(), space.data(), space.size(), 0);
   closed_ = count <= 0;
   if (!closed_) {
     reader_.commit(static_cast<std::size_t>(count));

@@ -1,6 +1,6 @@
 #pragma once
 
-// A TCP client that owes the server no good manners: it sends any bytes it likes.
+// A TCP client that can send arbitrary bytes, including protocol violations.
 
 #include <chrono>
 #include <cstddef>
@@ -16,25 +16,25 @@
 
 namespace lignum::cluster {
 
-// One thread uses it. Nothing blocks for longer than its patience.
+// Not thread-safe. Reads block for at most their timeout.
 class RawPeer {
  public:
-  // Connects to 127.0.0.1; aborts the test where nobody listens.
+  // Connects to 127.0.0.1. Aborts the test if the connection fails.
   explicit RawPeer(std::uint16_t port);
 
-  // False once the server has closed.
+  // Returns false if the server has closed the connection.
   bool send(Bytes bytes);
   bool send(std::string_view text);
   bool send(const wire::Request& request, Bytes payload = {});
-  // The next response, none where the server closes or stays silent.
+  // Returns the next response, or nullopt on timeout or if the server closes the connection.
   std::optional<wire::Response> receive(std::chrono::milliseconds patience = kPatience);
-  // Shakes hands as a good client would.
+  // Performs a valid handshake.
   bool handshake();
-  // True when the server closes within `patience`; what it still says is dropped.
+  // Returns true if the server closes the connection within `patience`. Discards incoming messages.
   bool closed_within(std::chrono::milliseconds patience);
 
  private:
-  // False at the end of the stream or of the patience.
+  // Returns false at the end of the stream or on timeout.
   bool read_some(std::chrono::milliseconds patience);
 
   Handle socket_;

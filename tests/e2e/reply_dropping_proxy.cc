@@ -21,7 +21,7 @@ namespace lignum::cluster {
 
 namespace {
 
-// A client that knows them goes to the node itself.
+// A client that knew the leaders would bypass the proxy.
 void hide_leaders(wire::RoutingReply& routing) {
   routing.clear_meta_leader();
   for (wire::GroupRoute& group : *routing.mutable_groups()) group.clear_leader();
@@ -67,8 +67,8 @@ void ReplyDroppingProxy::serve(const Handle& client) {
   net::MessageReader reader{net::MessageLimits{}};
   bool silent = false;
   while (wait_for(client)) {
-    const auto room = reader.prepare();
-    const auto count = ::recv(client.get(), room.data(), room.size(), 0);
+    const auto space = reader.prepare();
+    const auto count = ::recv(client.get(), space.data(), space.size(), 0);
     if (count <= 0) return;
     reader.commit(static_cast<std::size_t>(count));
     for (auto message = reader.next(); message && *message; message = reader.next()) {

@@ -1,7 +1,9 @@
 #pragma once
 
-// Stands between a client and a node, and keeps some of the node's answers to itself: the node does
-// what it was asked to, and the client never hears of it.
+// A proxy for testing requests whose outcome is unknown to the client.
+
+// Forwards requests from a client to a node and drops selected replies. The node executes the
+// request, but the client never learns the result.
 
 #include <atomic>
 #include <cstddef>
@@ -19,18 +21,18 @@ namespace lignum::cluster {
 
 class ReplyDroppingProxy {
  public:
-  // What the client sees instead of the answer.
+  // What the client observes instead of the reply.
   enum class DropMode : std::uint8_t { kSilence, kClosedConnection };
   struct Options {
-    // Of the node, on 127.0.0.1.
+    // The node's port on 127.0.0.1.
     std::uint16_t node = 0;
     DropMode manner = DropMode::kSilence;
-    // Requests whose answers are kept back, and how many of them at most.
+    // Selects the requests whose replies are dropped; `count` limits their number.
     std::function<bool(const wire::Request&)> strikes;
     std::size_t count = SIZE_MAX;
   };
 
-  // Serves one connection after the other, on a thread of its own, until it is destroyed.
+  // Serves one connection at a time on a background thread until it is destroyed.
   explicit ReplyDroppingProxy(Options options);
   ReplyDroppingProxy(const ReplyDroppingProxy&) = delete;
   ReplyDroppingProxy& operator=(const ReplyDroppingProxy&) = delete;
@@ -39,21 +41,21 @@ class ReplyDroppingProxy {
   ~ReplyDroppingProxy();
 
   [[nodiscard]] std::uint16_t port() const { return port_; }
-  // Answers that were kept back.
+  // Returns the number of dropped replies.
   [[nodiscard]] std::size_t struck() const { return struck_.load(); }
 
  private:
   void run();
   void serve(const Handle& client);
-  // Returns false if the client gets no answers from now on, and nothing if the connection ends.
+  // Returns false if all further replies are to be dropped, and nullopt if the connection ends.
   std::optional<bool> answer(const Handle& client, RawPeer& node,
                              const net::ReceivedMessage& message);
-  // False once the proxy is to end.
+  // Waits until `socket` is readable. Returns false if the proxy is stopping.
   [[nodiscard]] bool wait_for(const Handle& socket) const;
 
   const Options options_;
   Handle listener_;
-  // Readable once the proxy is to end.
+  // Becomes readable when the proxy is stopping.
   Handle end_;
   std::uint16_t port_ = 0;
   std::atomic<std::size_t> struck_{0};

@@ -1,4 +1,4 @@
-// All machines of a cluster are lost, and a new cluster has its records.
+// Tests restoring a backup into a new cluster after all nodes of the old one are lost.
 
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -41,7 +41,7 @@ std::string lines() {
   return text;
 }
 
-// With offsets, times and keys.
+// Returns all records with their offsets, times and keys.
 std::string records_of(const Node& node) {
   const RunResult read = node.logctl({"read", "app", "-o", "json"});
   EXPECT_EQ(read.exit_code, 0) << read.err;
@@ -55,7 +55,7 @@ std::unique_ptr<Node> start(const std::filesystem::path& data, std::vector<std::
   return node;
 }
 
-TEST(Restore, ThreeNodesHaveWhatTheOldClusterHad) {
+TEST(Restore, RestoredClusterReplicatesAllRecords) {
   const TemporaryDirectory home;
   const std::filesystem::path backups = home.path() / "backups";
   std::filesystem::create_directory(backups);
@@ -84,7 +84,7 @@ TEST(Restore, ThreeNodesHaveWhatTheOldClusterHad) {
   while (!nodes[2]->logctl({"cluster", "status", "-o", "json"}).out.contains("\"can_lose\":1,")) {
     ASSERT_LT(std::chrono::steady_clock::now(), end) << nodes[0]->errors();
   }
-  // The first one had everything; now the others have it, too.
+  // The other nodes must have replicated everything from the restored one.
   nodes[0]->kill();
   EXPECT_EQ(nodes[1]->logctl({"append", "app", "--deadline", "20s"}, "after\n").exit_code, 0);
   const std::string after = records_of(*nodes[2]);
@@ -92,8 +92,8 @@ TEST(Restore, ThreeNodesHaveWhatTheOldClusterHad) {
   EXPECT_TRUE(after.contains("after"));
 }
 
-// Each version that changes the format adds a backup of these records.
-TEST(Restore, TakesBackupsOfEarlierVersions) {
+// Each version that changes the backup format adds a backup of these records.
+TEST(Restore, RestoresBackupsOfEarlierVersions) {
   for (const auto& each : std::filesystem::directory_iterator(LIGNUM_BACKUPS_DIR)) {
     SCOPED_TRACE(each.path());
     const TemporaryDirectory home;
@@ -106,8 +106,8 @@ TEST(Restore, TakesBackupsOfEarlierVersions) {
   }
 }
 
-// Three nodes make backups by themselves, under load, while they are killed. Then all are lost.
-// LIGNUM_TEST_STORE names another place than a directory (s3_test.py).
+// Three nodes run scheduled backups under load while they are killed. Then all of them are lost.
+// LIGNUM_TEST_STORE overrides the backup location (see s3_test.py).
 class Disaster : public testing::Test {
  protected:
   using Names = std::set<std::pair<std::uint32_t, std::uint64_t>>;
@@ -160,7 +160,7 @@ class Disaster : public testing::Test {
              newest.substr(newest.find("\"time\":\"") + 8) > now;
     });
   }
-  // The node that leads group 0 makes the backups.
+  // Returns the metadata leader, which runs the backups.
   Node& copier() {
     for (const auto& node : old_) {
       if (node->logctl({"stat", "-o", "json"}).out.contains(R"({"group":0,"role":"leader")"))
@@ -181,12 +181,12 @@ class Disaster : public testing::Test {
       if (i % 2 == 1) ASSERT_TRUE(wait_for_backup()) << copier().errors();
     }
   }
-  // The old nodes come back with their data, and are a majority of the old cluster.
+  // The old nodes restart with their data and form a majority of the old cluster.
   void start_old_nodes() {
     for (std::size_t i = 1; i < old_.size(); ++i) static_cast<void>(old_[i]->start());
     for (std::size_t i = 1; i < old_.size(); ++i) {
       EXPECT_EQ(old_[i]->process().wait().value_or(Ending()).exit_code, 7);
-      EXPECT_THAT(old_[i]->errors(), testing::HasSubstr("a restored one has replaced"));
+      EXPECT_THAT(old_[i]->errors(), testing::HasSubstr("replaced by a restore"));
     }
   }
   void audit(Names wanted) {
@@ -212,7 +212,7 @@ class Disaster : public testing::Test {
       wanted.erase({name.writer, name.sequence});
     }
     const Audit::Counts& counts = audit.counts();
-    fmt::print("{} records promised, {} read: {} lost, {} doubled, {} reordered, {} wrong\n",
+    fmt::print("{} records promised, {} read: {} lost, {} duplicated, {} reordered, {} wrong\n",
                promised, counts.read, wanted.size(), counts.duplicated, counts.reordered,
                counts.wrong);
     EXPECT_EQ(counts, Audit::Counts{.read = counts.read}) << audit.complaints();
@@ -226,7 +226,7 @@ class Disaster : public testing::Test {
   AppendHistory append_history_{kWriters};
 };
 
-TEST_F(Disaster, EveryRecordOfTheLastBackupIsBackAndClientsContinue) {
+TEST_F(Disaster, RestoresLastBackupAndClientsContinue) {
   for (const char* const name : {"old1", "old2", "old3"}) {
     add(old_, name, {"--backup-to=" + url_, "--backup-every=1s", "--backup-keep=5s"});
   }
@@ -243,7 +243,7 @@ TEST_F(Disaster, EveryRecordOfTheLastBackupIsBackAndClientsContinue) {
   for (const auto& node : old_) node->kill();
 
   const RunResult verified = run({.command = {"logctl", "backup", "verify", url_}});
-  EXPECT_THAT(verified.out, testing::Not(testing::HasSubstr("DAMAGED"))) << verified.err;
+  EXPECT_THAT(verified.out, testing::Not(testing::HasSubstr("CORRUPT"))) << verified.err;
   const RunResult restored =
       run({.command = {"logd", "restore", url_, "--data", home_.path() / "new1", "--token-file",
                        old_[0]->data() / "token", "--old-cluster-is-gone"}});
@@ -257,7 +257,7 @@ TEST_F(Disaster, EveryRecordOfTheLastBackupIsBackAndClientsContinue) {
   ASSERT_TRUE(append_history_.wait_for_acks_on_all_shards(20, kPatience));
   load.stop();
   new_[0]->kill();
-  // All that was acknowledged since must be here, and not in the old cluster.
+  // Everything acknowledged since the restore must be in the new cluster, not in the old one.
   std::ranges::set_difference(acknowledged(), by_old_cluster, std::inserter(wanted, wanted.end()));
   audit(std::move(wanted));
 }

@@ -70,8 +70,8 @@ class AmazonProxy(http.server.BaseHTTPRequestHandler):
 class Policies:
     """`expect` and `findings` are those of s3_test.py; `environment` has the key of an administrator."""
 
-    def __init__(self, programs, folder, port, environment, expect, findings):
-        self.programs, self.folder, self.port, self.expect, self.findings = programs, folder, port, expect, findings
+    def __init__(self, programs, directory, port, environment, expect, findings):
+        self.programs, self.directory, self.port, self.expect, self.findings = programs, directory, port, expect, findings
         AmazonProxy.target = port
         proxy = http.server.ThreadingHTTPServer(("127.0.0.1", 0), AmazonProxy)
         threading.Thread(target=proxy.serve_forever, daemon=True).start()
@@ -80,7 +80,7 @@ class Policies:
         self.records = 0
 
     def run(self):
-        self.node = Node(self.programs, self.folder, ["--groups", "2"])
+        self.node = Node(self.programs, self.directory, ["--groups", "2"])
         try:
             self.s3("PUT", "locked", "-H", "x-amz-bucket-object-lock-enabled: true")
             self.check_locks()
@@ -109,8 +109,8 @@ class Policies:
         if not is_so:
             self.findings.append(what)
 
-    def backup(self, verb, url, code, *texts, more=()):
-        command = [self.programs / "logctl", "--endpoints", self.node.endpoint, "backup", verb, url, *more]
+    def backup(self, subcommand, url, code, *texts, more=()):
+        command = [self.programs / "logctl", "--endpoints", self.node.endpoint, "backup", subcommand, url, *more]
         return self.expect(command, self.environment, code, *texts)
 
     def create(self, url, *texts, records=1, more=()):
@@ -121,7 +121,7 @@ class Policies:
         self.check(texts or "warning" not in said, f"a backup warns: {said}")
 
     def restore(self, url, code, *texts, more=()):
-        data = self.folder / f"restored{time.monotonic_ns()}"
+        data = self.directory / f"restored{time.monotonic_ns()}"
         self.expect([self.programs / "logd", "restore", url, "--data", data, *more], self.environment, code, *texts)
 
     def listed(self, url):
@@ -143,7 +143,7 @@ class Policies:
             AmazonProxy.extended.clear()
             self.create(url)
             self.check((f"/{reused}" in AmazonProxy.extended) == extends, f"extending an old lock is not {extends}")
-        # What remains without the objects whose locks end earlier must be the whole backup.
+        # What remains without the objects whose locks end earlier must be a complete backup.
         objects = self.objects("locked", "l")
         until = self.locked_until(max(path for path in objects if "/backups/" in path))
         self.check(0 <= self.locked_until(reused) - until < 4 * 86400, "an old object has the wrong lock")
@@ -160,7 +160,7 @@ class Policies:
         self.check([each["deleted"] for each in self.listed(url)] == [False] + [True] * 5, "expiry is not shown")
         self.create(url)
         objects = self.objects("locked", "l")
-        # Only the newest backup is deleted: an older one must not take its place.
+        # Only the newest backup is deleted: an older one must not be restored instead.
         self.s3("DELETE", max(path for path in objects if "/backups/" in path))
         self.restore(url, 0, "was deleted", f"restored {self.records:,} records")
         for path in objects:

@@ -4,7 +4,7 @@
     python3 -m pip install --target build/seaweedfs -r tests/e2e/s3_requirements.txt
     tests/e2e/s3_test.py build/dev/bin
 
-Ends with 77 if SeaweedFS is not there.
+Exits with 77 if SeaweedFS is not installed.
 """
 
 import email.utils
@@ -38,28 +38,28 @@ def free_ports(count):
     return ports
 
 
-def start_seaweed(program, folder):
+def start_seaweed(program, directory):
     """Returns the process and its port, when it has the bucket "backups"."""
     identities = [{"name": KEY, "actions": ["Admin", "Read", "Write", "List"]},
                   {"name": READER, "actions": ["Read", "List"]}]
     for each in identities:
         each["credentials"] = [{"accessKey": each["name"], "secretKey": SECRET}]
-    (folder / "s3.json").write_text(json.dumps({"identities": identities}))
+    (directory / "s3.json").write_text(json.dumps({"identities": identities}))
     names = [f"-{part}.port{kind}" for part in ("s3", "master", "volume", "filer") for kind in ("", ".grpc")]
     ports = free_ports(len(names))
-    with (folder / "weed.log").open("wb") as log:
+    with (directory / "weed.log").open("wb") as log:
         process = subprocess.Popen(
-            [program, "server", f"-dir={folder}", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-s3",
-             f"-s3.config={folder}/s3.json", "-s3.port.iceberg=0", "-s3.port.lance=0",
+            [program, "server", f"-dir={directory}", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-s3",
+             f"-s3.config={directory}/s3.json", "-s3.port.iceberg=0", "-s3.port.lance=0",
              "-s3.autoCreateBucket=false", "-master.telemetry=false", "-master.volumeSizeLimitMB=256",
              "-volume.max=40", "-volume.minFreeSpace=1MiB", "-volume.preStopSeconds=0",
              *[f"{name}={port}" for name, port in zip(names, ports)]],
-            stdout=log, stderr=log, cwd=folder)
+            stdout=log, stderr=log, cwd=directory)
     deadline = time.monotonic() + 90
     while not (put(ports[0], "backups") and put(ports[0], "backups/ready", "--data", "x")):
         if process.poll() is not None or time.monotonic() > deadline:
             process.kill()
-            sys.exit("SeaweedFS did not start:\n" + (folder / "weed.log").read_text()[-3000:])
+            sys.exit("SeaweedFS did not start:\n" + (directory / "weed.log").read_text()[-3000:])
         time.sleep(0.3)
     return process, ports[0]
 
@@ -75,7 +75,7 @@ def put(port, path, *more):
 
 
 class Proxy:
-    """Passes bytes on. Now and then it cuts a connection, in a request or in a reply."""
+    """Forwards bytes, and occasionally closes a connection in the middle of a request or reply."""
 
     def __init__(self, port):
         self.target = port
@@ -106,8 +106,8 @@ class Proxy:
         source.close()
 
 
-class Stranger(http.server.BaseHTTPRequestHandler):
-    """What SeaweedFS does not do. The bucket chooses the reply."""
+class FakeStore(http.server.BaseHTTPRequestHandler):
+    """Sends replies that SeaweedFS never does. The bucket name selects the reply."""
 
     def do_GET(self):  # noqa: N802
         status, date, headers, body = 200, time.time(), {}, "<html>Welcome</html>"
@@ -145,7 +145,7 @@ def expect(command, environment, code, *texts):
     return said
 
 
-def check_messages(programs, folder, good):
+def check_messages(programs, directory, good):
     def ls(url, code, text, **changes):
         expect([programs / "logctl", "backup", "ls", url], good | changes, code, text)
     ls("s3://backups/empty", 3, "there is no backup")
@@ -154,16 +154,16 @@ def check_messages(programs, folder, good):
     ls("s3://backups/x", 4, "is not the secret", AWS_SECRET_ACCESS_KEY="wrong")
     ls("s3://backups/x", 4, "S3 needs AWS_ACCESS_KEY_ID", AWS_ACCESS_KEY_ID="")
     ls("s3://backups/x", 5, "cannot be reached", AWS_ENDPOINT_URL="http://127.0.0.1:1")
-    stranger = http.server.HTTPServer(("127.0.0.1", 0), Stranger)
-    threading.Thread(target=stranger.serve_forever, daemon=True).start()
-    there = f"http://127.0.0.1:{stranger.server_port}"
+    fake_store = http.server.HTTPServer(("127.0.0.1", 0), FakeStore)
+    threading.Thread(target=fake_store.serve_forever, daemon=True).start()
+    there = f"http://127.0.0.1:{fake_store.server_port}"
     ls("s3://skewed", 5, " behind that of the store", AWS_ENDPOINT_URL=there)
     ls("s3://abroad", 3, "there is no backup", AWS_ENDPOINT_URL=there)
     ls("s3://website", 1, "does not reply like S3", AWS_ENDPOINT_URL=there)
     ls("s3://endless", 1, "does not reply like S3", AWS_ENDPOINT_URL=there)
     for length in range(len(EMPTY_LISTING)):
         ls(f"s3://truncated{length}", 3, "there is no backup", AWS_ENDPOINT_URL=there)
-    keys = folder / "backup.env"
+    keys = directory / "backup.env"
     keys.write_text(f"# ours\nAWS_ACCESS_KEY_ID={KEY}\nexport AWS_SECRET_ACCESS_KEY='{SECRET}'\n")
     for mode, code, text in ((0o644, 4, "chmod 600"), (0o600, 3, "there is no backup")):
         keys.chmod(mode)
@@ -185,18 +185,18 @@ def main():
     if not weed.exists():
         print(__doc__)
         return 77
-    with tempfile.TemporaryDirectory() as folder:
-        folder = pathlib.Path(folder)
-        server, port = start_seaweed(weed, folder)
+    with tempfile.TemporaryDirectory() as directory:
+        directory = pathlib.Path(directory)
+        server, port = start_seaweed(weed, directory)
         try:
             good = {name: value for name, value in os.environ.items() if not name.startswith("AWS_")}
             good |= {"AWS_ACCESS_KEY_ID": KEY, "AWS_SECRET_ACCESS_KEY": SECRET, "no_proxy": "*",
                      "AWS_ENDPOINT_URL": f"http://127.0.0.1:{port}",
-                     "LIGNUM_BACKUP_ENV": str(folder / "backup.env")}
-            check_messages(programs, folder, good)
+                     "LIGNUM_BACKUP_ENV": str(directory / "backup.env")}
+            check_messages(programs, directory, good)
             check_long_lists(programs, port, good)
-            (folder / "policies").mkdir()
-            Policies(programs, folder / "policies", port, good, expect, findings).run()
+            (directory / "policies").mkdir()
+            Policies(programs, directory / "policies", port, good, expect, findings).run()
             proxy = Proxy(port)
             good |= {"AWS_ENDPOINT_URL": f"http://127.0.0.1:{proxy.port}",
                      "LIGNUM_TEST_STORE": "s3://backups/lignum"}

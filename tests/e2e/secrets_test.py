@@ -100,7 +100,7 @@ class Native:
 class Node:
     def __init__(self, case, name, flags):
         self.case, self.flags, self.port = case, flags, 0
-        self.data, self.log_file = case.folder / name, case.folder / f"{name}.log"
+        self.data, self.log_file = case.directory / name, case.directory / f"{name}.log"
         self.token = self.data / "token"
 
     def start(self):
@@ -151,7 +151,7 @@ class Node:
         return connection
 
     def kafka(self, user):
-        authority = self.case.folder / "ca.pem"
+        authority = self.case.directory / "ca.pem"
         authority.write_text(self.logctl("cluster", "certificate"))
         connection = Admin(self.endpoint, *user, authority)
         self.case.addCleanup(connection.file.close)
@@ -160,7 +160,7 @@ class Node:
 
 class Case(unittest.TestCase):
     def setUp(self):
-        self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
 
     def start(self, name="first", *flags):
         node = Node(self, name, flags)
@@ -175,7 +175,7 @@ class Case(unittest.TestCase):
         return nodes
 
     def copy_token(self, node, name):
-        copy = self.folder / name
+        copy = self.directory / name
         copy.touch(0o600)
         copy.write_text(node.token.read_text())
         return copy
@@ -215,7 +215,7 @@ class Rotation(Case):
             self.assertFalse(file.is_file() and leaked.read_bytes() in file.read_bytes(), file)
 
     def test_restore_does_not_bring_back_a_rotated_token(self):
-        node, store = self.start(), self.folder / "backups"
+        node, store = self.start(), self.directory / "backups"
         store.mkdir()
         leaked = self.copy_token(node, "leaked")
         node.logctl("backup", "create", store)
@@ -336,7 +336,7 @@ class Audit(Case):
     def token_context(self):
         """Proves the token as docs/wire_protocol.md describes."""
         seed = hmac.digest(self.node.token.read_bytes(), b"lignum node key 1", "sha512")[:32]
-        key, certificate = self.folder / "key.pem", self.folder / "certificate.pem"
+        key, certificate = self.directory / "key.pem", self.directory / "certificate.pem"
         der = base64.b64encode(bytes.fromhex("302e020100300506032b657004220420") + seed).decode()
         label = "PRIVATE KEY"
         key.write_text(f"-----BEGIN {label}-----\n{der}\n-----END {label}-----\n")
@@ -384,7 +384,7 @@ class Audit(Case):
         for unwanted in (key, token, "\nforged", "\x1b", "y" * 600):
             self.assertNotIn(unwanted, log)
 
-    def test_right_on_a_group_reveals_no_stream(self):
+    def test_permission_on_a_group_reveals_no_stream(self):
         node = self.node
         ada = node.add_user("ada", "--admin")
         gro = node.add_user("gro", "--group", "mine*")

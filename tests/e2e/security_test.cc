@@ -1,5 +1,5 @@
-// Clusters that other machines can reach: who is served, the way from an insecure cluster to one
-// with users, and a new token, all under load.
+// Tests clusters that are reachable from other machines: access control, migration from an insecure
+// cluster to one with users, and token rotation under load.
 
 #include <arpa/inet.h>
 #include <fmt/format.h>
@@ -40,7 +40,7 @@ namespace {
 using std::chrono::steady_clock;
 using testing::HasSubstr;
 
-// An address of this machine that others might reach; none if it has only loopback.
+// Returns a non-loopback address of this machine, or nullopt if there is none.
 std::optional<std::string> outer_address() {
   ifaddrs* all = nullptr;
   if (::getifaddrs(&all) != 0) return std::nullopt;
@@ -55,7 +55,7 @@ std::optional<std::string> outer_address() {
   return std::nullopt;
 }
 
-// The login line in the output of `users add`.
+// Extracts the connection string from the output of `users add`.
 std::string login_in(const std::string& output) {
   const std::size_t begin = output.find("lignum://");
   if (begin == std::string::npos) return {};
@@ -111,10 +111,10 @@ class SecurityTest : public testing::Test {
   std::vector<std::unique_ptr<Node>> nodes_;
 };
 
-TEST_F(SecurityTest, ANewClusterServesNobodyBeforeItsFirstUser) {
+TEST_F(SecurityTest, NewClusterRefusesClientsUntilFirstUser) {
   Node& node = add({});
   ASSERT_TRUE(node.start()) << node.errors();
-  // Not even with plain text that is allowed.
+  // The client is refused even if it allows plaintext.
   EXPECT_NE(node.logctl({"--insecure", "streams", "ls"}).exit_code, 0);
   // The log shows the command.
   const std::string log = node.errors();
@@ -133,7 +133,7 @@ TEST_F(SecurityTest, ANewClusterServesNobodyBeforeItsFirstUser) {
   EXPECT_NE(node.logctl({"--insecure", "streams", "ls"}).exit_code, 0);
 }
 
-// What a node replies to the hello of one that does not encrypt.
+// Returns the node's reply to an unencrypted hello from another node.
 std::optional<wire::Response> greet_as_plain_node(const Node& node) {
   RawPeer client(node.port());
   wire::Request request;
@@ -153,7 +153,7 @@ std::optional<wire::Response> greet_as_plain_node(const Node& node) {
   return peer.receive();
 }
 
-TEST(PlainText, OfNodesIsRefusedEvenWithInsecure) {
+TEST(PlainText, IsRefusedBetweenNodesEvenWithInsecure) {
   Node open({.flags = {"--insecure"}, .host = "0.0.0.0"});
   ASSERT_TRUE(open.start()) << open.errors();
   const auto refused = greet_as_plain_node(open);
@@ -161,13 +161,13 @@ TEST(PlainText, OfNodesIsRefusedEvenWithInsecure) {
   EXPECT_TRUE(refused->has_failure());
 }
 
-// The login, for a client that begins with this node.
+// Returns the connection string with `node` as its only address.
 std::string login_at(const Node& node, std::string login) {
   const std::size_t begin = login.find('@') + 1;
   return login.replace(begin, login.find('/', begin) - begin, node.endpoint());
 }
 
-// Every record of the stream, as one node has it.
+// Checks all records of the stream, read through `node`, against `append_history`.
 void audit(const Node& node, const std::string& login, const std::string& stream,
            const AppendHistory& append_history) {
   SCOPED_TRACE(node.endpoint());
@@ -190,8 +190,8 @@ void audit(const Node& node, const std::string& login, const std::string& stream
       << fmt::format("{}", fmt::join(append_history.errors(), "\n"));
 }
 
-// The steps of docs/operating/cluster.md.
-TEST_F(SecurityTest, AnInsecureClusterGetsUsersAndThenANewTokenWithoutLosingARecord) {
+// Follows the steps in docs/operating/cluster.md.
+TEST_F(SecurityTest, EnablingUsersAndRotatingTokenLosesNoRecord) {
   ASSERT_TRUE(add({"--insecure"}).start()) << errors();
   for (int i = 0; i < 2; ++i) {
     std::vector<std::string> flags = joining();

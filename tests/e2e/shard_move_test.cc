@@ -1,4 +1,4 @@
-// Moves of shards on real nodes, as a user of logctl sees them.
+// Tests shard moves on real nodes through logctl.
 
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -23,7 +23,7 @@ std::string lines_of(int from, int count) {
   return text;
 }
 
-// The shard goes through the groups 1, 2, 3 and 1, and takes 100 lines in each.
+// Moves the shard through groups 1, 2, 3 and 1, and appends 100 lines in each.
 void wander(const Node& node) {
   ASSERT_EQ(node.logctl({"streams", "create", "app", "--shards", "1"}).exit_code, 0);
   for (int i = 0; i < 4; ++i) {
@@ -36,7 +36,7 @@ void wander(const Node& node) {
   }
 }
 
-void expect_whole(const Node& node, int from) {
+void expect_intact(const Node& node, int from) {
   EXPECT_EQ(node.logctl({"read", "app", "-o", "cat"}).out, lines_of(from, 400 - from));
   EXPECT_EQ(node.logctl({"tail", "app", "-n", "150", "-o", "cat"}).out, lines_of(250, 150));
   EXPECT_EQ(node.logctl({"count", "app"}).out, fmt::format("{}\n", 400 - from));
@@ -45,7 +45,7 @@ void expect_whole(const Node& node, int from) {
               ContainsRegex(fmt::format("app +1 +{} ", 400 - from)));
 }
 
-TEST(MovedShard, IsOneShardForEveryVerbAlsoAfterARestartAndARestore) {
+TEST(MovedShard, AppearsAsOneShardAcrossRestartAndRestore) {
   const TemporaryDirectory home;
   const std::filesystem::path backups = home.path() / "backups";
   std::filesystem::create_directory(backups);
@@ -60,12 +60,12 @@ TEST(MovedShard, IsOneShardForEveryVerbAlsoAfterARestartAndARestore) {
   EXPECT_THAT(node.logctl({"verify", "--cluster"}).err, HasSubstr("1 shard, 400 records"));
   EXPECT_EQ(node.logctl({"balance", "off", "--dry-run"}).exit_code, 2);
   EXPECT_THAT(node.logctl({"balance", "off"}).out, HasSubstr("is off"));
-  expect_whole(node, 0);
+  expect_intact(node, 0);
   ASSERT_EQ(node.logctl({"streams", "trim", "app/0", "--before", "150", "--yes"}).exit_code, 0);
   node.kill();
   EXPECT_EQ(node.logctl({"verify", node.data().string()}).exit_code, 0);
   ASSERT_TRUE(node.start()) << node.errors();
-  expect_whole(node, 150);
+  expect_intact(node, 150);
   EXPECT_THAT(node.logctl({"balance"}).out, HasSubstr("is off"));
 
   ASSERT_EQ(node.logctl({"backup", "create", backups}).exit_code, 0);
@@ -74,13 +74,13 @@ TEST(MovedShard, IsOneShardForEveryVerbAlsoAfterARestartAndARestore) {
   ASSERT_EQ(restored.exit_code, 0) << restored.err;
   Node again({.data = home.path() / "new"});
   ASSERT_TRUE(again.start()) << again.errors();
-  expect_whole(again, 150);
+  expect_intact(again, 150);
   ASSERT_EQ(again.logctl({"shards", "move", "app/0", "--to", "2"}).exit_code, 0);
   ASSERT_EQ(again.logctl({"append", "app"}, "more\n").exit_code, 0);
   EXPECT_EQ(again.logctl({"read", "app/0", "--from", "399", "-o", "cat"}).out, "line 399\nmore\n");
 }
 
-TEST(MovedShard, IsVerifiedAlsoIfItsStreamHasMoreSectionsThanOneReply) {
+TEST(MovedShard, IsVerifiedWhenSectionsExceedOneReply) {
   Node node;
   ASSERT_TRUE(node.start()) << node.errors();
   ASSERT_EQ(node.logctl({"streams", "create", "app", "--shards", "1024"}).exit_code, 0);

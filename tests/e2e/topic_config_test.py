@@ -242,10 +242,10 @@ class Durability(KafkaCase):
             self.node.process.wait(30)
             self.node.start("0")
             check(self.node)
-        self.logctl("backup", "create", self.folder / "backups")
-        restored = self.folder / "restored"
+        self.logctl("backup", "create", self.directory / "backups")
+        restored = self.directory / "restored"
         restored.mkdir()
-        subprocess.run([self.programs / "logd", "restore", self.folder / "backups", "--data",
+        subprocess.run([self.programs / "logd", "restore", self.directory / "backups", "--data",
                         restored / "data"], check=True, capture_output=True, timeout=60)
         check(self.start_node(restored))
 

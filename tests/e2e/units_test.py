@@ -140,7 +140,7 @@ class BackupCase(NodeCase):
 
     def backups(self):
         """The times of the complete backups in seconds, ascending."""
-        done = self.run_logctl("backup", "ls", self.folder / "backups", "-o", "json")
+        done = self.run_logctl("backup", "ls", self.directory / "backups", "-o", "json")
         return sorted(seconds_of(json.loads(line)["time"]) for line in done.stdout.splitlines())
 
 
@@ -151,7 +151,7 @@ class BackupByHand(BackupCase):
 
         def create(*flags):
             earliest = time.time() - 0.02
-            self.logctl("backup", "create", self.folder / "backups", *flags)
+            self.logctl("backup", "create", self.directory / "backups", *flags)
             latest = time.time()
             spans[self.backups()[-1]] = (earliest, latest)
             return earliest, latest
@@ -169,7 +169,7 @@ class BackupByHand(BackupCase):
 
 
 class BackupSchedule(BackupCase):
-    flags = ("--backup-to", "{folder}/backups", "--backup-every", "1s", "--backup-keep", "4s")
+    flags = ("--backup-to", "{directory}/backups", "--backup-every", "1s", "--backup-keep", "4s")
 
     def test_a_backup_is_deleted_by_the_first_one_that_is_later_by_more_than_keep(self):
         # The listed time is the moment of the records, shortly after the backup began.

@@ -1,5 +1,5 @@
-// "It never happened" and "nobody knows whether it happened" are told apart by every command that
-// changes something: in its exit code and in its words.
+// Tests that every mutating command distinguishes a definite failure from an unknown outcome, in
+// both its exit code and its message.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -29,7 +29,7 @@ struct Command {
   std::string name;
   std::vector<std::string> words;
   std::function<bool(const wire::Request&)> request;
-  // Its retry finds what the first attempt did.
+  // True if a retry can determine the outcome of the first attempt.
   bool settles = true;
 };
 
@@ -40,7 +40,7 @@ class Outcome : public testing::Test {
     write_file(input_, "a line\n");
   }
 
-  // A stream "app" with one record.
+  // Recreates the stream "app" with one record.
   void renew_stream() const {
     static_cast<void>(node_.logctl({"streams", "delete", "new", "--yes"}));
     static_cast<void>(node_.logctl({"streams", "delete", "app", "--yes"}));
@@ -85,7 +85,7 @@ class Outcome : public testing::Test {
   const std::filesystem::path input_ = here_.path() / "input";
 };
 
-TEST_F(Outcome, OfARequestWithoutAnswerIsUnknown) {
+TEST_F(Outcome, IsUnknownWhenReplyIsLost) {
   for (const Command& command : commands()) {
     for (const auto manner : {ReplyDroppingProxy::DropMode::kSilence,
                               ReplyDroppingProxy::DropMode::kClosedConnection}) {
@@ -94,15 +94,15 @@ TEST_F(Outcome, OfARequestWithoutAnswerIsUnknown) {
           {.node = node_.port(), .manner = manner, .strikes = command.request});
       const auto result = run_at(proxy.port(), command.words);
       EXPECT_EQ(result.exit_code, kUnknown) << command.name << ": " << result.err;
-      EXPECT_THAT(result.err, HasSubstr("may or may not be")) << command.name;
+      EXPECT_THAT(result.err, HasSubstr("may or may not ")) << command.name;
       EXPECT_GE(proxy.struck(), 1U) << command.name;
     }
   }
 }
 
-// The first attempt was carried out: the second one finds that, and is neither a conflict nor a
-// second record.
-TEST_F(Outcome, OfAnAnswerThatIsLostOnceIsSettledByARetry) {
+// The first attempt succeeded. The retry must detect this, and neither report a conflict nor append
+// a duplicate.
+TEST_F(Outcome, IsResolvedByRetryWhenOneReplyIsLost) {
   for (const Command& command : commands()) {
     if (!command.settles) continue;
     renew_stream();
@@ -119,7 +119,7 @@ TEST_F(Outcome, OfAnAnswerThatIsLostOnceIsSettledByARetry) {
   }
 }
 
-TEST_F(Outcome, OfANodeThatCannotBeReachedIsThatNothingHappened) {
+TEST_F(Outcome, IsDefiniteFailureWhenNodeIsUnreachable) {
   node_.kill();
   for (const Command& command : commands()) {
     const auto result = run_at(node_.port(), command.words);
@@ -128,8 +128,8 @@ TEST_F(Outcome, OfANodeThatCannotBeReachedIsThatNothingHappened) {
   }
 }
 
-// It is there until the command is about to change something, and gone then.
-TEST_F(Outcome, OfARequestThatNeverLeftIsThatNothingHappened) {
+// The connection fails before the command sends its mutating request.
+TEST_F(Outcome, IsDefiniteFailureWhenRequestWasNotSent) {
   renew_stream();
   const ReplyDroppingProxy proxy({.node = node_.port(),
                                   .manner = ReplyDroppingProxy::DropMode::kClosedConnection,

@@ -1,4 +1,4 @@
-// `logctl verify` on what a real logd leaves behind.
+// Tests `logctl verify` on data directories written by a real logd.
 
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -22,7 +22,7 @@ using testing::IsEmpty;
 
 constexpr int kNotFound = 3;
 constexpr int kUnavailable = 5;
-constexpr int kLocalTrouble = 7;
+constexpr int kLocalError = 7;
 
 class Verify : public testing::Test {
  protected:
@@ -40,7 +40,7 @@ class Verify : public testing::Test {
     return node_.logctl(words);
   }
 
-  // The largest segment there is: the one with the records.
+  // Returns the segment with the most data, which holds the records.
   [[nodiscard]] fs::path segment() const {
     fs::path largest;
     std::size_t filled = 0;
@@ -64,7 +64,7 @@ class Verify : public testing::Test {
     return files;
   }
 
-  // The tests know where records lie in a segment that is not packed.
+  // The tests rely on the record positions in an uncompressed segment.
   Node node_{{.flags = {"--compress-segments=false"}}};
 };
 
@@ -74,7 +74,7 @@ void flip(const fs::path& file, std::size_t byte) {
   write_file(file, bytes);
 }
 
-TEST_F(Verify, ADirectoryOfAStoppedNodeIsWhole) {
+TEST_F(Verify, FindsNoCorruptionAfterCleanStop) {
   ASSERT_TRUE(node_.terminate().has_value());
   const auto result = verify();
   EXPECT_EQ(result.exit_code, 0) << result.out << result.err;
@@ -83,37 +83,37 @@ TEST_F(Verify, ADirectoryOfAStoppedNodeIsWhole) {
   EXPECT_THAT(result.err, HasSubstr("with 20000 records"));
 }
 
-TEST_F(Verify, ADirectoryOfAKilledNodeIsWholeToo) {
+TEST_F(Verify, FindsNoCorruptionAfterKill) {
   node_.kill();
   const auto result = verify();
   EXPECT_EQ(result.exit_code, 0) << result.out << result.err;
   EXPECT_THAT(result.err, HasSubstr("with 20000 records"));
 }
 
-TEST_F(Verify, AFlippedByteIsNamedAndNothingIsChanged) {
+TEST_F(Verify, ReportsFlippedByteWithoutChangingFiles) {
   ASSERT_TRUE(node_.terminate().has_value());
   const fs::path corrupted = segment();
   flip(corrupted, 5000);
   const auto before = contents();
   const auto result = verify();
-  EXPECT_EQ(result.exit_code, kLocalTrouble) << result.err;
+  EXPECT_EQ(result.exit_code, kLocalError) << result.err;
   const std::string name = fs::relative(corrupted, node_.data()).string();
   EXPECT_THAT(result.out, HasSubstr("corruption " + name + " byte "));
   EXPECT_THAT(result.err, HasSubstr("CORRUPTION found in 1 location"));
   EXPECT_EQ(contents(), before);
 }
 
-TEST_F(Verify, ADamagedDatabaseIsNamed) {
+TEST_F(Verify, ReportsCorruptStateDatabase) {
   ASSERT_TRUE(node_.terminate().has_value());
   flip(node_.data() / "state" / "CURRENT", 3);
   const auto before = contents();
   const auto result = verify();
-  EXPECT_EQ(result.exit_code, kLocalTrouble);
-  EXPECT_THAT(result.out, HasSubstr("corruption state: the state database does not open"));
+  EXPECT_EQ(result.exit_code, kLocalError);
+  EXPECT_THAT(result.out, HasSubstr("corruption state: cannot open the state database"));
   EXPECT_EQ(contents(), before);
 }
 
-TEST_F(Verify, TheMapTellsWhatBytesAreFor) {
+TEST_F(Verify, MapShowsPurposeOfByteRanges) {
   ASSERT_TRUE(node_.terminate().has_value());
   const auto text = verify({"--map"});
   EXPECT_EQ(text.exit_code, 0);
@@ -128,7 +128,7 @@ TEST_F(Verify, TheMapTellsWhatBytesAreFor) {
   EXPECT_THAT(json.out, testing::ContainsRegex(R"("unused_percent":[0-9]+[.][0-9]+[}])"));
 }
 
-TEST_F(Verify, ARunningNodeIsLeftAlone) {
+TEST_F(Verify, RefusesDirectoryOfRunningNode) {
   const auto result = verify();
   EXPECT_EQ(result.exit_code, kUnavailable);
   EXPECT_THAT(result.err, HasSubstr("a logd is running on it"));
@@ -136,14 +136,14 @@ TEST_F(Verify, ARunningNodeIsLeftAlone) {
   EXPECT_EQ(node_.logctl({"read", "app", "-n", "1"}).exit_code, 0);
 }
 
-TEST_F(Verify, ACopyWithoutALockFileStaysWithoutOne) {
+TEST_F(Verify, DoesNotCreateLockFile) {
   ASSERT_TRUE(node_.terminate().has_value());
   fs::remove(node_.data() / "LOCK");
   EXPECT_EQ(verify().exit_code, 0);
   EXPECT_FALSE(fs::exists(node_.data() / "LOCK"));
 }
 
-TEST_F(Verify, WhatIsNoDataDirectoryIsNotFoundAndNotMade) {
+TEST_F(Verify, ReportsMissingDataDirectoryWithoutCreatingIt) {
   const TemporaryDirectory here;
   EXPECT_EQ(node_.logctl({"verify", here.path().string()}).exit_code, kNotFound);
   const fs::path missing = here.path() / "missing";

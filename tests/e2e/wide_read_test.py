@@ -87,7 +87,7 @@ def test_tail(cluster):
 
 def test_lagging_node(cluster):
     """A node that resumes with a request in its socket counts the streams that it has missed."""
-    port = int(re.search(r"HTTP on [\d.]+:(\d+)", (cluster.folder / "log2").read_text())[1])
+    port = int(re.search(r"HTTP on [\d.]+:(\d+)", (cluster.directory / "log2").read_text())[1])
 
     def catches_up(prefix):
         with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=120)) as web:
@@ -99,7 +99,7 @@ def test_lagging_node(cluster):
             web.request("GET", f"/v1/streams/{prefix}*/counts")
             cluster.nodes[2].send_signal(signal.SIGCONT)
             return json.loads(web.getresponse().read()) == {"records": 5}
-    # On a slow machine the node may lose its leader meanwhile, and then answers from what it knows.
+    # On a slow machine the node may lose its leader meanwhile, and then replies from its local state.
     expect("a pattern on a lagging node", any(map(catches_up, "abcde")), True)
 
 

@@ -1,5 +1,5 @@
-# fuzz_<thing>: a libFuzzer program with LIGNUM_FUZZ (./dev fuzz), else one that replays its corpus.
-# Either way ctest runs what is committed in corpus/<thing>/.
+# fuzz_<thing>: a libFuzzer program with LIGNUM_FUZZ (./dev fuzz), otherwise a corpus replayer.
+# In both cases, ctest runs the inputs committed in corpus/<thing>/.
 add_custom_target(fuzz_targets)
 function(lignum_fuzz thing)
   cmake_parse_arguments(ARG "" "SOURCE" "LIBRARIES" ${ARGN})

@@ -1,5 +1,5 @@
-// What people and programs feed logctl: times, durations, sizes, and records as lines,
-// NUL-separated items or JSON. The first byte of the input chooses which.
+// Fuzzes logctl's input parsers: times, durations, sizes, and records as lines, NUL-separated items
+// or JSON. The first input byte selects the parser.
 
 #include <algorithm>
 #include <cstddef>
@@ -26,7 +26,7 @@ constexpr TimeUs kNow = 1'764'000'000'000'000;
 void parse_quantities(std::string_view text) {
   static_cast<void>(parse_size(text));
   static_cast<void>(parse_duration(text));
-  // What is printed is read back as the same moment.
+  // A formatted time must parse back to the same value.
   const auto time = parse_time(text, kNow);
   if (!time) return;
   const auto again = parse_time(rfc3339(*time, Zone::kUtc), kNow);
@@ -35,11 +35,11 @@ void parse_quantities(std::string_view text) {
 
 void parse_records(Bytes bytes, const ingest::InputOptions& options) {
   const bool strict = ingest::is_strict(options);
-  ingest::RecordBuilder intake(options, "fuzz");
+  ingest::RecordBuilder builder(options, "fuzz");
   std::size_t last = 0;
   ingest::ItemReader reader(
-      [&bytes](char* buffer, std::size_t room) -> Result<std::size_t> {
-        const std::size_t n = std::min<std::size_t>({room, bytes.size(), 7});
+      [&bytes](char* buffer, std::size_t capacity) -> Result<std::size_t> {
+        const std::size_t n = std::min<std::size_t>({capacity, bytes.size(), 7});
         if (n > 0) std::memcpy(buffer, bytes.data(), n);
         bytes = bytes.subspan(n);
         return n;
@@ -48,10 +48,10 @@ void parse_records(Bytes bytes, const ingest::InputOptions& options) {
   while (true) {
     const auto item = reader.next();
     if (!item || !*item) return;
-    // A run of NUL bytes cuts a line in two.
+    // A run of NUL bytes splits a line in two.
     CHECK(strict ? reader.number() > last : reader.number() >= last);
     last = reader.number();
-    const auto taken = intake.take(**item);
+    const auto taken = builder.take(**item);
     CHECK(strict || (taken && !taken->records.empty()));
   }
 }

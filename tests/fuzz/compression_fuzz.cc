@@ -1,4 +1,5 @@
-// The codecs: any bytes decompress to no more than the cap or fail; what was compressed comes back.
+// Fuzzes the codecs. Decompression must fail or stay within the size limit, and compressed data
+// must round-trip.
 
 #include <algorithm>
 #include <cstddef>
@@ -17,9 +18,9 @@ void fuzz_one(Bytes bytes) {
   const auto codec = static_cast<Codec>(input.take<std::uint8_t>() % 5);
   const auto out = decompress(codec, input.rest(), kBytesMax);
   CHECK(!out || out->size() <= kBytesMax);
-  const auto packed = compress(codec, input.rest());
-  CHECK(packed.has_value());
-  const auto back = decompress(codec, *packed, input.rest().size());
+  const auto compressed = compress(codec, input.rest());
+  CHECK(compressed.has_value());
+  const auto back = decompress(codec, *compressed, input.rest().size());
   CHECK(back.has_value() && std::ranges::equal(*back, input.rest()));
 }
 

@@ -1,5 +1,5 @@
-// Login lines, as people paste them: a line that is accepted is printed as one that means the same,
-// and no error contains a key.
+// Fuzzes the connection string parser. An accepted string must round-trip, and no error message may
+// contain a key.
 
 #include <string_view>
 
@@ -14,7 +14,7 @@ void fuzz_one(Bytes bytes) {
   const std::string_view text = text_of(bytes);
   const auto line = parse_connection_string(text);
   if (!line) {
-    // The beginning is named where it is missing.
+    // An error may mention the key prefix, but never the key itself.
     constexpr std::string_view kKeyStart = "lgn_";
     const std::string_view message = line.error().message();
     for (auto at = text.find(kKeyStart); at != std::string_view::npos;

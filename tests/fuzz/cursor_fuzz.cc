@@ -1,4 +1,4 @@
-// Cursors: any text is taken or refused; what was taken prints as a cursor that means the same.
+// Fuzzes the cursor parser. An accepted cursor must format to an equivalent one.
 
 #include "net/client/tail/tail_cursor.h"
 #include "raft/base/check.h"

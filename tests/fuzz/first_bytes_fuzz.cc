@@ -1,5 +1,5 @@
-// The first bytes of a connection, before anybody has logged in: plain text or TLS, in pieces of
-// any size. Half of the inputs change what a real client sends in its handshake.
+// Fuzzes the first bytes of an unauthenticated connection: plaintext or TLS, in chunks of any size.
+// Half of the inputs mutate the handshake of a real client.
 
 #include <algorithm>
 #include <array>
@@ -28,7 +28,7 @@ namespace lignum::fuzz {
 
 namespace {
 
-// Lets nobody in.
+// Rejects all credentials.
 class Guard final : public net::RequestHandler {
  public:
   void greet(const net::RequestContext& /*context*/, net::Reply reply) override {
@@ -63,25 +63,25 @@ class Visit {
 
   void send(Bytes bytes, std::size_t cut) {
     while (!bytes.empty() && session_->wants_read() && !session_->finished()) {
-      const std::span<std::byte> room = session_->prepare();
-      CHECK(!room.empty());
-      const std::size_t count = std::min({room.size(), bytes.size(), cut});
-      std::ranges::copy(bytes.first(count), room.begin());
+      const std::span<std::byte> space = session_->prepare();
+      CHECK(!space.empty());
+      const std::size_t count = std::min({space.size(), bytes.size(), cut});
+      std::ranges::copy(bytes.first(count), space.begin());
       session_->commit(count);
       bytes = bytes.subspan(count);
       for (int turn = 0; session_->advance(); ++turn) CHECK(turn < 1000);
     }
   }
 
-  // What the node answers, as far as the client takes it.
+  // Passes the node's response to the client, as far as the client accepts it.
   void receive(net::TlsEngine& client) {
-    std::array<Bytes, 4> pieces;
-    while (session_->output(pieces) > 0 && client.wants_input()) {
-      const std::span<std::byte> room = client.prepare();
-      const std::size_t count = std::min(room.size(), pieces.front().size());
-      // Nobody has logged in: certificates and refusals are short.
-      CHECK(pieces.front().size() < 4096);
-      std::ranges::copy(pieces.front().first(count), room.begin());
+    std::array<Bytes, 4> buffers;
+    while (session_->output(buffers) > 0 && client.wants_input()) {
+      const std::span<std::byte> space = client.prepare();
+      const std::size_t count = std::min(space.size(), buffers.front().size());
+      // Before authentication, the node sends only certificates and errors, which are short.
+      CHECK(buffers.front().size() < 4096);
+      std::ranges::copy(buffers.front().first(count), space.begin());
       session_->sent(count);
       client.commit(count);
     }
@@ -105,7 +105,7 @@ void fuzz_one(Bytes bytes) {
     static_cast<void>(client->handshake());
     std::vector<std::byte> out(client->output().begin(), client->output().end());
     client->sent(out.size());
-    // Pairs of a position and what is changed there.
+    // The input consists of pairs of a position and the mutation to apply there.
     for (int change = input.take<std::uint8_t>() % 4; change > 0 && !out.empty(); --change) {
       out[input.take<std::uint16_t>() % out.size()] ^= std::byte{input.take<std::uint8_t>()};
     }

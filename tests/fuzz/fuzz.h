@@ -1,11 +1,10 @@
 #pragma once
 
-// What every fuzz target shares.
+// Declarations shared by all fuzz targets.
 //
-// A target is one file, `<thing>_fuzz.cc`, that defines fuzz_one(). Built with LIGNUM_FUZZ it is
-// fuzz_<thing>, a libFuzzer program; otherwise fuzz_<thing> replays files, and ctest gives it the
-// committed corpus in tests/fuzz/corpus/<thing>/. Every input that ever broke something is kept
-// there.
+// A target is one file, `<thing>_fuzz.cc`, that defines fuzz_one(). With LIGNUM_FUZZ, fuzz_<thing>
+// is a libFuzzer program. Otherwise it replays files, and ctest runs it on the committed corpus in
+// tests/fuzz/corpus/<thing>/. The corpus keeps every input that has ever caused a failure.
 
 #include <concepts>
 #include <cstddef>
@@ -16,10 +15,11 @@
 
 namespace lignum::fuzz {
 
-// Any input at all must come back; broken properties are CHECKs.
+// Must return for every input. Properties are asserted with CHECK.
 void fuzz_one(Bytes input);
 
-// Takes an input apart. Beyond its end everything is zero or empty, so no input is wrong.
+// Splits an input into values. Reads past the end return zero or empty values, so every input is
+// valid.
 class Input {
  public:
   explicit Input(Bytes bytes) : bytes_(bytes) {}
@@ -31,7 +31,7 @@ class Input {
     if (!taken.empty()) std::memcpy(&value, taken.data(), taken.size());
     return value;
   }
-  // Fewer at the end.
+  // Returns fewer bytes at the end of the input.
   Bytes take_bytes(std::size_t count) {
     const Bytes taken = bytes_.first(count < bytes_.size() ? count : bytes_.size());
     bytes_ = bytes_.subspan(taken.size());

@@ -1,4 +1,6 @@
-// The name that libFuzzer calls.
+// Connects a fuzz target to libFuzzer.
+
+// The entry point that libFuzzer calls.
 
 #include <cstddef>
 #include <cstdint>

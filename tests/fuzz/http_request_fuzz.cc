@@ -1,5 +1,5 @@
-// HTTP requests: any address, login and body is taken or refused. Input: the address, which is also
-// tried as the header Authorization, up to a NUL byte, then the body.
+// Fuzzes the parsing of HTTP request targets, credentials and bodies. The input is the target,
+// which is also used as the Authorization header, then a NUL byte, then the body.
 
 #include <algorithm>
 #include <cstddef>

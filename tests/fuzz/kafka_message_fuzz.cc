@@ -1,5 +1,6 @@
-// The messages of Kafka's protocol: one byte each for key, version and direction, then the body.
-// What can be decoded is encoded again, and these bytes do not change in another round.
+// Fuzzes the Kafka message codecs. The input is one byte each for the API key, version and
+// direction, then the body. A decoded message is re-encoded, and those bytes must be stable across
+// another round trip.
 
 #include <cstddef>
 #include <cstdint>

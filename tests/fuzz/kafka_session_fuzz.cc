@@ -1,7 +1,8 @@
-// KafkaSession on a whole node in memory: a script of what two clients send and what happens
-// meanwhile. Raw bytes, requests with any body, valid requests, time, partial writes, closing.
+// Fuzzes KafkaSession on a complete in-memory node. The input is a script for two clients: raw
+// bytes, requests with arbitrary bodies, valid requests, clock advances, partial writes and
+// disconnects.
 //
-// Replies have the order of their requests, no group halts, and closed connections hold no memory.
+// Replies must be in request order, no group may halt, and closed connections must hold no memory.
 
 #include <array>
 #include <cstddef>
@@ -32,7 +33,7 @@ namespace lignum::server::kafka {
 
 namespace {
 
-// Time costs ticks, so a script is short.
+// Advancing time costs ticks, so scripts are kept short.
 constexpr int kStepsMax = 100;
 
 class FuzzScript {
@@ -68,11 +69,11 @@ class FuzzScript {
   struct Peer {
     explicit Peer(MemoryBroker& broker) : client(broker) {}
     MemoryClient client;
-    // The keys of the requests without a reply, and the number of the first of them.
+    // The API keys of the pending requests, and the number of the first one.
     std::deque<std::int16_t> keys;
     std::int32_t first = 0;
     std::string replies;
-    // Raw bytes and logins may change where requests begin.
+    // Raw bytes and authentication may shift the request boundaries.
     bool framed = true;
   };
 
@@ -123,16 +124,16 @@ class FuzzScript {
     send(peer, header, encoded(request, header.version));
   }
 
-  // A fuzzer does not find the checksum of a batch, nor the id of a member.
+  // A fuzzer cannot guess a batch checksum or a member ID.
   void produce(Peer& peer) {
     const auto bits = script_.take<std::uint8_t>();
-    const ProducerInfo stamp{.id = ProducerId(script_.take<std::uint8_t>()),
-                             .epoch = static_cast<std::int16_t>(bits / 128),
-                             .base_sequence = script_.take<std::uint8_t>()};
-    Produce request =
-        produce_of(testing::make_batch(1U + bits / 8 % 16,
-                                       (bits & 1) != 0 ? std::optional(stamp) : std::nullopt),
-                   bits / 2 % 2);
+    const ProducerInfo producer_info{.id = ProducerId(script_.take<std::uint8_t>()),
+                                     .epoch = static_cast<std::int16_t>(bits / 128),
+                                     .base_sequence = script_.take<std::uint8_t>()};
+    Produce request = produce_of(
+        testing::make_batch(1U + bits / 8 % 16,
+                            (bits & 1) != 0 ? std::optional(producer_info) : std::nullopt),
+        bits / 2 % 2);
     if ((bits & 4) != 0) request.acks = 0;
     send(peer, request);
   }
@@ -174,8 +175,8 @@ class FuzzScript {
       }
       CHECK(!peer.keys.empty());
       if (peer.keys.front() == header_of<JoinGroup>().key) {
-        auto told = decoded<JoinGroup::Response>(frame.bytes.substr(sizeof(std::int32_t)), 5);
-        if (told) members_.at(side_) = *std::move(told);
+        auto reported = decoded<JoinGroup::Response>(frame.bytes.substr(sizeof(std::int32_t)), 5);
+        if (reported) members_.at(side_) = *std::move(reported);
       }
       peer.keys.pop_front();
       ++peer.first;
@@ -186,7 +187,7 @@ class FuzzScript {
   testing::Cell cell_ = cell_in_memory();
   testing::SimNode node_{cell_};
   std::optional<MemoryBroker> broker_;
-  // The client of this step.
+  // The client that this step uses.
   std::size_t side_ = 0;
   std::array<std::optional<Peer>, 2> peers_;
   std::array<JoinGroup::Response, 2> members_;

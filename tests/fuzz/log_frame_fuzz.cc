@@ -1,5 +1,5 @@
-// The pieces of a segment: frames, the segment header, the footer. Raw bytes must be refused or
-// decoded within bounds; what was encoded comes back.
+// Fuzzes the parts of a segment: frames, the header and the footer. Raw bytes must be rejected or
+// decoded within bounds, and encoded data must round-trip.
 
 #include <algorithm>
 #include <cstddef>
@@ -71,10 +71,10 @@ void encode_and_back(const Entry& entry, Input& input) {
   CHECK(header != nullptr && *header == entry.header);
   CHECK(storage::payload_intact(*header,
                                 Bytes(bytes).subspan(frame->payload_at(), entry.payload.size())));
-  // Another place, or another segment: not this frame.
+  // The frame must not be accepted at another position or in another segment.
   CHECK(!storage::decode_frame(bytes, kSegment, 8192));
   CHECK(!storage::decode_frame(bytes, SegmentId(4), 4096));
-  // One flipped bit before the payload is noticed.
+  // A single flipped bit before the payload must be detected.
   const std::size_t at = input.take<std::uint16_t>() % frame->payload_at();
   bytes[at] ^= static_cast<std::byte>(1U << (input.take<std::uint8_t>() % 8));
   CHECK(!storage::decode_frame(bytes, kSegment, 4096));
@@ -91,7 +91,7 @@ void fuzz_one(Bytes bytes) {
   while (!input.empty()) {
     Entry entry = take_entry(input);
     encode_and_back(entry, input);
-    // The index wants a log's order.
+    // The segment's index requires entries in log order.
     entry.header.index = Index(next++);
     index.add(entry.header, position, 512);
     position += 512;

@@ -1,5 +1,5 @@
-// LogQL: any text is taken or refused. What is taken is a query of Lignum, and its stages run for
-// any line.
+// Fuzzes the LogQL parser. Accepted text must translate to a valid Lignum query, and its stages
+// must run on any line.
 
 #include <span>
 #include <string>
@@ -32,7 +32,7 @@ void fuzz_one(Bytes bytes) {
     };
     static_cast<void>(server::http::evaluate_metric(*found->metric, {.end = 2}, source));
   }
-  // A name that is asked for is also selected, unless another condition excludes it.
+  // A requested name is also selected, unless another condition excludes it.
   const bool only_one = found->stream_conditions.size() == 1 && found->streams.size() == 1;
   const bool is_name = only_one && found->streams[0].find_first_of("*?[\\") == std::string::npos;
   CHECK(!is_name || found->selects(found->streams[0]));

@@ -1,6 +1,6 @@
-// Push requests of Loki: any body is taken or refused, and what is taken can be appended. Input: a
-// byte that chooses JSON, protobuf that is compressed here, or the compressed body itself; then the
-// body.
+// Fuzzes the Loki push decoder. The records of an accepted body must be appendable. The first input
+// byte selects JSON, protobuf that the target compresses, or an already compressed body. The rest
+// is the body.
 
 #include <cstddef>
 #include <cstdint>

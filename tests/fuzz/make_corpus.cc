@@ -1,5 +1,6 @@
-// Writes the seed corpus: make_corpus tests/fuzz/corpus. By hand, when a format or a target has
-// changed; the files are committed. Seeds are well-formed, the fuzzer takes care of the rest.
+// Writes the seed corpus: make_corpus tests/fuzz/corpus. Run it manually when a format or a target
+// changes, and commit the files. The seeds are well-formed; the fuzzer derives the malformed
+// inputs.
 
 #include <array>
 #include <cstddef>
@@ -51,18 +52,18 @@ namespace {
 using std::string_view_literals::operator""sv;
 using Buffer = std::vector<std::byte>;
 
-// One folder of the corpus.
+// One directory of the corpus.
 class Corpus {
  public:
   Corpus(const std::filesystem::path& root, std::string_view thing) : directory_(root / thing) {
     std::filesystem::create_directories(directory_);
   }
-  // The input is these pieces, one after the other.
-  void add(const std::string& name, std::initializer_list<Bytes> pieces) const {
+  // The input is the concatenation of these chunks.
+  void add(const std::string& name, std::initializer_list<Bytes> buffers) const {
     std::ofstream file(directory_ / name, std::ios::binary);
-    for (const Bytes& piece : pieces) {
-      file.write(reinterpret_cast<const char*>(piece.data()),
-                 static_cast<std::streamsize>(piece.size()));
+    for (const Bytes& chunk : buffers) {
+      file.write(reinterpret_cast<const char*>(chunk.data()),
+                 static_cast<std::streamsize>(chunk.size()));
     }
     CHECK(file.flush().good());
   }
@@ -206,9 +207,10 @@ void add_batches(const std::filesystem::path& root) {
     const std::string name(codec_name(codec));
     batches.add(name, {byte(0), batch(codec)});
     batches.add(name + "-repaired", {byte(1), batch(codec)});
-    const auto packed = compress(codec, bytes_of("compress me, compress me, compress me"));
-    CHECK(packed.has_value());
-    compressed.add(name, {byte(number), *packed});
+    const auto compressed_bytes =
+        compress(codec, bytes_of("compress me, compress me, compress me"));
+    CHECK(compressed_bytes.has_value());
+    compressed.add(name, {byte(number), *compressed_bytes});
   }
 }
 
@@ -286,7 +288,7 @@ void add_states(const std::filesystem::path& root) {
     });
     shards.add(name, {byte(count), pairs});
   };
-  // Remembers one producer, and that another one was forgotten.
+  // The state holds one producer and records that another was evicted.
   server::ShardState state(1);
   Entry entry;
   entry.header.kind = EntryKind::kCommand;

@@ -1,5 +1,6 @@
-// Configurations of a group: what decodes is valid and has no second form. The first byte of the
-// input chooses whether the checksum is put right first, so that the fuzzer gets at the lists.
+// Fuzzes the group configuration decoder. A decoded configuration must be valid and have exactly
+// one encoding. The first input byte selects whether the checksum is corrected, so that the fuzzer
+// reaches the member lists.
 
 #include <algorithm>
 #include <cstddef>

@@ -1,5 +1,5 @@
-// MessageReader: any bytes, cut in any way. The first byte of the input says how the stream is cut;
-// the cutting must not change what comes out.
+// Fuzzes MessageReader. The first input byte selects how the stream is split into chunks, which
+// must not affect the result.
 
 #include <algorithm>
 #include <cstddef>
@@ -35,11 +35,11 @@ Outcome read(Bytes stream, std::size_t bite) {
   net::MessageReader reader(kLimits);
   std::size_t received = 0;
   while (!stream.empty()) {
-    const std::span<std::byte> room = reader.prepare();
-    CHECK(!room.empty());
+    const std::span<std::byte> space = reader.prepare();
+    CHECK(!space.empty());
     CHECK(reader.capacity() <= (4 * received) + net::ReadBuffer::kChunkBytes);
-    const std::size_t n = std::min({room.size(), stream.size(), bite});
-    std::ranges::copy(stream.first(n), room.begin());
+    const std::size_t n = std::min({space.size(), stream.size(), bite});
+    std::ranges::copy(stream.first(n), space.begin());
     reader.commit(n);
     received += n;
     stream = stream.subspan(n);
@@ -59,7 +59,7 @@ Outcome read(Bytes stream, std::size_t bite) {
   return outcome;
 }
 
-// Random bytes hardly ever have the right checksum: makes a message out of them.
+// Wraps the bytes in a valid message, because random bytes almost never have a correct checksum.
 std::vector<std::byte> with_prefix(Bytes body, std::size_t header_bytes) {
   constexpr std::size_t kCrcAt = 16;
   std::vector<std::byte> out(net::kPrefixBytes);

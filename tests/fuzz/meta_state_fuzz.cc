@@ -1,5 +1,5 @@
-// The state machine of group 0: damaged pairs and commands are taken or refused; what it says about
-// itself can be taken back.
+// Fuzzes the metadata state machine with corrupt key-value pairs and commands. It must accept or
+// reject them, and the state that it saves must load again.
 
 #include <cstddef>
 #include <cstdint>

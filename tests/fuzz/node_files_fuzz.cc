@@ -1,6 +1,6 @@
-// The small files of a node as somebody else left them: manifest, hard state, identity, images. The
-// first byte of the input chooses the file, the rest are its bytes. Loading reports damage or gives
-// something that loads the same again.
+// Fuzzes the loaders of a node's small files: manifest, hard state, identity and snapshot files.
+// The first input byte selects the file, and the rest is its content. Loading must report
+// corruption or return a state that loads identically again.
 
 #include <algorithm>
 #include <array>

@@ -1,5 +1,5 @@
-// logd's settings: any configuration file, environment or value is taken or refused in words, and
-// what was taken prints as a file that says the same.
+// Fuzzes logd's settings. Any configuration file, environment or value must be accepted or rejected
+// with a message, and accepted settings must print as an equivalent file.
 
 #include <cstdint>
 #include <string>

@@ -1,5 +1,5 @@
-// Logs of OpenTelemetry: any body is taken or refused, and what is taken can be appended. Input: a
-// byte that chooses the encoding, then the body.
+// Fuzzes the OTLP logs decoder. The records of an accepted body must be appendable. The first input
+// byte selects the encoding, and the rest is the body.
 
 #include <cstddef>
 #include <cstdint>

@@ -1,5 +1,5 @@
-// decode_peer_message(): any header, any payload. What is taken comes out of the encoder again as a
-// message that is taken as well.
+// Fuzzes decode_peer_message() with arbitrary headers and payloads. An accepted message must be
+// accepted again after it is re-encoded.
 
 #include <cstddef>
 #include <cstdint>

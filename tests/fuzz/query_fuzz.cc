@@ -1,5 +1,5 @@
-// Queries: any text is taken or refused, and what was taken judges any record. Input: the query up
-// to a NUL byte, then the value of the record, which is also the value of a field.
+// Fuzzes the query parser. An accepted query must evaluate on any record. The input is the query, a
+// NUL byte, and the record's value, which is also used as a field value.
 
 #include <algorithm>
 #include <array>

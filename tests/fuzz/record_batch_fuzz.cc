@@ -1,6 +1,6 @@
-// Record batches: whatever the front door lets in, the reader reads to its end, and finds what the
-// front door said. The first byte of the input chooses whether length, magic and CRC are put right
-// first, so that the fuzzer gets at the records.
+// Fuzzes record batches. The reader must read every batch that passes validation to its end, and
+// agree with the validation result. The first input byte selects whether the length, magic and CRC
+// are corrected, so that the fuzzer reaches the records.
 
 #include <cstddef>
 #include <cstdint>
@@ -38,7 +38,7 @@ void put_right(std::vector<std::byte>& batch) {
   store_be<std::uint32_t>(batch, kCrcAt, crc32c(Bytes(batch).subspan(kCrcFrom)));
 }
 
-// True when it was read to the end.
+// Returns true if the batch was read to its end.
 bool read_all(Bytes batch, std::uint32_t& records) {
   auto reader = BatchReader::open(batch, kLimits);
   if (!reader) return false;

@@ -14,7 +14,7 @@
 namespace {
 
 void replay(const std::filesystem::path& file) {
-  // Before the input runs, so that a crash is preceded by its name.
+  // Printed before the input runs, so that a crash is preceded by the file name.
   std::printf("%s\n", file.c_str());
   std::fflush(stdout);
   std::ifstream stream(file, std::ios::binary);
@@ -38,6 +38,6 @@ int main(int argc, char** argv) {
     }
   }
   std::printf("%zu inputs\n", count);
-  // A corpus that went missing must not look like success.
+  // A missing corpus must not count as success.
   return count > 0 ? 0 : 1;
 }

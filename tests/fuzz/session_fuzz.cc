@@ -1,5 +1,5 @@
-// ServerSession: a script of what a client sends and what the server does meanwhile. Raw bytes,
-// well-formed messages with rubbish in them, answers in any order, ticks, draining, partial writes.
+// Fuzzes ServerSession. The input is a script of client and server events: raw bytes, well-framed
+// messages with arbitrary content, replies in any order, ticks, draining and partial writes.
 
 #include <algorithm>
 #include <array>
@@ -69,11 +69,11 @@ class FuzzScript {
 
   void put(Bytes bytes) {
     while (!bytes.empty() && session_.wants_read()) {
-      const auto room = session_.prepare();
-      CHECK(!room.empty());
-      CHECK(session_.handshaken() || room.size() <= (std::size_t{64} << 10));
-      const std::size_t n = std::min(room.size(), bytes.size());
-      std::ranges::copy(bytes.first(n), room.begin());
+      const auto space = session_.prepare();
+      CHECK(!space.empty());
+      CHECK(session_.handshaken() || space.size() <= (std::size_t{64} << 10));
+      const std::size_t n = std::min(space.size(), bytes.size());
+      std::ranges::copy(bytes.first(n), space.begin());
       session_.commit(n);
       bytes = bytes.subspan(n);
       take_requests();
@@ -102,7 +102,7 @@ class FuzzScript {
     put(net::encode_message(request, {}));
   }
 
-  // What parses is sent as a message of its own, so that the fuzzer gets past the checksum.
+  // Input that parses is sent as a separate message, so that the fuzzer gets past the checksum.
   void request(Bytes header) {
     wire::Request request;
     if (!request.ParseFromArray(header.data(), static_cast<int>(header.size()))) return;
@@ -117,17 +117,17 @@ class FuzzScript {
     response.mutable_stat();
     session_.reply(id, std::move(response), {Payload(std::vector<std::byte>(payload_bytes))},
                    std::move(memory_[id]));
-    // Else the next read comes while requests wait.
+    // Otherwise the next read arrives while requests are pending.
     if (payload_bytes % 2 == 0) take_requests();
   }
 
   void take_output(std::size_t bytes) {
-    std::array<Bytes, 3> pieces;
-    const std::size_t count = session_.output(pieces);
+    std::array<Bytes, 3> buffers;
+    const std::size_t count = session_.output(buffers);
     std::size_t there = 0;
     for (std::size_t i = 0; i < count; ++i) {
-      CHECK(!pieces[i].empty());
-      there += pieces[i].size();
+      CHECK(!buffers[i].empty());
+      there += buffers[i].size();
     }
     CHECK(there <= session_.output_bytes());
     session_.sent(std::min(there, bytes));

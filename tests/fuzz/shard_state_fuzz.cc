@@ -1,5 +1,5 @@
-// The state machine of a data group: pairs out of a damaged store and entries out of a damaged log
-// are taken or refused, never believed half; what it says about itself can be taken back.
+// Fuzzes the state machine of a data group with corrupt key-value pairs and log entries. It must
+// accept or reject each one completely, and the state that it saves must load again.
 
 #include <cstddef>
 #include <cstdint>

@@ -27,12 +27,12 @@ lignum_test(simulator_tests
   LIBRARIES lignum_simulator
   LABELS sim)
 
-# Seeds that failed once.
+# Regression seeds.
 add_test(NAME Simulator.Corpus
   COMMAND jepsen sim --corpus ${CMAKE_CURRENT_SOURCE_DIR}/sim/corpus.txt)
 set_tests_properties(Simulator.Corpus PROPERTIES LABELS sim TIMEOUT 900 COST 300)
 
-# Ctrl-C after what is time enough to start, of what would take days.
+# Sends SIGINT, after enough time to start, to a run that would take days.
 add_test(NAME Simulator.Interrupted
   COMMAND timeout --signal INT 3 $<TARGET_FILE:jepsen> sim --seeds 1..1000000 --jobs 2)
 set_tests_properties(Simulator.Interrupted PROPERTIES LABELS sim

@@ -1,4 +1,4 @@
-// Runs in processes of their own: what comes back from one that ends, and from one that dies.
+// Tests simulator runs in subprocesses: the reports of runs that complete and of runs that crash.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -34,8 +34,7 @@ RunPlan short_plan() {
   return plan;
 }
 
-// A plan that contradicts itself: the simulator's own CHECK ends the run when everything is to be
-// healed.
+// A contradictory plan, which fails a CHECK in the simulator when the faults are healed.
 RunPlan crashing_plan() {
   RunPlan plan = short_plan();
   plan.faults.wipe = net::kSecond;
@@ -44,7 +43,7 @@ RunPlan crashing_plan() {
 }
 constexpr const char* kItsCheck = "CHECK failed: plan_.wipe == 0 || held == 0";
 
-TEST(ReportLine, HoldsTheWholeReport) {
+TEST(ReportLine, RoundTripsReport) {
   RunReport report = run_plan(short_plan(), nullptr);
   report.verdict = Verdict::kLiveness;
   report.what = "at 1.5 s: two\nlines";
@@ -60,7 +59,7 @@ TEST(ReportLine, HoldsTheWholeReport) {
   EXPECT_EQ(parsed.injected.back().what, report.injected.back().what);
 }
 
-TEST(RunProcess, SaysWhyItDied) {
+TEST(RunProcess, ReportsCauseOfDeath) {
   RunProcess killed([](int) { ::raise(SIGKILL); });
   EXPECT_FALSE(killed.read());
   EXPECT_EQ(killed.wait(), "signal 9 (Killed)");
@@ -74,41 +73,41 @@ TEST(RunProcess, SaysWhyItDied) {
   EXPECT_THAT(checked.wait(), StartsWith("CHECK failed: pipe < 0 at "));
 }
 
-TEST(SubprocessRunTest, IsTheSameRun) {
+TEST(SubprocessRunTest, MatchesInProcessRun) {
   EXPECT_EQ(report_line(run_in_subprocess(short_plan(), nullptr)),
             report_line(run_plan(short_plan(), nullptr)));
 }
 
-TEST(SingleRun, ACrashIsAVerdictAndItsStoryIsTold) {
+TEST(SingleRun, ReportsCrashWithTrace) {
   testing::internal::CaptureStdout();
   const int code = run_and_print(crashing_plan(), {.trace = true});
-  const std::string told = testing::internal::GetCapturedStdout();
+  const std::string reported = testing::internal::GetCapturedStdout();
   EXPECT_EQ(code, 5);
-  EXPECT_THAT(told, AllOf(HasSubstr(" phase    setup\n"), HasSubstr(" phase    calm\n"),
-                          HasSubstr(std::string("\n  crash: ") + kItsCheck)));
+  EXPECT_THAT(reported, AllOf(HasSubstr(" phase    setup\n"), HasSubstr(" phase    calm\n"),
+                              HasSubstr(std::string("\n  crash: ") + kItsCheck)));
 }
 
-TEST(SingleRun, ACrashShrinksToWhatItNeeds) {
+TEST(SingleRun, ShrinksCrash) {
   testing::internal::CaptureStdout();
   const int code = run_and_print(crashing_plan(), {.trace = true, .shrink = true});
-  const std::string told = testing::internal::GetCapturedStdout();
+  const std::string reported = testing::internal::GetCapturedStdout();
   EXPECT_EQ(code, 5);
-  const std::size_t shrunk = told.find("shrunk to:\n");
+  const std::size_t shrunk = reported.find("shrunk to:\n");
   ASSERT_NE(shrunk, std::string::npos);
-  // Only what is left of the run is told.
-  EXPECT_GT(told.find(" phase "), shrunk);
-  EXPECT_THAT(told.substr(shrunk), HasSubstr(" phase    calm\n"));
-  // It needs no strike at all.
-  EXPECT_THAT(told.substr(shrunk), AllOf(HasSubstr(kItsCheck), Not(HasSubstr(" s: "))));
+  // Only the shrunk run is traced.
+  EXPECT_GT(reported.find(" phase "), shrunk);
+  EXPECT_THAT(reported.substr(shrunk), HasSubstr(" phase    calm\n"));
+  // The crash needs no injected fault.
+  EXPECT_THAT(reported.substr(shrunk), AllOf(HasSubstr(kItsCheck), Not(HasSubstr(" s: "))));
 }
 
-TEST(SingleRun, OfACleanRunThereIsNothingToShrink) {
+TEST(SingleRun, DoesNotShrinkCleanRun) {
   testing::internal::CaptureStdout();
   EXPECT_EQ(run_and_print(short_plan(), {.shrink = true}), 0);
   EXPECT_THAT(testing::internal::GetCapturedStdout(), HasSubstr("clean: nothing to shrink"));
 }
 
-TEST(SeedRunnerTest, TellsOfWhatRanUntilItWasInterrupted) {
+TEST(SeedRunnerTest, ReportsPartialResultsWhenInterrupted) {
   const std::atomic<bool> interrupted{true};
   const SeedRunnerReport report =
       run_seeds({1, 2, 3, 4, 5, 6, 7, 8}, {.interrupted = &interrupted});
@@ -117,7 +116,7 @@ TEST(SeedRunnerTest, TellsOfWhatRanUntilItWasInterrupted) {
   EXPECT_THAT(report.failed, testing::IsEmpty());
 }
 
-TEST(MutantHunt, OnlyAKillerThatTheListNamesShowsABug) {
+TEST(MutantHunt, OnlyListedKillersDetectMutant) {
   const MutantLine line{.mutant = Mutant::kNone,
                         .name = "none",
                         .place = "nowhere",

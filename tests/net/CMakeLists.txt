@@ -1,4 +1,4 @@
-# A cluster in memory, for the tests of the client's cores.
+# An in-memory model cluster for testing the client's state machines.
 add_library(lignum_model_cluster STATIC model_cluster.cc client_simulation.cc)
 target_link_libraries(lignum_model_cluster PUBLIC
   lignum_flags lignum_client lignum_wire lignum_formats)
@@ -16,7 +16,7 @@ lignum_test(client_core_tests
   LIBRARIES lignum_model_cluster fmt::fmt
   LABELS unit)
 
-# The same cluster behind a socket.
+# The model cluster, served over a socket.
 add_library(lignum_model_node STATIC model_node.cc)
 target_link_libraries(lignum_model_node PUBLIC lignum_model_cluster lignum_rpc)
 
@@ -43,7 +43,7 @@ lignum_test(raft_codec_tests SOURCES peer/raft_codec_test.cc
 lignum_test(server_session_tests SOURCES wire/budget_test.cc wire/server_session_test.cc
   LIBRARIES lignum_wire lignum_formats LABELS unit)
 
-# Sanitized libraries would need the sanitizer in the stranger's program as well.
+# Sanitized libraries would need the sanitizer in the consumer program as well.
 if(NOT LIGNUM_SANITIZE AND NOT LIGNUM_COVERAGE AND NOT LIGNUM_FUZZ)
   add_test(NAME client_install
     COMMAND ${CMAKE_COMMAND} -DBUILD=${PROJECT_BINARY_DIR}

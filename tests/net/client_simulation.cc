@@ -1,3 +1,5 @@
+// Implements the event loop and the fault injection of ClientSimulation.
+
 #include "tests/net/client_simulation.h"
 
 #include <algorithm>
@@ -86,7 +88,7 @@ void ClientSimulation::carry_out(ClientCore::Effect effect) {
       }
     });
   } else if (auto* send = std::get_if<ConnectionCore::SendMessage>(&effect.what)) {
-    // One connection keeps the order of what it carries.
+    // A connection delivers its requests in order.
     link.last_arrival = std::max(link.last_arrival, now_ + delay());
     at(link.last_arrival,
        [this, connection, generation = send->generation, request = send->request,
@@ -115,7 +117,7 @@ void ClientSimulation::arrive(ClientCore::ConnectionId connection, std::uint64_t
     serve(connection, generation, request, payload);
     return;
   }
-  // The sender has given this up; it may still come, and late.
+  // The sender has abandoned this request, but it may still arrive late.
   if (chance(500)) {
     const auto late = static_cast<Moment>(draw(static_cast<std::uint64_t>(faults.limbo_max)));
     at(now_ + late, [this, request, payload] {
@@ -151,7 +153,7 @@ bool ClientSimulation::disturb(ClientCore::ConnectionId connection, std::uint64_
 void ClientSimulation::park(ClientCore::ConnectionId connection, std::uint64_t generation,
                             const wire::Request& request) {
   parked_.push_back({.connection = connection, .generation = generation, .request = request});
-  // A poll ends when its wait has passed.
+  // A long poll ends when its wait time has elapsed.
   at(now_ + (request.read().wait_ms() + request.watch().wait_ms()) * kMillisecond,
      [this, connection, generation, id = request.id()] {
        std::vector<Parked> due;
@@ -196,7 +198,7 @@ void ClientSimulation::cluster_changed() {
 }
 
 void ClientSimulation::answer(ClientCore::ConnectionId connection, std::uint64_t generation,
-                              const ModelCluster::Answer& answer) {
+                              const ModelCluster::ModelReply& answer) {
   const int times = chance(faults.repeat_reply) ? 2 : 1;
   for (int i = 0; i < times; ++i) {
     at(now_ + delay(), [this, connection, generation, answer] {

@@ -1,6 +1,7 @@
 #pragma once
 
-// A client core and a model cluster with a bad network between them, in virtual time, from a seed.
+// Connects a ClientCore to a model cluster over a faulty network. Runs deterministically from a
+// seed, in virtual time.
 
 #include <cstdint>
 #include <functional>
@@ -19,16 +20,16 @@
 
 namespace lignum::net {
 
-// Chances per thousand, for each request.
+// Fault probabilities per request, in thousandths.
 struct SimFaults {
-  int lose_connection = 0;  // it breaks while the request is on its way
-  int refuse = 0;           // answered with an error that may pass; nothing done
-  int unknown = 0;          // answered with kUnknownOutcome; done or not
-  int evict = 0;            // the shard forgets all its producers
-  int repeat_reply = 0;     // the answer comes twice
+  int lose_connection = 0;  // the connection breaks while the request is in flight
+  int refuse = 0;           // transient error; the request is not executed
+  int unknown = 0;          // kUnknownOutcome; the request may have been executed
+  int evict = 0;            // the shard evicts all its producers
+  int repeat_reply = 0;     // the reply is duplicated
   int refuse_connect = 0;
   Moment delay_max = 5 * kMillisecond;
-  // How late a request may arrive whose connection has broken.
+  // Maximum delay of a request whose connection has broken.
   Moment limbo_max = 5 * kSecond;
 };
 
@@ -41,14 +42,14 @@ class ClientSimulation {
 
   [[nodiscard]] Moment now() const { return now_; }
   void call(Call call) { core_.call(std::move(call), now_); }
-  // Called after every event; makes calls as it likes and says when it must be called next.
+  // Called after every event. May make calls, and returns the time at which it must be called next.
   std::function<Moment()> client_turn = [] { return kMomentMax; };
   void at(Moment when, std::function<void()> what);
-  // Requests that arrive nowhere: the node is silent, the connection lives.
+  // Returns true for requests to drop. The node stays silent, but the connection stays open.
   std::function<bool(const wire::Request&)> swallows = [](const wire::Request&) { return false; };
-  // Parked reads look again.
+  // Retries the parked reads.
   void cluster_changed();
-  // Runs until `done` or until virtual time `limit`; false for the latter.
+  // Runs until `done` holds. Returns false if virtual time reaches `limit` first.
   bool run(const std::function<bool()>& done, Moment limit);
   std::uint64_t draw(std::uint64_t below) { return random_() % below; }
   bool chance(int per_thousand) { return draw(1000) < static_cast<std::uint64_t>(per_thousand); }
@@ -70,13 +71,13 @@ class ClientSimulation {
   void arrive(ClientCore::ConnectionId connection, std::uint64_t generation,
               const wire::Request& request, const Payload& payload);
   void answer(ClientCore::ConnectionId connection, std::uint64_t generation,
-              const ModelCluster::Answer& answer);
+              const ModelCluster::ModelReply& answer);
   void serve(ClientCore::ConnectionId connection, std::uint64_t generation,
              const wire::Request& request, const Payload& payload);
-  // True where a fault has answered.
+  // Injects faults. Returns true if a fault has replied to the request.
   bool disturb(ClientCore::ConnectionId connection, std::uint64_t generation,
                const wire::Request& request, const Payload& payload);
-  // Until there is something to read, or the wait is over.
+  // Holds a request until there is something to read or its wait time has elapsed.
   void park(ClientCore::ConnectionId connection, std::uint64_t generation,
             const wire::Request& request);
   Moment delay() {

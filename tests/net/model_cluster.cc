@@ -1,3 +1,5 @@
+// Implements ModelCluster, the in-memory cluster for client tests.
+
 #include "tests/net/model_cluster.h"
 
 #include <algorithm>
@@ -36,7 +38,7 @@ void ModelCluster::remove(const std::string& name) {
     }
     std::erase_if(shards_, [&](const auto& shard) {
       if (shard.first.stream != item.first) return false;
-      left_[shard.second.group][shard.first] = stamp(shard.second.group);
+      left_[shard.second.group][shard.first] = next_append_time(shard.second.group);
       return true;
     });
     return true;
@@ -45,19 +47,19 @@ void ModelCluster::remove(const std::string& name) {
 
 void ModelCluster::move(StreamId stream, std::uint32_t number, GroupId to) {
   const GroupId from = std::exchange(shard(stream, number).group, to);
-  const TimeUs sealed = stamp(from);
+  const TimeUs sealed = next_append_time(from);
   left_[from][{.stream = stream, .shard = ShardNumber(number)}] = sealed;
-  closed_[to] = std::max(stamp(to), sealed + 1);
+  closed_[to] = std::max(next_append_time(to), sealed + 1);
 }
 
-TimeUs ModelCluster::stamp(GroupId group) {
+TimeUs ModelCluster::next_append_time(GroupId group) {
   TimeUs& last = closed_[group];
   last = std::max(wall_, last + 1);
   return last;
 }
 
-ModelCluster::Answer ModelCluster::failure(const wire::Request& request, Errc code) {
-  Answer answer;
+ModelCluster::ModelReply ModelCluster::failure(const wire::Request& request, Errc code) {
+  ModelReply answer;
   answer.response.set_id(request.id());
   answer.response.mutable_failure()->set_code(static_cast<std::uint32_t>(code));
   answer.response.mutable_failure()->set_message("model");
@@ -77,11 +79,11 @@ void ModelCluster::describe(StreamId id, wire::StreamInfo& info) {
   }
 }
 
-ModelCluster::Answer ModelCluster::describe(const wire::Request& request) {
+ModelCluster::ModelReply ModelCluster::describe(const wire::Request& request) {
   const auto found = std::ranges::find(streams_, request.describe_stream().name(),
                                        [](const auto& item) { return item.second.name; });
   if (found == streams_.end()) return failure(request, Errc::kNotFound);
-  Answer answer;
+  ModelReply answer;
   answer.response.set_id(request.id());
   describe(found->first, *answer.response.mutable_describe_stream()->mutable_stream());
   return answer;
@@ -103,9 +105,9 @@ void ModelCluster::resolve(const wire::ResolveRequest& request, wire::ResolveRep
   reply.set_names_left(static_cast<std::uint32_t>(left));
 }
 
-std::optional<ModelCluster::Answer> ModelCluster::handle(const wire::Request& request,
-                                                         Bytes payload) {
-  Answer answer;
+std::optional<ModelCluster::ModelReply> ModelCluster::handle(const wire::Request& request,
+                                                             Bytes payload) {
+  ModelReply answer;
   answer.response.set_id(request.id());
   if (request.has_hello()) {
     answer.response.mutable_hello()->set_protocol_version(1);
@@ -158,7 +160,7 @@ Offset ModelCluster::store(Shard& shard, std::vector<std::byte> batch,
   shard.next = base + summary.record_count;
   shard.batches.push_back({.base = base,
                            .count = summary.record_count,
-                           .append_time = stamp(shard.group),
+                           .append_time = next_append_time(shard.group),
                            .level_mask = summary.level_mask,
                            .bytes = std::move(batch)});
   return base;
@@ -178,27 +180,27 @@ wire::Response ModelCluster::append(Shard& shard, const wire::Request& request, 
   if (!summary) {
     return refuse(summary.error().code());
   }
-  const ProducerInfo stamp = *summary->producer;
-  auto session = shard.sessions.find(stamp.id);
-  const bool forgotten = shard.evicted && stamp.id <= *shard.evicted;
-  if (session == shard.sessions.end() && (stamp.base_sequence != 0 || forgotten)) {
+  const ProducerInfo next_append_time = *summary->producer;
+  auto session = shard.sessions.find(next_append_time.id);
+  const bool forgotten = shard.evicted && next_append_time.id <= *shard.evicted;
+  if (session == shard.sessions.end() && (next_append_time.base_sequence != 0 || forgotten)) {
     return refuse(Errc::kUnknownProducer);
   }
-  if (session != shard.sessions.end() && stamp.epoch < session->second.epoch) {
+  if (session != shard.sessions.end() && next_append_time.epoch < session->second.epoch) {
     return refuse(Errc::kProducerFenced);
   }
-  if (session != shard.sessions.end() && stamp.epoch > session->second.epoch) {
-    if (stamp.base_sequence != 0) return refuse(Errc::kOutOfSequence);
+  if (session != shard.sessions.end() && next_append_time.epoch > session->second.epoch) {
+    if (next_append_time.base_sequence != 0) return refuse(Errc::kOutOfSequence);
   } else if (session != shard.sessions.end()) {
     for (const auto& done : session->second.window) {
-      if (done.first == stamp.base_sequence && done.count == summary->record_count) {
+      if (done.first == next_append_time.base_sequence && done.count == summary->record_count) {
         response.mutable_append()->set_base_offset(done.base.value());
         response.mutable_append()->set_append_time_us(done.time);
         response.mutable_append()->set_duplicate(true);
         return response;
       }
     }
-    if (session->second.next_sequence != stamp.base_sequence) {
+    if (session->second.next_sequence != next_append_time.base_sequence) {
       return refuse(Errc::kOutOfSequence);
     }
   }
@@ -206,13 +208,14 @@ wire::Response ModelCluster::append(Shard& shard, const wire::Request& request, 
       Offset(request.append().expected_offset()) != shard.next) {
     return refuse(Errc::kOffsetMismatch);
   }
-  auto& state = shard.sessions[stamp.id];
-  if (stamp.epoch != state.epoch) state = {};
-  state.epoch = stamp.epoch;
+  auto& state = shard.sessions[next_append_time.id];
+  if (next_append_time.epoch != state.epoch) state = {};
+  state.epoch = next_append_time.epoch;
   const Offset base = store(shard, {payload.begin(), payload.end()}, *summary);
   state.next_sequence = static_cast<std::int32_t>(
-      (static_cast<std::uint64_t>(stamp.base_sequence) + summary->record_count) & 0x7FFFFFFFU);
-  state.window.push_back({.first = stamp.base_sequence,
+      (static_cast<std::uint64_t>(next_append_time.base_sequence) + summary->record_count) &
+      0x7FFFFFFFU);
+  state.window.push_back({.first = next_append_time.base_sequence,
                           .count = summary->record_count,
                           .base = base,
                           .time = shard.batches.back().append_time});
@@ -231,8 +234,8 @@ std::optional<TimeUs> ModelCluster::time_before(const Shard& shard, Offset offse
   return std::nullopt;
 }
 
-std::optional<ModelCluster::Answer> ModelCluster::refuse_read(const Shard& shard,
-                                                              const wire::Request& request) {
+std::optional<ModelCluster::ModelReply> ModelCluster::refuse_read(const Shard& shard,
+                                                                  const wire::Request& request) {
   const Offset from(request.read().from_offset());
   const auto before = time_before(shard, from);
   if (request.read().has_after_us() && from >= shard.start &&
@@ -240,14 +243,14 @@ std::optional<ModelCluster::Answer> ModelCluster::refuse_read(const Shard& shard
     return failure(request, Errc::kOtherHistory);
   }
   if (from < shard.start || from > shard.next) {
-    Answer refused =
+    ModelReply refused =
         failure(request, from < shard.start ? Errc::kTrimmed : Errc::kOffsetOutOfRange);
     refused.response.mutable_failure()->set_start_offset(shard.start.value());
     refused.response.mutable_failure()->set_next_offset(shard.next.value());
     return refused;
   }
   if (shard.corrupt_from <= from && from < shard.corrupt_to) {
-    Answer refused = failure(request, Errc::kCorrupt);
+    ModelReply refused = failure(request, Errc::kCorrupt);
     refused.response.mutable_failure()->set_message("file: byte 7: it fails its checksum");
     refused.response.mutable_failure()->set_readable_offset(shard.corrupt_to.value());
     return refused;
@@ -255,7 +258,8 @@ std::optional<ModelCluster::Answer> ModelCluster::refuse_read(const Shard& shard
   return std::nullopt;
 }
 
-std::optional<ModelCluster::Answer> ModelCluster::read(Shard& shard, const wire::Request& request) {
+std::optional<ModelCluster::ModelReply> ModelCluster::read(Shard& shard,
+                                                           const wire::Request& request) {
   const wire::ReadRequest& body = request.read();
   const Offset from(body.from_offset());
   if (auto refused = refuse_read(shard, request)) return refused;
@@ -263,12 +267,12 @@ std::optional<ModelCluster::Answer> ModelCluster::read(Shard& shard, const wire:
     if (body.close_us() > wall_ + 500'000) {
       return failure(request, Errc::kSkew);
     }
-    closed_[shard.group] = body.close_us();  // a mark
+    closed_[shard.group] = body.close_us();  // like a closed-time entry
   }
   if (from == shard.next && body.wait_ms() > 0 && !body.has_close_us()) {
     return std::nullopt;
   }
-  Answer answer;
+  ModelReply answer;
   answer.response.set_id(request.id());
   wire::ReadReply& reply = *answer.response.mutable_read();
   std::vector<std::byte> bytes;
@@ -325,9 +329,9 @@ wire::Response ModelCluster::offsets(Shard& shard, const wire::Request& request)
   return response;
 }
 
-ModelCluster::Answer ModelCluster::bulk(const wire::Request& request) {
+ModelCluster::ModelReply ModelCluster::bulk(const wire::Request& request) {
   const wire::BulkRequest& body = request.bulk();
-  Answer answer;
+  ModelReply answer;
   answer.response.set_id(request.id());
   wire::BulkReply& reply = *answer.response.mutable_bulk();
   reply.set_closed_time_us(closed_[GroupId(body.group())]);
@@ -360,7 +364,7 @@ void ModelCluster::bulk_read(const wire::BulkRequest& request, const wire::BulkS
   *single.mutable_read() = request.read();
   single.mutable_read()->set_from_offset(wanted.from_offset());
   if (wanted.has_after_us()) single.mutable_read()->set_after_us(wanted.after_us());
-  const std::optional<Answer> answer = read(shard, single);
+  const std::optional<ModelReply> answer = read(shard, single);
   if (!answer || answer->response.has_failure()) return;
   Offset next(wanted.from_offset());
   if (next == shard.next) return result.set_unchanged(true);
@@ -374,14 +378,14 @@ void ModelCluster::bulk_read(const wire::BulkRequest& request, const wire::BulkS
   if (const auto time = time_before(shard, next.next())) result.set_next_time_us(*time);
 }
 
-std::optional<ModelCluster::Answer> ModelCluster::watch(const wire::Request& request) {
+std::optional<ModelCluster::ModelReply> ModelCluster::watch(const wire::Request& request) {
   const wire::WatchRequest& body = request.watch();
   const GroupId group(body.group());
   if (body.has_close_us() && closed_[group] < body.close_us()) {
     if (body.close_us() > wall_ + 500'000) return failure(request, Errc::kSkew);
-    closed_[group] = body.close_us();  // a mark
+    closed_[group] = body.close_us();  // like a closed-time entry
   }
-  Answer answer;
+  ModelReply answer;
   answer.response.set_id(request.id());
   wire::WatchReply& reply = *answer.response.mutable_watch();
   reply.set_closed_time_us(closed_[group]);

@@ -1,8 +1,9 @@
 #pragma once
 
-// A cluster as clients see it, in memory: streams with shards on groups, producer sessions with
-// their window of five, append times that rise per group, closed time, trims and deletions. It
-// answers one request at a time and knows no network: the tests lose, delay and reorder around it.
+// An in-memory model of a cluster as clients see it: streams with shards in groups, producer state
+// with a window of five batches, increasing append times per group, closed time, trims and
+// deletions. It handles one request at a time and has no network; the tests add loss, delay and
+// reordering.
 
 #include <cstddef>
 #include <cstdint>
@@ -23,7 +24,7 @@ namespace lignum::net {
 
 class ModelCluster {
  public:
-  struct Answer {
+  struct ModelReply {
     wire::Response response;
     Payload payload;
   };
@@ -54,7 +55,7 @@ class ModelCluster {
       std::deque<Done> window;
     };
     std::map<ProducerId, Session> sessions;
-    // The highest one.
+    // The highest evicted producer ID.
     std::optional<ProducerId> evicted;
   };
 
@@ -63,29 +64,30 @@ class ModelCluster {
   Shard& shard(StreamId stream, std::uint32_t number) {
     return shards_.at({.stream = stream, .shard = ShardNumber(number)});
   }
-  // Streams in one answer to a resolve, at least one.
+  // Sets the maximum number of streams per resolve reply; at least one.
   void set_page(int streams) { page_ = streams; }
-  // The wall clock of all nodes.
+  // Sets the wall clock of all nodes.
   void set_wall(TimeUs wall) { wall_ = wall; }
   [[nodiscard]] TimeUs closed(GroupId group) { return closed_[group]; }
 
-  // None: parked; ask again when something has changed (a read at the watermark).
-  std::optional<Answer> handle(const wire::Request& request, Bytes payload);
+  // Returns nothing if the request must wait, such as a read at the watermark. The caller retries
+  // it after the next change.
+  std::optional<ModelReply> handle(const wire::Request& request, Bytes payload);
 
   // Appends without a client.
   void append(StreamId stream, std::uint32_t number, std::vector<std::byte> batch);
   void trim(StreamId stream, std::uint32_t number, Offset before);
   void evict(StreamId stream, std::uint32_t number);
 
-  // The shard continues in another group, with all its records.
+  // Moves the shard, with all its records, to another group.
   void move(StreamId stream, std::uint32_t number, GroupId to);
-  // All watches get a reset, as after a restart of the nodes.
+  // Resets all watches, as a restart of the nodes would.
   void reset_watches() { ++access_version_; }
 
   // Every record value of a shard, in order.
   [[nodiscard]] std::vector<std::string> values(StreamId stream, std::uint32_t number);
 
-  static Answer failure(const wire::Request& request, Errc code);
+  static ModelReply failure(const wire::Request& request, Errc code);
 
  private:
   struct Stream {
@@ -94,21 +96,21 @@ class ModelCluster {
   };
 
   wire::Response append(Shard& shard, const wire::Request& request, Bytes payload);
-  // None where it can be served.
-  [[nodiscard]] static std::optional<Answer> refuse_read(const Shard& shard,
-                                                         const wire::Request& request);
+  // Returns the error reply, or nothing if the read can be served.
+  [[nodiscard]] static std::optional<ModelReply> refuse_read(const Shard& shard,
+                                                             const wire::Request& request);
   // Append time of the record before `offset`.
   [[nodiscard]] static std::optional<TimeUs> time_before(const Shard& shard, Offset offset);
-  std::optional<Answer> read(Shard& shard, const wire::Request& request);
+  std::optional<ModelReply> read(Shard& shard, const wire::Request& request);
   wire::Response offsets(Shard& shard, const wire::Request& request);
-  Answer bulk(const wire::Request& request);
+  ModelReply bulk(const wire::Request& request);
   void bulk_read(const wire::BulkRequest& request, const wire::BulkShard& wanted, Shard& shard,
                  wire::BulkResult& result, std::vector<std::byte>& bytes);
-  std::optional<Answer> watch(const wire::Request& request);
+  std::optional<ModelReply> watch(const wire::Request& request);
   void describe(StreamId id, wire::StreamInfo& info);
-  Answer describe(const wire::Request& request);
+  ModelReply describe(const wire::Request& request);
   void resolve(const wire::ResolveRequest& request, wire::ResolveReply& reply);
-  TimeUs stamp(GroupId group);
+  TimeUs next_append_time(GroupId group);
   Offset store(Shard& shard, std::vector<std::byte> batch, const BatchSummary& summary);
 
   std::map<StreamId, Stream> streams_;

@@ -1,3 +1,5 @@
+// Implements ModelNode, which serves the model cluster over RPC.
+
 #include "tests/net/model_node.h"
 
 #include <boost/asio/executor_work_guard.hpp>

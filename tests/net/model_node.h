@@ -1,6 +1,6 @@
 #pragma once
 
-// A node for clients with real sockets: the model of a cluster behind the RPC server.
+// A node for clients with real sockets: an RPC server backed by the model cluster.
 
 #include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
@@ -25,7 +25,7 @@ namespace lignum::net {
 // Reads at the watermark are parked until something is appended.
 class ModelNode final : public RequestHandler {
  public:
-  // 0: any free port. Without `tls` it speaks only plain text.
+  // Port 0 picks a free port. Without `tls`, the node accepts only plaintext.
   explicit ModelNode(std::uint16_t port = 0, std::shared_ptr<const TlsServer> tls = nullptr);
   ~ModelNode() override;
   ModelNode(const ModelNode&) = delete;
@@ -40,7 +40,7 @@ class ModelNode final : public RequestHandler {
     const MutexLock lock(mutex_);
     return use(cluster_);
   }
-  // What the clients have shown in their hellos.
+  // Returns the contexts of all hellos received so far, including their credentials.
   [[nodiscard]] std::vector<RequestContext> guests();
   // Refuses all further connections.
   void reject_client(Error why);

@@ -1,3 +1,5 @@
+// Implements RawClient on POSIX sockets.
+
 #include "tests/net/raw_client.h"
 
 #include <netinet/in.h>
@@ -70,8 +72,8 @@ std::optional<RawClient::Message> RawClient::receive() {
       if (reader_.at_boundary()) reader_.release();
       return received;
     }
-    const std::span<std::byte> room = reader_.prepare();
-    const ssize_t n = recv(socket_, room.data(), room.size(), 0);
+    const std::span<std::byte> space = reader_.prepare();
+    const ssize_t n = recv(socket_, space.data(), space.size(), 0);
     if (n <= 0) return std::nullopt;
     reader_.commit(static_cast<std::size_t>(n));
   }

@@ -1,5 +1,7 @@
 #pragma once
 
+// A minimal protocol client for testing the server with valid and invalid input.
+
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -11,8 +13,8 @@
 
 namespace lignum::net {
 
-// A client made of one blocking socket: sends any bytes it is told, also wrong ones. Every call
-// has a deadline of kDeadlineSeconds, after which it counts as failed.
+// A client on one blocking socket that can send arbitrary bytes, including invalid ones. Every call
+// fails after kDeadlineSeconds.
 class RawClient {
  public:
   static constexpr int kDeadlineSeconds = 20;
@@ -30,15 +32,15 @@ class RawClient {
   RawClient(const RawClient&) = delete;
   RawClient& operator=(const RawClient&) = delete;
 
-  // False when the peer has closed.
+  // Returns false if the peer has closed the connection.
   bool send(Bytes bytes);
   bool send(const wire::Request& request, const Payload& payload = {});
-  // None when the peer has closed, or nothing came in time.
+  // Returns nothing if the peer has closed the connection, or on timeout.
   std::optional<Message> receive();
   std::optional<Message> call(const wire::Request& request, const Payload& payload = {});
-  // Hello and its answer.
+  // Sends a hello and waits for the reply.
   bool handshake();
-  // True when the peer closes; what it still sends is thrown away.
+  // Discards input until the peer closes the connection. Returns false on timeout.
   bool wait_closed();
   void close();
 
@@ -47,7 +49,7 @@ class RawClient {
   MessageReader reader_{MessageLimits{.message_bytes_max = std::size_t{64} << 20}};
 };
 
-// A request of the kind that the tests' handler answers at once.
+// Returns a request to which TestHandler replies immediately.
 [[nodiscard]] wire::Request stat_request(std::uint64_t id);
 
 }  // namespace lignum::net

@@ -1,5 +1,7 @@
 #pragma once
 
+// A fixture that runs an RpcServer on real sockets with a test handler.
+
 #include <gtest/gtest.h>
 
 #include <chrono>
@@ -21,8 +23,8 @@
 
 namespace lignum::net {
 
-// Answers `stat` at once with the payload it got; keeps every other request until the test asks
-// for it.
+// Replies to `stat` immediately by echoing its payload. Holds every other request until the test
+// takes it.
 class TestHandler final : public RequestHandler {
  public:
   struct Parked {
@@ -45,7 +47,7 @@ class TestHandler final : public RequestHandler {
     changed_.notify_all();
   }
 
-  // Waits until one is there.
+  // Waits up to 20 s for a parked request.
   std::optional<Parked> take() {
     const auto end = std::chrono::steady_clock::now() + std::chrono::seconds(20);
     const MutexLock lock(mutex_);
@@ -63,7 +65,7 @@ class TestHandler final : public RequestHandler {
   std::deque<Parked> parked_ GUARDED_BY(mutex_);
 };
 
-// True as soon as the condition is; false when it has not become so in 20 s.
+// Polls `condition`. Returns false if it does not hold within 20 s.
 template <class Condition>
 [[nodiscard]] bool eventually(Condition condition) {
   const auto end = std::chrono::steady_clock::now() + std::chrono::seconds(20);
@@ -95,14 +97,14 @@ class RpcTest : public testing::Test {
     EXPECT_TRUE(client.handshake());
     return client;
   }
-  // A client that behaves is served.
+  // Expects that a well-behaved client is served.
   void expect_healthy() const {
     RawClient client = shaken();
     const auto reply = client.call(stat_request(2));
     ASSERT_TRUE(reply.has_value());
     EXPECT_EQ(reply->response.stat().connections(), 7U);
   }
-  // Another kind of request, which the handler keeps.
+  // Returns a request that the handler parks.
   static wire::Request parking_request(std::uint64_t id) {
     wire::Request request;
     request.set_id(id);

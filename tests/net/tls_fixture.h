@@ -1,6 +1,6 @@
 #pragma once
 
-// Two ends of an encrypted connection in memory.
+// Both ends of a TLS connection, in memory.
 
 #include <gtest/gtest.h>
 
@@ -21,7 +21,7 @@
 
 namespace lignum::net {
 
-// The keys of a cluster whose token consists of this digit.
+// Returns the keys of a cluster whose token is `digit` repeated.
 inline std::shared_ptr<const ClusterKeys> keys_of(char digit) {
   return *ClusterKeys::derive(std::string(64, digit));
 }
@@ -34,7 +34,7 @@ inline std::vector<std::byte> pattern(std::size_t bytes) {
 
 class EnginePair {
  public:
-  // Bytes arrive in pieces of `cut`.
+  // Bytes arrive in chunks of at most `cut`.
   EnginePair(std::shared_ptr<const ClusterKeys> node, const TlsClient& dialler,
              std::size_t cut = 100'000)
       : EnginePair(TlsServer(std::move(node)).accept(), dialler.dial(), cut) {}
@@ -42,7 +42,7 @@ class EnginePair {
              std::size_t cut = 100'000)
       : server(std::move(for_server)), client(std::move(for_client)), cut_(cut) {}
 
-  // True if both ends complete it.
+  // Returns true if both ends complete the handshake.
   bool handshake() {
     bool done = client->handshake();
     move(*client, *server);
@@ -57,41 +57,41 @@ class EnginePair {
     return done && served;
   }
 
-  // Passes on what `from` has to send.
+  // Transfers the pending output of `from` to `to`.
   void move(TlsEngine& from, TlsEngine& to) {
     while (!from.output().empty() && to.wants_input()) {
-      const std::span<std::byte> room = to.prepare();
-      const std::size_t count = std::min({room.size(), from.output().size(), cut_});
-      std::ranges::copy(from.output().first(count), room.begin());
+      const std::span<std::byte> space = to.prepare();
+      const std::size_t count = std::min({space.size(), from.output().size(), cut_});
+      std::ranges::copy(from.output().first(count), space.begin());
       from.sent(count);
       to.commit(count);
-      // A handshake sees every cut.
+      // Advance the handshake after every chunk.
       static_cast<void>(to.handshake());
     }
   }
 
-  // Returns what arrives.
+  // Sends `bytes` and returns what the receiver decrypts.
   std::vector<std::byte> carry(TlsEngine& from, TlsEngine& to, Bytes bytes) {
     std::vector<std::byte> got;
-    std::array<std::byte, 3000> room;
+    std::array<std::byte, 3000> space;
     while (true) {
-      const std::array<Bytes, 2> pieces = {bytes.first(bytes.size() / 3),
-                                           bytes.subspan(bytes.size() / 3)};
-      bytes = bytes.subspan(from.write(pieces));
+      const std::array<Bytes, 2> buffers = {bytes.first(bytes.size() / 3),
+                                            bytes.subspan(bytes.size() / 3)};
+      bytes = bytes.subspan(from.write(buffers));
       if (from.output().empty()) return got;
       const std::size_t count = std::min(cut_, from.output().size());
       std::ranges::copy(from.output().first(count), to.prepare().begin());
       from.sent(count);
       to.commit(count);
-      while (const std::size_t read = to.read(room)) {
-        got.insert(got.end(), room.begin(), room.begin() + static_cast<std::ptrdiff_t>(read));
+      while (const std::size_t read = to.read(space)) {
+        got.insert(got.end(), space.begin(), space.begin() + static_cast<std::ptrdiff_t>(read));
       }
     }
   }
 
   std::unique_ptr<TlsEngine> server;
   std::unique_ptr<TlsEngine> client;
-  // What the client has sent after its first message.
+  // Number of bytes that the client has sent after its first message.
   std::size_t sent_later = 0;
 
  private:

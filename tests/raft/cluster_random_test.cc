@@ -1,5 +1,6 @@
-// Random lives of a cluster of bare cores (model_cluster.h judges), then a quiet time in which it
-// has to agree. LIGNUM_STRESS=full runs many more seeds; LIGNUM_SEED=n runs that one alone.
+// Randomized tests of a cluster of Raft cores. ModelCluster checks safety at every step, and the
+// cluster must converge once faults stop. LIGNUM_STRESS=full runs many more seeds; LIGNUM_SEED=n
+// runs only seed n.
 
 #include <gtest/gtest.h>
 
@@ -58,7 +59,7 @@ Seeds seeds() {
 
 constexpr int kSteps = 3000;
 
-TEST(Cluster, IsSafeUnderAnyOrderOfEventsAndAgreesInTheEnd) {
+TEST(Cluster, StaysSafeAndConvergesUnderRandomEvents) {
   std::size_t committed = 0;
   std::size_t memberships = 0;
   std::size_t snapshots = 0;
@@ -82,7 +83,7 @@ TEST(Cluster, IsSafeUnderAnyOrderOfEventsAndAgreesInTheEnd) {
   RecordProperty("committed", std::to_string(committed));
   RecordProperty("memberships", std::to_string(memberships));
   if (first == last) return;
-  // The lives are worth something.
+  // Check that the runs exercised the protocol.
   const std::uint64_t count = last - first + 1;
   EXPECT_GT(committed / count, 30U);
   EXPECT_GT(memberships / count, 0U);

@@ -1,4 +1,4 @@
-// Which configuration is in force, where.
+// Tests ConfigHistory: which configuration is in effect at each log index.
 
 #include "raft/config_history.h"
 
@@ -23,7 +23,7 @@ ConfigAt config(std::uint64_t index, std::uint32_t node) {
   return {.index = Index(index), .membership = of(node)};
 }
 
-TEST(ConfigHistory, AConfigurationIsInForceFromItsEntryOn) {
+TEST(ConfigHistory, ConfigurationTakesEffectAtItsIndex) {
   ConfigHistory history({config(3, 1)});
   history.append(Index(7), of(2));
   EXPECT_EQ(history.latest(), config(7, 2));
@@ -33,8 +33,8 @@ TEST(ConfigHistory, AConfigurationIsInForceFromItsEntryOn) {
   EXPECT_EQ(history.at(Index(99)), config(7, 2));
 }
 
-// Two configurations that go at once, as in a log of which a new leader knows neither.
-TEST(ConfigHistory, ATruncationTakesBackSeveralLevels) {
+// Two configurations are removed at once, as when a new leader has neither of them.
+TEST(ConfigHistory, TruncationRollsBackSeveralConfigurations) {
   ConfigHistory history({config(3, 1), config(5, 2), config(8, 3), config(9, 4)});
   EXPECT_FALSE(history.truncate_after(Index(9)));
   EXPECT_EQ(history.latest(), config(9, 4));
@@ -45,7 +45,7 @@ TEST(ConfigHistory, ATruncationTakesBackSeveralLevels) {
   EXPECT_EQ(history.latest(), config(3, 1));
 }
 
-TEST(ConfigHistory, ForgettingKeepsWhatIsInForceThere) {
+TEST(ConfigHistory, CompactionKeepsConfigurationInEffect) {
   ConfigHistory history({config(3, 1), config(5, 2), config(8, 3)});
   history.compact_before(Index(2));
   EXPECT_EQ(history.oldest_index(), Index(3));
@@ -59,7 +59,7 @@ TEST(ConfigHistory, ForgettingKeepsWhatIsInForceThere) {
   EXPECT_EQ(history.size(), 1U);
 }
 
-TEST(ConfigHistoryDeathTest, IsNeverEmptyNorOutOfOrder) {
+TEST(ConfigHistoryDeathTest, RejectsEmptyOrUnorderedHistory) {
   EXPECT_DEATH(ConfigHistory({}), "empty");
   EXPECT_DEATH(ConfigHistory({config(3, 1), config(3, 2)}), "adjacent_find");
   ConfigHistory history({config(3, 1)});
@@ -68,7 +68,7 @@ TEST(ConfigHistoryDeathTest, IsNeverEmptyNorOutOfOrder) {
   EXPECT_DEATH(history.truncate_after(Index(2)), "oldest_index");
 }
 
-// Of the entries of a log that are configurations, and a history that is rebuilt from them.
+// Reference model: keeps the configuration entries of a log and rebuilds a history from them.
 class Rebuilt {
  public:
   void append(std::uint64_t index, std::uint32_t node) { entries_[Index(index)] = of(node); }
@@ -134,7 +134,7 @@ void run_history(std::uint64_t seed) {
   }
 }
 
-TEST(ConfigHistory, EqualsOneThatIsRebuiltFromTheLog) {
+TEST(ConfigHistory, MatchesHistoryRebuiltFromLog) {
   for (std::uint64_t seed = 1; seed <= 100; ++seed) ASSERT_NO_FATAL_FAILURE(run_history(seed));
 }
 

@@ -1,8 +1,9 @@
-// Random lives of the core: ticks, proposals, flushes that end late, messages, power cuts.
+// Randomized tests of a single core: ticks, proposals, delayed flushes, messages and power
+// failures.
 //
-// The world keeps what a disk would: the hard state and the entries of persist operations whose
-// flush ended, and, at a power cut, of any prefix of those still under way. After every step the
-// promises are checked against that disk alone. LIGNUM_STRESS=full runs many more seeds.
+// A model disk keeps the hard state and entries of completed persist operations and, on a power
+// failure, of a random prefix of those in progress. After every step the invariants are checked
+// against that disk. LIGNUM_STRESS=full runs many more seeds.
 
 #include <gtest/gtest.h>
 
@@ -157,7 +158,7 @@ class Life {
     core_.on_persisted(op.token);
   }
 
-  // Whatever part of the flushes under way reached the disk, in their order.
+  // A random prefix of the flushes in progress reaches the disk.
   void cut_power() {
     const std::uint64_t survive = random_.below(in_flight_.size() + 1);
     for (std::uint64_t i = 0; i < survive; ++i) disk_.take(in_flight_[i]);
@@ -174,7 +175,7 @@ class Life {
       EXPECT_EQ(disk_.hard_state.vote, kSelf);
       EXPECT_GT(core_.term(), boot_term_);
     }
-    // Entries found at boot commit with the first durable entry of an own term, not before.
+    // Entries found at startup commit only with the first durable entry of the current term.
     const bool own_term_durable = disk_.last().index > boot_last_.index;
     if (commit > boot_applied_ && !own_term_durable) ADD_FAILURE() << "an old entry was counted";
   }
@@ -184,9 +185,9 @@ class Life {
   Term boot_term_;
   LogId boot_last_;
   Index boot_applied_;
-  // Committed as the host was told in this life.
+  // The commit index reported to the host since the last restart.
   Index applied_;
-  // The highest that was ever told: clients may have been answered.
+  // The highest commit index ever reported. Clients may have been acknowledged up to here.
   Index acknowledged_;
   std::deque<PersistOp> in_flight_;
   int leaderships_ = 0;
@@ -199,7 +200,7 @@ int seeds() {
   return stress != nullptr && std::string_view(stress) == "full" ? 20'000 : 400;
 }
 
-TEST(CoreRandomTest, KeepsItsPromisesThroughAnyOrderOfEvents) {
+TEST(CoreRandomTest, KeepsInvariantsUnderRandomEvents) {
   std::uint64_t acknowledged = 0;
   int leaderships = 0;
   for (int seed = 1; seed <= seeds(); ++seed) {
@@ -210,12 +211,12 @@ TEST(CoreRandomTest, KeepsItsPromisesThroughAnyOrderOfEvents) {
     acknowledged += life.acknowledged().value();
     leaderships += life.leaderships();
   }
-  // The histories are worth something: they do commit, over many leaderships.
+  // Check that the runs committed entries across many leader terms.
   EXPECT_GT(acknowledged / static_cast<std::uint64_t>(seeds()), 20U);
   EXPECT_GT(leaderships / seeds(), 3);
 }
 
-// Same calls, same outputs.
+// The same inputs produce the same outputs.
 TEST(CoreRandomTest, IsDeterministic) {
   for (std::uint64_t seed = 1; seed <= 20; ++seed) {
     Life first(seed);

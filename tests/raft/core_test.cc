@@ -1,4 +1,4 @@
-// The core of a group with one voter, one promise at a time.
+// Tests the Raft core in a group with a single voter.
 
 #include <gtest/gtest.h>
 
@@ -36,7 +36,7 @@ InitialState empty_boot() {
           .configs = {{.index = Index(0), .membership = {.voters = {kSelf}}}}};
 }
 
-// Entries 1 .. 9 of term 3 on the disk, of which 6 are known to be committed.
+// The disk holds entries 1..9 of term 3. Entries up to 6 are known to be committed.
 InitialState used_boot() {
   InitialState boot = empty_boot();
   boot.hard_state = {.term = Term(4), .vote = kNonMember};
@@ -67,14 +67,14 @@ Core leader(InitialState boot, Options options = {}) {
   return core;
 }
 
-TEST(Core, HasNothingToDoBeforeItsFirstTick) {
+TEST(Core, HasNoOutputBeforeFirstTick) {
   Core core({}, empty_boot());
   EXPECT_FALSE(core.has_output());
   EXPECT_EQ(core.role(), Role::kFollower);
   EXPECT_EQ(core.propose(batch(1)).error().code(), Errc::kNotLeader);
 }
 
-TEST(Core, TheFirstTickVotesForItselfInANewTerm) {
+TEST(Core, FirstTickVotesForSelfInNewTerm) {
   Core core({}, used_boot());
   core.tick();
   const Output output = core.take_output();
@@ -104,7 +104,7 @@ TEST(Core, LeadsOnlyWhenItsVoteIsDurable) {
   EXPECT_EQ(core.leadership_start(), Index(10));
 }
 
-TEST(Core, ItsFirstEntryIsANoOpOfItsTerm) {
+TEST(Core, NewLeaderAppendsNoOp) {
   Core core = leader(used_boot());
   const Output output = core.take_output();
   ASSERT_TRUE(output.persist.has_value());
@@ -128,7 +128,7 @@ TEST(Core, CommitsEntriesOfEarlierTermsOnlyWithItsOwnNoOp) {
   EXPECT_EQ(core.take_output().commit, Index(6));
 }
 
-TEST(Core, CommitsWhatItsOwnFlushPersistedAndNoMore) {
+TEST(Core, CommitsOnlyFlushedEntries) {
   Core core = leader(used_boot());
   const Output no_op = core.take_output();
   const auto first = core.propose(batch(10));
@@ -148,7 +148,7 @@ TEST(Core, CommitsWhatItsOwnFlushPersistedAndNoMore) {
   EXPECT_EQ(core.last().index, Index(12));
 }
 
-TEST(Core, OneFlushTakesAllThatWasProposed) {
+TEST(Core, BatchesProposalsIntoOneFlush) {
   Core core = leader(empty_boot());
   persist_one(core);
   for (int i = 0; i < 5; ++i) ASSERT_TRUE(core.propose(batch(3)));
@@ -162,7 +162,7 @@ TEST(Core, OneFlushTakesAllThatWasProposed) {
   EXPECT_FALSE(core.has_output());
 }
 
-TEST(Core, RefusesMoreThanItsUncommittedBytes) {
+TEST(Core, RejectsProposalOverUncommittedLimit) {
   constexpr std::size_t kMax = 4096;
   Core core = leader(empty_boot(), {.uncommitted_bytes_max = kMax});
   persist_one(core);
@@ -175,7 +175,7 @@ TEST(Core, RefusesMoreThanItsUncommittedBytes) {
   EXPECT_TRUE(core.propose(batch(1000)));
 }
 
-TEST(Core, TakesOneEntryOverTheLimitWhenNothingElseWaits) {
+TEST(Core, AcceptsOversizedEntryIfNothingIsUncommitted) {
   Core core = leader(empty_boot(), {.uncommitted_bytes_max = 4096});
   persist_one(core);
   EXPECT_TRUE(core.propose(batch(9000)));
@@ -184,7 +184,7 @@ TEST(Core, TakesOneEntryOverTheLimitWhenNothingElseWaits) {
   EXPECT_TRUE(core.propose(batch(1)));
 }
 
-TEST(Core, ALeaderIsNotDisturbedByWhoAsksForVotes) {
+TEST(Core, LeaderIgnoresVoteRequests) {
   Core core = leader(used_boot());
   persist_one(core);
   static_cast<void>(core.take_output());
@@ -201,7 +201,7 @@ TEST(Core, ALeaderIsNotDisturbedByWhoAsksForVotes) {
   EXPECT_EQ(core.role(), Role::kLeader);
 }
 
-TEST(Core, ALeaderThatStandsBackKeepsTermAndVoteAndDoesNotCampaign) {
+TEST(Core, SuspendedLeaderKeepsVoteAndDoesNotCampaign) {
   Core core = leader(used_boot());
   persist_one(core);
   const Term led = core.term();
@@ -223,7 +223,7 @@ TEST(Core, ALeaderThatStandsBackKeepsTermAndVoteAndDoesNotCampaign) {
   EXPECT_EQ(core.role(), Role::kLeader);
 }
 
-TEST(Core, ACandidateThatStandsBackIsNotElected) {
+TEST(Core, SuspendedCandidateIsNotElected) {
   Core core({}, used_boot());
   core.tick();
   const WriteToken vote = core.take_output().persist->token;
@@ -232,7 +232,7 @@ TEST(Core, ACandidateThatStandsBackIsNotElected) {
   EXPECT_EQ(core.role(), Role::kFollower);
 }
 
-TEST(Core, AFollowersReadIsConfirmedAtOnce) {
+TEST(Core, ConfirmsFollowerReadImmediately) {
   InitialState boot = empty_boot();
   boot.configs.front().membership.learners = {kNonMember};
   Core core = leader(std::move(boot));
@@ -247,7 +247,7 @@ TEST(Core, AFollowersReadIsConfirmedAtOnce) {
   }));
 }
 
-TEST(Core, IgnoresWhatIsNotForItAndVotesItNeverAskedFor) {
+TEST(Core, IgnoresMisaddressedMessagesAndUnsolicitedVotes) {
   Core core({}, used_boot());
   const ReplicaId before_the_wipe{.node = kSelf.node, .incarnation = NodeIncarnation(10)};
   core.step({.from = kNonMember, .to = before_the_wipe, .body = RequestVote{.term = Term(9)}});
@@ -265,8 +265,8 @@ TEST(Core, IgnoresWhatIsNotForItAndVotesItNeverAskedFor) {
   EXPECT_EQ(core.role(), Role::kLeader);
 }
 
-// The log begins behind entry 9 of term 3, and the leader has another one there.
-TEST(Core, ALeaderThatContradictsTheEntryBeforeTheLogIsADivergence) {
+// The log starts after entry 9 of term 3, and the leader has a different entry at that index.
+TEST(Core, ConflictAtLogBaseReportsDivergence) {
   InitialState boot = used_boot();
   boot.base = boot.last;
   boot.terms.clear();
@@ -288,7 +288,7 @@ TEST(Core, ALeaderThatContradictsTheEntryBeforeTheLogIsADivergence) {
   EXPECT_TRUE(core.corrupt());
 }
 
-TEST(Core, AFloodOfMessagesIsBounded) {
+TEST(Core, OutputIsBoundedUnderMessageFlood) {
   constexpr std::size_t kFlood = 5000;
   Core core({}, empty_boot());
   for (std::size_t i = 0; i < kFlood; ++i) {
@@ -299,9 +299,9 @@ TEST(Core, AFloodOfMessagesIsBounded) {
   EXPECT_LE(core.take_output().send_now.size(), 1024U);
 }
 
-// Sessions begin anew with every process: the one that is told may be open again, and know nothing
-// of the append that came late.
-TEST(Core, WhatTellsALeaderOfThePastAnswersNoSession) {
+// Session numbers restart with each process. A reply that echoed the session of a delayed append
+// could match an unrelated session that is open now.
+TEST(Core, ReplyToStaleLeaderCarriesNoSession) {
   Core core({}, used_boot());
   core.step(
       {.from = kNonMember, .to = kSelf, .body = AppendEntries{.term = Term(2), .session = 1}});
@@ -323,7 +323,7 @@ TEST(CoreDeathTest, TokensCompleteInOrder) {
   EXPECT_DEATH(core.on_persisted(no_op), "front");
 }
 
-TEST(CoreDeathTest, RefusesABootThatCannotBe) {
+TEST(CoreDeathTest, RejectsInconsistentInitialState) {
   InitialState older = used_boot();
   older.hard_state.term = Term(2);
   EXPECT_DEATH(Core({}, older), "term");

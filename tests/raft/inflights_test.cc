@@ -1,4 +1,4 @@
-// The window of what was not answered.
+// Tests Inflights, the window of unacknowledged AppendEntries messages.
 
 #include "raft/progress.h"
 
@@ -15,7 +15,7 @@
 namespace lignum::raft {
 namespace {
 
-TEST(Inflights, IsFullByMessages) {
+TEST(Inflights, IsFullAtMessageLimit) {
   Inflights window({.messages_max = 2, .bytes_max = 1000});
   window.add(Index(4), 10);
   EXPECT_FALSE(window.full());
@@ -30,7 +30,7 @@ TEST(Inflights, IsFullByMessages) {
   EXPECT_EQ(window.count(), 0U);
 }
 
-TEST(Inflights, IsFullByBytesAfterTheMessageThatReachesThem) {
+TEST(Inflights, IsFullOnceByteLimitIsReached) {
   Inflights window({.messages_max = 9, .bytes_max = 100});
   window.add(Index(1), 99);
   EXPECT_FALSE(window.full());
@@ -43,7 +43,7 @@ TEST(Inflights, IsFullByBytesAfterTheMessageThatReachesThem) {
   EXPECT_EQ(window.bytes(), 0U);
 }
 
-TEST(Inflights, ClearForgetsBytesToo) {
+TEST(Inflights, ClearResetsByteCount) {
   Inflights window({.messages_max = 9, .bytes_max = 100});
   window.add(Index(5), 100);
   window.clear();
@@ -53,7 +53,7 @@ TEST(Inflights, ClearForgetsBytesToo) {
   EXPECT_EQ(window.bytes(), 1U);
 }
 
-TEST(InflightsDeathTest, BoundsAndOrderAreKept) {
+TEST(InflightsDeathTest, EnforcesLimitsAndOrder) {
   EXPECT_DEATH(Inflights({.messages_max = 0, .bytes_max = 1}), "messages_max");
   EXPECT_DEATH(Inflights({.messages_max = 1, .bytes_max = 0}), "bytes_max");
   Inflights window({.messages_max = 2, .bytes_max = 100});
@@ -64,8 +64,7 @@ TEST(InflightsDeathTest, BoundsAndOrderAreKept) {
   EXPECT_DEATH(window.add(Index(7), 1), "full");
 }
 
-// The bytes are counted as messages come and go; a counter that leaks would close the window for
-// ever.
+// The byte count is maintained incrementally. A leak would close the window forever.
 void run_history(std::uint64_t seed) {
   SCOPED_TRACE(seed);
   Random random(seed, "inflights");
@@ -105,7 +104,7 @@ void run_history(std::uint64_t seed) {
   }
 }
 
-TEST(Inflights, CountsWhatIsInTheRing) {
+TEST(Inflights, MatchesModelUnderRandomOperations) {
   for (std::uint64_t seed = 1; seed <= 200; ++seed) ASSERT_NO_FATAL_FAILURE(run_history(seed));
 }
 

@@ -1,4 +1,4 @@
-// What the core remembers of its log, case by case and against a plain vector.
+// Tests LogView with specific cases and against a reference model.
 
 #include "raft/log_view.h"
 
@@ -28,12 +28,12 @@ LogView log_of(LogId base, LogId last, const std::vector<TermRun>& runs) {
 
 LogView empty_behind(LogId base) { return log_of(base, base, {}); }
 
-// Terms 3 3 5 5 6 at 11 to 15, behind 3 at 10.
+// Entries 11..15 have terms 3 3 5 5 6. The base is entry 10 of term 3.
 LogView example() {
   return log_of(log_id(3, 10), log_id(6, 15), {run(11, 3), run(13, 5), run(15, 6)});
 }
 
-TEST(LogView, KnowsTheTermOfWhatItAcceptedAndOfItsFirstEntry) {
+TEST(LogView, ReturnsTermsOfBaseAndAppendedEntries) {
   LogView log = empty_behind(log_id(3, 10));
   log.append(log_id(3, 11));
   log.append(log_id(5, 12));
@@ -53,7 +53,7 @@ TEST(LogView, KnowsTheTermOfWhatItAcceptedAndOfItsFirstEntry) {
   EXPECT_FALSE(log.has(log_id(6, 15)));
 }
 
-TEST(LogView, WhatWasFoundAtBootIsDurable) {
+TEST(LogView, InitialEntriesAreDurable) {
   const LogView log = example();
   EXPECT_EQ(log.durable(), Index(15));
   EXPECT_EQ(log.submitted(), Index(15));
@@ -62,7 +62,7 @@ TEST(LogView, WhatWasFoundAtBootIsDurable) {
   EXPECT_EQ(log.term_at(Index(14)), Term(5));
 }
 
-TEST(LogView, AcceptedIsNotSubmittedIsNotDurable) {
+TEST(LogView, TracksAcceptedSubmittedAndDurableSeparately) {
   LogView log = empty_behind(log_id(1, 4));
   log.append(log_id(2, 5));
   EXPECT_EQ(log.submitted(), Index(4));
@@ -74,8 +74,8 @@ TEST(LogView, AcceptedIsNotSubmittedIsNotDurable) {
   EXPECT_EQ(log.durable(), Index(5));
 }
 
-// The hint of a rejection: at most one probe for each term.
-TEST(LogView, FindsTheLastEntryThatIsNotAboveATerm) {
+// This is the hint in a rejection. It limits the leader to one probe per term.
+TEST(LogView, FindsConflictByTerm) {
   const LogView log = example();
   EXPECT_EQ(log.find_conflict_by_term(Index(99), Term(9)), log_id(6, 15));
   EXPECT_EQ(log.find_conflict_by_term(Index(15), Term(5)), log_id(5, 14));
@@ -86,7 +86,7 @@ TEST(LogView, FindsTheLastEntryThatIsNotAboveATerm) {
   EXPECT_EQ(log.find_conflict_by_term(Index(4), Term(9)), log_id(3, 10));
 }
 
-TEST(LogView, ATruncationTakesDurableEntriesBackToo) {
+TEST(LogView, TruncationLowersDurableIndex) {
   LogView log = example();
   log.truncate_after(Index(13));
   EXPECT_EQ(log.last(), log_id(5, 13));
@@ -101,9 +101,9 @@ TEST(LogView, ATruncationTakesDurableEntriesBackToo) {
   EXPECT_EQ(log.runs(), 0U);
 }
 
-// The flush of entries that were cut and replaced ends: it says nothing about the new ones, though
-// index and length of the log are the same.
-TEST(LogView, AFlushFromBeforeATruncationCountsForNothing) {
+// A flush of entries that were since truncated and replaced completes. It does not make the new
+// entries durable, although the log has the same length.
+TEST(LogView, IgnoresFlushFromBeforeTruncation) {
   LogView log = empty_behind(log_id(1, 4));
   log.append(log_id(2, 5));
   log.append(log_id(2, 6));
@@ -117,8 +117,8 @@ TEST(LogView, AFlushFromBeforeATruncationCountsForNothing) {
   EXPECT_EQ(log.durable(), Index(6));
 }
 
-// The same once more: the entries that came back are even equal to those that were cut.
-TEST(LogView, AFlushFromBeforeTwoTruncationsCountsForNothing) {
+// As above, but the new entries are even equal to the truncated ones.
+TEST(LogView, IgnoresFlushFromBeforeTwoTruncations) {
   LogView log = empty_behind(log_id(1, 4));
   log.append(log_id(2, 5));
   log.submit();
@@ -132,7 +132,7 @@ TEST(LogView, AFlushFromBeforeTwoTruncationsCountsForNothing) {
   EXPECT_EQ(log.durable(), Index(4));
 }
 
-TEST(LogView, IsEmptyBehindASnapshot) {
+TEST(LogView, IsEmptyAfterRestore) {
   LogView log = example();
   log.append(log_id(6, 16));
   log.restore(log_id(8, 13));
@@ -148,7 +148,7 @@ TEST(LogView, IsEmptyBehindASnapshot) {
   EXPECT_EQ(log.term_at(Index(14)), Term(8));
 }
 
-TEST(LogView, CompactionKeepsTheTermOfTheEntryBeforeTheFirst) {
+TEST(LogView, CompactionKeepsTermOfBase) {
   LogView log = example();
   log.compact(log_id(5, 13));
   EXPECT_EQ(log.base(), log_id(5, 13));
@@ -164,7 +164,7 @@ TEST(LogView, CompactionKeepsTheTermOfTheEntryBeforeTheFirst) {
   EXPECT_EQ(log.truncation(), 0U) << "nothing was taken from the end";
 }
 
-TEST(LogViewDeathTest, NothingIsDurableBeforeItWasSubmitted) {
+TEST(LogViewDeathTest, UnsubmittedEntryCannotBecomeDurable) {
   LogView log = empty_behind(log_id(1, 4));
   log.append(log_id(1, 5));
   EXPECT_DEATH(log.on_durable(0, log_id(1, 5)), "submitted_");
@@ -173,13 +173,13 @@ TEST(LogViewDeathTest, NothingIsDurableBeforeItWasSubmitted) {
   EXPECT_DEATH(log.on_durable(1, log_id(1, 5)), "truncation");
 }
 
-TEST(LogViewDeathTest, IndexesAreConsecutiveAndTermsNeverFall) {
+TEST(LogViewDeathTest, RejectsIndexGapAndDecreasingTerm) {
   LogView log = empty_behind(log_id(3, 4));
   EXPECT_DEATH(log.append(log_id(3, 6)), "next");
   EXPECT_DEATH(log.append(log_id(2, 5)), "term");
 }
 
-TEST(LogViewDeathTest, RunsCoverTheLog) {
+TEST(LogViewDeathTest, TermRunsMustCoverLog) {
   EXPECT_DEATH(log_of(log_id(3, 10), log_id(3, 12), {}), "last");
   EXPECT_DEATH(log_of(log_id(3, 10), log_id(3, 12), {run(12, 3)}), "first");
   EXPECT_DEATH(log_of(log_id(3, 10), log_id(2, 12), {run(11, 2)}), "term");
@@ -188,7 +188,7 @@ TEST(LogViewDeathTest, RunsCoverTheLog) {
   EXPECT_DEATH(log_of(log_id(3, 10), log_id(3, 9), {}), "last");
 }
 
-TEST(LogViewDeathTest, WhatIsCompactedCannotBeCut) {
+TEST(LogViewDeathTest, RejectsOutOfRangeTruncationAndCompaction) {
   LogView log = example();
   EXPECT_DEATH(log.truncate_after(Index(9)), "last_kept");
   EXPECT_DEATH(log.truncate_after(Index(15)), "last_kept");
@@ -198,7 +198,8 @@ TEST(LogViewDeathTest, WhatIsCompactedCannotBeCut) {
   EXPECT_DEATH(log.compact(log_id(6, 16)), "durable_");
 }
 
-// The same log as a map from index to term, what was handed over, and what is on the disk.
+// Runs random operations against a model: a map from index to term, the submitted flushes, and the
+// disk contents.
 class Life {
  public:
   explicit Life(std::uint64_t seed) : random_(seed, "log view"), view_(LogId{}, LogId{}, {}) {
@@ -210,7 +211,7 @@ class Life {
       act();
       check();
     }
-    // All that was accepted becomes durable in the end.
+    // Every accepted entry eventually becomes durable.
     hand_over();
     while (!flushing_.empty()) end_flush();
     check();
@@ -321,13 +322,13 @@ class Life {
 
   Random random_;
   LogView view_;
-  // From the base on, itself included.
+  // Includes the base entry.
   std::map<Index, Term> terms_;
   std::map<Index, Term> disk_;
   std::deque<Flush> flushing_;
 };
 
-TEST(LogView, EqualsAPlainMapOverLongLives) {
+TEST(LogView, MatchesModelUnderRandomOperations) {
   for (std::uint64_t seed = 1; seed <= 300; ++seed) {
     SCOPED_TRACE(seed);
     Life(seed).run();

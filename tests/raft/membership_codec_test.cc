@@ -1,4 +1,4 @@
-// The bytes of a configuration (docs/log_format.md).
+// Tests the binary encoding of a configuration (docs/log_format.md).
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -22,7 +22,7 @@ using ::testing::HasSubstr;
 
 using Buffer = std::vector<std::byte>;
 
-// With every field in use.
+// Returns a configuration that uses every field.
 Membership example() {
   return {.voters = {member(2), member(3, 0x1122334455667788)},
           .outgoing = members_of({1, 2}),
@@ -32,7 +32,7 @@ Membership example() {
           .recovery = 5};
 }
 
-// The same, written down by another program.
+// The encoding of example(), produced by an independent program.
 constexpr std::string_view kExampleHex =
     "4c4c4c43e4bb0d39"
     "01010000020201010500000000000000"
@@ -58,7 +58,7 @@ Buffer example_bytes() {
   return {payload.bytes().begin(), payload.bytes().end()};
 }
 
-// A change that the checksum covers, so that it is not what refuses.
+// Recomputes the checksum after a modification, so that decoding reaches the later checks.
 void seal(Buffer& bytes) {
   std::uint32_t crc = ~std::uint32_t{0};
   for (std::size_t i = 8; i < bytes.size(); ++i) {
@@ -79,7 +79,7 @@ TEST(MembershipCodec, WritesTheDocumentedBytes) {
   EXPECT_EQ(decode_membership(example_bytes()), example());
 }
 
-TEST(MembershipCodec, EveryFlippedBitIsFound) {
+TEST(MembershipCodec, DetectsEveryFlippedBit) {
   Buffer bytes = example_bytes();
   for (std::size_t bit = 0; bit < 8 * bytes.size(); ++bit) {
     bytes[bit / 8] ^= std::byte(1U << (bit % 8));
@@ -88,7 +88,7 @@ TEST(MembershipCodec, EveryFlippedBitIsFound) {
   }
 }
 
-TEST(MembershipCodec, AnotherLengthIsFound) {
+TEST(MembershipCodec, RejectsWrongLength) {
   const Buffer bytes = example_bytes();
   for (std::size_t size = 0; size < bytes.size(); ++size) {
     Buffer cut(bytes.begin(), bytes.begin() + static_cast<std::ptrdiff_t>(size));
@@ -100,10 +100,10 @@ TEST(MembershipCodec, AnotherLengthIsFound) {
   Buffer longer = bytes;
   longer.resize(bytes.size() + 12);
   seal(longer);
-  EXPECT_THAT(refusal(longer).message(), HasSubstr("bytes follow"));
+  EXPECT_THAT(refusal(longer).message(), HasSubstr("trailing bytes"));
 }
 
-TEST(MembershipCodec, ALaterVersionIsNoDamage) {
+TEST(MembershipCodec, NewerVersionIsUnsupportedNotCorrupt) {
   Buffer bytes = example_bytes();
   bytes[8] = std::byte{2};
   seal(bytes);
@@ -114,7 +114,7 @@ TEST(MembershipCodec, ALaterVersionIsNoDamage) {
   EXPECT_EQ(refusal(bytes).code(), Errc::kCorrupt);
 }
 
-TEST(MembershipCodec, WhatHasNoMeaningIsRefused) {
+TEST(MembershipCodec, RejectsInvalidFields) {
   for (const std::size_t at : {std::size_t{9}, std::size_t{10}, std::size_t{11}}) {
     Buffer bytes = example_bytes();
     bytes[at] = std::byte{2};
@@ -125,15 +125,15 @@ TEST(MembershipCodec, WhatHasNoMeaningIsRefused) {
   Buffer unordered = example_bytes();
   unordered[24] = std::byte{4};
   seal(unordered);
-  EXPECT_THAT(refusal(unordered).message(), HasSubstr("rising order"));
+  EXPECT_THAT(refusal(unordered).message(), HasSubstr("ascending order"));
   Buffer nobody(24);
   const Buffer head = example_bytes();
   for (std::size_t i = 0; i < 9; ++i) nobody[i] = head[i];
   seal(nobody);
-  EXPECT_THAT(refusal(nobody).message(), HasSubstr("nobody"));
+  EXPECT_THAT(refusal(nobody).message(), HasSubstr("no voters"));
 }
 
-TEST(MembershipCodec, TheLargestConfigurationComesBack) {
+TEST(MembershipCodec, LargestConfigurationRoundTrips) {
   Membership full{.auto_leave = true, .recovery = ~std::uint64_t{0}};
   for (std::uint32_t node = 1; node <= kMembersMax; ++node) {
     (node % 2 == 0 ? full.voters : full.learners_next).push_back(member(node, ~node));
@@ -142,8 +142,8 @@ TEST(MembershipCodec, TheLargestConfigurationComesBack) {
   EXPECT_EQ(decode_membership(encode(full).bytes()), full);
 }
 
-// Whatever decodes is what encode() makes of it: there is one form for each configuration.
-TEST(MembershipCodec, NoiseUnderARightChecksumIsRefusedOrIsTheOneForm) {
+// Each configuration has one encoding, so any input that decodes must re-encode to itself.
+TEST(MembershipCodec, MutatedInputIsRejectedOrCanonical) {
   Random random(1, "membership codec");
   int decoded = 0;
   for (int round = 0; round < 20'000; ++round) {
@@ -160,7 +160,7 @@ TEST(MembershipCodec, NoiseUnderARightChecksumIsRefusedOrIsTheOneForm) {
   EXPECT_GT(decoded, 100);
 }
 
-TEST(MembershipCodecDeathTest, OnlyAValidConfigurationIsWritten) {
+TEST(MembershipCodecDeathTest, EncodingInvalidConfigurationAborts) {
   EXPECT_DEATH(static_cast<void>(encode(Membership{})), "validate");
 }
 

@@ -1,4 +1,4 @@
-// How a configuration may change, and the bytes of one.
+// Tests simple and joint membership changes, and the validation of configurations.
 
 #include "raft/membership.h"
 
@@ -42,7 +42,7 @@ Result<Membership> jointly(const Membership& current, const Changes& changes,
   return enter_joint(current, changes, leave);
 }
 
-// The message of a refusal; empty where nothing is refused.
+// Returns the error message, or an empty string on success.
 template <class Value>
 std::string refusal(const Result<Value>& result) {
   if (result) return {};
@@ -50,7 +50,7 @@ std::string refusal(const Result<Value>& result) {
   return result.error().message();
 }
 
-TEST(Membership, KnowsItsMembersByRole) {
+TEST(Membership, ReportsMemberRoles) {
   const Membership joint{.voters = members_of({2, 3}),
                          .outgoing = members_of({1, 2}),
                          .learners = members_of({7}),
@@ -68,7 +68,7 @@ TEST(Membership, KnowsItsMembersByRole) {
   EXPECT_EQ(joint.members(), members_of({1, 2, 3, 7}));
 }
 
-TEST(Membership, ASimpleChangeAltersOneVoterAtMost) {
+TEST(Membership, SimpleChangeAltersAtMostOneVoter) {
   const Membership two{.voters = members_of({1, 2}), .recovery = 4};
   EXPECT_EQ(
       simply(two, {voter(3), learner(4)}),
@@ -79,7 +79,7 @@ TEST(Membership, ASimpleChangeAltersOneVoterAtMost) {
   EXPECT_EQ(simply(two, {none(9)}), two);
   EXPECT_THAT(refusal(simply(two, {none(1), voter(3)})), HasSubstr("more than one voter"));
   EXPECT_THAT(refusal(simply(two, {voter(3), voter(4)})), HasSubstr("more than one voter"));
-  EXPECT_THAT(refusal(simply(two, {none(1), none(2)})), HasSubstr("nobody would be left"));
+  EXPECT_THAT(refusal(simply(two, {none(1), none(2)})), HasSubstr("would have no voters"));
   EXPECT_THAT(refusal(simply(*jointly(two, {voter(3)}), {learner(4)})), HasSubstr("joint"));
 }
 
@@ -99,7 +99,7 @@ TEST(Membership, AJointConfigurationHoldsOldAndNewVoters) {
   EXPECT_FALSE(leave_joint(*jointly(one, {}, LeaveJoint::kAutomatic))->auto_leave);
 }
 
-TEST(Membership, TheLastOfSeveralChangesCounts) {
+TEST(Membership, LastChangeToAReplicaWins) {
   const Membership one{.voters = members_of({1, 2})};
   const auto joint = jointly(one, {learner(1), none(1), learner(1), voter(3), none(3), voter(1),
                                    learner(1), learner(2), voter(2)});
@@ -115,11 +115,11 @@ TEST(Membership, JointConfigurationsDoNotNest) {
   ASSERT_TRUE(joint);
   EXPECT_THAT(refusal(jointly(*joint, {})), HasSubstr("joint already"));
   EXPECT_THAT(refusal(leave_joint(one)), HasSubstr("not joint"));
-  EXPECT_THAT(refusal(jointly({}, {voter(1)})), HasSubstr("nobody votes yet"));
-  EXPECT_THAT(refusal(jointly(one, {learner(1)})), HasSubstr("nobody would be left"));
+  EXPECT_THAT(refusal(jointly({}, {voter(1)})), HasSubstr("without existing voters"));
+  EXPECT_THAT(refusal(jointly(one, {learner(1)})), HasSubstr("would have no voters"));
 }
 
-TEST(Membership, IsBounded) {
+TEST(Membership, EnforcesMemberLimit) {
   Membership full;
   for (std::uint32_t node = 1; node <= kMembersMax; ++node) full.learners.push_back(member(node));
   full.voters = {full.learners.back()};
@@ -130,24 +130,24 @@ TEST(Membership, IsBounded) {
   EXPECT_EQ(refusal(simply(full, {none(1), learner(100)})), "");
 }
 
-TEST(Membership, ValidationNamesTheRule) {
+TEST(Membership, ValidationNamesViolatedConstraint) {
   const auto said = [](const Membership& membership) { return refusal(validate(membership)); };
   const auto one = members_of({1});
-  EXPECT_THAT(said({}), HasSubstr("nobody"));
-  EXPECT_THAT(said({.voters = members_of({2, 1})}), HasSubstr("rising order"));
-  EXPECT_THAT(said({.voters = one, .learners = members_of({2, 2})}), HasSubstr("rising order"));
-  EXPECT_THAT(said({.voters = one, .learners = one}), HasSubstr("a learner is a voter"));
+  EXPECT_THAT(said({}), HasSubstr("no voters"));
+  EXPECT_THAT(said({.voters = members_of({2, 1})}), HasSubstr("ascending order"));
+  EXPECT_THAT(said({.voters = one, .learners = members_of({2, 2})}), HasSubstr("ascending order"));
+  EXPECT_THAT(said({.voters = one, .learners = one}), HasSubstr("both a learner and a voter"));
   EXPECT_THAT(said({.voters = one, .outgoing = members_of({2}), .learners = members_of({2})}),
-              HasSubstr("a learner is a voter"));
+              HasSubstr("both a learner and a voter"));
   EXPECT_THAT(said({.voters = one, .learners_next = members_of({2})}), HasSubstr("joint"));
   EXPECT_THAT(said({.voters = one, .auto_leave = true}), HasSubstr("joint"));
   EXPECT_THAT(said({.voters = one, .outgoing = one, .learners_next = members_of({2})}),
-              HasSubstr("no voter of the old set"));
+              HasSubstr("is not an outgoing voter"));
   EXPECT_THAT(said({.voters = one, .outgoing = one, .learners_next = one}),
-              HasSubstr("voter of the new set"));
+              HasSubstr("is an incoming voter"));
 }
 
-// Long lives against sets: a wrong list would show in who votes or learns.
+// Applies random changes and compares the voters and learners with plain sets.
 class Life {
  public:
   explicit Life(std::uint64_t seed) : random_(seed, "membership") {}
@@ -233,7 +233,7 @@ class Life {
   Sets sets_;
 };
 
-TEST(Membership, ChangesDoWhatSetsDo) {
+TEST(Membership, MatchesSetModelUnderRandomChanges) {
   for (std::uint64_t seed = 1; seed <= 500; ++seed) {
     SCOPED_TRACE(seed);
     Life(seed).run();

@@ -1,3 +1,5 @@
+// Implements ModelCluster: the simulated disks and network, and the safety checks.
+
 #include "tests/raft/model_cluster.h"
 
 #include <gtest/gtest.h>
@@ -78,7 +80,7 @@ const Entry* ModelDisk::at(Index index) const {
 }
 
 bool ModelDisk::holds(LogId id) const {
-  // What the image holds is committed: the same everywhere.
+  // Entries in the snapshot are committed, so they are the same on every replica.
   if (id.index <= snapshot_file.id.index) return true;
   const Entry* const entry = at(id.index);
   return entry != nullptr && entry->header.term == id.term;
@@ -186,7 +188,7 @@ void ModelCluster::send_snapshot(Node& node, const SendSnapshot& request) {
   const bool lost = random_.chance(1, 4);
   node.snapshot_ends.push_back(
       {.request = request, .sent = lost ? std::nullopt : std::optional<LogId>(snapshot.id)});
-  // Otherwise told later: the follower's answer may come first, and another request after it.
+  // Otherwise the outcome is reported later, possibly after the follower's reply and a new request.
   if (random_.chance(1, 2)) end_snapshot(node);
   if (lost) return;
   send(node, {.from = node.id,
@@ -281,7 +283,7 @@ void ModelCluster::check_commit(Node& node) {
   const Index commit = node.core->commit();
   for (Index index = node.checked.next(); index <= commit; index = index.next()) {
     const auto term = node.core->term_at(index);
-    // Below a snapshot that was installed meanwhile.
+    // The entry is covered by a snapshot that was installed in the meantime.
     if (!term) continue;
     const LogId id{.term = *term, .index = index};
     if (index.value() <= canon_.size()) {
@@ -318,7 +320,7 @@ void ModelCluster::complete(Node& node) {
   drain(node);
 }
 
-// Whatever part of the flushes under way reached the disk, in their order.
+// A random prefix of the flushes in progress reaches the disk.
 void ModelCluster::crash(const ReplicaId& at) {
   Node& node = nodes_.at(at);
   const std::uint64_t survive = random_.below(node.flights.size() + 1);
@@ -337,7 +339,7 @@ void ModelCluster::propose_on(const ReplicaId& at) {
   entry.header.kind = EntryKind::kBatch;
   entry.payload = Payload(std::vector<std::byte>(next_payload_++ % 97));
   static_cast<void>(node.core->propose(std::move(entry)));
-  // Sometimes more gathers before the output is taken.
+  // Sometimes let more proposals accumulate before taking the output.
   if (random_.chance(2, 3)) drain(node);
 }
 
@@ -353,7 +355,7 @@ void ModelCluster::change_membership() {
     const std::vector<ReplicaId> members = node.core->membership().members();
     ReplicaId id = members[random_.below(members.size())];
     if (random_.chance(1, 2) && nodes_.size() < 9) {
-      // A new node, or a known one with an empty disk: a new member either way.
+      // A new node, or a known node with an empty disk. Either is a new member.
       const std::uint64_t draw = random_.below(next_node_ + 1);
       id = replica(static_cast<std::uint32_t>(draw), 2 + next_payload_++);
       if (draw == next_node_) ++next_node_;
@@ -401,7 +403,7 @@ void ModelCluster::act(Scope scope) {
   } else if (draw < 520) {
     if (network_.empty()) return;
     const std::uint64_t which = random_.below(std::min<std::size_t>(network_.size(), 12));
-    // Messages come twice, or late.
+    // Messages may be duplicated or delayed.
     if (random_.chance(1, 10)) network_.push_back(network_[which]);
     deliver(which);
   } else if (draw < 560) {
@@ -428,7 +430,7 @@ void ModelCluster::act_rarely(std::uint64_t draw, Scope scope) {
   } else if (draw < 975) {
     begin_read(node);
   } else if (draw < 985) {
-    if (scope == Scope::kMaxIndex) change_membership();
+    if (scope == Scope::kAllEvents) change_membership();
   } else if (draw < 992) {
     const auto members = node.core->membership().members();
     if (members.empty()) return;

@@ -1,11 +1,11 @@
 #pragma once
 
-// A cluster of bare cores: each with a disk that loses what was not flushed, and a network that
-// loses, doubles and reorders. Hand-driven, one thread, deterministic.
+// A deterministic, single-threaded cluster of Raft cores. Each disk loses unflushed writes in a
+// crash, and the network drops, duplicates and reorders messages.
 //
-// The world judges by what lies on the disks, never by what a core believes: every message that
-// promises something is compared with its sender's disk when it leaves, every commit with the disks
-// of a majority. A broken promise is a gtest failure and stops the run.
+// Invariants are checked against the disks, never against the state of a core: each vote or
+// acknowledgment against its sender's disk when it is sent, and each commit against the disks of a
+// majority. A violation is a gtest failure and stops the run.
 
 #include <cstddef>
 #include <cstdint>
@@ -30,12 +30,12 @@ namespace lignum::raft::testing {
 
 [[nodiscard]] ReplicaId replica(std::uint32_t node, std::uint64_t incarnation = 1);
 
-// What one replica's disk holds.
+// The contents of one replica's disk.
 struct ModelDisk {
   HardState hard_state;
-  // Everything up to here is in the image.
+  // Covers all entries up to its ID.
   Snapshot snapshot_file;
-  // Entries after the image.
+  // The entries after the snapshot.
   std::vector<Entry> entries;
 
   void take(const PersistOp& op);
@@ -49,23 +49,24 @@ class ModelCluster {
  public:
   ModelCluster(std::uint64_t seed, std::vector<ReplicaId> voters, Options options);
 
-  enum class Scope : std::uint8_t { kMaxIndex, kFixedMembers };
-  // One random thing happens.
-  void act(Scope scope = Scope::kMaxIndex);
-  // From now on only what `link(from, to)` is true for arrives; what was under way is lost.
+  enum class Scope : std::uint8_t { kAllEvents, kFixedMembers };
+  // Performs one random event.
+  void act(Scope scope = Scope::kAllEvents);
+  // From now on, delivers only messages for which `link(from, to)` is true. Drops the messages in
+  // flight.
   void connect(std::function<bool(const ReplicaId& from, const ReplicaId& to)> link);
-  // One tick for everybody, then messages and flushes until nothing moves (or `rounds` passed).
+  // Ticks every replica once, then runs `rounds` rounds of deliveries and flushes.
   void pass_tick(int rounds);
-  // Nothing is lost any more, everybody runs: until a leader has committed an entry of its own and
-  // every member has it, or `ticks` have passed (false).
+  // Restores the network and runs until a leader has committed an entry of its term and every
+  // member has it. Returns false if that takes more than `ticks`.
   bool heal(int ticks);
 
-  // Ticks, messages, flushes, in rounds; nothing is lost.
+  // Runs `rounds` rounds of deliveries and flushes without losing messages.
   void settle(int rounds);
   void propose();
   void propose_on(const ReplicaId& at);
   void crash(const ReplicaId& at);
-  // A crash, after which Options::priority_delay_ticks is another one for this replica.
+  // Crashes the replica and restarts it with `delay` as Options::priority_delay_ticks.
   void restart_with_delay(const ReplicaId& at, Ticks delay);
   [[nodiscard]] Core& core(const ReplicaId& at);
   [[nodiscard]] std::optional<ReplicaId> leader();
@@ -74,31 +75,31 @@ class ModelCluster {
   [[nodiscard]] std::size_t snapshots() const { return snapshots_; }
   [[nodiscard]] std::size_t reads() const { return reads_done_; }
   [[nodiscard]] std::size_t leaderships() const { return leaders_.size(); }
-  // One line for each replica, for failure messages.
+  // Returns one line per replica, for failure messages.
   [[nodiscard]] std::string describe() const;
-  // Of everything that happened, for comparing two runs.
+  // Returns a hash of all events, for comparing two runs.
   [[nodiscard]] std::uint64_t trace() const { return trace_; }
 
  private:
   struct Node {
     ReplicaId id;
     ModelDisk disk;
-    // The disk with everything that was handed over.
+    // The disk as it will be once all submitted writes complete.
     ModelDisk staged;
     std::deque<PersistOp> flights;
     std::unique_ptr<Core> core;
     Index checked;
     std::uint64_t boots = 0;
     Ticks priority_delay = 0;
-    // What became of snapshots that were asked for, not told yet; and the newest request for each
-    // follower.
+    // The outcome of a snapshot transfer that has not been reported to the core yet. `asked` holds
+    // the latest request for each follower.
     struct SnapshotEnd {
       SendSnapshot request;
       std::optional<LogId> sent;
     };
     std::vector<SnapshotEnd> snapshot_ends;
     std::map<ReplicaId, SendSnapshot> asked;
-    // Open reads, and what was committed anywhere when they began.
+    // Pending reads, each with the cluster-wide commit index at its start.
     std::map<std::uint64_t, Index> reads;
   };
 
@@ -107,7 +108,7 @@ class ModelCluster {
   void act_rarely(std::uint64_t draw, Scope scope);
   void serve(Node& node, const Fetch& fetch);
   void send_snapshot(Node& node, const SendSnapshot& request);
-  // Tells the core how a transfer ended: any that is open, not the oldest one first.
+  // Reports the outcome of a randomly chosen pending transfer to the core.
   void end_snapshot(Node& node);
   void end_read(Node& node, const ReadState& read);
   void send(Node& from, Message message);
@@ -127,7 +128,7 @@ class ModelCluster {
   std::map<ReplicaId, Node> nodes_;
   std::deque<Message> network_;
   std::function<bool(const ReplicaId& from, const ReplicaId& to)> link_;
-  // What is committed: term and payload size of entry i + 1.
+  // The committed log: element i is the ID of entry i + 1.
   std::vector<LogId> canon_;
   std::map<Term, ReplicaId> leaders_;
   std::uint64_t next_payload_ = 1;

@@ -1,4 +1,4 @@
-// Options are judged by the name of their field.
+// Tests the validation of Options. Errors must name the offending field.
 
 #include "raft/options.h"
 
@@ -15,7 +15,7 @@ namespace {
 using ::testing::HasSubstr;
 using ::testing::StartsWith;
 
-// The message of a refusal; empty where nothing is refused.
+// Returns the error message, or an empty string if the options are valid.
 std::string refusal(const Options& options) {
   const Result<void> valid = validate(options);
   if (valid) return {};
@@ -23,13 +23,13 @@ std::string refusal(const Options& options) {
   return valid.error().message();
 }
 
-TEST(Options, TheDefaultsAreValid) {
+TEST(Options, DefaultsAreValid) {
   EXPECT_EQ(refusal({}), "");
   EXPECT_EQ(refusal({.pre_vote = false}), "");
   EXPECT_EQ(refusal({.check_quorum = false}), "");
 }
 
-TEST(Options, ARefusalNamesFieldAndBound) {
+TEST(Options, ErrorNamesFieldAndBound) {
   EXPECT_EQ(refusal({.heartbeat_ticks = 0}), "heartbeat_ticks is 0; it must be at least 1");
   EXPECT_EQ(refusal({.uncommitted_bytes_max = 0}),
             "uncommitted_bytes_max is 0; it must be at least 1");
@@ -42,12 +42,12 @@ TEST(Options, ARefusalNamesFieldAndBound) {
   EXPECT_THAT(refusal({.priority_delay_ticks = kTicksMax + 1}), StartsWith("priority_delay_ticks"));
 }
 
-TEST(Options, ALostHeartbeatIsNoElection) {
+TEST(Options, ElectionTimeoutMustExceedTwoHeartbeats) {
   const std::string hasty = refusal({.election_ticks = 4, .heartbeat_ticks = 2});
   EXPECT_THAT(hasty, StartsWith("election_ticks is 4"));
   EXPECT_THAT(hasty, HasSubstr("heartbeat_ticks (2)"));
   EXPECT_EQ(refusal({.election_ticks = 5, .heartbeat_ticks = 2}), "");
-  // Twice this is 0 in 32 bits.
+  // Doubling this value overflows 32 bits to 0.
   EXPECT_NE(refusal({.election_ticks = 5, .heartbeat_ticks = Ticks{1} << 31}), "");
 }
 

@@ -1,4 +1,4 @@
-// Who leads where replicas have different priorities (Options::priority_delay_ticks).
+// Tests leader election among replicas with different priorities (Options::priority_delay_ticks).
 
 #include <gtest/gtest.h>
 
@@ -19,13 +19,13 @@ using testing::ModelCluster;
 constexpr std::uint32_t kReplicas = 5;
 constexpr std::uint64_t kSeeds = 50;
 constexpr Ticks kElectionTicks = 10;
-// The longest timeout without a delay is over before the shortest one with it.
+// The longest timeout without the delay expires before the shortest timeout with it.
 constexpr Ticks kDelay = kElectionTicks;
-// Of five timeouts at their longest: replicas with the same delay may split their votes.
+// Five maximum election timeouts, because replicas with the same delay may split the vote.
 constexpr int kPatience = 5 * (2 * kElectionTicks + kDelay);
 constexpr int kRounds = 6;
 
-// All but `favoured` wait longer before they campaign.
+// All replicas except `favoured` wait longer before they campaign.
 ModelCluster cluster_of(std::uint64_t seed, const ReplicaId& favoured) {
   std::vector<ReplicaId> voters;
   for (std::uint32_t node = 0; node < kReplicas; ++node) voters.push_back(testing::replica(node));
@@ -41,7 +41,7 @@ void isolate(ModelCluster& cluster, const ReplicaId& lost) {
       [lost](const ReplicaId& from, const ReplicaId& to) { return from != lost && to != lost; });
 }
 
-// Whoever leads within some timeouts, but for `lost`; that one itself where nobody does.
+// Returns the first leader other than `lost` within kPatience ticks, or `lost` if there is none.
 ReplicaId next_leader(ModelCluster& cluster, const ReplicaId& lost) {
   for (int tick = 0; tick < kPatience; ++tick) {
     cluster.pass_tick(kRounds);
@@ -51,13 +51,13 @@ ReplicaId next_leader(ModelCluster& cluster, const ReplicaId& lost) {
   return lost;
 }
 
-TEST(Priority, OfEqualReplicasTheOneWithoutDelayIsElected) {
+TEST(Priority, ReplicaWithoutDelayIsElected) {
   for (std::uint64_t seed = 1; seed <= kSeeds; ++seed) {
     SCOPED_TRACE(seed);
     const ReplicaId favoured = testing::replica(seed % kReplicas);
     const ReplicaId other = testing::replica((seed + 1) % kReplicas);
     ModelCluster cluster = cluster_of(seed, favoured);
-    // The first election, and the one after another replica has led and is gone.
+    // Check the first election, and the election after another leader is lost.
     EXPECT_EQ(next_leader(cluster, other), favoured);
     ASSERT_TRUE(cluster.core(favoured).transfer_leadership(other));
     ASSERT_TRUE(cluster.heal(kPatience));
@@ -67,7 +67,7 @@ TEST(Priority, OfEqualReplicasTheOneWithoutDelayIsElected) {
   }
 }
 
-TEST(Priority, AReplicaWithADelayTakesOverWhenTheFavouredOneIsGone) {
+TEST(Priority, DelayedReplicaTakesOverFromLostLeader) {
   for (std::uint64_t seed = 1; seed <= kSeeds; ++seed) {
     SCOPED_TRACE(seed);
     const ReplicaId favoured = testing::replica(seed % kReplicas);

@@ -1,6 +1,6 @@
-// Long lives of one follower's Progress: a leader whose log grows and is compacted, a follower with
-// a tail of its own, and a network that loses, doubles and reorders everything. What the leader
-// believes is compared with the follower's log after every step.
+// Randomized test of one follower's Progress. The leader's log grows and is compacted, the follower
+// has a divergent tail, and the network drops, duplicates and reorders messages. After every step
+// the leader's view is compared with the follower's log.
 
 #include <gtest/gtest.h>
 
@@ -41,7 +41,7 @@ using Packet = std::variant<Append, Snap, HeartbeatSent, Accepted, Rejected, Hea
 LogView grown(Random& random, std::uint64_t parity, LogView log, std::uint64_t entries) {
   for (std::uint64_t i = 0; i < entries; ++i) {
     std::uint64_t term = log.last().term.value() + (random.chance(1, 4) ? 1 : 0);
-    // The two logs share no term after they part, so equal ids mean equal logs.
+    // The logs share no term after they diverge, so equal IDs imply equal prefixes.
     if (term % 2 != parity) ++term;
     log.append({.term = Term(term), .index = log.last().index.next()});
   }
@@ -92,7 +92,7 @@ class Life {
     }
   }
 
-  // Nothing is lost any more: the follower gets it all.
+  // Stops losing messages. The follower must then catch up.
   void settle() {
     for (int round = 0; round < 200 && !::testing::Test::HasFatalFailure(); ++round) {
       network_.emplace_back(HeartbeatSent{});
@@ -135,8 +135,9 @@ class Life {
       }
       Append append{.previous = {.term = *term, .index = previous}, .terms = {}};
       if (!progress_.inflights().full()) {
-        const std::uint64_t room = leader_.last().index - previous;
-        for (std::uint64_t i = 1; i <= std::min<std::uint64_t>(room, 1 + random_.below(3)); ++i) {
+        const std::uint64_t capacity = leader_.last().index - previous;
+        for (std::uint64_t i = 1; i <= std::min<std::uint64_t>(capacity, 1 + random_.below(3));
+             ++i) {
           append.terms.push_back(leader_.term_at(previous + i).value());
         }
       }
@@ -239,14 +240,14 @@ class Life {
   Term term_;
   // Highest match() so far.
   Index match_;
-  // Of the snapshot that is being sent.
+  // The ID of the snapshot being sent.
   std::optional<LogId> snapshot_;
-  // A heartbeat was answered: all may be lost, so one empty message is sent.
+  // Set after a heartbeat reply. Everything in flight may be lost, so one empty message is sent.
   bool asking_ = false;
   std::vector<Packet> network_;
 };
 
-TEST(ProgressRandomTest, MatchIsTrueAndNeverShrinksAndTheFollowerCatchesUp) {
+TEST(ProgressRandomTest, MatchIsAccurateAndMonotonicAndConverges) {
   for (std::uint64_t seed = 1; seed <= 2000; ++seed) {
     SCOPED_TRACE(seed);
     Life(seed).run();

@@ -1,4 +1,4 @@
-// What a leader believes of a follower, rule by rule. progress_random_test.cc has the long lives.
+// Tests Progress, the leader's view of one follower. See also progress_random_test.cc.
 
 #include "raft/progress.h"
 
@@ -36,7 +36,7 @@ TEST(Progress, ProbesOneAtATime) {
   EXPECT_EQ(progress.inflights().count(), 0U);
   progress.on_heartbeat_ack();
   EXPECT_FALSE(progress.paused());
-  // An empty one asks just as well.
+  // An empty message also counts as a probe.
   progress.on_sent(0, 0, Index(3));
   EXPECT_TRUE(progress.paused());
 }
@@ -51,7 +51,7 @@ TEST(Progress, AnAcceptedProbeOpensTheWindow) {
   EXPECT_FALSE(progress.paused());
 }
 
-TEST(Progress, AnEmptyLogAcceptsAProbeToo) {
+TEST(Progress, EmptyLogAcceptsProbe) {
   Progress progress = begin_at(1);
   progress.on_sent(0, 0, Index(0));
   EXPECT_TRUE(progress.on_accepted(Index(0), kNoBase));
@@ -83,15 +83,15 @@ TEST(Progress, TheWindowCountsBytes) {
   EXPECT_TRUE(progress.paused());
 }
 
-TEST(Progress, EmptyMessagesTakeNoPlaceInTheWindow) {
+TEST(Progress, EmptyMessagesDoNotOccupyWindow) {
   Progress progress = replicating_from(10);
   for (int i = 0; i < 9; ++i) progress.on_sent(0, 0, Index(10));
   EXPECT_EQ(progress.inflights().count(), 0U);
   EXPECT_EQ(progress.next(), Index(11));
 }
 
-// Everything in flight was lost: nothing but a message that is let through can tell.
-TEST(Progress, AnAnsweredHeartbeatLetsOneEmptyMessageThroughAFullWindow) {
+// If everything in flight was lost, only another message can reveal that.
+TEST(Progress, HeartbeatAckAllowsEmptyMessageWhenWindowIsFull) {
   Progress progress = replicating_from(10);
   for (int i = 0; i < 3; ++i) progress.on_sent(1, 10, Index(10));
   ASSERT_TRUE(progress.paused());
@@ -101,7 +101,7 @@ TEST(Progress, AnAnsweredHeartbeatLetsOneEmptyMessageThroughAFullWindow) {
   progress.on_sent(0, 0, Index(10));
   EXPECT_TRUE(progress.paused());
   EXPECT_EQ(progress.next(), Index(14));
-  // Its rejection says that the window is empty.
+  // Its rejection shows that the messages in flight were lost.
   EXPECT_TRUE(progress.on_rejected(Index(13), Index(10)));
   EXPECT_EQ(progress.state(), ProgressState::kProbe);
   EXPECT_EQ(progress.next(), Index(11));
@@ -109,7 +109,7 @@ TEST(Progress, AnAnsweredHeartbeatLetsOneEmptyMessageThroughAFullWindow) {
   EXPECT_FALSE(progress.paused());
 }
 
-TEST(Progress, AnAnswerThatFreesNothingLeavesTheWindowClosed) {
+TEST(Progress, AckThatFreesNothingKeepsWindowFull) {
   Progress progress = replicating_from(10);
   for (int i = 0; i < 3; ++i) progress.on_sent(4, 10, Index(10));
   EXPECT_TRUE(progress.on_accepted(Index(12), kNoBase));
@@ -128,7 +128,7 @@ TEST(Progress, MatchNeverShrinks) {
   EXPECT_EQ(progress.state(), ProgressState::kProbe);
 }
 
-TEST(Progress, ARejectionCountsOnlyForTheProbeThatIsOut) {
+TEST(Progress, RejectionCountsOnlyForOutstandingProbe) {
   Progress progress = begin_at(20);
   progress.on_sent(1, 10, Index(0));
   for (const std::uint64_t previous : {18U, 20U, 5U, 0U}) {
@@ -145,21 +145,21 @@ TEST(Progress, ARejectionCountsOnlyForTheProbeThatIsOut) {
   EXPECT_TRUE(progress.paused());
 }
 
-TEST(Progress, ARejectionAtOrBelowMatchIsLate) {
+TEST(Progress, IgnoresRejectionAtOrBelowMatch) {
   Progress progress = replicating_from(10);
   progress.on_sent(5, 10, Index(10));
   EXPECT_FALSE(progress.on_rejected(Index(10), Index(3)));
   EXPECT_FALSE(progress.on_rejected(Index(4), Index(3)));
   EXPECT_EQ(progress.state(), ProgressState::kReplicate);
   EXPECT_EQ(progress.next(), Index(16));
-  // Also of a probe: what was acknowledged is there.
+  // The same holds while probing: the follower has what it acknowledged.
   progress.on_unreachable();
   ASSERT_EQ(progress.next(), Index(11));
   EXPECT_FALSE(progress.on_rejected(Index(10), Index(3)));
   EXPECT_EQ(progress.next(), Index(11));
 }
 
-TEST(Progress, ARejectionOfWhatWasNotSentSinceIsLate) {
+TEST(Progress, IgnoresRejectionOfUnsentIndex) {
   Progress progress = replicating_from(10);
   progress.on_sent(5, 10, Index(10));
   EXPECT_FALSE(progress.on_rejected(Index(16), Index(12)));
@@ -169,19 +169,19 @@ TEST(Progress, ARejectionOfWhatWasNotSentSinceIsLate) {
   EXPECT_EQ(progress.next(), Index(13));
 }
 
-TEST(Progress, AHintIsKeptBetweenMatchAndTheRejectedEntry) {
+TEST(Progress, HintIsClampedBetweenMatchAndRejectedIndex) {
   Progress low = replicating_from(10);
   low.on_sent(9, 10, Index(10));
   EXPECT_TRUE(low.on_rejected(Index(19), Index(2)));
   EXPECT_EQ(low.next(), Index(11));
-  // A probe goes down by one at least, or it would never end.
+  // Each probe must go back at least one entry, or probing would never end.
   Progress high = begin_at(20);
   high.on_sent(0, 0, Index(0));
   EXPECT_TRUE(high.on_rejected(Index(19), Index(50)));
   EXPECT_EQ(high.next(), Index(19));
 }
 
-TEST(Progress, ASnapshotIsFollowedByAProbeBehindIt) {
+TEST(Progress, ProbesAfterSnapshotIndex) {
   Progress progress = begin_at(5);
   progress.become_snapshot();
   EXPECT_TRUE(progress.paused());
@@ -198,8 +198,8 @@ TEST(Progress, ASnapshotIsFollowedByAProbeBehindIt) {
   EXPECT_EQ(progress.next(), Index(41));
 }
 
-// next() may stand again where an old probe began; what that one is told now is old news.
-TEST(Progress, AProbeFromBeforeTheSnapshotIsOutNoMore) {
+// next() may return to where an old probe began. The rejection of that probe is stale.
+TEST(Progress, IgnoresRejectionOfProbeFromBeforeSnapshot) {
   Progress progress = begin_at(41);
   progress.on_sent(0, 0, Index(0));
   progress.become_snapshot();
@@ -213,7 +213,7 @@ TEST(Progress, AProbeFromBeforeTheSnapshotIsOutNoMore) {
   EXPECT_TRUE(progress.on_rejected(Index(40), Index(2)));
 }
 
-TEST(Progress, ASnapshotThatFailedIsRepeatedAfterAHeartbeat) {
+TEST(Progress, FailedSnapshotIsRetriedAfterHeartbeat) {
   Progress progress = replicating_from(4);
   progress.become_snapshot();
   progress.on_snapshot_sent(progress.transfer(), std::nullopt);
@@ -224,7 +224,7 @@ TEST(Progress, ASnapshotThatFailedIsRepeatedAfterAHeartbeat) {
   EXPECT_FALSE(progress.paused());
 }
 
-TEST(Progress, TheReplyToANeedlessSnapshotEndsItEvenBelowTheMatch) {
+TEST(Progress, AckBelowMatchEndsUnneededSnapshot) {
   Progress progress = replicating_from(41);
   progress.become_snapshot();
   EXPECT_TRUE(progress.on_accepted(Index(37), Index(30)));
@@ -232,9 +232,9 @@ TEST(Progress, TheReplyToANeedlessSnapshotEndsItEvenBelowTheMatch) {
   EXPECT_EQ(progress.match(), Index(41));
 }
 
-// Any acknowledgement that reconnects the follower with the log ends it, whatever snapshot was
-// meant (etcd-io/raft 110).
-TEST(Progress, AnAcknowledgementThatConnectsEndsTheSnapshot) {
+// Any acknowledgment that reconnects the follower to the log ends the snapshot state, regardless of
+// which snapshot was sent (etcd-io/raft 110).
+TEST(Progress, AckAtLogBaseEndsSnapshot) {
   Progress progress = replicating_from(4);
   progress.become_snapshot();
   EXPECT_TRUE(progress.on_accepted(Index(28), Index(30)));
@@ -248,7 +248,7 @@ TEST(Progress, AnAcknowledgementThatConnectsEndsTheSnapshot) {
   EXPECT_EQ(progress.next(), Index(31));
 }
 
-TEST(Progress, AnOlderSnapshotDoesNotSendItBackBelowMatch) {
+TEST(Progress, OlderSnapshotDoesNotMoveNextBelowMatch) {
   Progress progress = replicating_from(4);
   progress.become_snapshot();
   EXPECT_TRUE(progress.on_accepted(Index(28), Index(30)));
@@ -256,7 +256,7 @@ TEST(Progress, AnOlderSnapshotDoesNotSendItBackBelowMatch) {
   EXPECT_EQ(progress.next(), Index(29));
 }
 
-TEST(Progress, ABrokenConnectionLosesWhatIsInFlight) {
+TEST(Progress, UnreachableFollowerClearsInflights) {
   Progress progress = replicating_from(10);
   progress.on_sent(5, 10, Index(10));
   progress.on_unreachable();
@@ -264,7 +264,7 @@ TEST(Progress, ABrokenConnectionLosesWhatIsInFlight) {
   EXPECT_EQ(progress.next(), Index(11));
   EXPECT_EQ(progress.inflights().count(), 0U);
   EXPECT_FALSE(progress.paused());
-  // A peer that is gone is not sent one probe after the other.
+  // An unreachable peer is not probed repeatedly.
   progress.on_sent(1, 10, Index(10));
   progress.on_unreachable();
   EXPECT_TRUE(progress.paused());
@@ -273,7 +273,7 @@ TEST(Progress, ABrokenConnectionLosesWhatIsInFlight) {
   EXPECT_EQ(progress.state(), ProgressState::kSnapshot);
 }
 
-TEST(Progress, EntriesThatWereAskedForPauseItWhateverHappens) {
+TEST(Progress, StaysPausedWhileFetching) {
   Progress progress = replicating_from(10);
   progress.set_fetching(true);
   EXPECT_TRUE(progress.paused());
@@ -285,7 +285,7 @@ TEST(Progress, EntriesThatWereAskedForPauseItWhateverHappens) {
   EXPECT_FALSE(progress.paused());
 }
 
-TEST(Progress, ACommitIndexThatMayBeLostIsSentAgain) {
+TEST(Progress, ResendsCommitIndexAfterUnreachable) {
   Progress progress = replicating_from(10);
   progress.on_sent(5, 10, Index(14));
   EXPECT_EQ(progress.sent_commit(), Index(14));
@@ -297,7 +297,7 @@ TEST(Progress, ACommitIndexThatMayBeLostIsSentAgain) {
   EXPECT_EQ(progress.sent_commit(), Index(11));
 }
 
-TEST(Progress, ActivityIsTakenOnce) {
+TEST(Progress, TakeRecentlyActiveClearsFlag) {
   Progress progress = begin_at(1);
   EXPECT_FALSE(progress.take_recently_active());
   progress.set_recently_active();

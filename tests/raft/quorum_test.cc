@@ -1,4 +1,4 @@
-// Majorities, against the plainest way to find them.
+// Tests the quorum calculations against naive reference implementations.
 
 #include "raft/quorum.h"
 
@@ -25,7 +25,7 @@ std::size_t allocations = 0;
 
 }  // namespace
 
-// The arithmetic runs for every acknowledgement: it must not allocate.
+// The calculations run for every acknowledgment, so they must not allocate.
 void* operator new(std::size_t bytes) {
   ++allocations;
   if (void* block = std::malloc(bytes)) return block;
@@ -55,7 +55,7 @@ VoteResult result(const Membership& membership, const Votes& votes) {
   return vote_result(membership, [&](const ReplicaId& replica) { return look_up(votes, replica); });
 }
 
-// By sorting everything.
+// Computes the committed index by sorting.
 Index sorted_out(const std::vector<ReplicaId>& voters, const Matches& matches) {
   if (voters.empty()) return kMaxIndex;
   std::vector<Index> held;
@@ -64,7 +64,7 @@ Index sorted_out(const std::vector<ReplicaId>& voters, const Matches& matches) {
   return held.at(voters.size() / 2);
 }
 
-// By trying every way in which the open votes could end.
+// Computes the result from the best and worst outcomes of the pending votes.
 VoteResult tried_out(const std::vector<ReplicaId>& voters, const Votes& votes) {
   std::size_t yes = 0;
   std::size_t no = 0;
@@ -99,7 +99,7 @@ TEST(Quorum, TheEmptySetCommitsEverythingAndWinsEveryVote) {
   EXPECT_EQ(result(Membership{}, {}), VoteResult::kWon);
 }
 
-TEST(Quorum, WhoSaidNothingHoldsNothing) {
+TEST(Quorum, MissingRepliesCountAsNoProgress) {
   const Membership three{.voters = members_of({1, 2, 3})};
   EXPECT_EQ(committed(three, {{member(1), Index(9)}}), Index(0));
   EXPECT_EQ(committed(three, {{member(1), Index(9)}, {member(3), Index(7)}}), Index(7));
@@ -108,7 +108,7 @@ TEST(Quorum, WhoSaidNothingHoldsNothing) {
   EXPECT_EQ(result(three, {{member(1), false}, {member(2), false}}), VoteResult::kLost);
 }
 
-// A majority of the union of both sets would say otherwise in each of these.
+// A majority of the union of both sets would give a different result in these cases.
 TEST(Quorum, AJointDecisionNeedsBothMajorities) {
   const Membership joint{.voters = members_of({1, 2, 3, 4}), .outgoing = members_of({5})};
   const Matches matches = {
@@ -128,7 +128,7 @@ TEST(Quorum, AnotherIncarnationIsAnotherVoter) {
   EXPECT_EQ(result(one, {{member(1, 8), true}}), VoteResult::kPending);
 }
 
-TEST(Quorum, EqualsSortingAndTrying) {
+TEST(Quorum, MatchesNaiveImplementation) {
   Random random(1, "quorum");
   for (int round = 0; round < 20'000; ++round) {
     SCOPED_TRACE(round);
@@ -168,7 +168,7 @@ TEST(Quorum, AllocatesNothing) {
   EXPECT_EQ(vote, VoteResult::kPending);
 }
 
-TEST(QuorumDeathTest, TakesNoMoreThanTheMembersOfAConfiguration) {
+TEST(QuorumDeathTest, RejectsMoreThanMaxMembers) {
   std::vector<ReplicaId> voters(kMembersMax + 1);
   EXPECT_DEATH(static_cast<void>(committed_index(
                    voters, [](const ReplicaId&) { return std::optional<Index>(); })),

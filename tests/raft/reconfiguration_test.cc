@@ -1,4 +1,4 @@
-// Changes of who belongs to a group, as its leader takes or refuses them.
+// Tests which membership changes a leader accepts and rejects.
 
 #include <gtest/gtest.h>
 
@@ -26,8 +26,8 @@ namespace {
 
 constexpr std::uint64_t kLagMax = 5;
 
-// A group of one whose log has `entries` entries, the leader's first one among them, all committed.
-// Whoever joins hears and says nothing of itself.
+// A single-voter group with `entries` committed entries, including the leader's no-op. Members that
+// are added receive nothing and reply only through acknowledge().
 class Group {
  public:
   explicit Group(std::uint64_t entries, Options options = {.promotion_lag_max = kLagMax})
@@ -60,7 +60,7 @@ class Group {
     const std::vector<MemberChange> changes{{.replica = member(node), .role = role}};
     return core_.change_membership(changes);
   }
-  // Everything that was accepted becomes durable.
+  // Makes all accepted entries durable.
   void flush() {
     while (core_.has_output()) {
       const Output output = core_.take_output();
@@ -70,7 +70,7 @@ class Group {
       core_.on_persisted(output.persist->token);
     }
   }
-  // The newest member says that it has everything up to `match`.
+  // Simulates the most recently added member acknowledging entries up to `match`.
   void acknowledge(std::uint32_t node, Index match) {
     core_.step({.from = member(node),
                 .to = member(1),
@@ -91,25 +91,25 @@ class Group {
   Session session_ = 0;
 };
 
-TEST(Reconfiguration, ANewReplicaVotesAtOnceOnlyWhereTheLogIsShort) {
+TEST(Reconfiguration, AddsVoterDirectlyOnlyIfLogIsShort) {
   Group brief(kLagMax);
   EXPECT_TRUE(brief.make(2, MemberRole::kVoter));
 
   Group group(kLagMax + 1);
   const auto refused = group.make(2, MemberRole::kVoter);
   ASSERT_FALSE(refused);
-  // Asking again cannot help: nobody sends it the log.
+  // Retrying cannot help, because the log is not replicated to a non-member.
   EXPECT_EQ(refused.error().code(), Errc::kInvalidArgument);
   EXPECT_NE(refused.error().message().find("as a learner first"), std::string::npos);
   EXPECT_FALSE(group.core().membership().contains(member(2)));
-  // Nor does it among others, or where it takes the place of somebody else.
+  // The same applies within a larger change, such as replacing another voter.
   const std::vector<MemberChange> exchange{{.replica = member(1), .role = MemberRole::kNone},
                                            {.replica = member(2), .role = MemberRole::kVoter}};
   EXPECT_FALSE(group.core().change_membership(exchange));
   EXPECT_TRUE(group.make(2, MemberRole::kLearner));
 }
 
-TEST(Reconfiguration, ALearnerVotesOnceItHasCaughtUp) {
+TEST(Reconfiguration, LearnerIsPromotedOnceCaughtUp) {
   Group group(100);
   ASSERT_TRUE(group.make(2, MemberRole::kLearner));
   group.flush();
@@ -125,7 +125,7 @@ TEST(Reconfiguration, ALearnerVotesOnceItHasCaughtUp) {
   EXPECT_TRUE(group.core().membership().is_voter(member(2)));
 }
 
-TEST(Reconfiguration, IsNotHeldUpByTheBoundOnUncommittedBytes) {
+TEST(Reconfiguration, IgnoresUncommittedBytesLimit) {
   constexpr std::size_t kBytes = 1000;
   Group group(3, {.uncommitted_bytes_max = 2 * (kBytes + kEntryOverheadBytes)});
   EXPECT_TRUE(group.propose(kBytes));

@@ -1,4 +1,4 @@
-// Recovery from a lost quorum: what a plan says, and that a core counts nothing from before one.
+// Tests recovery from a lost quorum: the plan, and how a core fences state from before a recovery.
 
 #include "raft/recovery.h"
 
@@ -53,9 +53,9 @@ void expect_refused(const std::vector<Survivor>& survivors, const char* why) {
   EXPECT_THAT(plan.error().message(), HasSubstr(why));
 }
 
-TEST(RecoveryPlan, TheSeedIsWhomAnElectionWouldChoose) {
+TEST(RecoveryPlan, SeedHasMostUpToDateLog) {
   const Membership five = voters({1, 2, 3, 4, 5});
-  // The later term beats the longer log; the lowest of equals is taken.
+  // A later term beats a longer log. Ties go to the lowest replica ID.
   const RecoveryPlan plan =
       plan_of({survivor(1, log_id(3, 20), 4, five), survivor(2, log_id(4, 12), 7, five)});
   EXPECT_EQ(plan.seed, member(2));
@@ -69,7 +69,7 @@ TEST(RecoveryPlan, TheSeedIsWhomAnElectionWouldChoose) {
       member(1));
 }
 
-TEST(RecoveryPlan, TheTermIsAboveAllThatASurvivorKnows) {
+TEST(RecoveryPlan, TermExceedsEverySurvivorTerm) {
   const Membership three = voters({1, 2, 3, 4, 5});
   Survivor voted = survivor(1, log_id(3, 5), 4, three);
   voted.hard_state.term = Term(50);
@@ -77,10 +77,10 @@ TEST(RecoveryPlan, TheTermIsAboveAllThatASurvivorKnows) {
             Term(50 + kRecoveryTermStep));
 }
 
-TEST(RecoveryPlan, SaysWhatMayBeLost) {
-  // Two of three lost: they may have committed what nobody else has.
+TEST(RecoveryPlan, ReportsPossibleDataLoss) {
+  // Two of three voters are lost. They may have committed entries that the survivor lacks.
   EXPECT_TRUE(plan_of({survivor(1, log_id(3, 9), 4, voters({1, 2, 3}))}).may_lose_acknowledged);
-  // Two of four lost: three were needed, so a survivor has it all.
+  // Two of four voters are lost. A commit needed three, so a survivor has every committed entry.
   const Membership four = voters({1, 2, 3, 4});
   const std::vector<Survivor> half{survivor(1, log_id(3, 9), 4, four),
                                    survivor(2, log_id(3, 7), 6, four)};
@@ -88,32 +88,32 @@ TEST(RecoveryPlan, SaysWhatMayBeLost) {
   EXPECT_FALSE(plan.may_lose_acknowledged);
   EXPECT_EQ(entries_at_risk(plan, half[0]), 0U) << "the seed keeps its own";
   EXPECT_EQ(entries_at_risk(plan, half[1]), 1U);
-  // Joint: no decision without both sets, and the lost are a majority of one only.
+  // A joint commit needs both sets, and the lost replicas are a majority of only one.
   Membership joint{.voters = members_of({1, 2, 3}), .outgoing = members_of({3, 4, 5})};
   EXPECT_FALSE(plan_of({survivor(1, log_id(3, 9), 4, joint), survivor(2, log_id(3, 9), 4, joint)})
                    .may_lose_acknowledged);
 }
 
-TEST(RecoveryPlan, IsRefusedWhereItIsNotNeededOrWrong) {
+TEST(RecoveryPlan, RejectsUnneededOrInvalidRecovery) {
   const Membership three = voters({1, 2, 3});
   const Survivor one = survivor(1, log_id(3, 9), 4, three);
-  expect_refused({}, "no survivor");
+  expect_refused({}, "no survivors");
   expect_refused({one, survivor(2, log_id(3, 9), 4, three)}, "majority");
   expect_refused({one, one}, "twice");
   Survivor foreign = survivor(2, log_id(3, 9), 4, three);
   foreign.group = GroupIncarnation(10);
-  expect_refused({one, foreign}, "another cluster");
-  expect_refused({one, survivor(7, log_id(2, 9), 4, voters({5, 6, 7}))}, "no member");
-  expect_refused({survivor(1, log_id(3, 9), 10, three)}, "more than its log holds");
-  // 2 never heard of the recovery that 1 went through.
+  expect_refused({one, foreign}, "different cluster");
+  expect_refused({one, survivor(7, log_id(2, 9), 4, voters({5, 6, 7}))}, "not a member");
+  expect_refused({survivor(1, log_id(3, 9), 10, three)}, "beyond the end of its log");
+  // Replica 2 missed the recovery that replica 1 went through.
   expect_refused(
       {survivor(1, log_id(90, 9), 4, voters({1, 4, 5}, 1)), survivor(2, log_id(3, 9), 4, three)},
-      "left behind");
+      "excluded by recovery");
 }
 
-// Everybody wrote the number down and the seed was lost before it had its entry: a majority that
-// helps nobody to lead.
-TEST(RecoveryPlan, ARecoveryThatWasBrokenOffIsRepeated) {
+// Every survivor persisted the recovery number, but the seed was lost before it wrote its entry.
+// The survivors are a majority, yet cannot elect a leader.
+TEST(RecoveryPlan, InterruptedRecoveryCanBeRepeated) {
   const Membership five = voters({1, 2, 3, 4, 5});
   std::vector<Survivor> survivors;
   for (const std::uint32_t node : {2U, 3U, 4U}) {
@@ -123,7 +123,7 @@ TEST(RecoveryPlan, ARecoveryThatWasBrokenOffIsRepeated) {
   EXPECT_EQ(plan_of(survivors).membership, voters({2, 3, 4}, 2));
 }
 
-TEST(RecoveryPlan, WhatEachSurvivorWritesDown) {
+TEST(RecoveryPlan, ProducesHardStatesAndRecoveryEntry) {
   const Membership five = voters({1, 2, 3, 4, 5});
   Survivor other = survivor(1, log_id(3, 20), 4, five);
   other.hard_state.vote = member(4);
@@ -140,7 +140,7 @@ TEST(RecoveryPlan, WhatEachSurvivorWritesDown) {
   EXPECT_EQ(*decode_membership(entry.payload.bytes()), plan.membership);
 }
 
-TEST(RecoveryPlan, WhatIsDoneIsKnown) {
+TEST(RecoveryPlan, DetectsCompletedSteps) {
   const Membership five = voters({1, 2, 3, 4, 5});
   const Survivor other = survivor(1, log_id(3, 20), 4, five);
   const Survivor seed = survivor(2, log_id(4, 12), 7, five);
@@ -157,15 +157,15 @@ TEST(RecoveryPlan, WhatIsDoneIsKnown) {
   Survivor fenced = other;
   fenced.hard_state.recovery = 1;
   EXPECT_EQ(recovery_step(plan, other, fenced), RecoveryStep::kDone);
-  // Of the seed that is not enough: nobody has the entry.
+  // That is not enough for the seed, because no log would have the entry.
   fenced = seed;
   fenced.hard_state.recovery = 1;
   EXPECT_EQ(recovery_step(plan, seed, fenced), RecoveryStep::kChanged);
 }
 
-// ---- What a core makes of it.
+// ---- How a core handles a recovery.
 
-// Replica 1, which ends with entry 3 of term 2.
+// Replica 1, whose log ends with entry 3 of term 2.
 InitialState boot(Membership membership, std::uint64_t recovery) {
   return {.self = member(1),
           .group = GroupIncarnation(9),
@@ -189,13 +189,13 @@ Output persist(Core& core) {
   return output;
 }
 
-TEST(Recovery, WhatTheLogSaysCountsWithoutTheHardState) {
+TEST(Recovery, NumberIsTakenFromLogIfHardStateLacksIt) {
   const Core core({}, boot(voters({1, 2}, 3), 0));
   EXPECT_EQ(core.recovery(), 3U);
   EXPECT_FALSE(core.missed_recovery());
 }
 
-TEST(Recovery, NothingFromBeforeItCountsAndItsSenderIsTold) {
+TEST(Recovery, IgnoresAndNotifiesPreRecoverySenders) {
   Core core({}, boot(voters({1, 2}, 1), 1));
   core.step(from(3, 0, RequestVote{.term = Term(90), .last = log_id(90, 90)}));
   core.step(from(2, 0, AppendEntries{.term = Term(91), .session = 1, .previous = log_id(2, 3)}));
@@ -204,12 +204,13 @@ TEST(Recovery, NothingFromBeforeItCountsAndItsSenderIsTold) {
   const Output output = core.take_output();
   EXPECT_FALSE(output.persist.has_value()) << "no vote, no term";
   ASSERT_EQ(output.send_now.size(), 2U);
-  for (const Message& told : output.send_now) EXPECT_EQ(told.recovery, 1U);
+  for (const Message& reported : output.send_now) EXPECT_EQ(reported.recovery, 1U);
   EXPECT_EQ(output.send_now.front().to, member(3));
 }
 
-// No log may have it: it was broken off, and the others go on without this replica.
-TEST(Recovery, WhoeverHasOnlyWrittenItDownTellsNobody) {
+// The recovery may have been interrupted before any log had its entry. The other replicas then
+// continue without this one.
+TEST(Recovery, UnconfirmedRecoveryIsNotAnnounced) {
   Core core({}, boot(voters({1, 2, 3}), 1));
   const RequestVote request{.term = Term(9), .last = log_id(9, 9)};
   core.step(from(2, 0, request));
@@ -226,7 +227,7 @@ TEST(Recovery, WhoeverHasOnlyWrittenItDownTellsNobody) {
   EXPECT_EQ(output.send_now.front().recovery, 1U);
 }
 
-TEST(Recovery, WhoeverHearsOfItHasItDurableBeforeItSpeaks) {
+TEST(Recovery, NumberIsPersistedBeforeReplying) {
   Core core = past();
   core.step(from(2, 1, Heartbeat{.term = Term(4), .session = 1}));
   Output output = core.take_output();
@@ -237,14 +238,14 @@ TEST(Recovery, WhoeverHearsOfItHasItDurableBeforeItSpeaks) {
   EXPECT_EQ(output.persist->send_after_persist.front().recovery, 1U);
 }
 
-TEST(Recovery, AnyMessageTells) {
+TEST(Recovery, NumberIsLearnedFromAnyMessage) {
   Core core = past();
   core.step(from(2, 1, HeartbeatReply{.term = Term(1), .session = 0}));
   EXPECT_EQ(core.recovery(), 1U);
   EXPECT_TRUE(core.missed_recovery());
 }
 
-TEST(Recovery, ALeaderOfThePastLeadsNoMore) {
+TEST(Recovery, PreRecoveryLeaderStepsDown) {
   Core core = past();
   core.campaign(Campaign::kElection);
   persist(core);
@@ -255,7 +256,7 @@ TEST(Recovery, ALeaderOfThePastLeadsNoMore) {
   EXPECT_FALSE(core.propose({}).has_value());
 }
 
-TEST(Recovery, WhoeverIsLeftBehindVotesOnlyForWhoeverIsNot) {
+TEST(Recovery, StaleReplicaVotesOnlyForRecoveredCandidate) {
   Core core = past();
   core.step(from(2, 1, HeartbeatReply{.term = Term(1), .session = 0}));
   persist(core);
@@ -270,7 +271,7 @@ TEST(Recovery, WhoeverIsLeftBehindVotesOnlyForWhoeverIsNot) {
   EXPECT_EQ(core.vote(), member(2));
 }
 
-TEST(Recovery, TheLeadersLogBringsItUp) {
+TEST(Recovery, StaleReplicaCatchesUpFromLeader) {
   Core core = past();
   const RecoveryPlan plan{
       .seed = member(2), .entry = log_id(8, 4), .membership = voters({1, 2}, 1)};
@@ -291,8 +292,8 @@ TEST(Recovery, TheLeadersLogBringsItUp) {
   EXPECT_NE(core.role(), Role::kFollower) << "it may lead again";
 }
 
-// The entry is cut again: the past does not come back with it.
-TEST(Recovery, IsNotForgottenWithTheEntryThatBeganIt) {
+// Truncating the recovery entry must not restore the state from before the recovery.
+TEST(Recovery, NumberSurvivesTruncationOfItsEntry) {
   Core core = past();
   const RecoveryPlan plan{
       .seed = member(2), .entry = log_id(8, 4), .membership = voters({1, 2}, 1)};

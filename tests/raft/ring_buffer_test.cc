@@ -1,3 +1,5 @@
+// Tests RingBuffer against std::deque.
+
 #include "raft/ring_buffer.h"
 
 #include <gtest/gtest.h>
@@ -37,7 +39,7 @@ TEST(RingBuffer, BehavesAsADeque) {
   }
 }
 
-TEST(RingBufferDeathTest, ReachesNothingThatIsNotThere) {
+TEST(RingBufferDeathTest, AccessToEmptyBufferAborts) {
   RingBuffer<int> ring;
   EXPECT_DEATH((void)ring.front(), "position < size_");
   EXPECT_DEATH(ring.pop_front(), "size_ > 0");

@@ -1,7 +1,8 @@
-// Protocol transcripts: tests/raft/scripts/*.txt, each a story whose head says which bug it guards.
+// Runs the protocol transcripts in tests/raft/scripts. The header of each script says which bug it
+// guards against.
 //
-// LIGNUM_REWRITE=1 writes down what happens instead of comparing: read the difference before it is
-// committed.
+// With LIGNUM_REWRITE=1 the expected output is rewritten instead of compared. Review the diff
+// before committing it.
 
 #include <gtest/gtest.h>
 
@@ -38,7 +39,7 @@ std::string read(const std::filesystem::path& file) {
   return {std::istreambuf_iterator<char>(in), std::istreambuf_iterator<char>()};
 }
 
-// `text` with the expectations of its blocks replaced, in order.
+// Returns `text` with the expected output of each block replaced, in order.
 std::string rewritten(std::string_view text, const std::vector<std::vector<std::string>>& answers) {
   std::string result;
   std::size_t block = 0;
@@ -64,7 +65,7 @@ std::string rewritten(std::string_view text, const std::vector<std::vector<std::
 
 class Transcript : public ::testing::TestWithParam<std::filesystem::path> {};
 
-TEST_P(Transcript, Happens) {
+TEST_P(Transcript, MatchesExpectedOutput) {
   const auto blocks = conformance::read_blocks(GetParam());
   ASSERT_TRUE(blocks.has_value()) << blocks.error().message();
   const char* rewrite = std::getenv("LIGNUM_REWRITE");

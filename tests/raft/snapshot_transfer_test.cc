@@ -1,5 +1,5 @@
-// A leader that sends snapshots: an answer of the host belongs to one transfer, whatever order the
-// answers and the follower's acks come in.
+// Tests a leader that sends snapshots. Each result from the host applies to exactly one transfer,
+// in whatever order results and follower acknowledgments arrive.
 
 #include <gtest/gtest.h>
 
@@ -59,7 +59,7 @@ class SnapshotTransfer : public ::testing::Test {
     drain();
     ASSERT_EQ(core.role(), Role::kLeader);
   }
-  // Does what the core asks for; requests for snapshots are kept.
+  // Processes the core's output and records its snapshot requests.
   void drain() {
     while (core.has_output()) {
       Output output = core.take_output();
@@ -89,7 +89,7 @@ class SnapshotTransfer : public ::testing::Test {
     sessions[message.to] = append->session;
     if (message.to == member(3)) last_append = *append;
   }
-  // Replica 3 has an empty log, so it says no to every probe.
+  // Replica 3 has an empty log, so it rejects every probe.
   void reject() {
     core.step({.from = member(3),
                .to = member(1),
@@ -115,7 +115,7 @@ class SnapshotTransfer : public ::testing::Test {
                .body = HeartbeatReply{.term = core.term(), .session = last_append.session}});
     drain();
   }
-  // The log is compacted under a follower that was just brought up to its base.
+  // Compacts the log past a follower that has just caught up to the old base.
   void fall_behind() {
     core.on_compacted(log_id(1, kLast));
     core.on_unreachable(member(3));
@@ -137,7 +137,7 @@ class SnapshotTransfer : public ::testing::Test {
   std::vector<Entry> entries_;
 };
 
-TEST_F(SnapshotTransfer, IsAskedForOnceAndEndsWithItsAnswer) {
+TEST_F(SnapshotTransfer, IsRequestedOnceAndEndsWithItsResult) {
   reject();
   ASSERT_EQ(requests.size(), 1U);
   reject();
@@ -151,15 +151,16 @@ TEST_F(SnapshotTransfer, IsAskedForOnceAndEndsWithItsAnswer) {
   EXPECT_EQ(peer().match, Index(0)) << "sent is not received";
 }
 
-// The core's invariants are CHECKed after the host's answers, too.
+// The core also checks its invariants after the host reports a result.
 using SnapshotTransferDeathTest = SnapshotTransfer;
-TEST_F(SnapshotTransferDeathTest, NobodyIsSentWhatTheLogDoesNotHave) {
+TEST_F(SnapshotTransferDeathTest, SnapshotBeyondLogEndAborts) {
   reject();
   EXPECT_DEATH(core.on_snapshot_sent(requests.at(0), log_id(1, kLast + 5)), "next");
 }
 
-// The follower's ack ends the first transfer; it needs another snapshot before the host's answer.
-TEST_F(SnapshotTransfer, SuccessOfAnEarlierOneIsNotSuccessOfTheNext) {
+// The follower's ack ends the first transfer, and the follower needs another snapshot before the
+// host reports the first result.
+TEST_F(SnapshotTransfer, EarlierSuccessDoesNotEndNextTransfer) {
   reject();
   accept(kBase);
   fall_behind();
@@ -174,7 +175,7 @@ TEST_F(SnapshotTransfer, SuccessOfAnEarlierOneIsNotSuccessOfTheNext) {
   EXPECT_EQ(peer().match, Index(kBase));
 }
 
-TEST_F(SnapshotTransfer, FailureOfAnEarlierOneStartsNoThird) {
+TEST_F(SnapshotTransfer, EarlierFailureDoesNotStartThirdTransfer) {
   reject();
   accept(kBase);
   fall_behind();
@@ -186,7 +187,7 @@ TEST_F(SnapshotTransfer, FailureOfAnEarlierOneStartsNoThird) {
   EXPECT_EQ(requests.size(), 2U);
 }
 
-TEST_F(SnapshotTransfer, AnAnswerThatComesTwiceCountsOnce) {
+TEST_F(SnapshotTransfer, DuplicateResultIsIgnored) {
   reject();
   core.on_snapshot_sent(requests.at(0), std::nullopt);
   hear();
@@ -199,11 +200,11 @@ TEST_F(SnapshotTransfer, AnAnswerThatComesTwiceCountsOnce) {
   EXPECT_EQ(peer().state, ProgressState::kProbe) << "its own answer counts";
 }
 
-// The host gave the transfer up: replica 3 was no member any more.
-TEST_F(SnapshotTransfer, AMemberThatReturnsIsSentOneAnew) {
+// The host abandoned the transfer because replica 3 was no longer a member.
+TEST_F(SnapshotTransfer, ReaddedMemberGetsNewSnapshot) {
   accept(kBase);
   const auto commit = [&] {
-    // A joint configuration is followed by the one that it leads to.
+    // Commit the joint configuration, then the final one.
     for (int i = 0; i < 2; ++i) {
       drain();
       accept(core.last().index.value(), 2);
@@ -226,8 +227,8 @@ TEST_F(SnapshotTransfer, AMemberThatReturnsIsSentOneAnew) {
   expect_waits_for(requests.at(1));
 }
 
-// Answered in the reverse order: the newest first, then nothing is left to end.
-TEST_F(SnapshotTransfer, TheNewestAnswerFirst) {
+// Results arrive in reverse order. The newest ends the transfer and the older one has no effect.
+TEST_F(SnapshotTransfer, HandlesResultsInReverseOrder) {
   reject();
   accept(kBase);
   fall_behind();
@@ -239,7 +240,7 @@ TEST_F(SnapshotTransfer, TheNewestAnswerFirst) {
   EXPECT_EQ(peer().next, Index(kLast + 1));
 }
 
-TEST_F(SnapshotTransfer, AnAnswerFromAnEarlierLeadershipCountsNothing) {
+TEST_F(SnapshotTransfer, IgnoresResultFromEarlierTerm) {
   reject();
   const SendSnapshot earlier = requests.at(0);
   core.step({.from = member(2), .to = member(1), .body = Heartbeat{.term = core.term().next()}});
@@ -256,8 +257,8 @@ TEST_F(SnapshotTransfer, AnAnswerFromAnEarlierLeadershipCountsNothing) {
   EXPECT_EQ(peer().state, ProgressState::kProbe);
 }
 
-// The host has not even heard of the first transfer when the second is needed.
-TEST_F(SnapshotTransfer, ARequestThatWasNotTakenIsReplaced) {
+// The second transfer is needed before the host has taken the request for the first.
+TEST_F(SnapshotTransfer, PendingRequestIsReplaced) {
   accept(kBase);
   Output output = core.take_output();
   ASSERT_EQ(output.fetch.size(), 1U);
@@ -271,7 +272,7 @@ TEST_F(SnapshotTransfer, ARequestThatWasNotTakenIsReplaced) {
   EXPECT_EQ(peer().state, ProgressState::kProbe);
 }
 
-TEST_F(SnapshotTransfer, ALeadershipThatEndedAsksForNothing) {
+TEST_F(SnapshotTransfer, DeposedLeaderRequestsNoSnapshot) {
   accept(kBase);
   Output output = core.take_output();
   ASSERT_EQ(output.fetch.size(), 1U);

@@ -1,13 +1,14 @@
-// Every network of 3 replicas (64 directed ones) and of 5 (1,024 undirected ones).
+// Tests liveness in every network topology of 3 replicas (64 directed) and 5 replicas (1,024
+// undirected).
 //
-// Progress is owed where some replica has links in both directions to a majority, itself included:
-// then a leader commits within ten election timeouts, whoever led before. Elsewhere nothing is
-// acknowledged. (A large service was down for six hours in 2020 for want of this: a leader that a
-// majority could not hear was elected over and over.)
+// If some replica has bidirectional links to a majority, itself included, a leader must commit
+// within ten election timeouts, regardless of who led before. Otherwise nothing may be
+// acknowledged. (A large service was down for six hours in 2020 because a leader that a majority
+// could not hear was elected repeatedly.)
 //
-// With logs that differ, such a replica has to hold the longest log of a majority that it reaches:
-// a shorter one cannot be elected by them. That is when progress is owed; nothing wrong may be
-// committed in any case (the model cluster judges).
+// With unequal logs, progress is required only if that replica also has the most up-to-date log in
+// the majority that it reaches; otherwise it cannot be elected. ModelCluster checks safety in all
+// cases.
 
 #include <gtest/gtest.h>
 
@@ -28,7 +29,7 @@ namespace {
 using testing::ModelCluster;
 
 constexpr Ticks kElectionTicks = 10;
-// Ten timeouts at their longest.
+// Ten maximum election timeouts.
 constexpr int kPatience = 10 * 2 * static_cast<int>(kElectionTicks);
 constexpr int kRounds = 6;
 
@@ -74,7 +75,8 @@ void impose(ModelCluster& cluster, const Links& links) {
   });
 }
 
-// Some replica reaches, both ways, a majority of replicas whose logs are not longer than its own.
+// Returns true if some replica has bidirectional links to a majority whose logs are no more up to
+// date than its own.
 bool owes_progress(ModelCluster& cluster, const Links& links) {
   const std::size_t size = links.size();
   for (std::size_t a = 0; a < size; ++a) {
@@ -104,9 +106,9 @@ bool someone_reaches_a_majority(const Links& links) {
   return false;
 }
 
-// Leaders are given entries. True once something new is committed. Where somebody reaches a
-// majority, a leader that does not is given none: an old leader's entries that reach only part of a
-// majority make the logs unequal, and may leave nobody who can be elected.
+// Proposes entries to leaders and returns true once a new entry commits. If some replica reaches a
+// majority, leaders that do not reach one get no proposals: their partially replicated entries
+// would make the logs unequal and could leave no electable replica.
 bool commits_something(ModelCluster& cluster, const Links& links) {
   const std::size_t before = cluster.committed();
   const bool everybody = !someone_reaches_a_majority(links);
@@ -123,7 +125,7 @@ bool commits_something(ModelCluster& cluster, const Links& links) {
 
 void run_with_equal_logs(const Links& links, std::uint64_t seed) {
   const std::size_t size = links.size();
-  // Whoever leads, the outcome has to be the same.
+  // The outcome must not depend on the initial leader.
   for (std::size_t leader = 0; leader < size; ++leader) {
     ModelCluster cluster(seed, replicas(size), {.election_ticks = kElectionTicks});
     cluster.core(replica(leader)).campaign();
@@ -185,8 +187,8 @@ TEST(Topology, EveryUndirectedNetworkOfFiveWithUnequalLogs) {
   }
 }
 
-// Whoever asks which members answer may do so at any tick.
-TEST(Topology, AMemberThatAnswersIsNeverTakenForSilent) {
+// The caller may query peer activity at any tick.
+TEST(Topology, ResponsivePeerIsAlwaysRecentlyActive) {
   ModelCluster cluster(1, {replica(0), replica(1), replica(2)},
                        {.election_ticks = kElectionTicks, .heartbeat_ticks = 3});
   ASSERT_TRUE(cluster.heal(kPatience));

@@ -1,6 +1,6 @@
 #pragma once
 
-// Short spellings of the core's values, for tests.
+// Shorthand constructors for Raft values in tests.
 
 #include <cstdint>
 #include <initializer_list>

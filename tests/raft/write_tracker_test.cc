@@ -1,4 +1,4 @@
-// The stream of persist operations, case by case and against a disk that does them in order.
+// Tests WriteTracker with specific cases and against a model disk that applies operations in order.
 
 #include "raft/write_tracker.h"
 
@@ -38,7 +38,7 @@ Message numbered(std::uint64_t number) {
 
 Snapshot snapshot_at(LogId id) { return {.id = id, .membership = {.voters = {member(1)}}}; }
 
-TEST(WriteTracker, GathersUntilTaken) {
+TEST(WriteTracker, AccumulatesWritesUntilTaken) {
   WriteTracker writes(kBefore);
   EXPECT_TRUE(writes.idle());
   EXPECT_FALSE(writes.take(log_id(4, 7), 0).has_value());
@@ -62,7 +62,7 @@ TEST(WriteTracker, GathersUntilTaken) {
   EXPECT_TRUE(writes.idle());
 }
 
-TEST(WriteTracker, AnOperationOfEntriesStillNamesTheHardStateItRestsOn) {
+TEST(WriteTracker, TokenCarriesLatestHardState) {
   WriteTracker writes(kBefore);
   writes.save(kAfter);
   const auto vote = writes.take(log_id(4, 7), 0);
@@ -79,8 +79,8 @@ TEST(WriteTracker, AnOperationOfEntriesStillNamesTheHardStateItRestsOn) {
   EXPECT_EQ(writes.outstanding(), 0U);
 }
 
-// A promise about what is being flushed waits for it, though nothing new is to be written.
-TEST(WriteTracker, AMessageAloneIsAnOperation) {
+// An acknowledgment must wait for the flush in progress, even if there is nothing new to write.
+TEST(WriteTracker, MessageAloneProducesOperation) {
   WriteTracker writes(kAfter);
   writes.append(entry_of(log_id(5, 8)));
   const auto first = writes.take(log_id(5, 8), 0);
@@ -92,7 +92,7 @@ TEST(WriteTracker, AMessageAloneIsAnOperation) {
   EXPECT_EQ(second->token.last, log_id(5, 8));
 }
 
-TEST(WriteTracker, ATruncationOfGatheredEntriesNeverReachesTheDisk) {
+TEST(WriteTracker, TruncationOfPendingEntriesIsNotPersisted) {
   WriteTracker writes(kAfter);
   for (std::uint64_t index = 8; index <= 10; ++index) writes.append(entry_of(log_id(5, index)));
   writes.truncate_after(Index(9));
@@ -103,14 +103,14 @@ TEST(WriteTracker, ATruncationOfGatheredEntriesNeverReachesTheDisk) {
   EXPECT_EQ(op->append.size(), 3U);
 }
 
-TEST(WriteTracker, ATruncationBelowGatheredEntriesReachesTheDisk) {
+TEST(WriteTracker, TruncationBelowPendingEntriesIsPersisted) {
   WriteTracker writes(kAfter);
   writes.append(entry_of(log_id(5, 8)));
   writes.append(entry_of(log_id(5, 9)));
   writes.truncate_after(Index(6));
   writes.append(entry_of(log_id(5, 7)));
   writes.append(entry_of(log_id(5, 8)));
-  // Once more, within what was gathered, and then below it.
+  // Truncate again, first within the pending entries and then below them.
   writes.truncate_after(Index(7));
   writes.truncate_after(Index(4));
   writes.append(entry_of(log_id(5, 5)));
@@ -121,9 +121,9 @@ TEST(WriteTracker, ATruncationBelowGatheredEntriesReachesTheDisk) {
   EXPECT_EQ(op->append.front().header.id(), log_id(5, 5));
 }
 
-// Its token is the first with the new truncation number: what remained of the log becomes durable
-// by it (log_view_test.cc, ABA).
-TEST(WriteTracker, AnOperationThatWasCutToNothingIsHandedOver) {
+// Its token is the first with the new truncation number, so it makes the rest of the log durable
+// (see the ABA cases in log_view_test.cc).
+TEST(WriteTracker, FullyTruncatedOperationIsStillSubmitted) {
   WriteTracker writes(kAfter);
   writes.append(entry_of(log_id(5, 8)));
   const auto first = writes.take(log_id(5, 8), 0);
@@ -136,7 +136,7 @@ TEST(WriteTracker, AnOperationThatWasCutToNothingIsHandedOver) {
   EXPECT_EQ(second->token.truncation, 1U);
 }
 
-TEST(WriteTracker, ARestoreVoidsTheLogButNotTheVote) {
+TEST(WriteTracker, RestoreDropsEntriesButKeepsHardState) {
   WriteTracker writes(kBefore);
   writes.save(kAfter);
   writes.append(entry_of(log_id(5, 8)));
@@ -171,7 +171,7 @@ TEST(WriteTrackerDeathTest, TokensCompleteInOrderAndOnce) {
   EXPECT_DEATH(writes.complete(second->token), "empty");
 }
 
-TEST(WriteTrackerDeathTest, TermsNeverFallAndAVoteIsGivenOnce) {
+TEST(WriteTrackerDeathTest, RejectsLowerTermAndChangedVote) {
   WriteTracker writes(kAfter);
   EXPECT_DEATH(writes.save(kBefore), "term");
   EXPECT_DEATH(writes.save({.term = Term(5), .vote = member(2)}), "vote");
@@ -187,16 +187,17 @@ TEST(WriteTrackerDeathTest, EntriesAreConsecutiveAndOfASavedTerm) {
   writes.append(entry_of(log_id(4, 8)));
   EXPECT_DEATH(writes.append(entry_of(log_id(5, 10))), "next");
   EXPECT_DEATH(writes.truncate_after(Index(8)), "last_kept");
-  EXPECT_DEATH(static_cast<void>(writes.take(log_id(5, 9), 0)), "gathered_last");
+  EXPECT_DEATH(static_cast<void>(writes.take(log_id(5, 9), 0)), "pending_last_index");
   writes.restore(snapshot_at(log_id(5, 20)));
   EXPECT_DEATH(writes.append(entry_of(log_id(5, 20))), "next");
   EXPECT_DEATH(writes.truncate_after(Index(19)), "restore");
 }
 
-// What a replica accepted, and what lies on its disk once the operations are done in order.
+// The state that a replica accepted, or the state of its disk after the operations are applied in
+// order.
 struct Stored {
   HardState hard_state;
-  // From the entry before the first one on, itself included.
+  // Includes the base entry.
   std::map<Index, Term> terms{{Index(0), Term(0)}};
 
   [[nodiscard]] LogId last() const {
@@ -205,7 +206,7 @@ struct Stored {
   friend bool operator==(const Stored&, const Stored&) = default;
 };
 
-// As output.h orders it.
+// Applies `op` in the order that output.h specifies.
 void store(Stored& disk, const PersistOp& op) {
   if (op.hard_state) disk.hard_state = *op.hard_state;
   ASSERT_FALSE(op.restore && op.truncate_after);
@@ -241,7 +242,7 @@ class Life {
  private:
   struct Flush {
     PersistOp op;
-    // As it was when the operation was handed over.
+    // The accepted state when the operation was submitted.
     Stored accepted;
   };
 
@@ -340,7 +341,7 @@ class Life {
   std::vector<std::uint64_t> sent_;
 };
 
-TEST(WriteTracker, ADiskThatDoesItAllInOrderHoldsWhatWasAccepted) {
+TEST(WriteTracker, DiskMatchesAcceptedStateUnderRandomWrites) {
   for (std::uint64_t seed = 1; seed <= 500; ++seed) {
     SCOPED_TRACE(seed);
     Life(seed).run();

@@ -1,3 +1,5 @@
+# Unit and simulated-cluster tests of server/.
+
 lignum_test(server_options_tests
   SOURCES settings/options_test.cc
   LIBRARIES lignum_process

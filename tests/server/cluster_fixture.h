@@ -68,8 +68,8 @@ class ClusterTest : public ::testing::Test {
     while (true) {
       const auto answer = cluster.call(i, read_request(stream, shard, from));
       if (!answer || !answer->response.has_read()) return bytes;
-      for (const Payload& piece : answer->payload) {
-        bytes.insert(bytes.end(), piece.bytes().begin(), piece.bytes().end());
+      for (const Payload& chunk : answer->payload) {
+        bytes.insert(bytes.end(), chunk.bytes().begin(), chunk.bytes().end());
       }
       from = answer->response.read().next_offset();
       if (from == answer->response.read().watermark()) return bytes;

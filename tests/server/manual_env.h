@@ -110,7 +110,7 @@ class ManualEnv final : public Env {
   void run(Pool pool, Work work, WorkDone done) override {
     if (pool == Pool::kRead && world_.reads_refused_) {
       return post([moved = std::move(done)]() mutable {
-        moved(fail(Errc::kOverloaded, "too many reads wait"));
+        moved(fail(Errc::kOverloaded, "too many pending reads"));
       });
     }
     ManualWorld::Job job{.owner = this,

@@ -78,8 +78,8 @@ class InternalClients {
         continue;
       }
       std::vector<std::byte> bytes;
-      for (const Payload& piece : answer->payload) {
-        bytes.insert(bytes.end(), piece.bytes().begin(), piece.bytes().end());
+      for (const Payload& chunk : answer->payload) {
+        bytes.insert(bytes.end(), chunk.bytes().begin(), chunk.bytes().end());
       }
       open.call.done({.error = net::failure_of(answer->response),
                       .response = answer->response,

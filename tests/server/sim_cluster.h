@@ -261,10 +261,10 @@ class SimCluster {
     net::MessageReader reader(net::kPeerLimits);
     Bytes rest = parcel.bytes;
     while (true) {
-      const std::span<std::byte> room = reader.prepare();
-      const std::size_t n = std::min(room.size(), rest.size());
+      const std::span<std::byte> space = reader.prepare();
+      const std::size_t n = std::min(space.size(), rest.size());
       CHECK(n > 0);
-      std::ranges::copy(rest.first(n), room.begin());
+      std::ranges::copy(rest.first(n), space.begin());
       reader.commit(n);
       rest = rest.subspan(n);
       const auto cut_out = reader.next();

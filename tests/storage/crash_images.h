@@ -1,6 +1,6 @@
 #pragma once
 
-// The crash images that every crash test of a small file tries.
+// Enumerates the post-crash disk states for the crash tests of small files.
 
 #include <cstdint>
 #include <functional>
@@ -10,8 +10,8 @@
 
 namespace lignum {
 
-// Calls `check` with the disks that a power cut of `disk` may leave: nothing kept, all kept, data
-// or names alone, and random mixtures with a torn sector.
+// Calls `check` with disks that a power failure of `disk` may leave: no unsynced writes kept, all
+// kept, only data or only directory entries, and random mixtures with a torn sector.
 inline void for_each_crash_image(
     const jepsen::SimDisk& disk,
     const std::function<void(std::unique_ptr<jepsen::SimDisk> after)>& check) {

@@ -1,6 +1,6 @@
 #pragma once
 
-// A segmented log on a simulated disk, and the model of what it must hold.
+// A SegmentedLog on a simulated disk, and a model of its expected contents.
 
 #include <algorithm>
 #include <cstddef>
@@ -36,22 +36,22 @@ inline SegmentedLogOptions log_options() {
           .node = NodeIncarnation(5),
           .background =
               [](auto work, auto done) {
-                // Inline: the log must not care when its background work runs.
+                // Run inline. The log must not depend on when its background work runs.
                 done(work());
               },
           .segment_bytes_min = std::size_t{128} << 10,
           .segment_bytes_max = std::size_t{128} << 10,
           .tail_cache_bytes = 4096,
-          // A second flush is taken whenever there is something for it, and the first segments are
-          // written, later ones reserved.
+          // Start a second flush whenever data is staged. Zero-fill the first segments and only
+          // allocate later ones.
           .early_flush_bytes = 1,
           .reserve_from_bytes = 2048};
 }
 
-// What was appended, by index, and how much of it was acknowledged.
+// The appended entries by index, and the highest acknowledged index.
 struct LogModel {
   std::map<Index, Entry> entries;
-  // Entries that a truncation replaced; a crash may bring them back while it is not acknowledged.
+  // Truncated entries. A crash may restore them until the truncation is durable.
   std::map<Index, Entry> replaced;
   Index acked;
   std::map<ShardKey, Offset> starts;
@@ -62,7 +62,7 @@ inline ShardKey shard_key(std::uint32_t number) {
   return {.stream = StreamId(9), .shard = ShardNumber(number)};
 }
 
-// Makes random bytes a record batch, as far as its header goes.
+// Writes a valid record batch header over random bytes.
 inline void shape_batch(std::vector<std::byte>& bytes, const EntryHeader& entry) {
   store_be<std::uint64_t>(bytes, 0, entry.base_offset.value());
   store_be<std::int32_t>(bytes, 8, static_cast<std::int32_t>(bytes.size()) - 12);
@@ -90,7 +90,8 @@ class LogFixture {
     return {};
   }
 
-  // After a restart: what is found was not taken back, so it is committed by the next leader.
+  // Call after a restart. Adds the recovered entries to the model, because the next leader commits
+  // them.
   Result<void> adopt_found() {
     model.replaced.clear();
     model.entries.erase(model.entries.upper_bound(model.acked), model.entries.end());
@@ -109,13 +110,13 @@ class LogFixture {
     return {};
   }
 
-  // Stages one entry where there is room: a batch of some shard, or a command.
+  // Stages a command or a batch for a random shard. Returns false if the log has no space.
   bool append(std::size_t payload_bytes) {
     if (random_.below(8) == 0) return append_to(std::nullopt, payload_bytes);
     return append_to(shard_key(static_cast<std::uint32_t>(random_.below(kShards))), payload_bytes);
   }
 
-  // A batch of `shard`; without one a command.
+  // Stages a batch for `shard`, or a command if `shard` is empty.
   bool append_to(std::optional<ShardKey> shard, std::size_t payload_bytes) {
     if (log_->space(payload_bytes + 200) != SpaceStatus::kReady) return false;
     Entry entry;
@@ -154,7 +155,7 @@ class LogFixture {
     return {};
   }
 
-  // Flushes while more is appended and taken: the second job runs right after the first.
+  // Takes a flush, appends, takes a second flush, and runs both in order.
   Result<void> flush_two(std::size_t payload_bytes) {
     auto first = log_->take_flush();
     append(payload_bytes);
@@ -169,11 +170,11 @@ class LogFixture {
     return {};
   }
 
-  // Forgets the oldest part of every shard, then cleans.
+  // Trims a random prefix of every shard, then runs the cleaner.
   Result<void> trim_and_clean() {
     for (std::uint32_t number = 0; number < kShards; ++number) {
       const ShardKey shard = shard_key(number);
-      // Only what is acknowledged is ever trimmed.
+      // Only acknowledged entries are trimmed.
       Offset low = model.starts[shard];
       Offset high = low;
       for (const auto& [index, entry] : model.entries) {
@@ -193,14 +194,14 @@ class LogFixture {
     return outcome;
   }
 
-  // Takes back the newest entries, into sealed segments too; everything is flushed before.
+  // Flushes, then truncates the last `count` entries, which may reach into sealed segments.
   Result<void> truncate(std::uint64_t count) {
     TRY(flush());
     const Index last = log_->last().index;
     if (last.value() <= count) return {};
     const Index kept(last.value() - count);
     if (!log_->id_at(kept)) return {};
-    // Nothing above is acknowledged any more, from the moment it is proposed.
+    // Entries above `kept` stop counting as acknowledged as soon as the truncation is requested.
     model.acked = kept;
     for (auto at = model.entries.upper_bound(kept); at != model.entries.end();) {
       if (at->second.header.kind == EntryKind::kBatch) {
@@ -224,7 +225,7 @@ class LogFixture {
   LogModel model;
   SegmentedLogOptions options = log_options();
   LogEvidence evidence;
-  // Payloads with fewer can be compressed.
+  // The number of distinct byte values in payloads. Lower values make them compressible.
   std::uint64_t byte_values = 256;
 
  private:
@@ -297,13 +298,13 @@ inline std::string difference_of_shard(SegmentedLog& log, const LogModel& model,
   return "";
 }
 
-// Empty when `log` holds what `model` demands: every acknowledged entry that was not trimmed, and
-// nothing that was never appended.
+// Returns an empty string if `log` has every acknowledged, untrimmed entry of `model`, and no entry
+// that was never appended.
 inline std::string difference(SegmentedLog& log, const LogModel& model) {
   if (log.last().index < model.acked) return "acknowledged entries are missing at the end";
   if (std::string wrong = difference_by_index(log, model); !wrong.empty()) return wrong;
   for (std::uint32_t number = 0; number < LogFixture::kShards; ++number) {
-    // Small answers go over the ends of segments in the middle of a read.
+    // Vary the reply size so that reads cross segment boundaries at different points.
     for (const std::size_t bytes_max : {std::size_t{1}, std::size_t{3000}, std::size_t{1} << 20}) {
       std::string wrong = difference_of_shard(log, model, shard_key(number), bytes_max);
       if (!wrong.empty()) return wrong;

@@ -1,6 +1,6 @@
 #pragma once
 
-// The code of an error, for comparing in tests.
+// Extracts the error code from a Result, for comparisons in tests.
 
 #include <optional>
 
@@ -8,7 +8,7 @@
 
 namespace lignum {
 
-// None for a value: a result that should have failed does not match any code.
+// Returns nullopt on success, so that an unexpected success matches no code.
 template <class T>
 [[nodiscard]] std::optional<Errc> errc_of(const Result<T>& result) {
   return result ? std::nullopt : std::optional(result.error().code());

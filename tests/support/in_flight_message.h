@@ -1,6 +1,7 @@
 #pragma once
 
-// What is under way in a world of cores: messages, and what a replica tells itself.
+// The messages in flight in a RaftCluster: Raft messages, flush completions and forwarded
+// proposals.
 
 #include <optional>
 #include <string>
@@ -14,18 +15,18 @@
 
 namespace lignum::world {
 
-// The replica's own disk finished a write (asynchronous storage).
+// Notifies a replica that its own disk completed a write (asynchronous storage).
 struct Persisted {
   raft::WriteToken token;
 };
 
-// Without changes: leave the joint configuration.
+// A membership change. If `changes` is empty, it leaves the joint configuration.
 struct Change {
   std::vector<raft::MemberChange> changes;
   raft::LeaveJoint leave = raft::LeaveJoint::kAutomatic;
 };
 
-// A proposal that a follower hands on to its leader.
+// A proposal that a follower forwards to its leader.
 struct Proposal {
   std::variant<std::string, Change> what;
 };
@@ -34,10 +35,10 @@ struct InFlightMessage {
   ReplicaId from;
   ReplicaId to;
   std::variant<raft::Message, Persisted, Proposal> body;
-  // Set when the message is the snapshot that the sender's core asked for.
+  // Set if the message is a snapshot that the sender's core requested.
   std::optional<raft::SendSnapshot> request;
 
-  // A message of another replica; the others are never lost on the way.
+  // Returns the Raft message, or null for the other kinds, which are never dropped.
   [[nodiscard]] const raft::Message* message() const { return std::get_if<raft::Message>(&body); }
 };
 

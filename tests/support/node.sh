@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Sourced by demo.sh and bench.sh: servers of their own, and the cleaning up after them.
+# Sourced by demo.sh and bench.sh: starts private servers and cleans up after them.
 
 say() { printf '%s\n' "$*"; }
 die() {
@@ -7,27 +7,27 @@ die() {
   exit 1
 }
 
-# Sets `room`, a directory of this run on the disk that build/ is on. At the end it is removed, and
-# every process started through start_node or remembered in `helpers` is killed.
-make_room() {
+# Sets `work_dir`, a temporary directory for this run under build/. On exit it is removed, and
+# every process started through start_node or listed in `helpers` is killed.
+make_work_dir() {
   mkdir -p build
-  room=$(mktemp -d "$PWD/build/${1:?}.XXXXXX")
+  work_dir=$(mktemp -d "$PWD/build/${1:?}.XXXXXX")
   helpers=()
-  # By the number of the server.
+  # Indexed by server number.
   processes=() endpoints=()
-  trap 'leave_room' EXIT
+  trap 'remove_work_dir' EXIT
   trap 'printf "%s: line %s failed\n" "${0##*/}" "$LINENO" >&2' ERR
   trap 'exit 130' INT TERM HUP
 }
 
-leave_room() {
+remove_work_dir() {
   set +e
   trap '' INT TERM HUP
   local process
   for process in "${processes[@]}" "${helpers[@]}"; do
     kill -9 "$process" 2>/dev/null && wait "$process" 2>/dev/null
   done
-  rm -rf "$room"
+  rm -rf "$work_dir"
 }
 
 # Waits up to a minute for a condition.
@@ -40,33 +40,33 @@ wait_until() { # command...
   return 1
 }
 
-# Starts a logd with the data directory $room/data-NUMBER and waits until it serves. Sets its entries
+# Starts a logd with the data directory $work_dir/data-NUMBER and waits until it serves. Sets its entries
 # in `endpoints` and `processes`. A second start serves on the same port.
 start_node() { # directory of binaries, number, flags...
   local bin=$1 number=$2
   shift 2
-  rm -f "$room/port-$number"
-  "$bin/logd" --listen "${endpoints[number]:-127.0.0.1:0}" --data "$room/data-$number" \
-    --port-file "$room/port-$number" "$@" 2>>"$room/logd-$number.log" </dev/null &
+  rm -f "$work_dir/port-$number"
+  "$bin/logd" --listen "${endpoints[number]:-127.0.0.1:0}" --data "$work_dir/data-$number" \
+    --port-file "$work_dir/port-$number" "$@" 2>>"$work_dir/logd-$number.log" </dev/null &
   processes[number]=$!
   wait_until serving "$number" || {
-    cat "$room/logd-$number.log" >&2
+    cat "$work_dir/logd-$number.log" >&2
     die "logd did not start"
   }
-  endpoints[number]=127.0.0.1:$(cat "$room/port-$number")
+  endpoints[number]=127.0.0.1:$(cat "$work_dir/port-$number")
 }
 
-# True when the port is known; ends the program if logd has ended.
+# True when the port is known; exits if logd has terminated.
 serving() { # number
-  [ -s "$room/port-$1" ] && return 0
+  [ -s "$work_dir/port-$1" ] && return 0
   kill -0 "${processes[$1]}" 2>/dev/null || {
-    cat "$room/logd-$1.log" >&2
+    cat "$work_dir/logd-$1.log" >&2
     die "logd ended"
   }
   return 1
 }
 
-# Sends a signal to a server and waits for its end.
+# Sends a signal to a server and waits for it to exit.
 end_node() { # number, signal
   kill "-$2" "${processes[$1]}"
   wait "${processes[$1]}" 2>/dev/null || true

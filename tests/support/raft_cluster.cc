@@ -1,3 +1,5 @@
+// Implements RaftCluster.
+
 #include "tests/support/raft_cluster.h"
 
 #include <algorithm>
@@ -31,7 +33,7 @@ namespace lignum::world {
 
 namespace {
 
-// A cluster that never rests is a bug.
+// A cluster that does not quiesce within this many rounds has a bug.
 constexpr std::size_t kRoundsMax = 2'000;
 
 Node node_of(const ReplicaId& replica) { return replica.node.value(); }

@@ -1,10 +1,11 @@
 #pragma once
 
-// A cluster of real cores in memory: hosts, one list of letters under way, links that can be cut.
+// An in-memory cluster of Raft cores: hosts, a queue of messages in flight, and links that can be
+// cut.
 //
-// Nothing happens by itself: whoever owns a world lets hosts act, letters arrive and time pass, one
-// step at a time, and everything is repeatable. The rules of safety are checked at every step
-// (raft_invariants.h); what breaks them is collected in violations(). One thread.
+// The caller drives every step (processing, delivery, ticks), so runs are deterministic. The safety
+// invariants (raft_invariants.h) are checked at every step, and failures are collected in
+// violations(). Not thread-safe.
 
 #include <cstddef>
 #include <cstdint>
@@ -29,15 +30,15 @@
 
 namespace lignum::world {
 
-// Number of a node, as scripts name it.
+// A node number, as used in scripts.
 using Node = std::uint32_t;
 
-// Whether a sender learns what became of a snapshot: that it arrived or was dropped. Without, only
-// the follower's ack tells.
+// Whether the sender of a snapshot is told that it arrived or was dropped. With kNever, the sender
+// learns only from the follower's ack.
 enum class SnapshotReports : std::uint8_t { kMade, kNever };
 
-// Requests for votes and answers to heartbeats name a term, so this core has them wait until that
-// is durable. Another one lets them go at once: then writes that hold them need not be done first.
+// Vote requests and heartbeat replies carry a term, so this core holds them until the term is
+// durable. kLeaveAtOnce imitates implementations that send them without waiting for the write.
 enum class TermMessagePolicy : std::uint8_t { kWait, kLeaveAtOnce };
 
 struct RaftClusterSettings {
@@ -49,39 +50,39 @@ class RaftCluster {
  public:
   explicit RaftCluster(RaftClusterSettings settings = {}) : settings_(settings) {}
 
-  // Replaces a host of the same number.
+  // Adds a host, replacing any host with the same node number.
   RaftHost& add(const HostSettings& settings, const ReplicaLog& disk, Index commit);
-  // CHECKs that it is up.
+  // CHECKs that the node is up.
   [[nodiscard]] RaftHost& host(Node node);
   [[nodiscard]] bool is_up(Node node) const { return hosts_.contains(node); }
   [[nodiscard]] std::vector<Node> nodes() const;
 
-  // The process ends: what was not flushed is lost, and what it told itself.
+  // Kills the process. Unflushed writes and messages in flight to the node are lost.
   void crash(Node node);
-  // A process starts on the disk that crash() left, with another seed.
+  // Restarts the node on the disk that crash() left, with a different seed.
   RaftHost& restart(Node node);
-  // The disks of `nodes`, which are down, are carried over a lost quorum (raft/recovery.h).
+  // Runs lost-quorum recovery (raft/recovery.h) on the disks of `nodes`, which must be down.
   Result<raft::RecoveryPlan> recover(std::span<const Node> nodes);
 
-  // ---- Steps of one host. Each is true when it did something.
+  // ---- Steps of one host. Each returns true if it did any work.
 
-  // Does what the core asked for: letters leave, writes are flushed (synchronous storage) or
-  // queued (asynchronous storage).
+  // Processes the core's output: sends messages, and flushes (synchronous storage) or queues
+  // (asynchronous storage) writes.
   bool process_ready(Node node);
-  // Asynchronous storage: the oldest group of writes is flushed; the letters it held back leave,
-  // with one to the host itself.
+  // Asynchronous storage: flushes the oldest group of writes, sends the messages that waited for
+  // it, and queues a completion for the host.
   bool process_append(Node node);
   bool process_apply(Node node);
-  // Every letter to `node` arrives, or those of one kind of message.
+  // Delivers all messages to `node`, or only those of `kind`.
   bool deliver(Node node, std::optional<std::string_view> kind = {});
-  // They are lost. Letters of a host to itself stay.
+  // Drops them instead. Flush completions and forwarded proposals are kept.
   void drop(Node node, std::optional<std::string_view> kind = {});
 
   // ---- Inputs.
 
   Result<void> propose(Node node, Proposal proposal);
-  // Of the messages ever sent that fit, the nth (from 1 on) arrives once more. False when there are
-  // not so many.
+  // Selects the nth (1-based) matching message ever sent. replay() delivers it again, or returns
+  // false if there is no such message.
   struct Replayed {
     Node from = 0;
     Node to = 0;
@@ -89,12 +90,12 @@ class RaftCluster {
     std::size_t nth = 1;
   };
   bool replay(const Replayed& wanted);
-  // From now on; what became of a snapshot is otherwise told by reply_to_snapshot() alone.
+  // Sets the policy for later snapshots. With kNever, only reply_to_snapshot() reports outcomes.
   void report_snapshots(SnapshotReports reports) { settings_.snapshot_reports = reports; }
-  // Tells the sender of the nth snapshot that its core asked for what became of it, however late.
-  // False when there are not so many.
+  // Reports the outcome of the nth requested snapshot to its sender, however late. Returns false if
+  // there is no such snapshot.
   bool reply_to_snapshot(const Replayed& wanted, bool arrived);
-  // Wraps any other input of the core of `node`: output is taken and rules are checked.
+  // Applies any other input to the core of `node`, then takes its output and checks the invariants.
   template <class Input>
   void input(Node node, Input&& input) {
     const PreviousCoreState before(host(node).core());
@@ -109,39 +110,39 @@ class RaftCluster {
   [[nodiscard]] const std::deque<InFlightMessage>& in_flight_messages() const {
     return in_flight_messages_;
   }
-  // The last message that left `from` for `to`.
+  // Returns the last message sent from `from` to `to`, or null.
   [[nodiscard]] const InFlightMessage* last_sent(Node from, Node to) const;
   void post(InFlightMessage in_flight);
 
-  // ---- Many steps.
+  // ---- Multiple steps.
 
-  // Until nothing of `nodes` moves.
+  // Runs `nodes` until they have no more work.
   void stabilize(std::span<const Node> nodes);
-  // Perfect network, and only leaders' heartbeats tick, until two rounds change nothing.
+  // Delivers all messages and ticks only the leaders, until two rounds change nothing.
   void settle();
 
-  // What happened since the last call: changes of roles, cuts, installations; where
-  // `tell_messages`, also what arrived and what was dropped.
+  // Returns the events since the last call: role changes, truncations and snapshot installations.
+  // With `tell_messages`, also delivered and dropped messages.
   [[nodiscard]] std::vector<std::string> take_notes();
   void tell_messages(bool tell) { tell_messages_ = tell; }
   [[nodiscard]] const std::vector<std::string>& violations() const { return violations_; }
-  // Looks at the whole cluster now.
+  // Checks the invariants of the whole cluster.
   void check();
 
  private:
   void receive(const InFlightMessage& in_flight);
   void receive_message(const InFlightMessage& in_flight, const raft::Message& message);
-  // Tells the sender of a snapshot, if a core asked for it, that it arrived, or was lost.
+  // Reports delivery or loss of a snapshot to its sender, if the sender's core requested it.
   void report_snapshot(const InFlightMessage& in_flight, std::optional<LogId> arrived);
   void after_input(Node node, const PreviousCoreState& before);
   void finish_group(RaftHost& host, const std::vector<raft::PersistOp>& group);
-  // Takes the messages out of a write that leave at once.
+  // Sends the messages of `op` that TermMessagePolicy exempts from waiting for the write.
   void release_term_namers(raft::PersistOp& op);
   void note(std::string text) { notes_.push_back(std::move(text)); }
 
   RaftClusterSettings settings_;
   std::map<Node, std::unique_ptr<RaftHost>> hosts_;
-  // Of nodes that are down.
+  // The state of a node that is down.
   struct CrashedNode {
     HostSettings settings;
     ReplicaLog disk;

@@ -1,3 +1,5 @@
+// Implements RaftHost.
+
 #include "tests/support/raft_host.h"
 
 #include <algorithm>
@@ -20,7 +22,7 @@ namespace lignum::world {
 
 namespace {
 
-// A core that never rests is a bug.
+// A core that produces this many outputs in a row has a bug.
 constexpr std::size_t kOutputsMax = 10'000;
 
 }  // namespace
@@ -133,7 +135,7 @@ void RaftHost::persisted(const raft::WriteToken& token) {
 Index RaftHost::applicable() const { return std::min(core_.commit(), core_.durable()); }
 
 void RaftHost::apply_to(Index index) {
-  // A snapshot that was installed is the applied state.
+  // An installed snapshot counts as applied.
   applied_ = std::max({applied_, disk_.base().index, index});
 }
 

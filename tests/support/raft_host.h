@@ -1,11 +1,11 @@
 #pragma once
 
-// One real core with a log in memory: does in the right order what the core asks for
-// (raft/output.h) and leaves to its owner when each step happens.
+// Hosts one Raft core with an in-memory log. It processes the core's output (raft/output.h) in the
+// required order, and the owner decides when each step runs.
 //
-//     inputs on core() -> pump() -> ready: letters, writes -> flush(), apply() -> persisted()
+//     inputs on core() -> pump() -> ready: messages, writes -> flush(), apply() -> persisted()
 //
-// Owned by a RaftCluster or by a test; one thread.
+// Owned by a RaftCluster or by a test; not thread-safe.
 
 #include <cstddef>
 #include <deque>
@@ -27,7 +27,7 @@
 namespace lignum::world {
 
 enum class Storage : std::uint8_t { kSynchronous, kAsynchronous };
-// When the core's output is taken: after every input, or only when the host rests.
+// When the core's output is taken: after every input (kEager), or only in take_ready() (kLazy).
 enum class OutputPolicy : std::uint8_t { kEager, kLazy };
 
 struct HostSettings {
@@ -37,7 +37,7 @@ struct HostSettings {
   OutputPolicy taking = OutputPolicy::kEager;
 };
 
-// What the core asked for since the last time this was handed over.
+// The core's output since the previous take_ready().
 struct Ready {
   std::vector<InFlightMessage> in_flight_messages;
   std::vector<raft::PersistOp> writes;
@@ -47,50 +47,50 @@ class RaftHost {
  public:
   using Notes = std::function<void(std::string)>;
 
-  // Boots a core on `disk`, of which entries up to `commit` are applied.
+  // Starts a core on `disk`, with entries up to `commit` already applied.
   RaftHost(const HostSettings& settings, ReplicaLog disk, Index commit, Notes notes);
 
   [[nodiscard]] raft::Core& core() { return core_; }
   [[nodiscard]] const raft::Core& core() const { return core_; }
   [[nodiscard]] const ReplicaId& self() const { return settings_.self; }
   [[nodiscard]] const HostSettings& settings() const { return settings_; }
-  // As the core sees it, and what a crash leaves.
+  // log() is the log as the core sees it; disk() is the part that survives a crash.
   [[nodiscard]] const ReplicaLog& log() const { return log_; }
   [[nodiscard]] const ReplicaLog& disk() const { return disk_; }
   [[nodiscard]] Index applied() const { return applied_; }
 
-  // Takes all output of the core and answers what it fetches.
+  // Takes all output from the core and serves its fetch requests.
   void pump();
-  // After an input: pump() where output is taken eagerly.
+  // Must be called after each input. Calls pump() under OutputPolicy::kEager.
   void after_input();
 
   [[nodiscard]] bool has_ready() const;
-  // Since the last Ready.
+  // Returns true if the commit index advanced since the last Ready.
   [[nodiscard]] bool commit_advanced() const { return core_.commit() > ready_commit_; }
   [[nodiscard]] Ready take_ready();
-  // Puts a letter among those of the next Ready.
+  // Adds a message to the next Ready.
   void add_in_flight(InFlightMessage in_flight) {
     ready_.in_flight_messages.push_back(std::move(in_flight));
   }
-  // The write reaches the disk.
+  // Makes the write durable.
   void flush(const raft::PersistOp& op) { disk_.perform(op); }
-  // Tells the core so.
+  // Notifies the core that a write is durable.
   void persisted(const raft::WriteToken& token);
-  // What may be applied now: committed and durable here.
+  // Returns the highest index that is both committed and locally durable.
   [[nodiscard]] Index applicable() const;
   // Has no effect at or below applied().
   void apply_to(Index index);
-  // Drops entries up to `index`, which is applied.
+  // Drops entries up to `index`, which must be applied.
   void compact(Index index);
-  // The newest image: the state at applied().
+  // Returns a snapshot of the state at applied().
   [[nodiscard]] raft::Snapshot snapshot() const;
 
-  // Asynchronous storage: groups of writes and marks to apply, oldest first.
+  // Asynchronous storage: queued groups of writes and indexes to apply, oldest first.
   std::deque<std::vector<raft::PersistOp>> append_queue;
   std::deque<Index> apply_queue;
 
  private:
-  // The write is in the log that the core sees, and waits for its flush.
+  // Applies the write to log() and queues it for flushing.
   void accept(raft::PersistOp op);
   void answer(const raft::Fetch& fetch);
   void add_snapshot(const raft::SendSnapshot& request);

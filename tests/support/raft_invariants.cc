@@ -1,3 +1,5 @@
+// Implements RaftInvariants.
+
 #include "tests/support/raft_invariants.h"
 
 #include <algorithm>
@@ -26,7 +28,7 @@ bool same(const Entry& a, const Entry& b) {
          std::ranges::equal(a.payload.bytes(), b.payload.bytes());
 }
 
-// True where a majority of `voters` holds `id` on its disk.
+// Returns true if a majority of `voters` has `id` on disk.
 bool majority_holds(const std::vector<ReplicaId>& voters, const RaftInvariants::Disks& disks,
                     LogId id) {
   const auto holders = std::ranges::count_if(voters, [&](const ReplicaId& voter) {
@@ -104,7 +106,7 @@ void RaftInvariants::on_host(const RaftHost& host) {
     if (entry.header.index > core.commit()) {
       break;
     }
-    // Where output is taken late, the host does not know yet of what was cut.
+    // With lazy output, the host's log may still hold entries that the core has truncated.
     if (core.term_at(entry.header.index) != entry.header.term) {
       continue;
     }

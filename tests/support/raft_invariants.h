@@ -1,14 +1,14 @@
 #pragma once
 
-// The rules of safety of a whole cluster, looked at from outside (Raft thesis, figure 3.2):
+// Checks the safety invariants of a whole cluster from the outside (Raft thesis, figure 3.2):
 //
-//   promises             a vote, a candidacy or an ack leaves only when the disk holds it
-//   commitment           a leader commits what a majority's disks hold
-//   election safety      one leader in a term
-//   state machine safety one entry at a committed index, for ever
-//   match                no leader believes of a follower what its disk does not hold
+//   durability           a vote, a vote request or an ack is sent only once it is on disk
+//   commitment           a leader commits only entries that are on the disks of a majority
+//   election safety      at most one leader per term
+//   state machine safety the entry at a committed index never changes
+//   match                a leader's match index never exceeds what the follower has on disk
 //
-// Fed by a RaftCluster; one thread.
+// Driven by a RaftCluster; not thread-safe.
 
 #include <cstdint>
 #include <map>
@@ -26,7 +26,7 @@
 
 namespace lignum::world {
 
-// Of a core, before an input.
+// The state of a core before an input.
 struct PreviousCoreState {
   explicit PreviousCoreState(const raft::Core& core)
       : role(core.role()), term(core.term()), commit(core.commit()) {}
@@ -39,14 +39,15 @@ class RaftInvariants {
  public:
   using Disks = std::map<ReplicaId, const ReplicaLog*>;
 
-  // `message` leaves `host` now.
+  // Called when `host` sends `message`.
   void on_leaving(const RaftHost& host, const raft::Message& message);
-  // An input of `host` was taken. `disks` are those of all members, also of nodes that are down.
+  // Called after `host` processed an input. `disks` covers all members, including those that are
+  // down.
   void on_input(const RaftHost& host, const PreviousCoreState& before, const Disks& disks);
-  // At rest.
+  // Checks election safety and state machine safety for `host`.
   void on_host(const RaftHost& host);
 
-  // What was broken since the last call.
+  // Returns the violations found since the last call.
   [[nodiscard]] std::vector<std::string> take_violations() {
     return std::exchange(violations_, {});
   }

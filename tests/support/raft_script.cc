@@ -1,3 +1,5 @@
+// Implements the script commands listed in raft_script.h.
+
 #include "tests/support/raft_script.h"
 
 #include <algorithm>
@@ -35,7 +37,7 @@ namespace {
 
 using Block = conformance::Block;
 
-// Of a line of an answer.
+// The maximum width of an output line.
 constexpr std::size_t kColumnsMax = 96;
 
 std::uint64_t number(std::string_view text) {
@@ -69,14 +71,14 @@ std::vector<std::string_view> positions(const Block& block) {
 
 Node first_node(const Block& block) { return node_named(positions(block).at(0)); }
 
-// "term/index".
+// Parses "term/index".
 LogId log_id(std::string_view text) {
   const std::size_t slash = text.find('/');
   return {.term = Term(number(text.substr(0, slash))),
           .index = Index(number(text.substr(slash + 1)))};
 }
 
-// Empty batches of the terms that `log=` names, behind `previous`.
+// Returns empty batches with the terms listed in `log=`, starting after `previous`.
 std::vector<Entry> entries_of(const Block& block, Index previous) {
   std::vector<Entry> entries;
   if (const conformance::Argument* terms = block.find("log")) {
@@ -92,7 +94,7 @@ std::vector<Entry> entries_of(const Block& block, Index previous) {
   return entries;
 }
 
-// The kind of message that `type=` names, in this project's words.
+// Returns the message kind named by `type=`, translating etcd's MsgApp.
 std::optional<std::string_view> kind_named(const Block& block) {
   const auto name = block.value("type");
   return name == "MsgApp" ? "AppendEntries" : name;
@@ -136,7 +138,7 @@ const std::map<std::string_view, RaftScript::Command>& RaftScript::commands() {
       {"send-snapshot", &RaftScript::send_snapshot},
       {"snapshot-answers", &RaftScript::snapshot_replies},
       {"answer-snapshot", &RaftScript::reply_to_snapshot},
-      {"damage", &RaftScript::corruption},
+      {"corrupt", &RaftScript::corruption},
       {"cut", &RaftScript::cut},
       {"isolate", &RaftScript::isolate},
       {"heal", &RaftScript::heal},
@@ -574,7 +576,7 @@ RaftScript::Lines RaftScript::raft_state(const Block& /*block*/) {
       line += " durable=" + std::to_string(core.durable().value());
     }
     if (core.corrupt()) {
-      line += " damaged";
+      line += " corrupt";
     }
     lines.push_back(std::move(line));
   }

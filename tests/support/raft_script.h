@@ -1,26 +1,27 @@
 #pragma once
 
-// The commands that scripts give to a world of cores, one block at a time.
+// Interprets script commands against a RaftCluster, one block at a time.
 //
 //   add-nodes N voters=(1,2,3) [learners=(4)] [index=I | log=(terms)] [term=T] [inflight=N]
 //             [prevote=B] [checkquorum=B] [async-storage-writes=B] [append-bytes=N]
 //   crash N.. | restart N.. | wipe N        wipe: an empty disk, and so a new incarnation
-//   recover N..                             of those that are down; the others are lost for ever
+//   recover N..                             N.. must be down; the others are lost forever
 //   campaign N | forget-leader N | tick N [times=T] | tick-heartbeat N | tick-election N
 //   propose N TEXT | propose-conf-change N [transition=explicit], with a body such as "v1 l2 r3.2"
 //   process-ready N.. | process-append-thread N.. | process-apply-thread N..
 //   deliver-msgs N.. [drop=(N,..)] [type=KIND] | replay from=N to=N type=KIND [nth=I]
-//   inject-append from=N to=N term=T previous=T/I commit=I [log=(terms)], a message made by hand
+//   inject-append from=N to=N term=T previous=T/I commit=I [log=(terms)], a forged message
 //   inject-heartbeat from=N to=N term=T commit=I
 //   stabilize [N..] | run ticks=T [N..]     run: all of them tick and stabilize, T times
 //   compact N I | transfer-leadership from=N to=N | report-unreachable N PEER | send-snapshot N TO
 //   snapshot-answers made|by-hand | answer-snapshot from=N to=N [nth=I] [lost=true]
-//   damage N from=I | cut N M.. | isolate N.. | heal | read N
+//   corrupt N from=I | cut N M.. | isolate N.. | heal | read N
 //   raft-log N.. | raft-state | status N | log-level none|info|debug
 //
-// A propose-conf-change without body leaves the joint configuration. The answer to a block is what
-// happened: changes of roles, installations, refusals; at level debug every message, at level none
-// nothing. What is asked for (raft-log, raft-state, status) is always answered. One thread.
+// A propose-conf-change without a body leaves the joint configuration. The output of a block lists
+// role changes, snapshot installations and rejections. Level debug adds every message, and level
+// none suppresses events. The queries (raft-log, raft-state, status) always produce output. Not
+// thread-safe.
 
 #include <cstdint>
 #include <map>
@@ -39,18 +40,18 @@
 
 namespace lignum::world {
 
-// What a leader appends when it refuses a change: nothing, or an empty entry, which keeps the
-// indexes of a log level with those of a core that puts one in its place.
+// What a leader appends when it rejects a membership change: nothing, or an empty entry. The latter
+// keeps log indexes aligned with implementations that replace the change with an empty entry.
 enum class RefusedChange : std::uint8_t { kNothing, kEmptyEntry };
 
-// What becomes of a change that comes before the leader has committed an entry of its own term: it
-// is refused, or the leader's host acts once, which in a group of one commits that entry, and it is
-// asked again.
+// How to handle a membership change proposed before the leader has committed an entry of its term:
+// reject it, or first let the leader's host process its output once, which commits that entry in a
+// single-voter group.
 enum class EarlyChange : std::uint8_t { kRefused, kAfterOwnEntry };
 
 struct ScriptSettings {
   RaftClusterSettings world;
-  // Where a script does not say.
+  // Defaults for options that a script does not set.
   bool pre_vote = true;
   bool check_quorum = true;
   raft::Ticks election_ticks = 10;
@@ -58,7 +59,7 @@ struct ScriptSettings {
   RefusedChange refused_change = RefusedChange::kNothing;
   EarlyChange early_change = EarlyChange::kRefused;
   OutputPolicy taking = OutputPolicy::kEager;
-  // Of a node's options; others get its number.
+  // Options::seed by node. Other nodes use their node number.
   std::map<Node, std::uint64_t> seeds;
 };
 
@@ -68,7 +69,7 @@ class RaftScript {
 
   explicit RaftScript(ScriptSettings settings);
 
-  // Carries out one block; its answer. A block that makes no sense is answered "error: ...".
+  // Executes one block and returns its output. An invalid block yields "error: ...".
   std::vector<std::string> run(const Block& block);
 
   [[nodiscard]] RaftCluster& world() { return world_; }
@@ -120,16 +121,16 @@ class RaftScript {
   [[nodiscard]] std::vector<ReplicaId> replicas(const Block& block, std::string_view key) const;
   [[nodiscard]] HostSettings host_settings(const Block& block, Node node) const;
   [[nodiscard]] ReplicaLog first_log(const Block& block) const;
-  // Those named by position, or all.
+  // Returns the nodes given as positional arguments, or all nodes if there are none.
   [[nodiscard]] std::vector<Node> nodes_of(const Block& block) const;
   void ticks(Node node, std::uint64_t times);
-  // Steps a message that nobody sent; its session is that of the last message sent there.
+  // Delivers a forged message with the session of the last message sent on that link.
   void inject(const Block& block, decltype(raft::Message::body) body);
 
   ScriptSettings settings_;
   RaftCluster world_;
   bool quiet_ = false;
-  // Highest node so far, and the incarnation of those that were wiped.
+  // The highest node number so far, and the incarnations of wiped nodes.
   Node last_node_ = 0;
   std::map<Node, std::uint64_t> incarnations_;
 };

@@ -1,3 +1,5 @@
+// Implements the formatting functions of raft_text.h.
+
 #include "tests/support/raft_text.h"
 
 #include <cstdint>

@@ -1,6 +1,6 @@
 #pragma once
 
-// Protocol values as short text, for transcripts and for messages of failed tests.
+// Formats protocol values as short text, for transcripts and test failure messages.
 
 #include <optional>
 #include <string>

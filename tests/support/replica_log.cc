@@ -1,3 +1,5 @@
+// Implements ReplicaLog.
+
 #include "tests/support/replica_log.h"
 
 #include <cstddef>

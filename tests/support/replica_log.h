@@ -1,7 +1,7 @@
 #pragma once
 
-// A log and hard state in memory, for worlds that run real cores: what a core was told it has, or
-// what its disk keeps. Performs persist operations and boots a core. Values; one thread.
+// An in-memory log and hard state for tests that run real cores. It represents either the log as a
+// core sees it or the contents of its disk. A value type; not thread-safe.
 
 #include <cstddef>
 #include <optional>
@@ -19,14 +19,14 @@
 
 namespace lignum::world {
 
-// A batch whose payload is `text`.
+// Returns a batch whose payload is `text`.
 Entry text_entry(std::string_view text);
-// Payload of a batch made by text_entry.
+// Returns the payload of a batch made by text_entry().
 std::string text_of(const Entry& entry);
 
 class ReplicaLog {
  public:
-  // Empty behind `base`, where `membership` is in force.
+  // Creates an empty log after `base`, with `membership` in effect.
   ReplicaLog(LogId base, raft::Membership membership, raft::HardState hard_state)
       : base_(base), base_membership_(std::move(membership)), hard_state_(hard_state) {}
 
@@ -36,20 +36,20 @@ class ReplicaLog {
   }
   [[nodiscard]] const raft::HardState& hard_state() const { return hard_state_; }
   [[nodiscard]] const std::vector<Entry>& entries() const { return entries_; }
-  // Null outside (base, last].
+  // Returns null outside (base, last].
   [[nodiscard]] const Entry* find(Index index) const;
-  // True also of what a snapshot replaced.
+  // Returns true if the log has `id`, or if its index is covered by the snapshot.
   [[nodiscard]] bool covers(LogId id) const;
-  // In force at `index`, which is in [base, last].
+  // Returns the membership in effect at `index`, which must be in [base, last].
   [[nodiscard]] raft::Membership membership_at(Index index) const;
 
-  // In the order that raft/output.h names: hard state, restore or truncation, entries.
+  // Applies `op` in the order of raft/output.h: hard state, restore or truncation, entries.
   void perform(const raft::PersistOp& op);
   // Drops entries up to `index`, which is in [base, last].
   void compact(Index index);
   void append(Entry entry);
 
-  // What a core finds that starts on this log: nothing above base is known to be committed.
+  // Returns the initial state for a core that starts on this log with the given commit index.
   [[nodiscard]] raft::InitialState boot(ReplicaId self, Index commit) const;
 
  private:

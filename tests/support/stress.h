@@ -1,6 +1,6 @@
 #pragma once
 
-// How much of a proof is wanted (docs/testing.md).
+// Selects how thoroughly the stress tests run (docs/testing.md).
 
 #include <cstdlib>
 #include <string_view>
@@ -12,9 +12,9 @@ namespace lignum {
   return wanted != nullptr && std::string_view(wanted) == "full";
 }
 
-// Whether this is a build with AddressSanitizer or ThreadSanitizer, in which all takes some ten
-// times as long. What it looks for needs one of each kind: proofs that strike every call of many
-// strike some of them there.
+// True in builds with AddressSanitizer or ThreadSanitizer, which run about ten times slower.
+// Sanitizers need each code path only once, so tests that inject a fault at every call sample the
+// calls instead.
 #if defined(__has_feature)
 inline constexpr bool kSanitized =
     __has_feature(address_sanitizer) || __has_feature(thread_sanitizer);

@@ -1,6 +1,6 @@
 #pragma once
 
-// A directory of the real file system for one test.
+// A temporary directory on the real file system, for use in one test.
 
 #include <cstdlib>
 #include <filesystem>
@@ -11,7 +11,7 @@
 
 namespace lignum {
 
-// Made empty, removed with everything in it by the destructor.
+// Creates an empty directory. The destructor removes it with its contents.
 class TemporaryDirectory {
  public:
   TemporaryDirectory() {

@@ -1,7 +1,7 @@
 // The main function of every test program.
 //
-// A test gets the null device as its standard input, whoever starts it: a command that asks its
-// user would otherwise wait for an answer wherever the tests run in a terminal.
+// Standard input is redirected to /dev/null. Otherwise a command that prompts the user would block
+// when the tests run in a terminal.
 
 #include <fcntl.h>
 #include <gmock/gmock.h>

@@ -1,12 +1,12 @@
 lignum_test(tidy_test
-  SOURCES adapters.cc documents.cc sizes.cc sources.cc tree.cc tidy_test.cc
+  SOURCES adapters.cc documents.cc sizes.cc sources.cc terminology.cc tree.cc tidy_test.cc
   APART layers.cc
   LIBRARIES lignum_base
   LABELS tidy)
 target_compile_definitions(tidy_test PRIVATE LIGNUM_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
 
-# Headers without a source of their own compile alone: each becomes one. (The others are proven by
-# their source, which includes them first.) Once is enough.
+# Checks that each header without a source file is self-contained. Other headers are checked by
+# their source file, which includes them first.
 set(lone_headers "")
 foreach(layer raft storage net server cli jepsen)
   file(GLOB_RECURSE headers CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR}

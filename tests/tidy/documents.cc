@@ -16,7 +16,7 @@ namespace {
 
 bool is_document(std::string_view path) { return path.ends_with(".md"); }
 
-// The anchor that a heading gets: lower case, spaces as dashes, no punctuation.
+// Returns a heading's anchor: lower case, with dashes for spaces and without punctuation.
 std::string anchor_of(std::string_view heading) {
   std::string anchor;
   heading.remove_prefix(std::min(heading.find_first_not_of("# "), heading.size()));
@@ -36,7 +36,7 @@ bool has_anchor(std::string_view text, std::string_view anchor) {
   });
 }
 
-void check_link(const Tree& tree, const Finding& place, std::string_view target,
+void check_link(const Tree& tree, const Finding& location, std::string_view target,
                 Findings& findings) {
   if (target.empty() || target.find("://") != std::string_view::npos ||
       target.starts_with("mailto:")) {
@@ -44,12 +44,12 @@ void check_link(const Tree& tree, const Finding& place, std::string_view target,
   }
   const std::size_t hash = std::min(target.find('#'), target.size());
   const std::string_view file = target.substr(0, hash);
-  const std::filesystem::path directory = std::filesystem::path(place.file).parent_path();
-  std::string path = file.empty() ? place.file : (directory / file).lexically_normal().string();
+  const std::filesystem::path directory = std::filesystem::path(location.file).parent_path();
+  std::string path = file.empty() ? location.file : (directory / file).lexically_normal().string();
   if (path.ends_with('/')) {
     path.pop_back();
   }
-  Finding finding = place;
+  Finding finding = location;
   if (!tree.exists(path)) {
     finding.message = "link to " + std::string(target) + ": no such file";
     findings.push_back(finding);
@@ -61,19 +61,19 @@ void check_link(const Tree& tree, const Finding& place, std::string_view target,
 }
 
 // [text](target)
-void check_document_links(const Tree& tree, const Finding& place, std::string_view line,
+void check_document_links(const Tree& tree, const Finding& location, std::string_view line,
                           Findings& findings) {
   for (std::size_t at = line.find("]("); at != std::string_view::npos;
        at = line.find("](", at + 1)) {
     const std::size_t end = line.find(')', at);
     if (end != std::string_view::npos) {
-      check_link(tree, place, line.substr(at + 2, end - at - 2), findings);
+      check_link(tree, location, line.substr(at + 2, end - at - 2), findings);
     }
   }
 }
 
 // docs/some/page.md, in prose or in a string.
-void check_mentions(const Tree& tree, const Finding& place, std::string_view line,
+void check_mentions(const Tree& tree, const Finding& location, std::string_view line,
                     Findings& findings) {
   constexpr std::string_view kLetters =
       "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
@@ -85,31 +85,34 @@ void check_mentions(const Tree& tree, const Finding& place, std::string_view lin
     name = name.substr(0, std::min(name.rfind(".md"), name.size() - 3) + 3);
     const bool relative = at > 0 && kLetters.find(line[at - 1]) != std::string_view::npos;
     if (name.ends_with(".md") && !relative && !tree.exists(std::string(name))) {
-      Finding finding = place;
+      Finding finding = location;
       finding.message = "names " + std::string(name) + ", which does not exist";
       findings.push_back(finding);
     }
   }
 }
 
-// The rule that `text` begins with: "A3", or "A" for all of them. Empty if there is none.
-std::string_view leading_rule(std::string_view text) {
+// Returns the invariant that `text` begins with: "A3", or "A" for a whole family. Empty if none.
+std::string_view leading_invariant(std::string_view text) {
   if (text.empty() || text.front() < 'A' || text.front() > 'Z') {
     return {};
   }
   const std::size_t end = std::min(text.find_first_not_of("0123456789", 1), text.size());
-  const bool whole = end == text.size() || std::isalnum(static_cast<unsigned char>(text[end])) == 0;
-  return whole ? text.substr(0, end) : std::string_view();
+  const bool at_word_end =
+      end == text.size() || std::isalnum(static_cast<unsigned char>(text[end])) == 0;
+  return at_word_end ? text.substr(0, end) : std::string_view();
 }
 
-// The rules that follow the word "rule" or "rules": one, a list or a range.
-std::vector<std::string_view> cited_rules(std::string_view line) {
+// Returns the invariants that `line` cites, singly, as a list or as the ends of a range.
+std::vector<std::string_view> cited_invariants(std::string_view line) {
   std::vector<std::string_view> rules;
-  for (const std::string_view word : {"rule ", "rules ", "Rule ", "Rules "}) {
+  for (const std::string_view word :
+       {"invariant ", "invariants ", "Invariant ", "Invariants ", "rule ", "rules "}) {
     for (std::size_t at = line.find(word); at != std::string_view::npos;
          at = line.find(word, at + 1)) {
       std::string_view rest = line.substr(at + word.size());
-      for (std::string_view rule = leading_rule(rest); !rule.empty(); rule = leading_rule(rest)) {
+      for (std::string_view rule = leading_invariant(rest); !rule.empty();
+           rule = leading_invariant(rest)) {
         rules.push_back(rule);
         rest.remove_prefix(rule.size());
         for (const std::string_view separator : {", ", " and ", " - "}) {
@@ -124,8 +127,8 @@ std::vector<std::string_view> cited_rules(std::string_view line) {
   return rules;
 }
 
-// A rule is a row of a table, all rules of a letter are a heading.
-bool has_rule(std::string_view page, std::string_view rule) {
+// An invariant is a table row, and a family is a heading.
+bool has_invariant(std::string_view page, std::string_view rule) {
   const std::string row = "| " + std::string(rule) + " |";
   const std::string heading = "## " + std::string(rule) + ". ";
   return std::ranges::any_of(lines_of(page), [&](std::string_view line) {
@@ -135,7 +138,7 @@ bool has_rule(std::string_view page, std::string_view rule) {
 
 }  // namespace
 
-Findings check_cited_rules(const Tree& tree) {
+Findings check_cited_invariants(const Tree& tree) {
   Findings findings;
   const std::string_view page = tree.text("docs/invariants.md");
   for (const auto& [path, text] : tree.files()) {
@@ -145,9 +148,10 @@ Findings check_cited_rules(const Tree& tree) {
     int number = 0;
     for (const std::string_view line : lines_of(text)) {
       ++number;
-      for (const std::string_view rule : cited_rules(line)) {
-        if (!has_rule(page, rule)) {
-          findings.push_back({path, number, "docs/invariants.md has no rule " + std::string(rule)});
+      for (const std::string_view rule : cited_invariants(line)) {
+        if (!has_invariant(page, rule)) {
+          findings.push_back(
+              {path, number, "docs/invariants.md has no invariant " + std::string(rule)});
         }
       }
     }
@@ -160,12 +164,12 @@ Findings check_links(const Tree& tree) {
   for (const auto& [path, text] : tree.files()) {
     int number = 0;
     for (const std::string_view line : lines_of(text)) {
-      const Finding place{.file = path, .line = ++number, .message = ""};
+      const Finding location{.file = path, .line = ++number, .message = ""};
       if (is_document(path)) {
-        check_document_links(tree, place, line, findings);
+        check_document_links(tree, location, line, findings);
       }
       if (!path.starts_with("tests/tidy/")) {
-        check_mentions(tree, place, line, findings);
+        check_mentions(tree, location, line, findings);
       }
     }
   }

@@ -153,7 +153,7 @@ std::string violation(const Layer& layer, const Include& include) {
   if (is_third_party(target)) {
     return "third parties are included as <" + target + ">";
   }
-  // Generated headers lie flat in the build directory.
+  // Generated headers are at the top of the build directory.
   if (target.ends_with(".pb.h")) {
     return matches("google/", layer.third_parties) ? "" : message;
   }

@@ -1,9 +1,7 @@
 #pragma once
 
-// The mechanical rules of docs/STYLE.md, each a function from the repository to its findings.
-//
-// What clang-tidy and clang-format check is left to them. A rule that grows an exception names the
-// file and the reason in its own table.
+// The mechanical rules of docs/STYLE.md that clang-tidy and clang-format cannot check. Each rule is
+// a function from the repository to its findings, and lists its own exceptions with their reasons.
 
 #include <vector>
 
@@ -13,39 +11,41 @@ namespace lignum::tidy {
 
 using Findings = std::vector<Finding>;
 
-// Files of at most 1,000 lines, lines of at most 100 columns, functions of at most 70.
+// Files have at most 1,000 lines, lines at most 100 columns, and functions at most 70 lines.
 Findings check_sizes(const Tree& tree);
 
-// Each layer includes only itself and the layers below it (docs/ARCHITECTURE.md, layers).
+// Each layer includes only itself and lower layers (docs/ARCHITECTURE.md).
 Findings check_layers(const Tree& tree);
 
 // Threads, locks, clocks, sleeps and random devices appear only in adapters.
 Findings check_adapters(const Tree& tree);
 
-// A header has `#pragma once`; a source includes its own header first, which proves that the header
-// compiles alone (headers without a source are compiled by tests/tidy/CMakeLists.txt).
+// A header has `#pragma once`, followed by a comment on its purpose. A source file includes its own
+// header first, which shows that the header is self-contained.
 Findings check_headers(const Tree& tree);
 
-// Every .cc stands in a CMakeLists.txt of its folder or above.
+// Every .cc file is listed in a CMakeLists.txt in its directory or a parent directory.
 Findings check_targets(const Tree& tree);
 
 // Every Errc has an exit code in cli/output/exit_code.cc.
 Findings check_exit_codes(const Tree& tree);
 
-// Relative links in documents, and documents named in sources, exist; so do the headings that a
-// link points at.
+// The targets of relative links exist, including headings, as do documents named in source files.
 Findings check_links(const Tree& tree);
 
-// Every rule that is cited ("rule A3", "rules D1 - D3") is in docs/invariants.md.
-Findings check_cited_rules(const Tree& tree);
+// Every cited invariant ("invariant A3", "invariants D1 - D3") is defined in docs/invariants.md.
+Findings check_cited_invariants(const Tree& tree);
 
 // Every `./dev COMMAND` that a document names exists.
 Findings check_commands(const Tree& tree);
 
-// No note to do something later.
+// No file contains a to-do marker.
 Findings check_open_notes(const Tree& tree);
 
-// Only the agreed folders and files stand at the top.
+// No path, identifier, comment, message or document uses a retired word.
+Findings check_terminology(const Tree& tree);
+
+// The top level contains only the permitted directories and files.
 Findings check_top_level(const Tree& tree);
 
 }  // namespace lignum::tidy

@@ -23,7 +23,7 @@ std::size_t columns(std::string_view line) {
 }
 
 // In formatted code a block at namespace level starts with a line that ends in '{' and ends with a
-// line that is '}'. Types end in "};" and are no functions.
+// line that is '}'. Types end in "};" and are not functions.
 bool opens_block(std::string_view line) {
   return line.ends_with('{') && !line.starts_with("namespace") && !line.starts_with("extern \"C\"");
 }

@@ -40,20 +40,23 @@ std::string_view family_of(std::string_view line) {
              : line.substr(variable + 1, end + 3 - variable - 1);
 }
 
-// True where the build file names the source, or its family and what tells it apart.
+// Returns true if the build file names the source: directly, by a glob over its directory, or as a
+// member of a family.
 bool names_source(std::string_view build_file, std::string_view name) {
   const auto lines = lines_of(build_file);
-  const auto stands = [&](std::string_view word) {
+  const auto mentions = [&](std::string_view word) {
     return std::ranges::any_of(lines, [&](auto line) { return has_word(line, word); });
   };
-  return stands(name) || std::ranges::any_of(lines, [&](std::string_view line) {
+  const std::string glob = std::filesystem::path(name).replace_filename("*.cc").string();
+  return mentions(name) || (name.contains('/') && mentions(glob)) ||
+         std::ranges::any_of(lines, [&](std::string_view line) {
            const std::string_view family = family_of(line);
            return !family.empty() && name.ends_with(family) &&
-                  stands(name.substr(0, name.size() - family.size()));
+                  mentions(name.substr(0, name.size() - family.size()));
          });
 }
 
-// Words split, so that this file has none.
+// The literals are split so that this file passes the check.
 constexpr std::string_view kOpenNotes[] = {
     "TO"
     "DO",
@@ -70,8 +73,10 @@ Findings check_headers(const Tree& tree) {
   Findings findings;
   for (const auto& [path, text] : tree.files()) {
     if (is_header(path)) {
-      if (!std::ranges::any_of(lines_of(text), [](auto line) { return line == "#pragma once"; })) {
+      if (!text.starts_with("#pragma once\n")) {
         findings.push_back({path, 0, "header without #pragma once"});
+      } else if (!text.starts_with("#pragma once\n\n// ")) {
+        findings.push_back({path, 3, "header must open with a comment on its purpose"});
       }
     } else if (is_source(path)) {
       const std::string own = path.substr(0, path.size() - 2) + "h";
@@ -101,7 +106,7 @@ Findings check_targets(const Tree& tree) {
       }
     }
     if (!named) {
-      findings.push_back({path, 0, "stands in no CMakeLists.txt"});
+      findings.push_back({path, 0, "is not listed in any CMakeLists.txt"});
     }
   }
   return findings;

@@ -1,4 +1,4 @@
-// The repository obeys its own rules; and each rule notices when it is broken.
+// Checks the repository against each rule, and checks that each rule reports a violation.
 
 #include <gtest/gtest.h>
 
@@ -29,13 +29,14 @@ std::string describe(const Findings& findings) {
 
 using Rule = Findings (*)(const Tree&);
 
-void expect_kept(Rule rule) {
+void expect_clean(Rule rule) {
   const Findings findings = rule(repository());
   EXPECT_TRUE(findings.empty()) << describe(findings);
 }
 
-// A copy of the repository with `text` at `path` breaks the rule there, with `message`.
-void expect_broken(Rule rule, const std::string& path, std::string text, std::string_view message) {
+// Expects `message` for `path` in a copy of the repository in which that file contains `text`.
+void expect_finding(Rule rule, const std::string& path, std::string text,
+                    std::string_view message) {
   Tree tree = repository();
   tree.write(path, std::move(text));
   const Findings findings = rule(tree);
@@ -56,56 +57,56 @@ std::string repeated(std::string_view line, int times) {
   return text;
 }
 
-TEST(Tidy, SizesAreKept) { expect_kept(check_sizes); }
+TEST(Tidy, SizesAreWithinLimits) { expect_clean(check_sizes); }
 
-TEST(Tidy, SizesAreNoticed) {
-  expect_broken(check_sizes, "raft/long.cc", repeated("int x;\n", 1001), "file of 1001 lines");
-  expect_broken(check_sizes, "raft/wide.cc", std::string(101, 'x'), "more than 100 columns");
-  expect_broken(check_sizes, "raft/deep.cc", "void f() {\n" + repeated("  g();\n", 71) + "}\n",
-                "function of 71 lines");
+TEST(Tidy, ReportsOversizedFilesLinesAndFunctions) {
+  expect_finding(check_sizes, "raft/long.cc", repeated("int x;\n", 1001), "file of 1001 lines");
+  expect_finding(check_sizes, "raft/wide.cc", std::string(101, 'x'), "more than 100 columns");
+  expect_finding(check_sizes, "raft/deep.cc", "void f() {\n" + repeated("  g();\n", 71) + "}\n",
+                 "function of 71 lines");
 }
 
-TEST(Tidy, LayersIncludeOnlyLowerLayers) { expect_kept(check_layers); }
+TEST(Tidy, LayersIncludeOnlyLowerLayers) { expect_clean(check_layers); }
 
 TEST(Tidy, ReportsIncludeOfHigherLayer) {
-  expect_broken(check_layers, "raft/core.cc", "#include \"storage/log/log.h\"\n",
-                "raft core must not");
-  expect_broken(check_layers, "raft/core.cc", "#include <boost/asio/post.hpp>\n", "must not");
-  expect_broken(check_layers, "raft/base/types.h", "#include \"raft/core.h\"\n", "base must not");
-  expect_broken(check_layers, "storage/log/log.h", "#include \"raft/core.h\"\n",
-                "storage must not");
-  expect_broken(check_layers, "storage/format/record_batch.cc", "#include \"storage/log/log.h\"\n",
-                "formats must not");
-  expect_broken(check_layers, "net/client/client.h", "#include \"server/app/app.h\"\n",
-                "net must not");
-  expect_broken(check_layers, "net/client/client.h", "#include \"storage/log/log.h\"\n",
-                "net must not");
-  expect_broken(check_layers, "server/replica/replica.cc", "#include <boost/asio/post.hpp>\n",
-                "server core must not");
-  expect_broken(check_layers, "server/replica/replica.cc", "#include \"storage/io/posix_file.h\"\n",
-                "use its interface");
-  expect_broken(check_layers, "storage/query/query.h", "#include \"net/client/client.h\"\n",
-                "query must not");
-  expect_broken(check_layers, "storage/log/log.h", "#include <boost/json/value.hpp>\n",
-                "storage must not");
-  expect_broken(check_layers, "cli/main.cc", "#include \"server/app/app.h\"\n", "cli must not");
+  expect_finding(check_layers, "raft/core.cc", "#include \"storage/log/log.h\"\n",
+                 "raft core must not");
+  expect_finding(check_layers, "raft/core.cc", "#include <boost/asio/post.hpp>\n", "must not");
+  expect_finding(check_layers, "raft/base/types.h", "#include \"raft/core.h\"\n", "base must not");
+  expect_finding(check_layers, "storage/log/log.h", "#include \"raft/core.h\"\n",
+                 "storage must not");
+  expect_finding(check_layers, "storage/format/record_batch.cc", "#include \"storage/log/log.h\"\n",
+                 "formats must not");
+  expect_finding(check_layers, "net/client/client.h", "#include \"server/app/app.h\"\n",
+                 "net must not");
+  expect_finding(check_layers, "net/client/client.h", "#include \"storage/log/log.h\"\n",
+                 "net must not");
+  expect_finding(check_layers, "server/replica/replica.cc", "#include <boost/asio/post.hpp>\n",
+                 "server core must not");
+  expect_finding(check_layers, "server/replica/replica.cc",
+                 "#include \"storage/io/posix_file.h\"\n", "use its interface");
+  expect_finding(check_layers, "storage/query/query.h", "#include \"net/client/client.h\"\n",
+                 "query must not");
+  expect_finding(check_layers, "storage/log/log.h", "#include <boost/json/value.hpp>\n",
+                 "storage must not");
+  expect_finding(check_layers, "cli/main.cc", "#include \"server/app/app.h\"\n", "cli must not");
 }
 
-TEST(Tidy, OnlyAdaptersAreNondeterministic) { expect_kept(check_adapters); }
+TEST(Tidy, OnlyAdaptersAreNondeterministic) { expect_clean(check_adapters); }
 
 TEST(Tidy, ReportsNondeterminismOutsideAdapters) {
-  expect_broken(check_adapters, "raft/core.cc", "std::thread t;\n", "a thread");
-  expect_broken(check_adapters, "raft/core.cc", "std::mutex m;\n", "a lock");
-  expect_broken(check_adapters, "server/app/app.cc", "std::mutex m;\n", "a lock");
-  expect_broken(check_adapters, "server/replica/replica.cc",
-                "auto t = std::chrono::steady_clock::now();", "a clock");
-  expect_broken(check_adapters, "net/client/producer/producer.cc",
-                "#include <boost/asio/post.hpp>\n", "Asio");
-  expect_broken(check_adapters, "storage/log/segment.cc", "std::random_device r;\n",
-                "a random device");
-  expect_broken(check_adapters, "tests/raft/some_test.cc", "std::this_thread::sleep_for(1s);\n",
-                "a sleep");
-  expect_broken(check_adapters, "storage/log/segment.cc", "::fdatasync(file);\n", "a system call");
+  expect_finding(check_adapters, "raft/core.cc", "std::thread t;\n", "a thread");
+  expect_finding(check_adapters, "raft/core.cc", "std::mutex m;\n", "a lock");
+  expect_finding(check_adapters, "server/app/app.cc", "std::mutex m;\n", "a lock");
+  expect_finding(check_adapters, "server/replica/replica.cc",
+                 "auto t = std::chrono::steady_clock::now();", "a clock");
+  expect_finding(check_adapters, "net/client/producer/producer.cc",
+                 "#include <boost/asio/post.hpp>\n", "Asio");
+  expect_finding(check_adapters, "storage/log/segment.cc", "std::random_device r;\n",
+                 "a random device");
+  expect_finding(check_adapters, "tests/raft/some_test.cc", "std::this_thread::sleep_for(1s);\n",
+                 "a sleep");
+  expect_finding(check_adapters, "storage/log/segment.cc", "::fdatasync(file);\n", "a system call");
 }
 
 TEST(Tidy, IgnoresRestrictedWordsInCommentsAndStrings) {
@@ -116,65 +117,76 @@ TEST(Tidy, IgnoresRestrictedWordsInCommentsAndStrings) {
   }));
 }
 
-TEST(Tidy, HeadersComeFirst) { expect_kept(check_headers); }
+TEST(Tidy, HeadersFollowConventions) { expect_clean(check_headers); }
 
-TEST(Tidy, HeadersThatDoNotComeFirstAreNoticed) {
-  expect_broken(check_headers, "raft/bare.h", "int x;\n", "without #pragma once");
-  expect_broken(check_headers, "raft/base/error.cc",
-                "#include <string>\n#include \"raft/base/error.h\"\n", "own header first");
+TEST(Tidy, ReportsHeaderViolations) {
+  expect_finding(check_headers, "raft/bare.h", "int x;\n", "without #pragma once");
+  expect_finding(check_headers, "raft/bare.h", "#pragma once\n\nint x;\n", "on its purpose");
+  expect_finding(check_headers, "raft/base/error.cc",
+                 "#include <string>\n#include \"raft/base/error.h\"\n", "own header first");
 }
 
-TEST(Tidy, EverySourceHasATarget) { expect_kept(check_targets); }
+TEST(Tidy, EverySourceHasATarget) { expect_clean(check_targets); }
 
-TEST(Tidy, ASourceWithoutTargetIsNoticed) {
-  expect_broken(check_targets, "raft/forgotten_source.cc", "int x;\n", "in no CMakeLists.txt");
+TEST(Tidy, ReportsSourceWithoutTarget) {
+  expect_finding(check_targets, "raft/forgotten_source.cc", "int x;\n", "not listed");
 }
 
-TEST(Tidy, EveryErrorHasAnExitCode) { expect_kept(check_exit_codes); }
+TEST(Tidy, EveryErrorHasAnExitCode) { expect_clean(check_exit_codes); }
 
-TEST(Tidy, AnErrorWithoutExitCodeIsNoticed) {
+TEST(Tidy, ReportsErrorWithoutExitCode) {
   std::string header(repository().text("raft/base/error.h"));
   header.insert(header.find("  kInternal"), "  kForgotten = 99,\n");
-  expect_broken(check_exit_codes, "raft/base/error.h", header, "kForgotten");
+  expect_finding(check_exit_codes, "raft/base/error.h", header, "kForgotten");
 }
 
-TEST(Tidy, LinksLeadSomewhere) { expect_kept(check_links); }
+TEST(Tidy, LinkTargetsExist) { expect_clean(check_links); }
 
-TEST(Tidy, LinksThatLeadNowhereAreNoticed) {
-  expect_broken(check_links, "docs/lost.md", "[there](nowhere.md)\n", "no such file");
-  expect_broken(check_links, "docs/lost.md", "# Here\n[there](#nowhere)\n", "no such heading");
-  expect_broken(check_links, "raft/lost.h", "// see docs/nowhere.md\n", "docs/nowhere.md");
+TEST(Tidy, ReportsBrokenLinks) {
+  expect_finding(check_links, "docs/lost.md", "[there](nowhere.md)\n", "no such file");
+  expect_finding(check_links, "docs/lost.md", "# Here\n[there](#nowhere)\n", "no such heading");
+  expect_finding(check_links, "raft/lost.h", "// see docs/nowhere.md\n", "docs/nowhere.md");
 }
 
-TEST(Tidy, CitedRulesExist) { expect_kept(check_cited_rules); }
+TEST(Tidy, CitedInvariantsExist) { expect_clean(check_cited_invariants); }
 
-TEST(Tidy, CitedRulesThatDoNotExistAreNoticed) {
-  expect_broken(check_cited_rules, "raft/core.cc", "// Halts (rule A99).\n", "no rule A99");
-  expect_broken(check_cited_rules, "docs/lost.md", "Rules B1, Z and D1 - D9 say so.\n",
-                "no rule Z");
-  expect_broken(check_cited_rules, "docs/lost.md", "Rules B1, A and D1 - D9 say so.\n",
-                "no rule D9");
+TEST(Tidy, ReportsUnknownInvariants) {
+  expect_finding(check_cited_invariants, "raft/core.cc", "// Halts (invariant A99).\n",
+                 "no invariant A99");
+  expect_finding(check_cited_invariants, "docs/lost.md", "Invariants B1, Z and D1 - D9 say so.\n",
+                 "no invariant Z");
+  expect_finding(check_cited_invariants, "docs/lost.md", "Invariants B1, A and D1 - D9 say so.\n",
+                 "no invariant D9");
 }
 
-TEST(Tidy, CommandsInDocumentsExist) { expect_kept(check_commands); }
+TEST(Tidy, CommandsInDocumentsExist) { expect_clean(check_commands); }
 
-TEST(Tidy, CommandsThatDoNotExistAreNoticed) {
-  expect_broken(check_commands, "README.md", "run `./dev fly`\n", "no command 'fly'");
+TEST(Tidy, ReportsUnknownDevCommands) {
+  expect_finding(check_commands, "README.md", "run `./dev fly`\n", "no command 'fly'");
 }
 
-TEST(Tidy, NothingIsLeftOpen) { expect_kept(check_open_notes); }
+TEST(Tidy, ContainsNoToDoMarkers) { expect_clean(check_open_notes); }
 
-TEST(Tidy, NotesLeftOpenAreNoticed) {
-  expect_broken(check_open_notes, "raft/core.cc",
-                "// TO"
-                "DO: all of it\n",
-                "left open");
+TEST(Tidy, ReportsToDoMarkers) {
+  expect_finding(check_open_notes, "raft/core.cc",
+                 "// TO"
+                 "DO: all of it\n",
+                 "left open");
 }
 
-TEST(Tidy, TheTopHoldsOnlyWhatIsAgreed) { expect_kept(check_top_level); }
+TEST(Tidy, UsesNoRetiredWords) { expect_clean(check_terminology); }
 
-TEST(Tidy, AStrangerAtTheTopIsNoticed) {
-  expect_broken(check_top_level, "utils/strings.h", "#pragma once\n", "does not belong");
+TEST(Tidy, ReportsRetiredWords) {
+  expect_finding(check_terminology, "raft/core.cc", "GroupSeat x;\n", "'seat' is retired");
+  expect_finding(check_terminology, "raft/core.cc", "int lanes_max;\n", "use reactor");
+  expect_finding(check_terminology, "docs/new.md", "Open the folder.\n", "use directory");
+  expect_finding(check_terminology, "raft/sieve.cc", "", "'sieve' is retired");
+}
+
+TEST(Tidy, TopLevelHasOnlyPermittedEntries) { expect_clean(check_top_level); }
+
+TEST(Tidy, ReportsUnexpectedTopLevelEntry) {
+  expect_finding(check_top_level, "utils/strings.h", "#pragma once\n", "does not belong");
 }
 
 }  // namespace

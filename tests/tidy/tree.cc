@@ -28,7 +28,7 @@ bool is_text(const std::filesystem::path& path) {
          std::ranges::any_of(kTextSuffixes, [&](auto suffix) { return name.ends_with(suffix); });
 }
 
-// Neither written by people nor part of a commit.
+// Generated and local files that are never committed.
 bool is_skipped(const std::filesystem::path& path) {
   const std::string name = path.filename().string();
   return name == ".git" || name == "build" || name == ".cache" || name == "lignum-data" ||

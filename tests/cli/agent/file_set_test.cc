@@ -1,4 +1,5 @@
-// logctl follow: nothing is lost or repeated by a rotation, a truncation or a restart.
+// Tests that `logctl follow` neither loses nor repeats lines across rotations, truncations and
+// restarts.
 
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -44,7 +45,7 @@ using testing::IsEmpty;
 using testing::UnorderedElementsAre;
 using testing::UnorderedElementsAreArray;
 
-TEST(LineCutter, KnowsWhereLinesEnd) {
+TEST(LineCutter, TracksLineEndPositions) {
   LineCutter cutter(100, {});
   cutter.add("one\ntw");
   const auto one = cutter.next();
@@ -60,8 +61,8 @@ TEST(LineCutter, KnowsWhereLinesEnd) {
   EXPECT_FALSE(cutter.holds());
 }
 
-// A program that does not append goes on writing where it was before the truncation.
-TEST(LineCutter, LeavesHolesOut) {
+// A writer without O_APPEND continues at its old offset after a truncation, which leaves a hole.
+TEST(LineCutter, SkipsHoles) {
   LineCutter cutter(0, {});
   const std::string hole(100, '\0');
   const std::string text = fmt::format("{0}one\ntwo{0}\nthree\n", hole);
@@ -76,7 +77,7 @@ TEST(LineCutter, LeavesHolesOut) {
   EXPECT_EQ(end, 214U);
 }
 
-TEST(LineCutter, ReadsTextFilesOfWindows) {
+TEST(LineCutter, StripsBomAndCrlfUnlessRaw) {
   LineCutter cutter(0, {});
   cutter.add("\xEF\xBB\xBFone\r\nt\rwo\r");
   EXPECT_EQ(cutter.next()->text, "one");
@@ -92,7 +93,7 @@ TEST(LineCutter, ReadsTextFilesOfWindows) {
   EXPECT_EQ(raw.next()->text, "one\r");
 }
 
-TEST(LineCutter, ReturnsLongLinesInPieces) {
+TEST(LineCutter, ReturnsLongLinesInChunks) {
   LineCutter cutter(5, {});
   cutter.add(std::string(LineCutter::kLineBytesMax + 10, 'x'));
   const auto chunk = cutter.next();
@@ -106,7 +107,7 @@ TEST(LineCutter, ReturnsLongLinesInPieces) {
   EXPECT_EQ(last->next, LineCutter::kLineBytesMax + 16);
 }
 
-TEST(FollowState, IsWrittenAndRead) {
+TEST(FollowState, RoundTripsAndRejectsMalformedText) {
   const FollowState state{.files = {{.name = "ab",
                                      .path = "/var/log/a \"b\".log",
                                      .id = {.device = 1, .inode = ~std::uint64_t{0}, .born_ns = 4},
@@ -130,8 +131,8 @@ TEST(FollowState, IsWrittenAndRead) {
   }
 }
 
-// The state of an agent that knew only the first KiB of a file.
-TEST(FollowState, OfAnOlderVersionIsRead) {
+// Older agents fingerprinted only the first KiB of a file.
+TEST(FollowState, ParsesOlderFormat) {
   const auto parsed = parse_state(
       R"({"version":1,"looked_ns":7,"unsure":[],"files":[{"path":"/a.log","position":17,)"
       R"("name":"ab","device":1,"inode":2,"head_bytes":20,"head_hash":4294967299,)"
@@ -141,7 +142,7 @@ TEST(FollowState, OfAnOlderVersionIsRead) {
   EXPECT_EQ(parsed->files.front().trace, trace);
 }
 
-TEST(Rotation, GivesNames) {
+TEST(Rotation, RecognizesRotatedFileNames) {
   for (const char* name : {"app.log.1", "app.log-20261123", "app.log.2026-11-23", "app.log.old",
                            "app.1.log", "app-2026-11-23T10-00-00.000.log"}) {
     EXPECT_TRUE(is_rotated_name("/l/app.log", fs::path("/l") / name)) << name;
@@ -165,15 +166,15 @@ class FollowTest : public testing::Test {
     fs::remove_all(directory_, ignored);
   }
 
-  // Begins a run, after `state` of the run before.
+  // Starts a run from the state that the previous run saved.
   void start(FileSet::Options options = {}) {
     if (options.patterns.empty()) options.patterns = {log_};
-    // Every file that exists is older than this, whatever clock its file system uses.
+    // This time is later than every existing file, whichever clock the file system uses.
     const std::int64_t later = now() + 1'000'000'000;
     files_.emplace(std::move(options), state_, later,
-                   [this](const std::string& text) { told_.push_back(text); });
+                   [this](const std::string& text) { warnings_.push_back(text); });
   }
-  // Ends the run. Everything read is in the log.
+  // Ends the run, treating everything that was read as appended.
   void stop() {
     state_ = {.files = files_->tracked_files(positions()), .unsure = {}, .looked_ns = now()};
     positions_.clear();
@@ -193,7 +194,7 @@ class FollowTest : public testing::Test {
   static void write(const std::string& path, std::string_view text) {
     std::ofstream(path, std::ios::binary | std::ios::app) << text;
   }
-  // As logrotate does.
+  // Renumbers the rotated files, as logrotate does.
   void shift() const {
     for (int i = 5; i > 0; --i) {
       const std::string from = log_ + "." + std::to_string(i);
@@ -219,7 +220,7 @@ class FollowTest : public testing::Test {
     fs::remove(path);
   }
 
-  // The values of all records up to the ends of the files.
+  // Reads all files to their ends and returns the record values.
   std::vector<std::string> read() {
     std::string buffer(16, '\0');
     std::deque<FollowedRecord> records;
@@ -255,17 +256,17 @@ class FollowTest : public testing::Test {
   FollowState state_;
   std::optional<FileSet> files_;
   std::map<std::uint32_t, std::uint64_t> positions_;
-  // What the log has.
+  // The latest position of each file that reached the log.
   std::unordered_map<std::string, FilePosition> sent_;
-  std::vector<std::string> told_;
+  std::vector<std::string> warnings_;
   // Added to the wall clock.
   std::chrono::nanoseconds passed_{0};
   FollowedFile::Clock::time_point clock_ = FollowedFile::Clock::now();
 };
 
-TEST_F(FollowTest, ReadsWhatIsNewAndWaitsForNewlines) {
+TEST_F(FollowTest, ReadsNewLinesAndWaitsForNewline) {
   EXPECT_THAT(read(), IsEmpty());
-  EXPECT_THAT(told_, ElementsAre(HasSubstr("no file '" + log_ + "' yet")));
+  EXPECT_THAT(warnings_, ElementsAre(HasSubstr("no file '" + log_ + "' yet")));
   write("one\ntwo\nthr");
   EXPECT_THAT(read(), ElementsAre("one", "two"));
   write("ee\n");
@@ -276,7 +277,7 @@ TEST_F(FollowTest, ReadsWhatIsNewAndWaitsForNewlines) {
   EXPECT_THAT(read(), ElementsAre("four"));
 }
 
-TEST_F(FollowTest, ARenamedFileIsReadToItsEnd) {
+TEST_F(FollowTest, ReadsRenamedFileToEnd) {
   write("one\n");
   EXPECT_THAT(read(), ElementsAre("one"));
   write("two\n");
@@ -287,7 +288,7 @@ TEST_F(FollowTest, ARenamedFileIsReadToItsEnd) {
   EXPECT_THAT(read(), ElementsAre("late"));
 }
 
-TEST_F(FollowTest, ADeletedFileIsReadToItsEnd) {
+TEST_F(FollowTest, ReadsDeletedFileToEnd) {
   write("one\n");
   EXPECT_THAT(read(), ElementsAre("one"));
   write("two\n");
@@ -296,7 +297,7 @@ TEST_F(FollowTest, ADeletedFileIsReadToItsEnd) {
   EXPECT_THAT(read(), ElementsAre("two", "three"));
 }
 
-TEST_F(FollowTest, RotationsWhileItIsStoppedLoseNothing) {
+TEST_F(FollowTest, RotationsWhileStoppedLoseNothing) {
   write("one\n");
   EXPECT_THAT(read(), ElementsAre("one"));
   stop();
@@ -312,7 +313,7 @@ TEST_F(FollowTest, RotationsWhileItIsStoppedLoseNothing) {
   EXPECT_THAT(read(), IsEmpty());
 }
 
-TEST_F(FollowTest, TheRestOfATruncatedFileIsInItsCopy) {
+TEST_F(FollowTest, ReadsRestOfTruncatedFileFromCopy) {
   write("one\n");
   EXPECT_THAT(read(), ElementsAre("one"));
   write("two\n");
@@ -329,7 +330,7 @@ TEST_F(FollowTest, TheRestOfATruncatedFileIsInItsCopy) {
   EXPECT_THAT(read(), UnorderedElementsAre("four", "five", "six"));
 }
 
-TEST_F(FollowTest, ATruncatedFileMayBeRenamedBeforeTheNextLook) {
+TEST_F(FollowTest, TruncationAndRenameBetweenScansLoseNothing) {
   for (const bool stops : {false, true}) {
     write("one\n");
     EXPECT_THAT(read(), ElementsAre("one"));
@@ -344,7 +345,7 @@ TEST_F(FollowTest, ATruncatedFileMayBeRenamedBeforeTheNextLook) {
   }
 }
 
-TEST_F(FollowTest, TwoTruncationsBetweenTwoLooksLoseNothing) {
+TEST_F(FollowTest, TwoTruncationsBetweenScansLoseNothing) {
   write("one\n");
   EXPECT_THAT(read(), ElementsAre("one"));
   write("two\n");
@@ -355,7 +356,7 @@ TEST_F(FollowTest, TwoTruncationsBetweenTwoLooksLoseNothing) {
   EXPECT_THAT(read(), UnorderedElementsAre("two", "three, after the truncation", "four"));
 }
 
-TEST_F(FollowTest, AnEmptyFileMayBeWrittenAndTruncatedBeforeTheNextLook) {
+TEST_F(FollowTest, EmptyFileWrittenAndTruncatedBetweenScansLosesNothing) {
   for (const bool stops : {false, true}) {
     write("");
     EXPECT_THAT(read(), IsEmpty());
@@ -369,7 +370,7 @@ TEST_F(FollowTest, AnEmptyFileMayBeWrittenAndTruncatedBeforeTheNextLook) {
   }
 }
 
-TEST_F(FollowTest, AFileMayBeEmptyAtEveryLook) {
+TEST_F(FollowTest, FileEmptyAtEveryScanLosesNothing) {
   write("");
   EXPECT_THAT(read(), IsEmpty());
   for (int i = 0; i < 6; ++i) {
@@ -377,7 +378,7 @@ TEST_F(FollowTest, AFileMayBeEmptyAtEveryLook) {
     tick();
     if (stops) stop();
     write(fmt::format("line {}\n", i));
-    // Otherwise the copy takes the place of the last one.
+    // Without the shift, the copy overwrites the previous one.
     if (i % 3 == 0) shift();
     fs::copy_file(log_, log_ + ".1", fs::copy_options::overwrite_existing);
     fs::resize_file(log_, 0);
@@ -387,7 +388,7 @@ TEST_F(FollowTest, AFileMayBeEmptyAtEveryLook) {
   }
 }
 
-TEST_F(FollowTest, ATruncationWithoutACopyStartsAgain) {
+TEST_F(FollowTest, TruncationWithoutCopyRestartsAtBeginning) {
   write("one\ntwo\n");
   EXPECT_THAT(read(), ElementsAre("one", "two"));
   fs::resize_file(log_, 0);
@@ -396,7 +397,7 @@ TEST_F(FollowTest, ATruncationWithoutACopyStartsAgain) {
   EXPECT_THAT(read(), ElementsAre("three"));
 }
 
-TEST_F(FollowTest, APatternFindsNoCopiesAndNoCompressedFiles) {
+TEST_F(FollowTest, PatternSkipsCopiesAndCompressedFiles) {
   log_ += "*";
   start();
   log_.pop_back();
@@ -415,8 +416,8 @@ TEST_F(FollowTest, APatternFindsNoCopiesAndNoCompressedFiles) {
   EXPECT_THAT(read(), IsEmpty());
 }
 
-// A copy that is about to be truncated looks the same.
-TEST_F(FollowTest, AnotherServiceMayWriteTheSameLines) {
+// At first, such a file cannot be distinguished from the copy that precedes a truncation.
+TEST_F(FollowTest, ReadsNewFileWithIdenticalLinesAfterDelay) {
   for (const char* name : {"/app.1.log", "/app-8001.log"}) {
     fs::remove(log_);
     passed_ = {};
@@ -433,7 +434,7 @@ TEST_F(FollowTest, AnotherServiceMayWriteTheSameLines) {
   }
 }
 
-TEST_F(FollowTest, AServiceThatBeganWhileItWasStoppedMayWriteTheSameLines) {
+TEST_F(FollowTest, ReadsFileWithIdenticalLinesCreatedWhileStopped) {
   start({.patterns = {directory_ + "/*.log"}});
   write("begin\n");
   EXPECT_THAT(read(), ElementsAre("begin"));
@@ -442,11 +443,11 @@ TEST_F(FollowTest, AServiceThatBeganWhileItWasStoppedMayWriteTheSameLines) {
   write(directory_ + "/app-8001.log", "begin\nother\n");
   write("more\n");
   start({.patterns = {directory_ + "/*.log"}});
-  // Nothing tells that app.log was not truncated.
+  // The agent cannot rule out that app.log was truncated, so it reads the file again.
   EXPECT_THAT(read(), UnorderedElementsAre("begin", "other", "begin", "more"));
 }
 
-TEST_F(FollowTest, FromEndSkipsOnlyWhatWasThereBefore) {
+TEST_F(FollowTest, FromEndSkipsOnlyPreexistingContent) {
   write("old\n");
   start({.from_end = true});
   EXPECT_THAT(read(), IsEmpty());
@@ -457,14 +458,14 @@ TEST_F(FollowTest, FromEndSkipsOnlyWhatWasThereBefore) {
   EXPECT_THAT(read(), ElementsAre("newer"));
 }
 
-// What a service prints at each start: longer than all that is compared of a file.
+// Returns a startup banner that is longer than the fingerprinted parts of a file.
 std::string banner() {
   std::string text;
   for (int i = 0; i < 50; ++i) text += fmt::format("option {} has its default value\n", i);
   return text;
 }
 
-// The records of banner(), and then these.
+// Returns the records of banner(), followed by `more`.
 std::vector<std::string> after_banner(std::vector<std::string> more) {
   std::vector<std::string> values;
   for (int i = 0; i < 50; ++i) values.push_back(fmt::format("option {} has its default value", i));
@@ -472,7 +473,7 @@ std::vector<std::string> after_banner(std::vector<std::string> more) {
   return values;
 }
 
-TEST_F(FollowTest, ATruncatedFileMayBeginLikeBeforeAndBeLonger) {
+TEST_F(FollowTest, DetectsTruncationWhenLongerContentHasSamePrefix) {
   for (const bool stops : {false, true}) {
     write(banner() + "one\n");
     EXPECT_EQ(read(), after_banner({"one"}));
@@ -486,7 +487,7 @@ TEST_F(FollowTest, ATruncatedFileMayBeginLikeBeforeAndBeLonger) {
   }
 }
 
-TEST_F(FollowTest, NewContentMayDifferOnlyInTheMiddle) {
+TEST_F(FollowTest, DetectsNewContentThatDiffersOnlyInMiddle) {
   write(banner() + "one\n" + banner());
   EXPECT_EQ(read().size(), 101U);
   for (const bool stops : {false, true}) {
@@ -499,8 +500,8 @@ TEST_F(FollowTest, NewContentMayDifferOnlyInTheMiddle) {
   }
 }
 
-// The positions were stored before the first record. The log knows the later ones.
-TEST_F(FollowTest, ATruncationAfterACrashIsSeenByWhatTheLogHas) {
+// The state was saved before the first record, so later positions exist only in the log.
+TEST_F(FollowTest, DetectsTruncationAfterCrashFromLoggedPositions) {
   write("");
   EXPECT_THAT(read(), IsEmpty());
   stop();
@@ -520,8 +521,8 @@ TEST_F(FollowTest, ATruncationAfterACrashIsSeenByWhatTheLogHas) {
   }
 }
 
-// Its copy is the only sign that the file was truncated.
-TEST_F(FollowTest, ATruncationWithinTheFirstLinesIsSeenByTheCopy) {
+// The copy is the only evidence that the file was truncated.
+TEST_F(FollowTest, DetectsTruncationWithinBannerFromCopy) {
   write(banner());
   EXPECT_EQ(read(), after_banner({}));
   stop();
@@ -538,7 +539,7 @@ TEST_F(FollowTest, ATruncationWithinTheFirstLinesIsSeenByTheCopy) {
   EXPECT_THAT(values, UnorderedElementsAreArray(expected));
 }
 
-TEST_F(FollowTest, AShorterFileWithTheSameFirstLinesIsNoCopy) {
+TEST_F(FollowTest, ShorterFileWithSamePrefixIsNotTreatedAsCopy) {
   write(banner() + "one, which is longer than the next line\n");
   EXPECT_EQ(read().size(), 51U);
   stop();
@@ -553,7 +554,7 @@ TEST_F(FollowTest, AShorterFileWithTheSameFirstLinesIsNoCopy) {
   EXPECT_EQ(read(), expected);
 }
 
-TEST_F(FollowTest, ARenamedFileAndTheNextOneMayBeginAlike) {
+TEST_F(FollowTest, DistinguishesRenamedFileFromSuccessorWithSamePrefix) {
   for (const bool stops : {false, true}) {
     write(banner());
     EXPECT_EQ(read(), after_banner({}));
@@ -569,7 +570,7 @@ TEST_F(FollowTest, ARenamedFileAndTheNextOneMayBeginAlike) {
   }
 }
 
-TEST_F(FollowTest, ANewFileMayBeginWithAllLinesOfADeletedOne) {
+TEST_F(FollowTest, ReadsNewFileThatRepeatsLinesOfDeletedFile) {
   write("same\n");
   EXPECT_THAT(read(), ElementsAre("same"));
   fs::remove(log_);
@@ -578,8 +579,8 @@ TEST_F(FollowTest, ANewFileMayBeginWithAllLinesOfADeletedOne) {
   EXPECT_THAT(read(), ElementsAre("same", "more"));
 }
 
-// rsync and many editors replace a file so.
-TEST_F(FollowTest, ALongerCopyInThePlaceOfAFileIsContinued) {
+// rsync and many editors replace a file in this way.
+TEST_F(FollowTest, ResumesInLongerCopyThatReplacesFile) {
   write("one\n");
   EXPECT_THAT(read(), ElementsAre("one"));
   std::string expected = "a";
@@ -605,7 +606,7 @@ TEST_F(FollowTest, FilesWithEqualContentAreAllRead) {
   EXPECT_THAT(read(), IsEmpty());
 }
 
-TEST_F(FollowTest, PatternsFindFoldersAndLeaveFilesOut) {
+TEST_F(FollowTest, PatternsRecurseIntoDirectoriesAndHonorExclusions) {
   for (const char* name : {"/a.log", "/x/b.log", "/x/y/c.log", "/x/.hidden/d.log", "/x/[z]/e.log",
                            "/x/skip.log", "/old/f.log", "/x/g.txt"}) {
     fs::create_directories(fs::path(directory_ + name).parent_path());
@@ -619,28 +620,29 @@ TEST_F(FollowTest, PatternsFindFoldersAndLeaveFilesOut) {
                                            "/x/g.txt"));
 }
 
-TEST_F(FollowTest, WhatIsNotReadIsNamed) {
+TEST_F(FollowTest, ReportsSkippedFiles) {
   write(directory_ + "/old.log.gz", "x");
   write(directory_ + "/windows.log", std::string_view("\xFF\xFEx\0\n\0", 6));
   start({.patterns = {directory_ + "/*.gz", directory_ + "/windows.log", directory_}});
   EXPECT_THAT(read(), IsEmpty());
-  EXPECT_THAT(told_, UnorderedElementsAre(HasSubstr("is compressed"), HasSubstr("is UTF-16"),
-                                          HasSubstr("is a folder")));
+  EXPECT_THAT(warnings_, UnorderedElementsAre(HasSubstr("is compressed"), HasSubstr("is UTF-16"),
+                                              HasSubstr("is a directory")));
 }
 
-TEST_F(FollowTest, BinaryFilesAreNamedAndNotRead) {
+TEST_F(FollowTest, ReportsAndSkipsBinaryFiles) {
   write(directory_ + "/a.log", std::string_view("LPKSHHRH\0\0\0\0\n", 13));
   write(directory_ + "/b.log", "\x1F\x8B\x08\n");
   write(directory_ + "/c.log", "text\n");
   start({.patterns = {directory_ + "/*.log"}, .once = true});
   EXPECT_THAT(read(), ElementsAre("text"));
-  EXPECT_THAT(told_, UnorderedElementsAre(
-                         HasSubstr("read its folder with: --journal-directory '" + directory_),
-                         HasSubstr("b.log' is compressed")));
+  EXPECT_THAT(
+      warnings_,
+      UnorderedElementsAre(HasSubstr("read its directory with: --journal-directory '" + directory_),
+                           HasSubstr("b.log' is compressed")));
   EXPECT_TRUE(files_->has_unread());
 }
 
-TEST_F(FollowTest, AFileWithAnotherEncodingIsNamedOnce) {
+TEST_F(FollowTest, WarnsOnceAboutNonUtf8File) {
   write(
       "gut\nGr\xF6\xDF"
       "e\n");
@@ -653,18 +655,18 @@ TEST_F(FollowTest, AFileWithAnotherEncodingIsNamedOnce) {
   EXPECT_THAT(read(), ElementsAre("\xC4rger",
                                   "Gr\xC3\xB6\xC3\x9F"
                                   "e"));
-  EXPECT_THAT(told_, ElementsAre(HasSubstr("'" + log_ + "' has text that is not UTF-8")));
+  EXPECT_THAT(warnings_, ElementsAre(HasSubstr("'" + log_ + "' has text that is not UTF-8")));
   EXPECT_FALSE(files_->has_unread());
 }
 
-TEST_F(FollowTest, OnceDoesNotWaitForAMissingFile) {
+TEST_F(FollowTest, OnceDoesNotWaitForMissingFile) {
   start({.patterns = {log_}, .once = true});
   EXPECT_THAT(read(), IsEmpty());
-  EXPECT_THAT(told_, ElementsAre("there is no file '" + log_ + "'"));
+  EXPECT_THAT(warnings_, ElementsAre("there is no file '" + log_ + "'"));
   EXPECT_TRUE(files_->has_unread());
 }
 
-TEST_F(FollowTest, LinesThatAreGoneBeforeTheyAreReadAreReported) {
+TEST_F(FollowTest, ReportsBytesLostBeforeRead) {
   write("one\ntwo\n");
   static_cast<void>(files_->look(now()));
   std::deque<FollowedRecord> records;
@@ -672,7 +674,7 @@ TEST_F(FollowTest, LinesThatAreGoneBeforeTheyAreReadAreReported) {
   EXPECT_FALSE(files_->read({}, clock_, records, full).added);
   fs::resize_file(log_, 0);
   static_cast<void>(files_->read({}, clock_, records, full));
-  EXPECT_THAT(told_, Contains(HasSubstr("8 bytes of '" + log_ + "' were not read")));
+  EXPECT_THAT(warnings_, Contains(HasSubstr("8 bytes of '" + log_ + "' were not read")));
   write("three\n");
   EXPECT_THAT(read(), ElementsAre("three"));
   write("four\n");
@@ -681,16 +683,16 @@ TEST_F(FollowTest, LinesThatAreGoneBeforeTheyAreReadAreReported) {
   fs::remove(log_);
   start();
   files_->tell_lost();
-  EXPECT_THAT(told_, Contains(HasSubstr("6 bytes of '" + log_ + "' were not read")));
+  EXPECT_THAT(warnings_, Contains(HasSubstr("6 bytes of '" + log_ + "' were not read")));
 }
 
-TEST_F(FollowTest, AMarkOfUtf8IsNoText) {
+TEST_F(FollowTest, StripsUtf8Bom) {
   write("\xEF\xBB\xBFone\ntwo\n");
   EXPECT_THAT(read(), ElementsAre("one", "two"));
 }
 
-// Some programs reserve room for a file, and fill it later.
-TEST_F(FollowTest, ReservedRoomIsNotReadBeforeItIsFilled) {
+// Some programs preallocate a file and fill it later.
+TEST_F(FollowTest, DoesNotReadPreallocatedSpaceUntilWritten) {
   write("one\n");
   fs::resize_file(log_, 1 << 20);
   EXPECT_THAT(read(), ElementsAre("one"));
@@ -703,7 +705,7 @@ TEST_F(FollowTest, ReservedRoomIsNotReadBeforeItIsFilled) {
   }
 }
 
-TEST_F(FollowTest, MoreFilesThanDescriptorsAreReadInTurn) {
+TEST_F(FollowTest, ReadsMoreFilesThanDescriptorLimit) {
   constexpr int kFiles = 40;
   const FileSet::Options few{.patterns = {directory_ + "/*.log"}, .open_max = 7};
   const auto path = [&](int i) { return fmt::format("{}/{}.log", directory_, i); };
@@ -714,7 +716,7 @@ TEST_F(FollowTest, MoreFilesThanDescriptorsAreReadInTurn) {
     for (int i = 0; i < kFiles; ++i) {
       expected.push_back(fmt::format("file {} round {}", i, round));
       write(path(i), expected.back() + "\n");
-      // Renamed with lines that were not read, while it is closed.
+      // The file is renamed while it is closed and has unread lines.
       if (round % 2 == 1 && i % 3 == 0) fs::rename(path(i), path(i) + "." + std::to_string(round));
     }
     std::vector<std::string> values = read();
@@ -730,8 +732,8 @@ TEST_F(FollowTest, MoreFilesThanDescriptorsAreReadInTurn) {
   }
 }
 
-// It took a minute for 4000 files when each of them was compared with all others.
-TEST_F(FollowTest, ThousandsOfFilesAreFoundAtOnce) {
+// Regression test: comparing every file with all others took a minute for 4,000 files.
+TEST_F(FollowTest, DiscoversThousandsOfFilesQuickly) {
   constexpr int kFiles = 4000;
   std::size_t found = 0;
   const auto begin = FollowedFile::Clock::now();
@@ -745,7 +747,7 @@ TEST_F(FollowTest, ThousandsOfFilesAreFoundAtOnce) {
   EXPECT_LT(FollowedFile::Clock::now() - begin, std::chrono::seconds(20));
 }
 
-TEST_F(FollowTest, RotationsLeaveNoDescriptorsAndNoMarks) {
+TEST_F(FollowTest, RotationsDoNotLeakDescriptorsOrTrackedFiles) {
   const auto descriptors = [] {
     return std::distance(fs::directory_iterator("/proc/self/fd"), fs::directory_iterator());
   };
@@ -766,11 +768,11 @@ TEST_F(FollowTest, RotationsLeaveNoDescriptorsAndNoMarks) {
   clock_ += std::chrono::minutes(10);
   EXPECT_THAT(read(), IsEmpty());
   EXPECT_EQ(descriptors(), before);
-  // Those that still exist.
+  // Only files that still exist are tracked.
   EXPECT_LE(files_->tracked_files(positions()).size(), 8U);
 }
 
-TEST(PushBatchBuilder, AreFoundBehindAPlace) {
+TEST(SentRecords, FindsSentRecordsFromGivenOffset) {
   FakeClient client;
   client.make("app");
   const auto append = [&](const std::string& position) {
@@ -788,7 +790,7 @@ TEST(PushBatchBuilder, AreFoundBehindAPlace) {
   EXPECT_EQ(*sent, (std::unordered_map<std::string, FilePosition>{
                        {"aa", {.position = 9, .ends = {0, 0, 12}}}, {"bb", {.position = 7}}}));
   EXPECT_EQ(client.streams.at("app").records.size(), 5U);
-  // The stream had more shards before it was created again.
+  // The stream had more shards before it was re-created.
   const auto gone = find_sent_records(client, "app", {{.shard = 7, .offset = 1}});
   ASSERT_TRUE(gone);
   EXPECT_THAT(*gone, IsEmpty());

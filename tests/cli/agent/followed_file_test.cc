@@ -1,4 +1,5 @@
-// What logctl follow makes of the lines in a file: their times, and those of containers.
+// Tests how `logctl follow` converts the lines of a file to records: event times and container log
+// formats.
 
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -56,12 +57,12 @@ class FollowLines : public testing::Test {
   void write(std::string_view text) const {
     std::ofstream(path_, std::ios::binary | std::ios::app) << text;
   }
-  // Begins to read the file, at the position behind the last record.
+  // Starts reading the file at the position after the last record.
   void start() {
     file_.emplace(0, TrackedFile{.name = "a1", .path = path_, .position = position_},
                   *LogFile::open(path_), input_, rule_);
   }
-  // Reads to the end, `later` than before. The records that are complete then.
+  // Advances the clock by `later`, reads to the end of the file, and returns the complete records.
   std::vector<Record> read(FollowedFile::Clock::duration later = {}) {
     now_ += later;
     std::string buffer(4096, '\0');
@@ -75,7 +76,7 @@ class FollowLines : public testing::Test {
     }
     return records;
   }
-  // Each record as "LEVEL MESSAGE".
+  // Formats each record as "LEVEL MESSAGE".
   static std::vector<std::string> shown(const std::vector<Record>& records) {
     std::vector<std::string> lines;
     for (const Record& record : records) {
@@ -96,8 +97,9 @@ class FollowLines : public testing::Test {
   std::optional<FollowedFile> file_;
 };
 
-// Otherwise everything written today has the time of an old line, and no search by time finds it.
-TEST_F(FollowLines, ALineWithoutATimeThatIsWrittenNowHappenedNow) {
+// Otherwise new lines would inherit the time of an old line, and time range queries would miss
+// them.
+TEST_F(FollowLines, NewLineWithoutTimestampDoesNotInheritOldTime) {
   start();
   static_cast<void>(read());
   write("2026-01-05T08:00:00Z schema 42 is in place\n  and its index\npayment refused\n");
@@ -115,7 +117,7 @@ TEST_F(FollowLines, ALineWithoutATimeThatIsWrittenNowHappenedNow) {
   EXPECT_EQ(records[0].time, std::nullopt);
 }
 
-TEST_F(FollowLines, ALineThatWasThereBeforeHasTheTimeOfItsNeighbour) {
+TEST_F(FollowLines, BacklogLineInheritsTimeOfPrecedingLine) {
   write("first\n2026-01-05T08:00:00Z schema 42 is in place\npayment refused\n");
   const auto written = fs::last_write_time(path_) - std::chrono::hours(48);
   fs::last_write_time(path_, written);
@@ -132,7 +134,7 @@ TEST_F(FollowLines, ALineThatWasThereBeforeHasTheTimeOfItsNeighbour) {
   EXPECT_EQ(records[1].time, kJanuary);
 }
 
-TEST_F(FollowLines, OfAContainerAreReadAsTheProgramWroteThem) {
+TEST_F(FollowLines, UnwrapsContainerLogFormat) {
   rule_.kind = JoinRule::Kind::kAuto;
   start();
   write(
@@ -148,7 +150,7 @@ TEST_F(FollowLines, OfAContainerAreReadAsTheProgramWroteThem) {
                           "- Traceback (most recent call last):\nValueError: no amount"));
 }
 
-TEST_F(FollowLines, ARestartBetweenTwoPartsLosesAndRepeatsNothing) {
+TEST_F(FollowLines, RestartBetweenPartsNeitherLosesNorRepeats) {
   start();
   write(
       "2026-01-05T08:00:00Z stdout F one\n2026-01-05T08:00:00Z stdout P two \n"
@@ -162,7 +164,7 @@ TEST_F(FollowLines, ARestartBetweenTwoPartsLosesAndRepeatsNothing) {
   EXPECT_THAT(shown(read()), ElementsAre());
 }
 
-TEST_F(FollowLines, OfDockerMayHaveJsonInside) {
+TEST_F(FollowLines, ParsesJsonInsideDockerLines) {
   input_.format = ingest::InputFormat::kJson;
   rule_.objects = true;
   start();
@@ -180,7 +182,7 @@ TEST_F(FollowLines, OfDockerMayHaveJsonInside) {
   EXPECT_EQ(records[1].fields.back().name, "stream");
 }
 
-TEST_F(FollowLines, RawOnesStayAsTheyAre) {
+TEST_F(FollowLines, RawModeKeepsLinesVerbatim) {
   input_.raw = true;
   rule_.containers = false;
   start();
@@ -188,7 +190,7 @@ TEST_F(FollowLines, RawOnesStayAsTheyAre) {
   EXPECT_THAT(shown(read()), ElementsAre("- 2026-01-05T08:00:00Z stdout F one\r"));
 }
 
-TEST_F(FollowLines, KubernetesNamesTheirContainerInThePath) {
+TEST_F(FollowLines, DerivesKubernetesFieldsFromPath) {
   fs::create_directories(directory_ + "/pods/shop_cart-7d9_0f3c/web");
   path_ = directory_ + "/pods/shop_cart-7d9_0f3c/web/0.log";
   write("2026-01-05T08:00:00Z stdout F one\n");
@@ -202,8 +204,9 @@ TEST_F(FollowLines, KubernetesNamesTheirContainerInThePath) {
                           "namespace=shop", "container=web", "stream=stdout"));
 }
 
-// A listing sees a file twice if a rotation renames it meanwhile. Two links show the same.
-TEST(DirectoryWatcher, ARotatedFileIsFoundOnceUnderTwoNames) {
+// A directory listing returns a file twice if a rotation renames it concurrently. Two hard links
+// simulate that.
+TEST(DirectoryWatcher, ReportsRotatedFileWithTwoNamesOnce) {
   const TemporaryDirectory directory;
   const std::string log = directory.path() + "/app.log";
   std::ofstream(log + ".1") << "line\n";

@@ -1,3 +1,5 @@
+// Tests the components of `logctl bench`: statistics, load generation, the baseline and the report.
+
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <stdlib.h>
@@ -48,7 +50,7 @@ TEST(Histogram, SmallValuesAreExact) {
   EXPECT_EQ(Histogram{}.quantile(0.5), 0);
 }
 
-TEST(Histogram, LargeValuesAreKnownToWithinTwoPercentAndNeverAboveTheMaximum) {
+TEST(Histogram, LargeValuesAreWithinTwoPercentAndCappedAtMaximum) {
   Random random(7);
   for (int round = 0; round < 1000; ++round) {
     const auto value =
@@ -79,7 +81,7 @@ TEST(Histogram, ClampsAndMerges) {
   EXPECT_EQ(left.quantile(0.8), 10);
 }
 
-TEST(Medians, AreOfRunsNotOfRecords) {
+TEST(Medians, AreComputedOverRuns) {
   EXPECT_EQ(median_of({}), 0);
   EXPECT_EQ(median_of({3, 1, 2}), 2);
   EXPECT_EQ(median_of({4, 1, 2, 3}), 2.5);
@@ -98,7 +100,7 @@ TEST(Medians, AreOfRunsNotOfRecords) {
   EXPECT_EQ(medians_of(runs).cpu_per_million, std::nullopt);
 }
 
-TEST(RunStats, CountsOnlyWhatIsAcknowledgedWhileItMeasures) {
+TEST(RunStats, CountsOnlyAcksWithinMeasurementWindow) {
   const BenchClock::time_point start{};
   RunStats stats(kShort, start);
   stats.acknowledged(start, start + milliseconds(19));
@@ -112,9 +114,9 @@ TEST(RunStats, CountsOnlyWhatIsAcknowledgedWhileItMeasures) {
   EXPECT_EQ(result.latency.max(), 9'000'000);
 }
 
-// Coordinated omission: a stall of a second must show in the latency of everything that should
-// have started during it, not in one record.
-TEST(Schedule, AStallCountsForEveryRecordThatWasDueMeanwhile) {
+// Avoids coordinated omission: a one-second stall must affect the latency of every append that was
+// due during it, not just one.
+TEST(Schedule, StallDelaysEveryRecordDueDuringIt) {
   const BenchClock::time_point start{};
   Schedule schedule(1000, start);
   RunStats stats({.record_bytes = 8, .duration = milliseconds(5000), .warmup = milliseconds(0)},
@@ -133,23 +135,23 @@ TEST(Schedule, AStallCountsForEveryRecordThatWasDueMeanwhile) {
   EXPECT_EQ(result.latency.max(), 1'000'000'000);
 }
 
-TEST(BenchValue, CarriesANumber) {
+TEST(BenchValue, EmbedsNumber) {
   BenchValue value(100);
   EXPECT_EQ(value.with(12345).size(), 100U);
   EXPECT_EQ(BenchValue::number_in(value.with(77)), 77U);
   EXPECT_EQ(BenchValue::number_in({}), std::nullopt);
 }
 
-TEST(AckVerifier, KnowsABrokenPromise) {
+TEST(AckVerifier, DetectsAcknowledgedRecordsThatAreMissing) {
   AckVerifier verifier(2);
   verifier.acknowledged(0, 0, 10);
   verifier.acknowledged(0, 1, 11);
   verifier.acknowledged(1, 0, 12);
   verifier.found(0, 0, 10);
-  verifier.found(0, 1, 99);  // another record stands there
-  verifier.found(1, 5, 12);  // not where it was acknowledged
-  verifier.found(0, 0, 7);   // of another shard
-  verifier.found(0, 0, 10);  // twice
+  verifier.found(0, 1, 99);  // A different record is at this offset.
+  verifier.found(1, 5, 12);  // Not at the acknowledged offset.
+  verifier.found(0, 0, 7);   // A record of another shard.
+  verifier.found(0, 0, 10);  // Seen twice.
   const auto result = verifier.result();
   EXPECT_EQ(result.acknowledged, 3U);
   EXPECT_EQ(result.kept, 1U);
@@ -177,7 +179,7 @@ TEST(AppendLoad, ClosedLoopKeepsTheWindowFullAndReadsBack) {
   EXPECT_GE(verifier.result().kept, result->records);
 }
 
-TEST(AppendLoad, OnScheduleStartsNoMoreThanTheRate) {
+TEST(AppendLoad, OpenLoopDoesNotExceedRate) {
   FakeClient client;
   client.make("a");
   Workload workload = kShort;
@@ -185,13 +187,13 @@ TEST(AppendLoad, OnScheduleStartsNoMoreThanTheRate) {
   AppendLoad load(client, {"a"}, workload, nullptr);
   const auto result = load.run([] { return std::nullopt; }, std::atomic<bool>{false});
   ASSERT_TRUE(result) << result.error().describe();
-  // What was due during warm-up and measurement, 80 ms at 1000 a second.
+  // Warm-up and measurement last 80 ms, at 1,000 appends per second.
   EXPECT_LE(result->records, 81U);
   EXPECT_GT(result->records, 0U);
   EXPECT_EQ(result->server_cpu_seconds, std::nullopt);
 }
 
-TEST(AppendLoad, TheFirstFailureEndsTheRun) {
+TEST(AppendLoad, FirstFailureEndsRun) {
   FakeClient client;
   AppendLoad load(client, {"missing"}, kShort, nullptr);
   const auto result = load.run([] { return std::nullopt; }, std::atomic<bool>{false});
@@ -199,7 +201,7 @@ TEST(AppendLoad, TheFirstFailureEndsTheRun) {
   EXPECT_EQ(result.error().code(), Errc::kNotFound);
 }
 
-TEST(BenchStreams, PinnedStreamsLieInDifferentGroupsAndAreRemoved) {
+TEST(BenchStreams, PinnedStreamsUseDistinctGroupsAndAreRemoved) {
   FakeClient client;
   for (std::uint32_t group = 0; group <= 8; ++group) {
     client.node.groups.push_back({.group = GroupId(group)});
@@ -225,7 +227,8 @@ class BaselineTest : public testing::Test {
     std::error_code ignored;
     std::filesystem::remove_all(directory_, ignored);
   }
-  // A busy machine may get nothing done in a short run: ever longer ones, until there is something.
+  // A busy machine may complete no append in a short run, so this doubles the duration until one
+  // completes.
   static Result<RunResult> run_until_measured(BaselineRig& rig, Workload& workload) {
     constexpr std::chrono::seconds kLongest(20);
     while (true) {
@@ -237,7 +240,7 @@ class BaselineTest : public testing::Test {
   std::string directory_;
 };
 
-TEST_F(BaselineTest, RunsWithMajoritiesAndLeavesNothingBehind) {
+TEST_F(BaselineTest, RunsWithThreeReplicasAndRemovesItsFiles) {
   {
     auto rig = BaselineRig::make(
         {.directory = directory_, .files = 2, .replicas = 3, .kind = BaselineRig::Files::kFresh});
@@ -254,7 +257,7 @@ TEST_F(BaselineTest, RunsWithMajoritiesAndLeavesNothingBehind) {
   EXPECT_TRUE(std::filesystem::is_empty(directory_));
 }
 
-TEST_F(BaselineTest, PreWrittenFilesAndLargeRecordsOnSchedule) {
+TEST_F(BaselineTest, RunsOpenLoopWithPrewrittenFilesAndLargeRecords) {
   auto rig = BaselineRig::make(
       {.directory = directory_, .files = 1, .replicas = 1, .kind = BaselineRig::Files::kRecycled});
   ASSERT_TRUE(rig) << rig.error().describe();
@@ -265,14 +268,14 @@ TEST_F(BaselineTest, PreWrittenFilesAndLargeRecordsOnSchedule) {
   const auto result = run_until_measured(**rig, workload);
   ASSERT_TRUE(result) << result.error().describe();
   EXPECT_GT(result->records, 0U);
-  // What was due.
+  // The number of scheduled appends.
   const auto due = kRate * (workload.warmup + workload.duration) / std::chrono::seconds(1);
   EXPECT_LE(result->records, static_cast<std::uint64_t>(due) + 1);
   EXPECT_THAT(result->note, HasSubstr("pre-written"));
 }
 
 // A mistyped mount point would measure another disk.
-TEST_F(BaselineTest, MeasuresNoDirectoryOfItsOwnMaking) {
+TEST_F(BaselineTest, DoesNotCreateMissingDirectory) {
   const auto rig = BaselineRig::make({.directory = directory_ + "/none",
                                       .files = 1,
                                       .replicas = 1,
@@ -282,7 +285,7 @@ TEST_F(BaselineTest, MeasuresNoDirectoryOfItsOwnMaking) {
   EXPECT_FALSE(std::filesystem::exists(directory_ + "/none"));
 }
 
-TEST_F(BaselineTest, AnInterruptionEndsIt) {
+TEST_F(BaselineTest, InterruptCancelsRun) {
   auto rig = BaselineRig::make(
       {.directory = directory_, .files = 1, .replicas = 1, .kind = BaselineRig::Files::kFresh});
   ASSERT_TRUE(rig);
@@ -293,7 +296,7 @@ TEST_F(BaselineTest, AnInterruptionEndsIt) {
   EXPECT_EQ(result.error().code(), Errc::kCancelled);
 }
 
-TEST(BenchMatrix, RefusesWhatCannotBeMeasured) {
+TEST(BenchMatrix, RejectsOutOfRangeParameters) {
   EXPECT_TRUE(check_matrix({}));
   EXPECT_FALSE(check_matrix({.record_bytes = {7}}));
   EXPECT_FALSE(check_matrix({.record_bytes = {100, std::size_t{1} << 20}}));
@@ -303,7 +306,7 @@ TEST(BenchMatrix, RefusesWhatCannotBeMeasured) {
   EXPECT_FALSE(check_matrix({.rate = 0.0}));
 }
 
-TEST(BenchReport, PutsTheRatioUnderTheTwoSides) {
+TEST(BenchReport, PrintsRatioBelowAppendAndBaselineRows) {
   const Medians append{.runs = 5,
                        .records_per_second = 60'000,
                        .megabytes_per_second = 6,
@@ -335,7 +338,7 @@ TEST(BenchReport, PutsTheRatioUnderTheTwoSides) {
   EXPECT_THAT(bench_json(cell), HasSubstr("\"ratio\":{\"records_per_second\":7.5E-1"));
 }
 
-TEST(BaselineDirectory, LiesBesideTheDataOfANodeOfThisMachineOnly) {
+TEST(BaselineDirectory, IsNextToDataDirectoryOnlyForLocalNode) {
   const std::string temporary = std::filesystem::temp_directory_path();
   NodeStat stat;
   stat.data_directory = testing::TempDir() + "data";

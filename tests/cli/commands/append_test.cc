@@ -1,3 +1,5 @@
+// Tests `logctl append`: its output, its failure reports and conditional appends.
+
 #include <fcntl.h>
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -30,7 +32,7 @@ using testing::HasSubstr;
 using testing::IsEmpty;
 using testing::MatchesRegex;
 
-TEST_F(CommandTest, AppendSaysHowMany) {
+TEST_F(CommandTest, AppendReportsRecordCount) {
   client_.make("app");
   const Run done = append("one\ntwo\nthree\n");
   EXPECT_EQ(done.outcome, ExitCode::kOk);
@@ -40,7 +42,7 @@ TEST_F(CommandTest, AppendSaysHowMany) {
   EXPECT_THAT(client_.calls, Contains("flush"));
 }
 
-TEST_F(CommandTest, AppendPrintsAcksAndCopies) {
+TEST_F(CommandTest, AppendPrintsAcksOrEchoesInput) {
   client_.make("app");
   AppendOptions options;
   options.json_acks = true;
@@ -52,7 +54,7 @@ TEST_F(CommandTest, AppendPrintsAcksAndCopies) {
   EXPECT_EQ(append("a\nb", options).out, "a\nb\n");
 }
 
-TEST_F(CommandTest, AppendToNoStreamSaysHowToMakeIt) {
+TEST_F(CommandTest, AppendToMissingStreamSuggestsCreate) {
   const Run done = append("x\n");
   ASSERT_FALSE(done.outcome);
   EXPECT_EQ(done.outcome.error().code(), Errc::kNotFound);
@@ -63,7 +65,7 @@ TEST_F(CommandTest, AppendToNoStreamSaysHowToMakeIt) {
   EXPECT_EQ(client_.streams.at("app").records.size(), 1U);
 }
 
-TEST_F(CommandTest, AppendNamesFailedAndUnknownRecords) {
+TEST_F(CommandTest, AppendReportsUnknownOutcome) {
   client_.make("app");
   client_.outcome = [](std::uint64_t append) -> std::optional<Error> {
     if (append == 1) return Error(Errc::kUnknownOutcome, "the deadline passed");
@@ -72,16 +74,16 @@ TEST_F(CommandTest, AppendNamesFailedAndUnknownRecords) {
   const Run done = append("one\ntwo\nthree\n");
   ASSERT_FALSE(done.outcome);
   EXPECT_EQ(exit_code(done.outcome.error().code()), ExitCode::kUnknown);
-  EXPECT_THAT(done.outcome.error().message(),
-              MatchesRegex("line 2 of .* may or may not be appended; the deadline passed; nothing "
-                           "was read from line 3 of .* on. See with 'logctl tail -n 1 app' whether "
-                           "line 2 of .* is there, and append your input again from the first that "
-                           "is not"));
+  EXPECT_THAT(
+      done.outcome.error().message(),
+      MatchesRegex("line 2 of .* may or may not be appended; the deadline passed; nothing was read "
+                   "from line 3 of .* on. Check with 'logctl tail -n 1 app' whether line 2 of .* "
+                   "is there, and append your input again from the first that is not"));
   EXPECT_THAT(done.err, HasSubstr("1 unknown"));
 }
 
-// What is behind them was sent before the first of them failed.
-TEST_F(CommandTest, AppendNamesTheLinesThatAreMissingAndSaysHowToGoOn) {
+// The later records were already sent when the first one failed.
+TEST_F(CommandTest, AppendListsMissingLinesAndHowToResume) {
   client_.make("app");
   client_.replies_at_flush = true;
   std::uint64_t first = 2;
@@ -106,7 +108,8 @@ TEST_F(CommandTest, AppendNamesTheLinesThatAreMissingAndSaysHowToGoOn) {
                         "append app (with the same flags), then the files after it: '{1}' '{0}'",
                         one, two));
   EXPECT_THAT(end.err, HasSubstr("2 records appended to app, 7 failed"));
-  // Another shard took what came behind: the rest is not all that is missing.
+  // Later records succeeded, as on another shard, so the missing lines are not a suffix of the
+  // input.
   first = 10;
   last = 10;
   options.files = {two};
@@ -116,9 +119,9 @@ TEST_F(CommandTest, AppendNamesTheLinesThatAreMissingAndSaysHowToGoOn) {
             fmt::format("line 3 of {} is not appended; the disk is full. Append it again", two));
 }
 
-// "Again" would be wrong for lines that are not named, and of several shards one may hold what
-// another does not.
-TEST_F(CommandTest, AppendSaysWhatIsAppendedWhereItDoesNotNameAllThatIsMissing) {
+// The advice to append again would be wrong if the list of lines is incomplete. With several
+// shards, one may store a record after another has failed.
+TEST_F(CommandTest, AppendSuggestsJsonAcksWhenMissingListIsTruncated) {
   client_.make("app", 2);
   client_.replies_at_flush = true;
   std::uint64_t step = 2;
@@ -145,11 +148,11 @@ TEST_F(CommandTest, AppendSaysWhatIsAppendedWhereItDoesNotNameAllThatIsMissing) 
   step = 17;
   EXPECT_THAT(append(text).outcome.error().message(),
               MatchesRegex("line 2 of [^,]*, line 19 of .* may or may not be appended; no answer. "
-                           "See with 'logctl tail -n 19 app' which of line 2 of .* are there, and "
-                           "append those that are not"));
+                           "Check with 'logctl tail -n 19 app' which of line 2 of .* are there, "
+                           "and append those that are not"));
 }
 
-TEST_F(CommandTest, AppendReadsNothingBehindAFailure) {
+TEST_F(CommandTest, AppendStopsReadingAfterFailure) {
   client_.make("app");
   client_.outcome = [](std::uint64_t append) -> std::optional<Error> {
     if (append == 1) return Error(Errc::kTimeout, "the deadline passed");
@@ -170,8 +173,8 @@ TEST_F(CommandTest, AppendReadsNothingBehindAFailure) {
                 one));
 }
 
-// A signal looks like the end of the input, and what was read of a line like the last one.
-TEST_F(CommandTest, AnInterruptionStoresNoHalfLine) {
+// A signal resembles the end of the input, so a partial line could be mistaken for the last line.
+TEST_F(CommandTest, InterruptedAppendDoesNotStorePartialLine) {
   client_.make("app");
   const std::string pipe = directory_ + "/pipe";
   ASSERT_EQ(::mkfifo(pipe.c_str(), 0600), 0);
@@ -195,8 +198,8 @@ TEST_F(CommandTest, AnInterruptionStoresNoHalfLine) {
   EXPECT_THAT(client_.streams.at("app").records, IsEmpty());
 }
 
-// To go on at once would only fail again.
-TEST_F(CommandTest, AppendToAHaltedGroupIsNotToBeRetriedAtOnce) {
+// An immediate retry would fail again.
+TEST_F(CommandTest, AppendToHaltedGroupAdvisesWaiting) {
   client_.make("app");
   client_.outcome = [](std::uint64_t) { return Error(Errc::kHalted, "the group is halted"); };
   AppendOptions options;
@@ -207,20 +210,20 @@ TEST_F(CommandTest, AppendToAHaltedGroupIsNotToBeRetriedAtOnce) {
   EXPECT_THAT(done.outcome.error().message(), HasSubstr("Once the group accepts appends again, "));
 }
 
-TEST_F(CommandTest, AppendSaysHowTextIsAppended) {
+TEST_F(CommandTest, AppendExplainsThatArgumentsAreFiles) {
   client_.make("app");
   AppendOptions options;
   options.stream = "app";
   options.files = {"it's hello"};
   EXPECT_THAT(run(&run_append, options).outcome.error().message(),
-              HasSubstr("nothing is appended. Arguments after the stream are files. If you meant "
+              HasSubstr("nothing was appended. Arguments after the stream are files. If you meant "
                         "text: echo 'it'\\''s hello' | logctl append app"));
   options.files = {"it's", "hello"};
   EXPECT_THAT(run(&run_append, options).outcome.error().message(),
               HasSubstr("Correct it and append it again, then the files after it: 'hello'"));
 }
 
-TEST_F(CommandTest, AppendNamesTheLineThatIsWrong) {
+TEST_F(CommandTest, AppendReportsInvalidLine) {
   client_.make("app");
   client_.refusal = [](const Record& record) -> std::optional<Error> {
     if (record.value.size() > 3) return Error(Errc::kTooLarge, "the record is too large");
@@ -241,8 +244,8 @@ TEST_F(CommandTest, AppendNamesTheLineThatIsWrong) {
   EXPECT_EQ(run(&run_append, options).outcome.error().code(), Errc::kIo);
 }
 
-// What stood before a bad line is on disk, and the message says how to go on.
-TEST_F(CommandTest, AppendSaysHowToGoOnBehindABadLine) {
+// The records before the invalid line are durable, and the message explains how to resume.
+TEST_F(CommandTest, AppendExplainsHowToResumeAfterInvalidLine) {
   client_.make("app");
   AppendOptions options;
   options.stream = "app";
@@ -256,24 +259,25 @@ TEST_F(CommandTest, AppendSaysHowToGoOnBehindABadLine) {
   EXPECT_EQ(exit_code(done.outcome.error().code()), ExitCode::kUsage);
   EXPECT_THAT(done.outcome.error().message(),
               HasSubstr(bad + ": line 2: an object has the member 'x' more than once"));
-  EXPECT_THAT(done.outcome.error().message(),
-              HasSubstr("the 3 records before it are appended. Correct it and append the rest: "
-                        "tail -n +2 '" +
-                        bad + "' | logctl append app"));
+  EXPECT_THAT(
+      done.outcome.error().message(),
+      HasSubstr(
+          "the 3 records before it were appended. Correct it and append the rest: tail -n +2 '" +
+          bad + "' | logctl append app"));
   EXPECT_THAT(done.outcome.error().message(),
               HasSubstr("then the files after it: '" + good + "' 'last'"));
   EXPECT_EQ(client_.streams.at("app").records.size(), 3U);
   EXPECT_THAT(client_.calls, Contains("flush"));
 }
 
-TEST_F(CommandTest, AppendSaysWhatToDoWhereTheFirstItemIsBad) {
+TEST_F(CommandTest, AppendGivesAdviceForInvalidLeadingItem) {
   client_.make("app");
   AppendOptions options;
   options.input.strict = true;
   options.input.syslog = true;
   const Run first = append("no priority\n<11>x\n", options);
   EXPECT_THAT(first.outcome.error().message(),
-              HasSubstr("line 1: no syslog priority <0>..<191> at its start; nothing is appended. "
+              HasSubstr("line 1: no syslog priority <0>..<191> at its start; nothing was appended. "
                         "Correct it and append it again"));
   options.input.syslog = false;
   options.input.format = ingest::InputFormat::kNull;
@@ -283,12 +287,12 @@ TEST_F(CommandTest, AppendSaysWhatToDoWhereTheFirstItemIsBad) {
   };
   const Run items = append(std::string_view("a\0\0", 3), options);
   ASSERT_FALSE(items.outcome);
-  EXPECT_THAT(items.outcome.error().message(), HasSubstr("item 2: no; the 1 record before it is"));
+  EXPECT_THAT(items.outcome.error().message(), HasSubstr("item 2: no; the 1 record before it was"));
   EXPECT_THAT(items.outcome.error().message(), HasSubstr("tail -z -n +2 '"));
 }
 
-// "The rest" would be wrong where something before it is missing.
-TEST_F(CommandTest, AppendClaimsNothingOfRecordsThatFailedBeforeABadLine) {
+// The advice to append "the rest" would be wrong if an earlier record is missing.
+TEST_F(CommandTest, AppendReportsFailuresThatPrecedeInvalidLine) {
   client_.make("app");
   client_.replies_at_flush = true;
   client_.outcome = [](std::uint64_t append) -> std::optional<Error> {
@@ -302,11 +306,12 @@ TEST_F(CommandTest, AppendClaimsNothingOfRecordsThatFailedBeforeABadLine) {
   ASSERT_FALSE(done.outcome);
   EXPECT_THAT(done.outcome.error().message(),
               HasSubstr("line 4: no syslog priority <0>..<191> at its start; line 2 of "));
-  EXPECT_THAT(done.outcome.error().message(),
-              HasSubstr("may or may not be appended; the deadline passed. See with 'logctl tail"));
+  EXPECT_THAT(
+      done.outcome.error().message(),
+      HasSubstr("may or may not be appended; the deadline passed. Check with 'logctl tail"));
 }
 
-TEST_F(CommandTest, AppendOfOneBatchNamesTheLineToo) {
+TEST_F(CommandTest, ConditionalAppendReportsInvalidLine) {
   client_.make("app");
   AppendOptions options;
   options.stream = "app/0";
@@ -316,11 +321,11 @@ TEST_F(CommandTest, AppendOfOneBatchNamesTheLineToo) {
   const Run done = append("{\"message\":\"a\"}\n[1]\n", options);
   ASSERT_FALSE(done.outcome);
   EXPECT_THAT(done.outcome.error().message(),
-              HasSubstr("line 2: not a JSON object; nothing is appended"));
+              HasSubstr("line 2: not a JSON object; nothing was appended"));
   EXPECT_EQ(client_.streams.at("app").records.size(), 0U);
 }
 
-TEST_F(CommandTest, AppendWithAnExpectedOffsetIsOneBatchOrNothing) {
+TEST_F(CommandTest, ConditionalAppendIsAtomic) {
   client_.make("app", 2);
   AppendOptions options;
   options.stream = "app/1";
@@ -337,7 +342,7 @@ TEST_F(CommandTest, AppendWithAnExpectedOffsetIsOneBatchOrNothing) {
   EXPECT_EQ(client_.streams.at("app").records.size(), 2U);
 }
 
-TEST_F(CommandTest, AppendWithAnExpectedOffsetMakesTheStreamWhereAsked) {
+TEST_F(CommandTest, ConditionalAppendCreatesStreamOnRequest) {
   AppendOptions options;
   options.stream = "new/0";
   options.expected_offset = 0;
@@ -356,7 +361,7 @@ TEST_F(CommandTest, AppendWithAnExpectedOffsetMakesTheStreamWhereAsked) {
   EXPECT_EQ(client_.streams.at("new").records.size(), 1U);
 }
 
-TEST_F(CommandTest, AppendOfOneBatchNamesItsLimit) {
+TEST_F(CommandTest, ConditionalAppendReportsBatchLimit) {
   client_.make("app");
   AppendOptions options;
   options.stream = "app/0";
@@ -368,12 +373,12 @@ TEST_F(CommandTest, AppendOfOneBatchNamesItsLimit) {
   EXPECT_THAT(done.outcome.error().message(),
               HasSubstr("line 9: the input is too large for one batch: 9000000 bytes up to here"));
   EXPECT_THAT(client_.streams.at("app").records, IsEmpty());
-  // What the client counts is nothing that the user wrote.
+  // The client's byte count means nothing to the user, so the message counts records.
   client_.refusal = [](const Record&) { return Error(Errc::kTooLarge, "195 bytes are too many"); };
   EXPECT_EQ(append("a\nb\nc\n", options).outcome.error().message(),
-            "3 records do not fit in one batch of at most 8 MiB; nothing is appended");
+            "3 records do not fit in one batch of at most 8 MiB; nothing was appended");
   EXPECT_EQ(append(std::string(1000000, 'x'), options).outcome.error().message(),
-            "195 bytes are too many; nothing is appended");
+            "195 bytes are too many; nothing was appended");
 }
 
 }  // namespace

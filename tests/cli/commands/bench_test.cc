@@ -1,3 +1,5 @@
+// Tests the `logctl bench` commands against a fake client.
+
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -41,7 +43,7 @@ TEST_F(CommandTest, BenchAppendMeasuresVerifiesAndCleansUp) {
   EXPECT_TRUE(client_.streams.empty());
 }
 
-TEST_F(CommandTest, BenchAppendWarnsOfALimitOnAnotherDisk) {
+TEST_F(CommandTest, BenchAppendWarnsIfBaselineMayUseAnotherDisk) {
   client_.node.groups = {{.group = GroupId(0)}, {.group = GroupId(1)}};
   client_.node.data_directory = "elsewhere/data";
   Terminal terminal(ColorChoice::kNever);
@@ -64,7 +66,7 @@ TEST_F(CommandTest, BenchAppendWarnsOfALimitOnAnotherDisk) {
     return testing::internal::GetCapturedStderr();
   };
   EXPECT_THAT(warning("elsewhere/data", std::nullopt),
-              testing::AllOf(HasSubstr("two disks"), HasSubstr("--direct-dir")));
+              testing::AllOf(HasSubstr("different disks"), HasSubstr("--direct-dir")));
   EXPECT_EQ(warning("elsewhere/data", directory_), "");
   EXPECT_EQ(warning(directory_ + "/data", std::nullopt), "");
 }

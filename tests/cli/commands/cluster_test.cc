@@ -1,4 +1,4 @@
-// What `logctl cluster watch` finds in successive reports.
+// Tests the changes that `logctl cluster watch` detects between successive reports.
 
 #include "cli/commands/cluster.h"
 
@@ -57,37 +57,37 @@ class ClusterChangesTest : public testing::Test {
   ClusterChanges changes_;
 };
 
-TEST_F(ClusterChangesTest, AnUnchangedClusterHasNone) {
+TEST_F(ClusterChangesTest, ReportsNothingForUnchangedCluster) {
   EXPECT_THAT(update({node(1, "leader"), node(2, "follower")}, {stream(1, "app")}), IsEmpty());
 }
 
-TEST_F(ClusterChangesTest, NodesComeAndGo) {
+TEST_F(ClusterChangesTest, ReportsMembershipAndReachabilityChanges) {
   const std::vector<StreamDescription> streams = {stream(1, "app")};
   EXPECT_THAT(update({node(1, "leader"), node(2, "follower"), silent(3)}, streams), IsEmpty());
   EXPECT_THAT(update({node(1, "leader"), node(2, "follower"), node(3, "follower")}, streams),
               ElementsAre("node 3 joined"));
   EXPECT_THAT(update({node(1, "leader"), silent(2), node(3, "follower")}, streams),
-              ElementsAre("node 2 does not answer"));
+              ElementsAre("node 2 does not respond"));
   EXPECT_THAT(update({node(1, "leader"), node(2, "follower")}, streams),
-              ElementsAre("node 2 answers again", "node 3 was removed"));
+              ElementsAre("node 2 is reachable again", "node 3 was removed"));
 }
 
-TEST(ClusterChanges, BeginWithTheNodesThatDoNotAnswer) {
+TEST(ClusterChanges, FirstUpdateReportsUnreachableNodes) {
   ClusterChanges changes;
   const auto first = changes.update({node(1, "leader"), silent(2)}, {stream(1, "app")});
   ASSERT_EQ(first.size(), 1U);
-  EXPECT_EQ(first[0].text, "node 2 does not answer");
+  EXPECT_EQ(first[0].text, "node 2 does not respond");
   EXPECT_THAT(changes.update({node(1, "leader"), silent(2)}, {stream(1, "app")}), IsEmpty());
 }
 
-TEST_F(ClusterChangesTest, ALeaderHasMovedOnceThereIsANewOne) {
+TEST_F(ClusterChangesTest, ReportsLeaderChangeOnceNewLeaderExists) {
   const std::vector<StreamDescription> streams = {stream(1, "app")};
   EXPECT_THAT(update({node(1, "follower"), node(2, "candidate")}, streams), IsEmpty());
   EXPECT_THAT(update({node(1, "follower"), node(2, "leader")}, streams),
               ElementsAre("node 2 leads group 4"));
 }
 
-TEST_F(ClusterChangesTest, AStreamMadeAgainIsAnotherOne) {
+TEST_F(ClusterChangesTest, ReportsRecreatedStreamAsDeletedAndCreated) {
   EXPECT_THAT(update({node(1, "leader"), node(2, "follower")}, {stream(2, "app")}),
               ElementsAre("stream app was deleted", "stream app was created"));
 }

@@ -1,4 +1,4 @@
-// `logctl verify --cluster` on nodes that are in memory.
+// Tests `logctl verify --cluster` against in-memory nodes.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -70,7 +70,7 @@ TEST_F(ReplicaCheckTest, FindsTheShardThatDiffers) {
   EXPECT_TRUE(result.shards[1].difference);
 }
 
-TEST_F(ReplicaCheckTest, SaysWhatCouldNotBeCompared) {
+TEST_F(ReplicaCheckTest, ReportsShardsThatCouldNotBeCompared) {
   set_head(nodes_[1], 0, 3, "c");
   shard(nodes_[2], 1).unavailable = Error(Errc::kHalted, "group 4 is halted");
   const ReplicaCheck result = check();
@@ -83,7 +83,8 @@ TEST_F(ReplicaCheckTest, SaysWhatCouldNotBeCompared) {
   EXPECT_THAT(result.shards[1].reports, HasSubstr("node 3: group 4 is halted"));
 }
 
-// The chain value is handed over at a move, so the newest section agrees whatever an older one has.
+// A move hands over the hash chain value, so the newest section matches even if an older one
+// differs.
 TEST_F(ReplicaCheckTest, ComparesEverySectionOfAMovedShard) {
   for (FakeClient& node : nodes_) {
     StreamDescription::Shard newest = shard(node, 1);
@@ -102,7 +103,7 @@ TEST_F(ReplicaCheckTest, ComparesEverySectionOfAMovedShard) {
   EXPECT_THAT(check().shards[1].reports, HasSubstr("node 3: group 4 is halted"));
 }
 
-TEST_F(ReplicaCheckTest, LeavesOutAStreamThatWasDeleted) {
+TEST_F(ReplicaCheckTest, SkipsDeletedStream) {
   const StreamDescription old = nodes_[0].streams.find("app")->second.description;
   for (FakeClient& node : nodes_) node.streams.clear();
   const ReplicaCheck result = check_replicas({.nodes = {{NodeId(1), &nodes_[0]}},

@@ -1,4 +1,4 @@
-// What `logctl cluster status` makes of the nodes' reports.
+// Tests what `logctl cluster status` derives from the nodes' reports.
 
 #include "net/client/admin/cluster_view.h"
 
@@ -43,11 +43,11 @@ NodeView silent(std::uint32_t id) {
           .stat = fail(Errc::kUnavailable, "refused")};
 }
 
-TEST(ClusterView, OneNodeMayLoseNobody) {
+TEST(ClusterView, SingleNodeToleratesNoFailure) {
   EXPECT_EQ(spare_nodes(groups_of({node(1, {group(0, "leader", {1})})})), 0);
 }
 
-TEST(ClusterView, ThreeVotersMayLoseOneAndThenNoMore) {
+TEST(ClusterView, ThreeVotersTolerateOneFailure) {
   const NodeView leader = node(1, {group(0, "leader", {1, 2, 3})});
   const NodeView follower = node(2, {group(0, "follower", {1, 2, 3})});
   const NodeView third = node(3, {group(0, "follower", {1, 2, 3})});
@@ -56,7 +56,7 @@ TEST(ClusterView, ThreeVotersMayLoseOneAndThenNoMore) {
   EXPECT_EQ(spare_nodes(groups_of({leader, silent(2), silent(3)})), -1);
 }
 
-TEST(ClusterView, ANodeWithoutItsLogIsLostThoughItAnswers) {
+TEST(ClusterView, ReachableNodeWithoutUsableReplicaCountsAsFailed) {
   const NodeView leader = node(1, {group(0, "leader", {1, 2, 3})});
   const NodeView follower = node(2, {group(0, "follower", {1, 2, 3})});
   NodeGroupStat copying = group(0, "follower", {1, 2, 3});
@@ -69,29 +69,29 @@ TEST(ClusterView, ANodeWithoutItsLogIsLostThoughItAnswers) {
   }
 }
 
-TEST(ClusterView, ANodeThatDoesNotHearTheLeaderIsLostThoughItAnswers) {
+TEST(ClusterView, ReachableNodeCutOffFromLeaderCountsAsFailed) {
   const std::vector<NodeView> nodes = {node(1, {group(0, "leader", {1, 2, 3})}),
                                        node(2, {group(0, "follower", {1, 2, 3})}),
                                        node(3, {group(0, "pre-candidate", {1, 2, 3})})};
   EXPECT_EQ(spare_nodes(groups_of(nodes)), 0);
   EXPECT_EQ(wait_reasons(nodes, groups_of(nodes)),
             std::vector<std::string>{
-                "group 0: node 3 does not hear the leader; check its network and its token"});
+                "group 0: node 3 is cut off from the leader; check its network and its token"});
 }
 
-TEST(ClusterView, TheWeakestGroupCounts) {
+TEST(ClusterView, WeakestGroupDeterminesFailureTolerance) {
   const std::vector<NodeView> nodes = {
       node(1, {group(0, "leader", {1, 2, 3}), group(1, "leader", {1})}),
       node(2, {group(0, "follower", {1, 2, 3})}), node(3, {group(0, "follower", {1, 2, 3})})};
   EXPECT_EQ(spare_nodes(groups_of(nodes)), 0);
 }
 
-TEST(ClusterView, ANewGroupWithoutALeaderRefusesNothing) {
+TEST(ClusterView, StartingGroupDoesNotReduceFailureTolerance) {
   std::vector<NodeView> nodes;
   for (std::uint32_t id = 1; id <= 3; ++id) {
     nodes.push_back(node(id, {group(0, id == 1 ? "leader" : "follower", {1, 2, 3})}));
   }
-  // Only one node has made its replica yet.
+  // Only one node has created its replica so far.
   nodes[2].stat->groups.push_back(group(9, "candidate", {1, 2, 3}, 0));
   const auto groups = groups_of(nodes);
   ASSERT_EQ(groups.size(), 2U);
@@ -108,7 +108,7 @@ TEST(ClusterView, ADrainedNodeHoldsNoGroup) {
   EXPECT_EQ(groups_held(silent(2)), 0U);
 }
 
-TEST(ClusterView, WaitsNameTheNodeThatTheyDependOn) {
+TEST(ClusterView, WaitReasonsNameBlockingNode) {
   const auto waits = [](const std::vector<NodeView>& nodes) {
     return wait_reasons(nodes, groups_of(nodes));
   };
@@ -117,8 +117,8 @@ TEST(ClusterView, WaitsNameTheNodeThatTheyDependOn) {
   EXPECT_EQ(waits({node(1, {moving})}), Lines());
   moving.learners = {NodeId(2)};
   EXPECT_EQ(waits({node(1, {moving}), silent(2)}),
-            (Lines{"node 2 does not answer: refused",
-                   "group 1: waiting for node 2, which does not answer"}));
+            (Lines{"node 2 is not responding: refused",
+                   "group 1: waiting for node 2, which is not responding"}));
   EXPECT_EQ(waits({node(1, {moving}), node(2, {})}),
             Lines{"group 1: waiting for node 2 to create its replica"});
   EXPECT_EQ(waits({node(1, {moving}), node(2, {group(1, "follower", {1})})}), Lines());
@@ -128,11 +128,11 @@ TEST(ClusterView, WaitsNameTheNodeThatTheyDependOn) {
   const Lines stuck = waits(
       {node(1, {group(0, "follower", {1, 2, 3}), group(1, "follower", {1, 2, 3})}), silent(2)});
   EXPECT_TRUE(stuck.back().starts_with(
-      "groups 0, 1: no quorum, because node 2 does not answer and node 3 was removed"))
+      "groups 0, 1: no quorum, because node 2 is not responding and node 3 was removed"))
       << stuck.back();
 }
 
-TEST(ClusterView, WrongClocksAreNamed) {
+TEST(ClusterView, WarnsAboutClockSkew) {
   std::vector<NodeView> nodes = {node(1, {}), node(2, {}), node(3, {}), silent(4)};
   nodes[0].stat->clock_ahead = std::chrono::milliseconds(3);
   nodes[1].stat->clock_ahead = std::chrono::hours(1) - std::chrono::microseconds(700);
@@ -141,28 +141,28 @@ TEST(ClusterView, WrongClocksAreNamed) {
       clock_skew_warnings(nodes),
       (std::vector<std::string>{"the clock of node 2 is 1h ahead of those of the other nodes",
                                 "the clock of node 3 is 1s500ms behind those of the other nodes"}));
-  // Of two nobody knows which one is wrong.
+  // With two nodes, it is impossible to determine which clock is wrong.
   nodes.resize(2);
   nodes[0].stat->clock_ahead = std::chrono::hours(-1);
   EXPECT_EQ(clock_skew_warnings(nodes),
             std::vector<std::string>{"the clocks of nodes 1 and 2 are 1h apart"});
 }
 
-TEST(ClusterView, NodesThatServeEverybodyAreNamed) {
+TEST(ClusterView, WarnsAboutInsecureNodes) {
   std::vector<NodeView> nodes = {node(1, {}), node(2, {}), node(3, {}), silent(4)};
   nodes[0].stat->connections_without_login = 7;
   EXPECT_EQ(insecure_nodes_warning(nodes), "");
   nodes[1].stat->insecure = true;
   nodes[1].stat->connections_without_login = 1;
   EXPECT_EQ(insecure_nodes_warning(nodes),
-            "node 2 serves everybody (--insecure); 1 connection without a login");
+            "node 2 serves unauthenticated clients (--insecure); 1 connection without a login");
   nodes[2].stat->insecure = true;
   nodes[2].stat->connections_without_login = 4;
   EXPECT_EQ(insecure_nodes_warning(nodes),
-            "nodes 2, 3 serve everybody (--insecure); 5 connections without a login");
+            "nodes 2, 3 serve unauthenticated clients (--insecure); 5 connections without a login");
 }
 
-TEST(ClusterView, TheLeaderOfTheHighestTermIsBelieved) {
+TEST(ClusterView, PrefersLeaderWithHighestTerm) {
   NodeGroupStat former = group(0, "leader", {1});
   NodeGroupStat present = group(0, "leader", {1, 2, 3});
   present.term = Term(5);
@@ -172,7 +172,7 @@ TEST(ClusterView, TheLeaderOfTheHighestTermIsBelieved) {
   EXPECT_EQ(groups[0].voters, 3U);
 }
 
-TEST(ClusterView, ANodeThatCopiesLogsSaysHowFarItIs) {
+TEST(ClusterView, ReportsRebuildProgress) {
   NodeGroupStat half = group(0, "follower", {1, 2}, 100);
   half.applied = Index(0);
   half.received = Index(50);
@@ -184,7 +184,7 @@ TEST(ClusterView, ANodeThatCopiesLogsSaysHowFarItIs) {
   EXPECT_EQ(entries_behind(nodes[1], nodes), 50U);
 }
 
-TEST(ClusterView, LagIsMeasuredAgainstWhatIsCommitted) {
+TEST(ClusterView, LagIsRelativeToCommitIndex) {
   const std::vector<NodeView> nodes = {node(1, {group(0, "leader", {1, 2}, 100)}),
                                        node(2, {group(0, "follower", {1, 2}, 40)})};
   EXPECT_EQ(entries_behind(nodes[0], nodes), 0U);

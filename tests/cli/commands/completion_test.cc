@@ -1,3 +1,5 @@
+// Tests the hidden `logctl __complete` command that shell completion scripts call.
+
 #include <gtest/gtest.h>
 
 #include "tests/cli/commands/command_fixture.h"

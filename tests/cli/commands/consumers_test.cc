@@ -1,3 +1,5 @@
+// Tests the `logctl consumers` commands: listing, lag, offset resets and deletion.
+
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -37,7 +39,7 @@ class Consumers : public testing::Test {
         .name = "billing", .state = "empty", .shards = {behind(0, 7), behind(1, 90)}};
   }
 
-  // A shard that ends at 100 and got a record each second.
+  // Returns a shard that ends at offset 100, receives one record per second and lags by `records`.
   static ConsumerGroup::Shard behind(std::uint32_t number, std::uint64_t records) {
     return {.stream = "app",
             .number = ShardNumber(number),
@@ -60,7 +62,7 @@ class Consumers : public testing::Test {
   FakeClient client_;
 };
 
-TEST_F(Consumers, AreListedWithAllRecordsAndTheWorstTime) {
+TEST_F(Consumers, ListShowsTotalLagAndMaximumLagTime) {
   EXPECT_EQ(run({"ls"}).out,
             "CONSUMER GROUP  STATE  MEMBERS  LAG  LAG TIME  STREAMS\n"
             "billing         empty  0        97   1m30s     app\n");
@@ -70,7 +72,7 @@ TEST_F(Consumers, AreListedWithAllRecordsAndTheWorstTime) {
             "\n");
 }
 
-TEST_F(Consumers, HaveNoLagWithoutACommit) {
+TEST_F(Consumers, LagIsOmittedWithoutCommittedOffset) {
   billing().shards = {behind(0, 0), behind(1, 0)};
   billing().shards[1].committed = std::nullopt;
   EXPECT_THAT(run({"describe", "billing"}).out,
@@ -83,7 +85,7 @@ TEST_F(Consumers, HaveNoLagWithoutACommit) {
   EXPECT_THAT(run({"describe", "billing", "-o", "json"}).out, Not(HasSubstr("lag_")));
 }
 
-TEST_F(Consumers, HaveNoLagIfAShardIsUnavailable) {
+TEST_F(Consumers, LagIsUnknownIfShardIsUnavailable) {
   billing().shards[1].unavailable = Error(Errc::kTimeout, "no leader");
   const Run listed = run({"ls"});
   EXPECT_EQ(listed.outcome, ExitCode::kUnavailable);
@@ -95,12 +97,12 @@ TEST_F(Consumers, HaveNoLagIfAShardIsUnavailable) {
   EXPECT_THAT(described.out, HasSubstr("app     1      10         ?    ?    ? "));
 }
 
-TEST_F(Consumers, ReportRecordsThatTheyMissed) {
+TEST_F(Consumers, DescribeReportsRecordsTrimmedBeforeConsumption) {
   billing().shards[1].start = Offset(15);
   EXPECT_THAT(run({"describe", "billing"}).err, HasSubstr("app/1: 5 records"));
 }
 
-TEST_F(Consumers, CannotControlTheTerminalOrBreakJson) {
+TEST_F(Consumers, EscapesControlCharactersAndInvalidUtf8) {
   const std::string odd = "a\x1b[2J\xff";
   ConsumerGroup& group = client_.consumers[odd];
   group = {.name = odd,
@@ -119,7 +121,7 @@ TEST_F(Consumers, CannotControlTheTerminalOrBreakJson) {
   }
 }
 
-TEST_F(Consumers, AreMovedToThePositionsOfTail) {
+TEST_F(Consumers, SeekAcceptsSamePositionsAsTail) {
   using Kind = TailStart::Kind;
   const auto target = [&](const std::string& flag, const std::string& value) {
     EXPECT_TRUE(run({"seek", "billing", "app", flag, value}).outcome);
@@ -139,7 +141,7 @@ TEST_F(Consumers, AreMovedToThePositionsOfTail) {
   EXPECT_THAT(refusal({"describe", ""}), HasSubstr("must not be empty"));
 }
 
-TEST_F(Consumers, ShowOldAndNewOffsets) {
+TEST_F(Consumers, SeekShowsOldAndNewOffsets) {
   EXPECT_EQ(run({"seek", "billing", "app/1", "--from", "42", "--dry-run"}).out,
             "STREAM  SHARD  OLD  NEW\n"
             "app     1      10   42\n");
@@ -150,7 +152,7 @@ TEST_F(Consumers, ShowOldAndNewOffsets) {
   EXPECT_THAT(client_.calls, testing::Contains("seek audit app"));
 }
 
-TEST_F(Consumers, AreChangedOnlyWithoutMembers) {
+TEST_F(Consumers, SeekAndDeleteRequireEmptyGroup) {
   billing().members = {{.id = "one"}};
   EXPECT_THAT(refusal({"seek", "billing", "app", "--from", "end"}), HasSubstr("has 1 member;"));
   EXPECT_THAT(refusal({"delete", "billing", "--yes"}), HasSubstr("has 1 member;"));
@@ -161,7 +163,7 @@ TEST_F(Consumers, AreChangedOnlyWithoutMembers) {
   EXPECT_THAT(refusal({"delete", "billing", "--yes"}), HasSubstr("does not exist"));
 }
 
-TEST_F(Consumers, HaveTheirNamesCompleted) {
+TEST_F(Consumers, CompletesSubcommandsAndNames) {
   EXPECT_THAT(complete_arguments({"consumers", "de"}), ElementsAre("describe", "delete"));
   EXPECT_EQ(name_that_follows({"consumers", "seek", ""}), NameKind::kConsumers);
   EXPECT_EQ(name_that_follows({"consumers", "seek", "billing", ""}), NameKind::kStream);

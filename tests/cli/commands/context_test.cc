@@ -1,3 +1,5 @@
+// Tests the `logctl context` commands.
+
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -17,7 +19,7 @@ namespace {
 using testing::ElementsAre;
 using testing::HasSubstr;
 
-TEST_F(CommandTest, ContextsLiveInAFile) {
+TEST_F(CommandTest, ContextsPersistInConfigFile) {
   const std::string path = directory_ + "/logctl/config.toml";
   const auto context = [&](std::vector<std::string> arguments) {
     arguments.insert(arguments.begin(), "context");

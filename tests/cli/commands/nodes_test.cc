@@ -1,3 +1,5 @@
+// Tests the `logctl node` commands.
+
 #include <gtest/gtest.h>
 
 #include "tests/cli/commands/command_fixture.h"
@@ -6,7 +8,7 @@ namespace lignum::cli {
 
 namespace {
 
-TEST_F(CommandTest, LogLevelTellsTheOldOne) {
+TEST_F(CommandTest, LogLevelReportsPreviousLevel) {
   EXPECT_EQ(logctl({"node", "log-level", "debug"}).err, "log level is debug (was info)\n");
   EXPECT_EQ(client_.log_level, "debug");
 }

@@ -1,3 +1,5 @@
+// Tests `logctl read` and `logctl tail`: ranges, filters, cursors and gaps.
+
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -35,7 +37,7 @@ TEST_F(CommandTest, ReadShowsEverythingInOrder) {
   EXPECT_EQ(read(options).out, "two\n");
 }
 
-TEST_F(CommandTest, TheLastOfWhatPassesTheFilterIsShown) {
+TEST_F(CommandTest, TailShowsLastMatchingRecords) {
   client_.make("app");
   append("a1\nb1\na2\nb2\na3\n");
   ReadOptions options;
@@ -45,8 +47,8 @@ TEST_F(CommandTest, TheLastOfWhatPassesTheFilterIsShown) {
   EXPECT_EQ(read(options).out, "a2\na3\n");
 }
 
-TEST_F(CommandTest, AFilteredTailOfABusyStreamShowsTheLastMatchesAndAllThatCome) {
-  // It idles in the midst of what is there, and never behind it.
+TEST_F(CommandTest, FilteredTailOfBusyStreamShowsLastAndNewMatches) {
+  // The tail idles in the middle of the existing records, but never after them.
   BusyClient busy({"a0", "a1", std::nullopt, "a2", "a3", "b"}, {"a4", "b", "a5", "a6", "a7"});
   asked_ = &busy;
   ReadOptions options;
@@ -58,12 +60,12 @@ TEST_F(CommandTest, AFilteredTailOfABusyStreamShowsTheLastMatchesAndAllThatCome)
   EXPECT_EQ(read(options).out, "a2\na3\na4\na5\na6\na7\n");
 }
 
-TEST_F(CommandTest, ACursorStaysBeforeTheRecordThatEndedTheRead) {
+TEST_F(CommandTest, CursorStaysBeforeRecordThatEndedRead) {
   client_.make("app");
   append("0\n1\n2\n3\n4\n");
   ReadOptions options;
   options.streams = {"app/0"};
-  // As after a cursor that has come to the end already.
+  // This is equivalent to resuming from a cursor that is already at the end of the range.
   options.start = {.kind = TailStart::Kind::kOffset, .offset = Offset(3)};
   options.to_offset = 3;
   options.cursor_file = directory_ + "/cursor";
@@ -74,8 +76,9 @@ TEST_F(CommandTest, ACursorStaysBeforeTheRecordThatEndedTheRead) {
   EXPECT_EQ(*load_cursor(*options.cursor_file), "v2:1:0=3");
 }
 
-// The library leaves out other levels: what it hands out next may lie far behind the end.
-TEST_F(CommandTest, ACursorStaysAtTheEndThatWasAskedFor) {
+// The client library filters out other levels, so its next record may be far beyond the end of the
+// range.
+TEST_F(CommandTest, CursorStopsAtRequestedEnd) {
   client_.make("app");
   append("0\n1\n2\n3\n");
   append("4\n", {.input = {.level = Level::kError}});
@@ -89,7 +92,7 @@ TEST_F(CommandTest, ACursorStaysAtTheEndThatWasAskedFor) {
   EXPECT_EQ(*load_cursor(*options.cursor_file), "v2:1:0=3");
 }
 
-TEST_F(CommandTest, OffsetsOfOneShardBoundAReadAndItsCursor) {
+TEST_F(CommandTest, OffsetRangeBoundsReadAndCursor) {
   client_.make("app");
   append("0\n1\n2\n3\n4\n");
   ReadOptions options;
@@ -101,7 +104,7 @@ TEST_F(CommandTest, OffsetsOfOneShardBoundAReadAndItsCursor) {
   EXPECT_EQ(*load_cursor(*options.cursor_file), "v2:1:0=3");
 }
 
-TEST_F(CommandTest, ACursorFileGoesOnWhereItStopped) {
+TEST_F(CommandTest, ReadResumesFromCursorFile) {
   client_.make("app");
   append("one\n");
   ReadOptions options;
@@ -115,7 +118,7 @@ TEST_F(CommandTest, ACursorFileGoesOnWhereItStopped) {
   EXPECT_THAT(client_.calls, Contains("cursor v2:1:0=1"));
 }
 
-TEST_F(CommandTest, ACursorFileThatCannotBeKeptStopsATailBeforeItStarts) {
+TEST_F(CommandTest, UnusableCursorFileFailsBeforeAnyOutput) {
   client_.make("app");
   append("one\n");
   ReadOptions options;
@@ -133,7 +136,7 @@ TEST_F(CommandTest, ACursorFileThatCannotBeKeptStopsATailBeforeItStarts) {
   EXPECT_EQ(corrupt.out, "");
 }
 
-TEST_F(CommandTest, PatternsNameStreams) {
+TEST_F(CommandTest, PatternsSelectStreams) {
   client_.make("app-a");
   client_.make("app-b");
   client_.make("web");
@@ -150,7 +153,7 @@ TEST_F(CommandTest, PatternsNameStreams) {
   EXPECT_THAT(read(options).outcome.error().message(), HasSubstr("streams, and --query WORD"));
 }
 
-TEST_F(CommandTest, GapsAndStallsAreToldOnStandardError) {
+TEST_F(CommandTest, GapsAndStallsAreReportedOnStandardError) {
   client_.make("app");
   append("x\n");
   client_.gaps = {{.stream = "app",
@@ -168,7 +171,7 @@ TEST_F(CommandTest, GapsAndStallsAreToldOnStandardError) {
   EXPECT_THAT(done.err, HasSubstr("node 2 is behind"));
 }
 
-TEST_F(CommandTest, AnInterruptedTailEndsWith130) {
+TEST_F(CommandTest, InterruptedTailExitsWith130) {
   client_.make("app");
   interrupted_ = true;
   ReadOptions options;

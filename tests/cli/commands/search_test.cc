@@ -1,3 +1,5 @@
+// Tests the filters of `logctl read`, `tail` and `count`, and the hints that they print.
+
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -25,7 +27,7 @@ using testing::HasSubstr;
 
 constexpr TimeUs kNow = 1'800'000'000'000'000;
 
-// Questions as they are typed, and what is printed.
+// Runs command lines as a user would type them and captures the output.
 class SearchTest : public testing::Test {
  protected:
   void add(std::string_view value, std::vector<Field> fields = {},
@@ -40,7 +42,7 @@ class SearchTest : public testing::Test {
     return run_logctl(client_, arguments, kNow);
   }
 
-  // What a command says beside its results.
+  // Returns what the command prints to standard error.
   std::string hint(std::vector<std::string> arguments) { return run(std::move(arguments)).err; }
 
   std::string print(std::vector<std::string> arguments) {
@@ -51,7 +53,7 @@ class SearchTest : public testing::Test {
   FakeClient client_;
 };
 
-TEST_F(SearchTest, FieldsAreCompared) {
+TEST_F(SearchTest, FiltersByFieldComparison) {
   add("a", {{.name = "host", .value = "web1"}});
   add("b", {{.name = "host", .value = "web2"}});
   add("c", {{.name = "host", .value = "web3"}, {.name = "user", .value = R"({"id":7})"}});
@@ -76,7 +78,7 @@ TEST_F(SearchTest, TextIsFoundInTheMessageAndInFields) {
   EXPECT_EQ(print({"read", "app", "--query", "msg:KeyError"}), "");
 }
 
-TEST_F(SearchTest, WordsArePastedText) {
+TEST_F(SearchTest, ArgumentsMatchPastedLogText) {
   add("GET /cart?id=7 500");
   add("C:\\temp\\orders.db is locked");
   add("key=\"a b\" refused", {{.name = "region", .value = "uk"}});
@@ -94,15 +96,15 @@ TEST_F(SearchTest, WordsArePastedText) {
   EXPECT_EQ(print({"read", "app", "status=503 ms=13"}), "");
 }
 
-// The exit code stays 0: finding nothing is a result.
-TEST_F(SearchTest, NamesOfFieldsThatNoRecordHasGetAHint) {
+// The exit code remains 0, because an empty result is not an error.
+TEST_F(SearchTest, UnknownFieldNamesProduceHint) {
   add("a", {{.name = "host", .value = "web1"}, {.name = "region", .value = "uk"}});
   constexpr std::string_view kText = "no record has a field 'hots'; did you mean 'host'?\n";
   for (const std::string command : {"read", "tail", "count"}) {
     EXPECT_EQ(hint({command, "app", "hots=web1"}), kText);
     EXPECT_EQ(hint({command, "app", "hots!=web1"}), kText) << "although everything matches";
     EXPECT_EQ(hint({command, "app", "region:uk,de"}),
-              "several values are written region=uk region=de\n");
+              "to match several values, write region=uk region=de\n");
     for (const std::string query : {"host=web2", "host!=web1", "host=web1", "-user:*", "missing"}) {
       EXPECT_EQ(hint({command, "app", "--query", query}), "") << query;
     }
@@ -113,12 +115,12 @@ TEST_F(SearchTest, NamesOfFieldsThatNoRecordHasGetAHint) {
             "some records have unit=ssh.service; unit:ssh finds them, too\n");
   EXPECT_EQ(hint({"tail", "app", "unit:ssh missing"}), "");
   EXPECT_THAT(hint({"read", "app", "body:x"}), HasSubstr("msg:timeout"));
-  EXPECT_THAT(hint({"read", "app", "stream=app"}), HasSubstr("beside the query"));
-  EXPECT_THAT(hint({"read", "app", "colour=red"}), HasSubstr("they have: host, region"));
-  EXPECT_THAT(hint({"read", "app", "--query", "07:23:15"}), HasSubstr("not in its text"));
+  EXPECT_THAT(hint({"read", "app", "stream=app"}), HasSubstr("outside the query"));
+  EXPECT_THAT(hint({"read", "app", "colour=red"}), HasSubstr("available fields: host, region"));
+  EXPECT_THAT(hint({"read", "app", "--query", "07:23:15"}), HasSubstr("not part of its text"));
 }
 
-TEST_F(SearchTest, PatternsAreAlternatives) {
+TEST_F(SearchTest, MultiplePatternsAreAlternatives) {
   add("a1");
   add("b1");
   add("a2");
@@ -131,7 +133,7 @@ TEST_F(SearchTest, PatternsAreAlternatives) {
   EXPECT_THAT(print({"read", "app", "--query", "(a"}), HasSubstr("--query: character 1"));
 }
 
-TEST_F(SearchTest, LevelsAreCompared) {
+TEST_F(SearchTest, FiltersByLevel) {
   add("i");
   add("w", {}, Level::kWarn);
   add("e", {}, Level::kError);
@@ -145,20 +147,20 @@ TEST_F(SearchTest, LevelsAreCompared) {
   EXPECT_EQ(print({"read", "app", "--query", "-level:*"}), "n\n");
 }
 
-TEST_F(SearchTest, TheNewestComeFirst) {
+TEST_F(SearchTest, ReverseShowsNewestFirst) {
   for (const std::string_view value : {"a", "b", "c", "d"}) add(value);
   EXPECT_EQ(print({"read", "app", "-r"}), "d\nc\nb\na\n");
   EXPECT_EQ(print({"read", "app", "-r", "-n", "2"}), "d\nc\n");
   EXPECT_EQ(print({"tail", "app", "-r", "-n", "2"}), "d\nc\n");
   EXPECT_EQ(print({"read", "app/0", "-r", "--from", "1", "--to", "3"}), "c\nb\n");
   EXPECT_EQ(print({"read", "app", "-r", "-g", "a|c"}), "c\na\n");
-  EXPECT_THAT(print({"tail", "-f", "app", "-r"}), HasSubstr("leave out -f or -r"));
+  EXPECT_THAT(print({"tail", "-f", "app", "-r"}), HasSubstr("omit -f or -r"));
   client_.make("empty");
   EXPECT_EQ(print({"read", "empty", "-r"}), "");
 }
 
-// Each record has half a window.
-TEST_F(SearchTest, AWindowThatIsTooLargeIsCut) {
+// Each record fills half of a window.
+TEST_F(SearchTest, ReverseSplitsOversizedWindow) {
   const std::string large(ReverseTail::kWindowBytesMax / 2, 'x');
   for (const char last : {'a', 'b', 'c', 'd'}) add(large + last);
   client_.make("app2");
@@ -168,7 +170,7 @@ TEST_F(SearchTest, AWindowThatIsTooLargeIsCut) {
   EXPECT_EQ(out[out.size() - 2], 'a');
 }
 
-TEST_F(SearchTest, RecordsAroundAMatch) {
+TEST_F(SearchTest, ShowsContextAroundMatches) {
   for (const std::string_view value : {"1", "2", "x3", "4", "5", "6", "7", "x8", "x9", "10"}) {
     add(value);
   }
@@ -181,7 +183,7 @@ TEST_F(SearchTest, RecordsAroundAMatch) {
   EXPECT_THAT(print({"read", "app", "-C", "x"}), HasSubstr("-C"));
 }
 
-TEST_F(SearchTest, Counts) {
+TEST_F(SearchTest, CountsInTotalAndByKey) {
   add("a", {{.name = "host", .value = "web1"}});
   add("b", {{.name = "host", .value = "web2"}}, Level::kError);
   add("c", {{.name = "host", .value = "web2"}}, std::nullopt);
@@ -210,13 +212,13 @@ TEST_F(SearchTest, CountsBySeveralKeys) {
   EXPECT_EQ(print({"count", "app", "--by", "status, level", "-o", "json", "host=db"}),
             R"({"values":{"level":"error","status":null},"records":1})"
             "\n");
-  EXPECT_THAT(print({"count", "app", "--by", "a,b,c"}), HasSubstr("two fields at most"));
-  EXPECT_THAT(print({"count", "app", "--by", "1m,1h"}), HasSubstr("one duration at most"));
+  EXPECT_THAT(print({"count", "app", "--by", "a,b,c"}), HasSubstr("at most two fields"));
+  EXPECT_THAT(print({"count", "app", "--by", "1m,1h"}), HasSubstr("at most one duration"));
   EXPECT_THAT(print({"count", "app", "--by", "host,"}), HasSubstr("--by: 'host,'"));
   EXPECT_THAT(hint({"count", "app", "--by", "host,stauts"}), HasSubstr("did you mean 'status'?"));
 }
 
-TEST_F(SearchTest, SumsAndPercentilesOfANumber) {
+TEST_F(SearchTest, ComputesSumAndPercentilesOfNumericField) {
   for (int ms = 1; ms <= 100; ++ms) add("a", {{.name = "ms", .value = std::to_string(ms)}});
   add("b", {{.name = "ms", .value = "slow"}}, Level::kWarn);
   add("c", {{.name = "ms", .value = "-1234.5"}}, Level::kError);
@@ -233,24 +235,24 @@ TEST_F(SearchTest, SumsAndPercentilesOfANumber) {
               HasSubstr("1 of 102 records have no number in 'ms'"));
 }
 
-TEST_F(SearchTest, CountingByAFieldThatNoRecordHasSaysWhichThereAre) {
+TEST_F(SearchTest, CountByUnknownFieldListsAvailableFields) {
   add("a", {{.name = "host", .value = "web1"}, {.name = "pid", .value = "7"}});
   EXPECT_THAT(print({"count", "app", "--by", "hots"}), HasSubstr("(none)  1"));
   EXPECT_THAT(hint({"count", "app", "--by", "hots"}),
               HasSubstr("no record has a field 'hots'; did you mean 'host'?"));
   EXPECT_THAT(hint({"count", "app", "--by", "colour"}),
-              HasSubstr("no record has a field 'colour'; they have: host, pid"));
+              HasSubstr("no record has a field 'colour'; available fields: host, pid"));
 }
 
-TEST_F(SearchTest, AnEndBeforeTheBeginningIsRefused) {
+TEST_F(SearchTest, RejectsEndTimeBeforeStartTime) {
   add("a");
   for (const char* command : {"read", "count"}) {
     EXPECT_THAT(print({command, "app", "-S", "1h", "-U", "2h"}),
-                HasSubstr("the end is before the beginning"));
+                HasSubstr("the end time is before the start time"));
   }
 }
 
-TEST_F(SearchTest, CountsByTimeWithEmptyRows) {
+TEST_F(SearchTest, CountByTimeIncludesEmptyBuckets) {
   client_.make("app");
   for (const TimeMs minute : {0, 0, 3}) {
     Record record{.time = 1'700'000'040'000 + minute * 60'000, .value = to_bytes("x")};
@@ -261,11 +263,11 @@ TEST_F(SearchTest, CountsByTimeWithEmptyRows) {
                                     "Nov 14 22:16:00  0\nNov 14 22:17:00  1  #+\n"));
 }
 
-TEST_F(SearchTest, APatternFollowsStreamsThatAreMadeLater) {
+TEST_F(SearchTest, PatternFollowsStreamsCreatedLater) {
   add("one", {}, Level::kInfo, "pod-1");
-  std::vector<std::string> told;
+  std::vector<std::string> reported;
   const auto tail = PatternTail::open(client_, {"pod-*"}, {.follow = true},
-                                      [&](std::string_view line) { told.emplace_back(line); });
+                                      [&](std::string_view line) { reported.emplace_back(line); });
   ASSERT_TRUE(tail);
   add("two", {}, Level::kInfo, "pod-2");
   add("other", {}, Level::kInfo, "web");
@@ -275,11 +277,11 @@ TEST_F(SearchTest, APatternFollowsStreamsThatAreMadeLater) {
     if (const auto* record = std::get_if<ReadRecord>(&*item)) streams.emplace_back(record->stream);
   }
   EXPECT_THAT(streams, ElementsAre("pod-1", "pod-2"));
-  EXPECT_THAT(told, ElementsAre("-- pod-2 was created --"));
+  EXPECT_THAT(reported, ElementsAre("-- pod-2 was created --"));
 }
 
-// Appended now, after it happened.
-TEST_F(SearchTest, TimesAreThoseOfTheEvents) {
+// The records are appended long after their event times.
+TEST_F(SearchTest, TimeRangesUseEventTimeByDefault) {
   client_.make("app");
   for (const auto& [time, value] : {std::pair(1'600'000'000'000, "night job failed"),
                                     std::pair(1'600'000'600'000, "night job ok")}) {
@@ -294,7 +296,7 @@ TEST_F(SearchTest, TimesAreThoseOfTheEvents) {
   EXPECT_THAT(print({"read", "app", "--by", "level"}), HasSubstr("event or append"));
 }
 
-TEST_F(SearchTest, ACursorLeavesOutStreamsThatAreGone) {
+TEST_F(SearchTest, CursorOmitsDeletedStreams) {
   const TailStart start = start_after("v2:1:0=5;2:0=7", {{"b", StreamId(2)}, {"c", StreamId(3)}});
   EXPECT_EQ(start.kind, TailStart::Kind::kCursor);
   EXPECT_EQ(start.cursor, "v2:2:0=7");

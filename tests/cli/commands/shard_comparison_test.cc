@@ -1,4 +1,4 @@
-// Do replicas have the same records? What their heads say about it.
+// Tests how ShardComparison determines from shard heads whether replicas hold the same records.
 
 #include "cli/commands/cluster_verify.h"
 
@@ -24,14 +24,14 @@ ShardHead head(std::uint64_t next, std::string chain, std::uint64_t start = 0) {
 
 const std::vector<NodeId> kNodes = {NodeId(1), NodeId(2), NodeId(3)};
 
-TEST(ShardComparison, CountsTheRecordsThatAllHave) {
+TEST(ShardComparison, CountsRecordsCommonToAllNodes) {
   ShardComparison shard;
   for (const NodeId node : kNodes) shard.add(node, head(10, "a", 4));
   EXPECT_EQ(shard.common_records(kNodes), 6U);
   EXPECT_FALSE(shard.difference());
 }
 
-TEST(ShardComparison, KnowsNothingBeforeEveryNodeWasCompared) {
+TEST(ShardComparison, IsInconclusiveUntilEveryNodeIsCompared) {
   ShardComparison shard;
   shard.add(NodeId(1), head(10, "a"));
   shard.add(NodeId(2), head(10, "a"));
@@ -56,7 +56,7 @@ TEST(ShardComparison, NamesTheNodesThatDiffer) {
   shard.add(NodeId(3), head(10, "x"));
   ASSERT_TRUE(shard.difference());
   EXPECT_EQ(shard.difference()->nodes(), 2U);
-  // A later offset at which all were compared says more.
+  // A later offset at which all nodes were compared takes precedence.
   shard.add(NodeId(1), head(12, "b"));
   shard.add(NodeId(2), head(12, "b"));
   shard.add(NodeId(3), head(12, "y"));
@@ -68,7 +68,7 @@ TEST(ShardComparison, NamesTheNodesThatDiffer) {
   EXPECT_FALSE(shard.common_records(kNodes));
 }
 
-TEST(ShardComparison, ForgetsTheLowestOffsets) {
+TEST(ShardComparison, EvictsLowestOffsets) {
   ShardComparison shard;
   for (std::size_t i = 1; i <= ShardComparison::kOffsetsMax + 1; ++i) {
     shard.add(NodeId(1), head(i, "a"));

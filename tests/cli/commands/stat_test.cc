@@ -1,3 +1,5 @@
+// Tests the health reporting of `logctl stat`.
+
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -11,7 +13,7 @@ namespace {
 
 using testing::HasSubstr;
 
-TEST_F(CommandTest, StatIsUnhealthyWhereSomethingIs) {
+TEST_F(CommandTest, StatIsUnhealthyOnFullDiskOrCorruption) {
   client_.node.groups.push_back({.group = GroupId(1), .role = "leader"});
   EXPECT_EQ(logctl({"stat"}).outcome, ExitCode::kOk);
   client_.node.disk_full = true;

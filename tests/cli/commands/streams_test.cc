@@ -1,3 +1,5 @@
+// Tests the `logctl streams` commands: create, list, describe, set, trim and delete.
+
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -21,7 +23,7 @@ using testing::ElementsAre;
 using testing::HasSubstr;
 using testing::IsEmpty;
 
-TEST_F(CommandTest, StreamsAreMadeAndListed) {
+TEST_F(CommandTest, StreamsAreCreatedAndListed) {
   const std::vector<std::string> create = {"streams", "create", "app", "-s", "2"};
   EXPECT_EQ(logctl(create).err, "stream app: 2 shards, kept 7d\n");
   EXPECT_EQ(exit_code(logctl(create).outcome.error().code()), ExitCode::kConflict);
@@ -35,11 +37,11 @@ TEST_F(CommandTest, StreamsAreMadeAndListed) {
               HasSubstr("name the stream without its shard: app"));
 }
 
-TEST_F(CommandTest, NothingIsDestroyedUnasked) {
+TEST_F(CommandTest, DeleteAndTrimRequireConfirmation) {
   client_.make("app");
   append("0\n1\n2\n3\n");
   client_.calls.clear();
-  // Standard input of a test is no terminal.
+  // The standard input of a test is not a terminal.
   const Run unasked = logctl({"streams", "delete", "app"});
   ASSERT_FALSE(unasked.outcome);
   EXPECT_THAT(unasked.outcome.error().message(), HasSubstr("--yes"));
@@ -58,7 +60,7 @@ TEST_F(CommandTest, NothingIsDestroyedUnasked) {
   EXPECT_EQ(logctl({"streams", "delete", "app", "--yes"}).outcome.error().code(), Errc::kNotFound);
 }
 
-TEST_F(CommandTest, ATrimSaysWhatGoes) {
+TEST_F(CommandTest, TrimReportsRecordsToBeDeleted) {
   client_.make("app");
   append("0\n1\n2\n3\n4\n");
   client_.calls.clear();
@@ -66,20 +68,22 @@ TEST_F(CommandTest, ATrimSaysWhatGoes) {
     return logctl({"streams", "trim", "app/0", "--before", std::to_string(before), "--dry-run"})
         .err;
   };
-  EXPECT_EQ(dry(1), "Trimming app/0 deletes 1 record (offset 0) for good (not done: --dry-run)\n");
-  EXPECT_EQ(dry(4),
-            "Trimming app/0 deletes 4 records (offsets 0 to 3) for good (not done: --dry-run)\n");
+  EXPECT_EQ(dry(1),
+            "Trimming app/0 deletes 1 record (offset 0) permanently (not done: --dry-run)\n");
   EXPECT_EQ(
-      dry(5),
-      "Trimming app/0 deletes all its 5 records (offsets 0 to 4) for good (not done: --dry-run)\n");
+      dry(4),
+      "Trimming app/0 deletes 4 records (offsets 0 to 3) permanently (not done: --dry-run)\n");
+  EXPECT_EQ(dry(5),
+            "Trimming app/0 deletes all its 5 records (offsets 0 to 4) permanently (not done: "
+            "--dry-run)\n");
   const Run unasked = logctl({"streams", "trim", "app/0", "--before", "3"});
   ASSERT_FALSE(unasked.outcome);
   EXPECT_THAT(unasked.outcome.error().message(), HasSubstr("3 records (offsets 0 to 2)"));
   EXPECT_THAT(client_.calls, IsEmpty());
 }
 
-// A digit too many would delete everything.
-TEST_F(CommandTest, ATrimAboveTheEndIsRefused) {
+// Otherwise one extra digit would delete everything.
+TEST_F(CommandTest, TrimBeyondEndIsRejected) {
   client_.make("app");
   append("0\n1\n2\n3\n4\n");
   client_.calls.clear();
@@ -88,7 +92,7 @@ TEST_F(CommandTest, ATrimAboveTheEndIsRefused) {
     ASSERT_FALSE(above.outcome);
     EXPECT_EQ(exit_code(above.outcome.error().code()), ExitCode::kConflict);
     EXPECT_EQ(above.outcome.error().message(),
-              "--before: offset 6 is above the end of app/0, 5; nothing is deleted. --before 5 "
+              "--before: offset 6 is above the end of app/0, 5; nothing was deleted. --before 5 "
               "deletes everything");
   }
   EXPECT_THAT(client_.calls, IsEmpty());
@@ -96,7 +100,7 @@ TEST_F(CommandTest, ATrimAboveTheEndIsRefused) {
   EXPECT_THAT(client_.calls, ElementsAre("trim app/0 5"));
 }
 
-TEST_F(CommandTest, ATrimBelowTheStartHasNothingToDo) {
+TEST_F(CommandTest, TrimBelowStartDoesNothing) {
   auto& stream = client_.make("app");
   stream.description.shards[0].start = Offset(9);
   stream.description.shards[0].next = Offset(12);
@@ -109,7 +113,7 @@ TEST_F(CommandTest, ATrimBelowTheStartHasNothingToDo) {
   EXPECT_THAT(client_.calls, IsEmpty());
 }
 
-TEST_F(CommandTest, ATrimOfAShardThatIsNotThereNamesTheStream) {
+TEST_F(CommandTest, TrimOfMissingShardNamesStream) {
   client_.make("app", 2);
   const Run missing = logctl({"streams", "trim", "app/7", "--before", "1", "--yes"});
   ASSERT_FALSE(missing.outcome);

@@ -1,3 +1,5 @@
+// Tests the `logctl users` commands: permissions, quotas and keys.
+
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -36,7 +38,7 @@ class Users : public testing::Test {
   FakeClient client_;
 };
 
-TEST_F(Users, AreAddedWithALoginLineOnStandardOutput) {
+TEST_F(Users, AddPrintsConnectionStringToStandardOutput) {
   client_.address = "10.0.0.7:7400";
   const Run added = run({"add", "ada", "--admin"});
   ASSERT_TRUE(added.outcome) << added.outcome.error().message();
@@ -45,13 +47,14 @@ TEST_F(Users, AreAddedWithALoginLineOnStandardOutput) {
   EXPECT_EQ(added.out, format_connection_string(*line) + "\n");
   EXPECT_EQ(line->user, "ada");
   EXPECT_THAT(line->endpoints, ElementsAre("10.0.0.7:7400"));
-  EXPECT_THAT(added.err, HasSubstr("not shown again"));
-  EXPECT_THAT(added.err, HasSubstr("everybody has to log in"));
+  EXPECT_THAT(added.err, HasSubstr("will not be shown again"));
+  EXPECT_THAT(added.err, HasSubstr("All clients must now authenticate"));
   EXPECT_THAT(added.err, Not(HasSubstr(line->key)));
-  EXPECT_THAT(run({"add", "bob", "--read", "app"}).err, Not(HasSubstr("everybody has to log in")));
+  EXPECT_THAT(run({"add", "bob", "--read", "app"}).err,
+              Not(HasSubstr("All clients must now authenticate")));
 }
 
-TEST_F(Users, HaveRightsOnNamesAndTheirBeginnings) {
+TEST_F(Users, AddGrantsPermissionsOnNamesAndPrefixes) {
   add_ada();
   ASSERT_TRUE(run({"add", "shop", "--read", "app-*,web", "--read", "db", "--write", "web",
                    "--write-rate", "10MiB/s"})
@@ -63,7 +66,7 @@ TEST_F(Users, HaveRightsOnNamesAndTheirBeginnings) {
   EXPECT_EQ(shop.read_rate, 0U);
 }
 
-TEST_F(Users, HaveRightsOnConsumerGroups) {
+TEST_F(Users, GrantsAndRevokesConsumerGroupPermissions) {
   add_ada();
   EXPECT_THAT(run({"add", "shop", "--group", "shop-*,audit"}).err, Not(HasSubstr("no stream")));
   ASSERT_TRUE(run({"set", "shop", "--revoke", "group audit"}).outcome);
@@ -71,7 +74,7 @@ TEST_F(Users, HaveRightsOnConsumerGroups) {
   EXPECT_THAT(run({"ls"}).out, HasSubstr("group shop-*"));
 }
 
-TEST_F(Users, KeepTheirQuotasWhenOtherSettingsChange) {
+TEST_F(Users, SetPreservesUnchangedQuotas) {
   add_ada();
   ASSERT_TRUE(run({"add", "shop", "--search-cpu", "50%", "--max-shards", "0"}).outcome);
   ASSERT_TRUE(run({"set", "shop", "--read", "app"}).outcome);
@@ -84,7 +87,7 @@ TEST_F(Users, KeepTheirQuotasWhenOtherSettingsChange) {
   EXPECT_THAT(refusal({"set", "shop", "--max-shards", "many"}), HasSubstr("must be a number"));
 }
 
-TEST_F(Users, AreChangedRuleByRule) {
+TEST_F(Users, SetChangesIndividualRules) {
   add_ada();
   ASSERT_TRUE(
       run({"add", "shop", "--read", "app", "--write", "app", "--read-rate", "5MB"}).outcome);
@@ -96,12 +99,13 @@ TEST_F(Users, AreChangedRuleByRule) {
   EXPECT_EQ(shop.read_rate, 5'000'000U);
   ASSERT_TRUE(run({"set", "shop", "--read-rate", "unlimited"}).outcome);
   EXPECT_EQ(client_.users.at("shop").read_rate, 0U);
-  EXPECT_THAT(refusal({"set", "shop", "--revoke", "write app"}),
-              HasSubstr("has no right 'write app'; nothing was changed. It has: read app, web"));
+  EXPECT_THAT(
+      refusal({"set", "shop", "--revoke", "write app"}),
+      HasSubstr("has no permission 'write app'; nothing was changed. It has: read app, web"));
   EXPECT_THAT(refusal({"set", "shp", "--admin"}), HasSubstr("did you mean 'shop'?"));
 }
 
-TEST_F(Users, AreToldOfStreamsThatAreMissing) {
+TEST_F(Users, AddWarnsAboutMissingStreams) {
   add_ada();
   client_.make("app");
   const Run added = run({"add", "bob", "--read", "ap,app,a*,*"});
@@ -111,7 +115,7 @@ TEST_F(Users, AreToldOfStreamsThatAreMissing) {
   EXPECT_THAT(added.err, Not(HasSubstr("*' yet")));
 }
 
-TEST_F(Users, WrongWordsAreExplained) {
+TEST_F(Users, InvalidArgumentsAreExplained) {
   for (const auto& [arguments, complaint] :
        std::vector<std::pair<std::vector<std::string>, std::string>>{
            {{"add", "bob", "--write-rate", "10"}, "--write-rate: "},
@@ -119,7 +123,8 @@ TEST_F(Users, WrongWordsAreExplained) {
            {{"add", "bob", "--reed", "a"}, "did you mean '--read'?"},
            {{"set", "bob"}, "nothing to change"},
            {{"set", "bob", "--revoke", "raed app"}, "did you mean 'read'?"},
-           {{"set", "bob", "--revoke", "read"}, "--revoke: 'read' is not a right and its names"},
+           {{"set", "bob", "--revoke", "read"},
+            "--revoke: 'read' is not a permission followed by names"},
            {{"set", "bob", "--revoke", "admin x"}, "--revoke: 'admin x'"},
            {{"key", "rm", "bob", "x"}, "NUMBER: 'x'"},
            {{"remove", "bob"}, "did you mean 'rm'?"}}) {
@@ -127,7 +132,7 @@ TEST_F(Users, WrongWordsAreExplained) {
   }
 }
 
-TEST_F(Users, AreListedWithARowForEachKey) {
+TEST_F(Users, ListShowsOneRowPerKey) {
   EXPECT_THAT(run({"ls"}).err, HasSubstr("no users yet"));
   add_ada();
   ASSERT_TRUE(run({"add", "shop", "--write", "app-*", "--write-rate", "10MiB"}).outcome);
@@ -143,15 +148,16 @@ TEST_F(Users, AreListedWithARowForEachKey) {
                         R"("write_rate":10485760,"keys":[{"number":1,"created":")"));
 }
 
-TEST_F(Users, AreRemovedAfterAQuestion) {
+TEST_F(Users, RemoveRequiresConfirmation) {
   add_ada();
-  EXPECT_THAT(refusal({"rm", "ada"}), HasSubstr("Removing user ada makes its 1 key invalid"));
+  EXPECT_THAT(refusal({"rm", "ada"}),
+              HasSubstr("Removing user ada permanently invalidates its 1 key"));
   EXPECT_EQ(client_.users.size(), 1U);
   ASSERT_TRUE(run({"rm", "ada", "--yes"}).outcome);
   EXPECT_THAT(client_.users, IsEmpty());
 }
 
-TEST_F(Users, LoseOneKey) {
+TEST_F(Users, KeyRemoveDeletesOnlyThatKey) {
   add_ada();
   ASSERT_TRUE(run({"key", "add", "ada"}).outcome);
   EXPECT_THAT(refusal({"key", "rm", "ada", "3"}), HasSubstr("has no key 3"));

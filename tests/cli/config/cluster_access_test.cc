@@ -1,3 +1,6 @@
+// Tests how logctl selects endpoints and credentials from flags, environment variables and
+// contexts.
+
 #include "cli/config/cluster_access.h"
 
 #include <gmock/gmock.h>
@@ -21,7 +24,7 @@ using testing::HasSubstr;
 using testing::IsEmpty;
 using testing::Not;
 
-// A login of `user` at an address of the same name.
+// Returns a connection string for `user` whose host has the same name.
 std::string login_of(const std::string& user) {
   return "lignum://" + user + ":lgn_x4Zq-_0123456789abcdefghijklmnopqrstuvwxyzA@" + user +
          ":1/ZeuH0123456789abcdefghijklmnopqrstuvwxyzABC";
@@ -45,7 +48,7 @@ class Access : public testing::Test {
     EXPECT_TRUE(replace_text_file(path, text, FileReaders::kOwner));
     return path;
   }
-  // "USER@ADDRESS", or the message of the error.
+  // Returns "USER@ADDRESS", or the error message.
   std::string chosen() {
     const auto access = choose_access(words_, config_);
     if (!access) return access.error().message();
@@ -59,8 +62,8 @@ class Access : public testing::Test {
   std::string directory_;
 };
 
-// Login and addresses come each from the strongest word that has one.
-TEST_F(Access, ComesFromTheStrongestWord) {
+// Credentials and endpoints each come from the highest-precedence source that provides them.
+TEST_F(Access, FollowsOrderOfPrecedence) {
   EXPECT_EQ(chosen(), "prod@prod:1");
   words_.environment_context = "test";
   EXPECT_EQ(chosen(), "@test:1");
@@ -80,14 +83,14 @@ TEST_F(Access, ComesFromTheStrongestWord) {
   EXPECT_EQ(chosen(), "secret@flag:1");
 }
 
-// A key that the variable has may be of another cluster.
-TEST_F(Access, OfANamedContextHasNoLoginFromElsewhere) {
+// The key in the environment variable may belong to another cluster.
+TEST_F(Access, ExplicitContextIgnoresEnvironmentCredentials) {
   words_.environment_login = login_of("env");
   words_.context = "test";
   EXPECT_EQ(chosen(), "@test:1");
 }
 
-TEST_F(Access, IsOfThisMachineWithoutWords) {
+TEST_F(Access, DefaultsToLocalhost) {
   const auto access = choose_access({}, directory_ + "/missing");
   ASSERT_TRUE(access);
   EXPECT_THAT(access->endpoints, ElementsAre("127.0.0.1:7400"));
@@ -95,7 +98,7 @@ TEST_F(Access, IsOfThisMachineWithoutWords) {
   EXPECT_THAT(access->warning, IsEmpty());
 }
 
-TEST_F(Access, GivesClientsALoginWithoutAddresses) {
+TEST_F(Access, ClientConnectionStringOmitsEndpoints) {
   words_.endpoints = {"flag:1"};
   const auto access = choose_access(words_, config_);
   ASSERT_TRUE(access);
@@ -105,12 +108,12 @@ TEST_F(Access, GivesClientsALoginWithoutAddresses) {
   EXPECT_THAT(options.login, Not(HasSubstr("prod:1")));
 }
 
-TEST_F(Access, IsJudgedWhereItCounts) {
+TEST_F(Access, ValidatesOnlySelectedSources) {
   words_.environment_endpoints = "nowhere";
   words_.environment_login = "lignum://ada:secret@a:1/x";
-  EXPECT_THAT(chosen(), HasSubstr("LOGCTL_ENDPOINTS: 'nowhere'"));
+  EXPECT_THAT(chosen(), HasSubstr("LOGCTL_ENDPOINTS: invalid endpoint 'nowhere'"));
   words_.endpoints = {"flag:1"};
-  EXPECT_THAT(chosen(), HasSubstr("LOGCTL_LOGIN: the login line is wrong: the key"));
+  EXPECT_THAT(chosen(), HasSubstr("LOGCTL_LOGIN: invalid connection string: the key"));
   EXPECT_THAT(chosen(), Not(HasSubstr("secret")));
   words_.context = "prod";
   EXPECT_EQ(chosen(), "prod@flag:1");
@@ -118,7 +121,7 @@ TEST_F(Access, IsJudgedWhereItCounts) {
   EXPECT_THAT(chosen(), HasSubstr("there is no context 'nope'"));
 }
 
-TEST_F(Access, NamesTheFileThatIsWrong) {
+TEST_F(Access, ErrorNamesInvalidFile) {
   words_.token_file = directory_ + "/none";
   EXPECT_EQ(chosen(), "--token-file: there is no file '" + directory_ + "/none'");
   words_.token_file = file("token", "\n");
@@ -126,24 +129,24 @@ TEST_F(Access, NamesTheFileThatIsWrong) {
   words_.login_file = file("login", "\n");
   EXPECT_THAT(chosen(), HasSubstr("either --token-file or --login-file"));
   words_.token_file.reset();
-  EXPECT_THAT(chosen(), HasSubstr("--login-file: the login line is wrong: it is empty"));
+  EXPECT_THAT(chosen(), HasSubstr("--login-file: invalid connection string: it is empty"));
 }
 
-// A service that names its nodes may have no home directory.
-TEST_F(Access, NeedsNoConfigurationIfOtherWordsHaveTheAddresses) {
+// A service that specifies its endpoints may have no home directory.
+TEST_F(Access, ToleratesInvalidConfigIfEndpointsAreGiven) {
   config_ = file("damaged.toml", "x = 1");
   EXPECT_THAT(chosen(), HasSubstr("damaged.toml"));
   words_.endpoints = {"flag:1"};
   EXPECT_EQ(chosen(), "@flag:1");
-  // The reason is told if the cluster wants a login.
+  // The reason is reported if the cluster requires authentication.
   EXPECT_THAT(choose_access(words_, config_)->source, HasSubstr("damaged.toml"));
 }
 
-TEST_F(Access, WarnsOfKeysThatOthersCanRead) {
+TEST_F(Access, WarnsAboutKeysReadableByOthers) {
   EXPECT_THAT(choose_access(words_, config_)->warning, IsEmpty());
   ASSERT_EQ(::chmod(config_.c_str(), 0644), 0);
   EXPECT_THAT(choose_access(words_, config_)->warning, HasSubstr("chmod 600 " + config_));
-  // No key is used from there.
+  // This context uses no key from the file.
   words_.context = "test";
   EXPECT_THAT(choose_access(words_, config_)->warning, IsEmpty());
 }

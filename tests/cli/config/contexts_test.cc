@@ -1,3 +1,5 @@
+// Tests logctl's configuration file, endpoint parsing and cursor files.
+
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <stdlib.h>
@@ -25,8 +27,8 @@ using testing::HasSubstr;
 const std::string kKey = "lgn_x4Zq-_0123456789abcdefghijklmnopqrstuvwxyzA";
 const std::string kCluster = "ZeuH0123456789abcdefghijklmnopqrstuvwxyzABC";
 
-// Logins are pasted as they are.
-TEST(Contexts, TakeAddressesFromTheLogin) {
+// Users paste connection strings unmodified.
+TEST(Contexts, EndpointsDefaultToThoseOfConnectionString) {
   const std::string login = "login = \"lignum://ada:" + kKey + "@a:1/" + kCluster + "\"\n";
   const auto contexts =
       parse_contexts("[contexts.a]\n" + login + "[contexts.b]\nendpoints = [\"b:1\"]\n" + login);
@@ -36,7 +38,7 @@ TEST(Contexts, TakeAddressesFromTheLogin) {
   EXPECT_EQ(contexts->by_name.at("a").login, contexts->by_name.at("b").login);
 }
 
-TEST(Contexts, ReadWhatTheyWrite) {
+TEST(Contexts, RoundTripThroughText) {
   Contexts contexts;
   contexts.current = "prod";
   contexts.by_name["prod"].endpoints = {"10.0.0.1:7400", "[::1]:7400"};
@@ -53,7 +55,7 @@ TEST(Contexts, ReadWhatTheyWrite) {
   EXPECT_EQ(back->by_name.at("secure").login, login);
 }
 
-TEST(Contexts, RefuseWhatWouldBeIgnored) {
+TEST(Contexts, RejectUnknownAndInvalidSettings) {
   for (const auto& [text, complaint] : std::vector<std::pair<std::string_view, std::string_view>>{
            {"current = ", "line 1"},
            {"curent = \"a\"", "unknown setting 'curent'"},
@@ -62,8 +64,8 @@ TEST(Contexts, RefuseWhatWouldBeIgnored) {
            {"[contexts.a]\nendpoints = [\"x\"]", "HOST:PORT"},
            {"[contexts.a]\nendpoints = [\"y:1\",\n\"x\"]", "line 3"},
            {"[contexts.a]\nendpoints = []", "no endpoints"},
-           {"[contexts.a]\nlogin = \"ada\"", "line 2, column 9: the login line is wrong"},
-           {"[contexts.a]\nlogin = 3", "the login line is wrong: it is empty"},
+           {"[contexts.a]\nlogin = \"ada\"", "line 2, column 9: invalid connection string"},
+           {"[contexts.a]\nlogin = 3", "invalid connection string: it is empty"},
            {"contexts = 3", "unknown setting"}}) {
     const auto contexts = parse_contexts(text);
     ASSERT_FALSE(contexts) << text;
@@ -72,17 +74,17 @@ TEST(Contexts, RefuseWhatWouldBeIgnored) {
   }
 }
 
-TEST(Endpoints, AreHostAndPort) {
+TEST(Endpoints, ParseHostAndPort) {
   EXPECT_THAT(*parse_endpoints("a:1,b:65535,"), ElementsAre("a:1", "b:65535"));
   EXPECT_THAT(*parse_endpoints("10.0.0.1:7400,[::1]:7400,web-1.example_x:1,[fe80::1%eth0]:2"),
               ElementsAre("10.0.0.1:7400", "[::1]:7400", "web-1.example_x:1", "[fe80::1%eth0]:2"));
 }
 
-TEST(Endpoints, AreRefusedByThePartThatIsWrong) {
+TEST(Endpoints, ErrorNamesInvalidPart) {
   for (const auto& [text, complaint] : std::vector<std::pair<std::string_view, std::string_view>>{
            {"", "no endpoint"},
            {",", "no endpoint"},
-           {"a", "'a' is not an endpoint: it has no port"},
+           {"a", "invalid endpoint 'a': it has no port"},
            {"[::1]", "it has no port"},
            {"a:", "'' is not a port"},
            {":1", "it has no host"},
@@ -94,11 +96,11 @@ TEST(Endpoints, AreRefusedByThePartThatIsWrong) {
            {"a:1x", "'1x' is not a port"},
            {"a:7400/path", "'7400/path' is not a port"},
            {"::1:7400", "brackets"},
-           {"http://a:1", "leave out the 'http://'"},
+           {"http://a:1", "omit the 'http://'"},
            {"a b:1", "' ' is not allowed"},
            {"a:1;b:2", "is not allowed in the host 'a:1;b'"},
            {"user@a:1", "'@' is not allowed"},
-           {"b:1,a", "'a' is not an endpoint"}}) {
+           {"b:1,a", "invalid endpoint 'a'"}}) {
     const auto endpoints = parse_endpoints(text);
     ASSERT_FALSE(endpoints) << text;
     EXPECT_EQ(endpoints.error().code(), Errc::kInvalidArgument);
@@ -129,7 +131,7 @@ class Files : public testing::Test {
   std::string directory_;
 };
 
-TEST_F(Files, AreReplacedWhole) {
+TEST_F(Files, AreReplacedAtomically) {
   const std::string path = directory_ + "/f";
   EXPECT_EQ(*read_text_file(path), std::nullopt);
   ASSERT_TRUE(replace_text_file(path, "one\n"));
@@ -141,15 +143,15 @@ TEST_F(Files, AreReplacedWhole) {
   EXPECT_EQ(nowhere.error().code(), Errc::kIo);
 }
 
-TEST_F(Files, CursorsAreOneLine) {
+TEST_F(Files, CursorRoundTrips) {
   const std::string path = directory_ + "/cursor";
   EXPECT_EQ(*load_cursor(path), std::nullopt);
   ASSERT_TRUE(store_cursor(path, "v2:7:0=12"));
   EXPECT_EQ(*load_cursor(path), "v2:7:0=12");
 }
 
-// One exit code for all of them, and the way out in every message.
-TEST_F(Files, DamagedCursorsAreNamedWithThePlace) {
+// All cases have the same exit code, and every message explains how to recover.
+TEST_F(Files, CorruptCursorErrorNamesFileAndPosition) {
   const std::string path = directory_ + "/cursor";
   for (const auto& [text, complaint] : std::vector<std::pair<std::string, std::string_view>>{
            {"", "it is empty"},
@@ -157,7 +159,7 @@ TEST_F(Files, DamagedCursorsAreNamedWithThePlace) {
            {"v2:7:0=12", "ends at byte 9"},
            {"v2:7:0=12\nv2:7:0=13\n", "more than one line"},
            {"nonsense\n", "byte 0: 'nonsense'"},
-           {"v1:7:0=12\n", "'v1:'; this build knows v2"},
+           {"v1:7:0=12\n", "'v1:'; this build supports v2"},
            {"v2:7:0=12,1=x\n", "byte 10: '1=x'"},
            {"v2:7:0=12,\n", "byte 9: ','"},
            {"v2:7:0=12;9\n", "byte 10: '9'"},
@@ -170,13 +172,13 @@ TEST_F(Files, DamagedCursorsAreNamedWithThePlace) {
     const auto cursor = load_cursor(path);
     ASSERT_FALSE(cursor) << text.substr(0, 80);
     EXPECT_EQ(exit_code(cursor.error().code()), ExitCode::kLocal);
-    EXPECT_THAT(cursor.error().message(), HasSubstr("cursor file '" + path + "' is damaged: "));
+    EXPECT_THAT(cursor.error().message(), HasSubstr("cursor file '" + path + "' is corrupt: "));
     EXPECT_THAT(cursor.error().message(), HasSubstr(std::string(complaint)));
     EXPECT_THAT(cursor.error().message(), HasSubstr("remove it to start without a cursor"));
   }
 }
 
-TEST_F(Files, TheWayForACursorIsTriedBeforeAndLeavesNoTrace) {
+TEST_F(Files, CursorWritabilityCheckLeavesNoFiles) {
   const std::string path = directory_ + "/cursor";
   ASSERT_TRUE(check_cursor_writable(path));
   EXPECT_TRUE(std::filesystem::is_empty(directory_));
@@ -195,8 +197,8 @@ TEST_F(Files, TheWayForACursorIsTriedBeforeAndLeavesNoTrace) {
   EXPECT_FALSE(replace_text_file("/dev/null", "x"));
 }
 
-// A crash has left a file that others can read.
-TEST_F(Files, WithKeysAreOnlyForTheirOwner) {
+// A crash has left a temporary file that other users can read.
+TEST_F(Files, ConfigWithKeysIsReadableOnlyByOwner) {
   const std::string path = directory_ + "/config.toml";
   ASSERT_TRUE(replace_text_file(path + ".new", "half"));
   ASSERT_TRUE(is_readable_by_others(path + ".new"));

@@ -1,4 +1,4 @@
-// Reads that wait for input end when the user wants them to, whichever thread heard of it.
+// Tests that an interrupt ends a blocking read, whichever thread receives the signal.
 
 #include "cli/input/input_file.h"
 
@@ -15,7 +15,7 @@
 namespace lignum::cli {
 namespace {
 
-// A pipe that nothing comes out of, while its writer lives.
+// Provides a pipe whose writer stays open but never writes.
 class InputFileTest : public ::testing::Test {
  protected:
   void SetUp() override {
@@ -36,12 +36,12 @@ class InputFileTest : public ::testing::Test {
   std::array<int, 2> ends_{};
 };
 
-TEST_F(InputFileTest, ASignalJustBeforeAReadEndsIt) {
+TEST_F(InputFileTest, SignalBeforeReadEndsRead) {
   interrupted = true;
   EXPECT_EQ(input->read(buffer.data(), buffer.size()).value_or(1), 0U);
 }
 
-TEST_F(InputFileTest, ASignalThatCameToAnotherThreadEndsARead) {
+TEST_F(InputFileTest, SignalOnAnotherThreadEndsRead) {
   const std::jthread other([this] { interrupted = true; });
   EXPECT_EQ(input->read(buffer.data(), buffer.size()).value_or(1), 0U);
 }

@@ -1,4 +1,4 @@
-// Which lines become one record.
+// Tests which lines are joined into one record: stack traces, start patterns and container output.
 
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -40,7 +40,7 @@ std::vector<std::string> records(std::string_view text,
   return found;
 }
 
-TEST(Join, JavaTracesBelongToTheirMessage) {
+TEST(Join, JoinsJavaTraceWithItsMessage) {
   const std::string error =
       "10:00:00 ERROR cannot save\n"
       "java.lang.IllegalStateException: no connection\n"
@@ -54,7 +54,7 @@ TEST(Join, JavaTracesBelongToTheirMessage) {
   EXPECT_THAT(records(first + "\n" + second), ElementsAre(first, second));
 }
 
-TEST(Join, PythonTracesAndTheirCauses) {
+TEST(Join, JoinsChainedPythonTracebacks) {
   const std::string trace =
       "ERROR:root:failed\n"
       "Traceback (most recent call last):\n"
@@ -73,7 +73,7 @@ TEST(Join, PythonTracesAndTheirCauses) {
   EXPECT_THAT(records(alone + "\n" + alone), ElementsAre(alone, alone));
 }
 
-TEST(Join, GoPanicsWithAllGoroutines) {
+TEST(Join, JoinsGoPanicWithAllGoroutines) {
   const std::string panic =
       "panic: index out of range [5] with length 3\n"
       "\n"
@@ -91,7 +91,7 @@ TEST(Join, GoPanicsWithAllGoroutines) {
               ElementsAre("started", panic, "started (again)"));
 }
 
-TEST(Join, DotNetTraces) {
+TEST(Join, JoinsDotNetTrace) {
   const std::string trace =
       "Unhandled exception. System.InvalidOperationException: bad\n"
       " ---> System.Exception: inner\n"
@@ -101,19 +101,19 @@ TEST(Join, DotNetTraces) {
   EXPECT_THAT(records(trace + "\ninfo: next"), ElementsAre(trace, "info: next"));
 }
 
-TEST(Join, OrdinaryLinesStayAlone) {
+TEST(Join, KeepsOrdinaryLinesSeparate) {
   EXPECT_THAT(records("one\n\ntwo: three.four (five)\ncom.shop.Cart: saved\nsix"),
               ElementsAre("one", "", "two: three.four (five)", "com.shop.Cart: saved", "six"));
 }
 
-TEST(Join, NothingIsJoinedToAnObject) {
+TEST(Join, DoesNotJoinLinesToJsonObject) {
   const JoinRule rule{.kind = JoinRule::Kind::kAuto, .objects = true};
   EXPECT_THAT(
       records("{\"a\":1}\njava.lang.Error: x\n\tat a.B.c(B.java:1)\n{\"a\":2}\n  x", rule),
       ElementsAre("{\"a\":1}", "java.lang.Error: x\n\tat a.B.c(B.java:1)", "{\"a\":2}", "  x"));
 }
 
-TEST(Join, APatternStartsRecords) {
+TEST(Join, PatternStartsNewRecord) {
   const JoinRule rule{.kind = JoinRule::Kind::kPattern,
                       .record_starts = *compile_record_start("^\\d{4}-")};
   EXPECT_THAT(records("rest\n2026-1 a\nb\n\n2026-2 c", rule),
@@ -121,13 +121,13 @@ TEST(Join, APatternStartsRecords) {
   EXPECT_EQ(compile_record_start("(").error().code(), Errc::kInvalidArgument);
 }
 
-TEST(Join, ARecordHasALimit) {
+TEST(Join, StartsNewRecordAtSizeLimit) {
   const std::string line = " " + std::string(LineJoiner::kJoinedBytesMax / 2, 'x');
   EXPECT_THAT(records("a\n" + line + "\n" + line), ElementsAre("a\n" + line, line));
 }
 
-// A source that has `text`, then nothing for a while, then `later`.
-TEST(Join, ARecordEndsAfterAWhile) {
+// The source returns `text`, times out repeatedly, and then ends.
+TEST(Join, EndsRecordAfterIdleTimeout) {
   constexpr auto kSilences = RecordLines::kRecordEndsAfter / JoinedItems::kSilence;
   std::string_view text = "error\n\tat a\n";
   std::int64_t silences = 0;
@@ -154,14 +154,15 @@ TEST(Join, ARecordEndsAfterAWhile) {
 
 const JoinRule kContainers{.kind = JoinRule::Kind::kAuto, .containers = true};
 
-// A line of a container's log file: "o a" is a line of stdout, "e+ b" a part of one of stderr.
+// Builds a line of a container log file: "o a" is a full stdout line, and "e+ b" a partial stderr
+// line.
 std::string container_line(std::string_view text) {
   const std::size_t space = text.find(' ');
   return fmt::format("2026-12-19T10:00:00Z {} {} {}", text[0] == 'o' ? "stdout" : "stderr",
                      space == 2 ? "P" : "F", text.substr(space + 1));
 }
 
-// Each record with the position behind it.
+// Returns each record, prefixed with the position at which reading resumes after it.
 std::vector<std::string> taken(RecordLines& lines) {
   std::vector<std::string> records;
   while (const auto record = lines.next()) {
@@ -170,7 +171,7 @@ std::vector<std::string> taken(RecordLines& lines) {
   return records;
 }
 
-TEST(RecordLines, TheOutputsOfAContainerAreJoinedApart) {
+TEST(RecordLines, JoinsContainerStdoutAndStderrSeparately) {
   RecordLines lines(kContainers);
   std::uint64_t at = 0;
   for (const std::string_view text : {"o+ {\"a\":", "e Traceback (most recent call last):", "o 1}",
@@ -178,7 +179,7 @@ TEST(RecordLines, TheOutputsOfAContainerAreJoinedApart) {
     lines.add({.text = container_line(text), .begin = at, .end = at + 1}, {});
     ++at;
   }
-  // Where reading begins again if it stops here.
+  // The numbers are the positions at which reading would resume after each record.
   EXPECT_THAT(taken(lines), ElementsAre("0 {\"a\":1}",
                                         "0 Traceback (most recent call last):\n  File \"a.py\"\n"
                                         "ValueError",
@@ -187,7 +188,7 @@ TEST(RecordLines, TheOutputsOfAContainerAreJoinedApart) {
   EXPECT_THAT(taken(lines), ElementsAre("7 y", "8 z"));
 }
 
-TEST(RecordLines, ALineWaitsForItsLastPart) {
+TEST(RecordLines, PartialLineWaitsForLastPart) {
   RecordLines lines(kContainers);
   RecordLines::Clock::time_point now;
   lines.add({.text = container_line("o+ one "), .begin = 0, .end = 1}, now);
@@ -202,7 +203,7 @@ TEST(RecordLines, ALineWaitsForItsLastPart) {
 
 struct ContainerFile {
   std::vector<std::string> lines;
-  // What the program wrote.
+  // The records that the program wrote.
   std::vector<std::string> records;
 };
 
@@ -222,7 +223,7 @@ ContainerFile random_file(Random& random) {
   return file;
 }
 
-// A reader that stops and begins again, also between two records that overlap.
+// A reader that stops and restarts at random points, including between two overlapping records.
 struct RestartingReader {
   std::uint64_t next = 0;
   std::array<std::uint64_t, RecordLines::kOutputs> ends{};
@@ -246,7 +247,7 @@ struct RestartingReader {
   }
 };
 
-TEST(RecordLines, RestartsLoseAndRepeatNothing) {
+TEST(RecordLines, RestartsNeitherLoseNorRepeatRecords) {
   Random random(7);
   for (int round = 0; round < 300; ++round) {
     const ContainerFile file = random_file(random);

@@ -1,4 +1,4 @@
-// What becomes of input that is odd: none of it is lost.
+// Tests that RecordBuilder loses no malformed or oversized input.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -52,7 +52,7 @@ struct Read {
   }
 };
 
-// All records of `text`, which is read in pieces of `step` bytes.
+// Returns all records of `text`, which is read in chunks of `step` bytes.
 Read read_all(std::string_view text, const ingest::InputOptions& options = {},
               std::size_t step = 65536) {
   ingest::ItemReader reader(
@@ -63,12 +63,12 @@ Read read_all(std::string_view text, const ingest::InputOptions& options = {},
         return count;
       },
       {.format = options.format});
-  ingest::RecordBuilder intake(options, "w");
+  ingest::RecordBuilder builder(options, "w");
   Read read;
   while (true) {
     const auto item = reader.next();
     if (!item || !*item) break;
-    auto taken = intake.take(**item);
+    auto taken = builder.take(**item);
     EXPECT_TRUE(taken) << taken.error().message();
     for (Record& record : taken->records) {
       read.records.push_back(std::move(record));
@@ -81,7 +81,7 @@ Read read_all(std::string_view text, const ingest::InputOptions& options = {},
 
 std::string nuls(std::size_t count) { return std::string(count, '\0'); }
 
-TEST(Intake, ALineThatIsNoJsonIsKeptAndSaysWhy) {
+TEST(RecordBuilderTest, KeepsInvalidJsonWithParseError) {
   const ingest::InputOptions options{.format = ingest::InputFormat::kJson, .level = Level::kNotice};
   const Read read = read_all(
       "{\"msg\":\"up\",\"level\":\"warn\"}\npanic: index out of range\n[1]\n{\"a\":\n", options);
@@ -95,14 +95,14 @@ TEST(Intake, ALineThatIsNoJsonIsKeptAndSaysWhy) {
   EXPECT_THAT(fields_of(read.records[3]), ElementsAre(StartsWith("parse_error=not JSON: ")));
 }
 
-TEST(Intake, AMissingSyslogPriorityCostsNoLine) {
+TEST(RecordBuilderTest, KeepsLineWithoutSyslogPriority) {
   const Read read = read_all("<11>broken\nplain\n", {.syslog = true});
   EXPECT_THAT(read.values(), ElementsAre("broken", "plain"));
   EXPECT_THAT(fields_of(read.records[1]),
               ElementsAre(StartsWith("parse_error=no syslog priority")));
 }
 
-TEST(Intake, EveryMemberOfOneNameIsKept) {
+TEST(RecordBuilderTest, KeepsDuplicateMembers) {
   const ingest::InputOptions options{.format = ingest::InputFormat::kJson, .key_field = "req"};
   const Read read = read_all(R"({"level":"info","msg":"one","req":"a1","msg":"two","req":"a2",)"
                              R"("level":"warn","o":{"x":1,"x":2}})",
@@ -114,7 +114,7 @@ TEST(Intake, EveryMemberOfOneNameIsKept) {
               ElementsAre("req=a1", "msg=two", "req=a2", "level_=warn", R"(o={"x":1,"x":2})"));
 }
 
-TEST(Intake, UnknownLevelsAndTimesBecomeFields) {
+TEST(RecordBuilderTest, UnknownLevelsAndTimesBecomeFields) {
   const ingest::InputOptions options{.format = ingest::InputFormat::kJson, .time_field = "ts"};
   const Read read = read_all(
       "{\"msg\":\"a\",\"level\":\"success\",\"ts\":\"soon\"}\n"
@@ -129,10 +129,10 @@ TEST(Intake, UnknownLevelsAndTimesBecomeFields) {
   EXPECT_EQ(read.records[2].level, Level::kError);
 }
 
-TEST(Intake, LevelNumbersOfAnUnknownScaleAreReported) {
+TEST(RecordBuilderTest, LevelNumbersOfAnUnknownScaleAreReported) {
   const ingest::InputOptions options{.format = ingest::InputFormat::kJson};
-  ingest::RecordBuilder intake(options, "w");
-  const auto taken = intake.take({.text = R"({"msg":"a","level":3})"});
+  ingest::RecordBuilder builder(options, "w");
+  const auto taken = builder.take({.text = R"({"msg":"a","level":3})"});
   ASSERT_TRUE(taken);
   EXPECT_EQ(taken->records.front().level, std::nullopt);
   EXPECT_THAT(fields_of(taken->records.front()), ElementsAre("level_=3"));
@@ -141,8 +141,8 @@ TEST(Intake, LevelNumbersOfAnUnknownScaleAreReported) {
   EXPECT_THAT(taken->unscaled->message(), HasSubstr("--levels pino, python, syslog or otel"));
 }
 
-// A stack trace belongs to the time of its error, not to that of the import.
-TEST(Intake, LinesOfAFileHaveTheTimeOfTheLineBefore) {
+// A stack trace gets the time of its error, not the time of the import.
+TEST(RecordBuilderTest, FileLinesInheritTimeOfPrecedingLine) {
   const std::string text = "first\n2023-11-14T22:13:20Z ERROR no\n\tat x\n";
   const Read file = read_all(text, {.from_file = true});
   EXPECT_EQ(file.records[0].time, std::nullopt);
@@ -151,7 +151,7 @@ TEST(Intake, LinesOfAFileHaveTheTimeOfTheLineBefore) {
   EXPECT_EQ(read_all(text).records[2].time, std::nullopt);
 }
 
-TEST(Intake, EveryPieceOfALineHasItsLevelAndTime) {
+TEST(RecordBuilderTest, EveryPartOfLongLineHasItsLevelAndTime) {
   const std::string line =
       "2023-11-14T22:13:20Z ERROR " + std::string(std::size_t{20} << 20, 'x') + "\nafter";
   const Read read = read_all(line);
@@ -162,7 +162,7 @@ TEST(Intake, EveryPieceOfALineHasItsLevelAndTime) {
   EXPECT_EQ(read.records.back().level, std::nullopt);
 }
 
-TEST(Intake, BytesThatAreNotUtf8StayAsTheyAre) {
+TEST(RecordBuilderTest, PreservesInvalidUtf8) {
   const ingest::InputOptions options{.format = ingest::InputFormat::kJson};
   const Read read =
       read_all("{\"msg\":\"caf\xe9\",\"level\":\"error\",\"a\":\"\xff\\n\"}\n", options);
@@ -171,7 +171,7 @@ TEST(Intake, BytesThatAreNotUtf8StayAsTheyAre) {
   EXPECT_THAT(fields_of(read.records[0]), ElementsAre("a=\xff\n"));
 }
 
-TEST(Intake, WhatIsTooDeepOrHasTooManyMembersIsKeptAsText) {
+TEST(RecordBuilderTest, KeepsTooDeepOrTooWideJsonAsText) {
   const ingest::InputOptions options{.format = ingest::InputFormat::kJson};
   const std::string deep = "{\"a\":" + std::string(1000, '[') + std::string(1000, ']') + "}";
   std::string many = "{\"m0\":0";
@@ -184,7 +184,7 @@ TEST(Intake, WhatIsTooDeepOrHasTooManyMembersIsKeptAsText) {
   }
 }
 
-// The parts of a record joined again, as the fields tell.
+// Checks the partial_* fields of `parts` and returns the reassembled value.
 std::string join(const std::vector<Record>& parts) {
   std::string text;
   for (std::size_t i = 0; i < parts.size(); ++i) {
@@ -200,8 +200,8 @@ std::string join(const std::vector<Record>& parts) {
   return text;
 }
 
-TEST(Intake, ALineOverTheLimitComesInPartsThatCanBeJoined) {
-  // Characters of three bytes: none is cut.
+TEST(RecordBuilderTest, SplitsOversizedLineIntoJoinableParts) {
+  // The line consists of three-byte characters, none of which may be split.
   std::string line;
   while (line.size() < std::size_t{2} << 20) line += "\u20ac";
   Read read = read_all("before\n" + line + "\nafter\n", {.fields = {{"host", "web1"}}});
@@ -218,7 +218,7 @@ TEST(Intake, ALineOverTheLimitComesInPartsThatCanBeJoined) {
   }
 }
 
-TEST(Intake, ALineOfAnyLengthIsHeldInPieces) {
+TEST(RecordBuilderTest, SplitsLineOfAnyLength) {
   const std::string line(std::size_t{20} << 20, 'x');
   for (const ingest::InputFormat format :
        {ingest::InputFormat::kLines, ingest::InputFormat::kJson}) {
@@ -227,7 +227,7 @@ TEST(Intake, ALineOfAnyLengthIsHeldInPieces) {
   }
 }
 
-TEST(Intake, ALongMessageKeepsItsLevelAndFields) {
+TEST(RecordBuilderTest, SplitMessageKeepsLevelAndFields) {
   const std::string text(std::size_t{3} << 20, 'x');
   const Read read = read_all(R"({"level":"error","a":"1","msg":")" + text + "\"}",
                              {.format = ingest::InputFormat::kJson});
@@ -238,14 +238,14 @@ TEST(Intake, ALongMessageKeepsItsLevelAndFields) {
   }
 }
 
-TEST(Intake, FieldsThatAreTooLargeAreKeptAsText) {
+TEST(RecordBuilderTest, KeepsOversizedFieldsAsText) {
   const std::string line = R"({"msg":"m","a":")" + std::string(std::size_t{2} << 20, 'x') + "\"}";
   EXPECT_EQ(join(read_all(line, {.format = ingest::InputFormat::kJson}).records), line);
 }
 
-// A file that was truncated while somebody wrote to it begins with them; a crash leaves them
-// anywhere.
-TEST(Intake, RunsOfNulBytesAreLeftOut) {
+// A file that was truncated while a process wrote to it starts with NUL bytes. A crash can leave
+// them anywhere.
+TEST(RecordBuilderTest, SkipsRunsOfNulBytes) {
   const std::string text = nuls(200'000) + "first\nsecond" + nuls(9) + "third\n" + nuls(100) +
                            "\nfourth\n\nfifth" + nuls(50);
   for (const std::size_t step : {1U, 7U, 4096U, 65536U}) {
@@ -255,7 +255,7 @@ TEST(Intake, RunsOfNulBytesAreLeftOut) {
     EXPECT_EQ(read.left_out.nul_bytes, 200'159U);
     EXPECT_EQ(read.left_out.first_item, 1U);
   }
-  // A few are data.
+  // Short runs are data.
   EXPECT_THAT(read_all("a" + nuls(3) + "b\n" + nuls(1) + "\n").values(),
               ElementsAre("a" + nuls(3) + "b", nuls(1)));
   EXPECT_THAT(read_all("x" + nuls(2), {.format = ingest::InputFormat::kNull}).values(),

@@ -1,3 +1,5 @@
+// Tests how input is split into items, and how text, JSON and syslog items are parsed into records.
+
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -32,7 +34,7 @@ std::vector<std::string> fields_of(const Record& record) {
   return fields;
 }
 
-// Hands out `text` in pieces of `step` bytes.
+// Splits `text` into items, reading it in chunks of `step` bytes.
 std::vector<std::string> cut(std::string_view text, ingest::InputFormat format, std::size_t step) {
   std::size_t at = 0;
   ingest::ItemReader reader(
@@ -52,12 +54,12 @@ std::vector<std::string> cut(std::string_view text, ingest::InputFormat format, 
   }
 }
 
-TEST(ItemReader, CutsWhereverTheReadsEnd) {
+TEST(ItemReader, SplitsIndependentlyOfReadBoundaries) {
   for (const std::size_t step : {1U, 2U, 3U, 7U, 100U}) {
     EXPECT_THAT(cut("one\n\ntwo\nlast", ingest::InputFormat::kLines, step),
                 ElementsAre("one", "", "two", "last"));
     EXPECT_THAT(cut("one\n", ingest::InputFormat::kLines, step), ElementsAre("one"));
-    // Files of Windows.
+    // Windows text: a BOM and CRLF line endings.
     EXPECT_THAT(cut("\xEF\xBB\xBFone\r\n\r\nt\rwo\r\nlast\r", ingest::InputFormat::kLines, step),
                 ElementsAre("one", "", "t\rwo", "last\r"));
     EXPECT_THAT(cut("", ingest::InputFormat::kLines, step), ElementsAre());
@@ -81,7 +83,7 @@ TEST(ItemReader, SkipsAndCountsBlankLinesOfJson) {
   EXPECT_FALSE(reader.next().value());
 }
 
-TEST(ItemReader, RefusesAnItemWithoutEndWhereItIsStrict) {
+TEST(ItemReader, StrictModeRejectsUnterminatedOversizedItem) {
   ingest::ItemReader reader(
       [](char* buffer, std::size_t bytes) -> Result<std::size_t> {
         std::memset(buffer, 'x', bytes);
@@ -93,13 +95,13 @@ TEST(ItemReader, RefusesAnItemWithoutEndWhereItIsStrict) {
   EXPECT_EQ(item.error().code(), Errc::kTooLarge);
 }
 
-TEST(ItemReader, PassesErrorsOn) {
+TEST(ItemReader, PropagatesReadErrors) {
   ingest::ItemReader reader(
       [](char*, std::size_t) -> Result<std::size_t> { return fail(Errc::kIo, "gone"); }, {});
   EXPECT_EQ(reader.next().error().code(), Errc::kIo);
 }
 
-TEST(ParseRecord, LinesStayAsTheyAreAndShowTheirLevelAndTime) {
+TEST(ParseRecord, KeepsLineVerbatimAndDetectsLevelAndTime) {
   const std::string_view line = "\x1b[1m2023-11-14T22:13:20Z\x1b[0m ERROR it broke";
   const auto read = ingest::parse_record(line, {.level = Level::kInfo});
   ASSERT_TRUE(read);
@@ -109,7 +111,7 @@ TEST(ParseRecord, LinesStayAsTheyAreAndShowTheirLevelAndTime) {
   EXPECT_EQ(ingest::parse_record("it broke", {.level = Level::kInfo})->record.level, Level::kInfo);
 }
 
-TEST(ParseRecord, RawLinesTakeOnlyWhatWasGiven) {
+TEST(ParseRecord, RawModeUsesOnlyGivenOptions) {
   ingest::InputOptions options{.raw = true};
   options.fields = {{.name = "host", .value = "web1"}};
   options.key = "k";
@@ -121,7 +123,7 @@ TEST(ParseRecord, RawLinesTakeOnlyWhatWasGiven) {
   EXPECT_THAT(fields_of(record->record), ElementsAre("host=web1"));
 }
 
-TEST(ParseRecord, JsonMembersBecomeWhatTheyAre) {
+TEST(ParseRecord, MapsJsonMembersToRecord) {
   ingest::InputOptions options{.format = ingest::InputFormat::kJson};
   options.key_field = "user";
   const auto record = ingest::parse_record(
@@ -136,8 +138,8 @@ TEST(ParseRecord, JsonMembersBecomeWhatTheyAre) {
   EXPECT_THAT(fields_of(record->record), ElementsAre("user=u1", "n=3", R"(nested={"a":[1]})"));
 }
 
-// As numbers of the machine they would lose digits, or become Infinity.
-TEST(ParseRecord, JsonValuesAreKeptAsTheyAreWritten) {
+// Converted to machine numbers, these values would lose digits or become infinite.
+TEST(ParseRecord, KeepsJsonValuesVerbatim) {
   ingest::InputOptions options{.format = ingest::InputFormat::kJson};
   options.key_field = "price";
   const auto record = ingest::parse_record(
@@ -159,7 +161,7 @@ TEST(ParseRecord, JsonValuesAreKeptAsTheyAreWritten) {
               HasSubstr("30.0 is"));
 }
 
-TEST(ParseRecord, JsonFieldNamesAreTheCallersChoice) {
+TEST(ParseRecord, JsonFieldNamesAreConfigurable) {
   ingest::InputOptions options{.format = ingest::InputFormat::kJson};
   options.level_field = "severity";
   options.time_field = "ts";
@@ -173,13 +175,13 @@ TEST(ParseRecord, JsonFieldNamesAreTheCallersChoice) {
   EXPECT_THAT(fields_of(record->record), ElementsAre("level_=kept"));
 }
 
-TEST(ParseRecord, JsonWithoutMessageIsItsOwnMessage) {
+TEST(ParseRecord, JsonWithoutMessageIsStoredAsValue) {
   const auto record = ingest::parse_record(R"({"a":1})", {.format = ingest::InputFormat::kJson});
   ASSERT_TRUE(record);
   EXPECT_EQ(text_of(record->record.value), R"({"a":1})");
 }
 
-TEST(ParseRecord, StrictJsonSaysWhatIsWrong) {
+TEST(ParseRecord, StrictModeRejectsInvalidJson) {
   const ingest::InputOptions options{.format = ingest::InputFormat::kJson, .strict = true};
   for (const std::string_view line :
        {"", "{", "[1]", "null", R"({"level":"loud"})", R"({"level":25})", R"({"time":"soon"})"}) {
@@ -191,8 +193,9 @@ TEST(ParseRecord, StrictJsonSaysWhatIsWrong) {
               HasSubstr("loud"));
 }
 
-// RFC 8259 leaves open what two members of one name mean; keeping one would lose the other.
-TEST(ParseRecord, StrictJsonHasNoNameTwice) {
+// RFC 8259 does not define the meaning of duplicate member names, and keeping one member would lose
+// the other.
+TEST(ParseRecord, StrictModeRejectsDuplicateMemberNames) {
   const ingest::InputOptions options{.format = ingest::InputFormat::kJson, .strict = true};
   for (const auto& [line, name] : std::vector<std::pair<std::string_view, std::string_view>>{
            {R"({"a":1,"a":2})", "'a'"},
@@ -215,7 +218,7 @@ TEST(ParseRecord, StrictJsonHasNoNameTwice) {
   }
 }
 
-TEST(ParseRecord, JsonKeepsMsgBesideAMessage) {
+TEST(ParseRecord, MessageTakesPrecedenceOverMsg) {
   const ingest::InputOptions options{.format = ingest::InputFormat::kJson};
   for (const std::string_view line :
        {R"({"msg":"one","message":"two"})", R"({"message":"two","msg":"one"})"}) {
@@ -226,7 +229,7 @@ TEST(ParseRecord, JsonKeepsMsgBesideAMessage) {
   }
 }
 
-// "5m" in a log line is no point in time; nor does it matter when the line is read.
+// "5m" in a log line is not a timestamp, and the result must not depend on when the line is read.
 TEST(ParseRecord, JsonTimesAreNotRelative) {
   const ingest::InputOptions options{.format = ingest::InputFormat::kJson, .strict = true};
   for (const std::string_view text : {"5m", "now", "today", "yesterday", "2026-02-30T00:00:00Z"}) {
@@ -234,7 +237,7 @@ TEST(ParseRecord, JsonTimesAreNotRelative) {
   }
 }
 
-TEST(ParseRecord, SyslogPriorityIsLevelAndFacility) {
+TEST(ParseRecord, SyslogPrioritySetsLevelAndFacility) {
   const ingest::InputOptions options{.syslog = true};
   const auto record = ingest::parse_record("<11>disk is hot", options);
   ASSERT_TRUE(record);

@@ -1,3 +1,5 @@
+// Tests the output formats for records, including escaping, highlighting and context lines.
+
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -52,7 +54,7 @@ class Printer : public testing::Test {
                                     {.name = "msg2", .value = "two words"}};
 };
 
-TEST_F(Printer, Golden) {
+TEST_F(Printer, FormatsMatchGoldenOutput) {
   const ReadRecord disk = record("disk is hot");
   EXPECT_EQ(print_record(disk, as(OutputFormat::kShort)),
             "Nov 14 22:13:20.000 app warn  disk is hot host=web1 msg2=\"two words\"\n");
@@ -78,7 +80,7 @@ TEST_F(Printer, Golden) {
             "    message = disk is hot\n");
 }
 
-TEST_F(Printer, ShortLeavesOutThePositionInTheFile) {
+TEST_F(Printer, ShortFormatOmitsFilePosition) {
   fields_ = {{.name = "file", .value = "app.log"}, {.name = "file_position", .value = "a1:20"}};
   EXPECT_TRUE(print_record(record("x"), as(OutputFormat::kShort)).ends_with(" x file=app.log\n"));
 }
@@ -104,7 +106,7 @@ TEST_F(Printer, PrintsTheChosenFields) {
   EXPECT_FALSE(FieldChoice::parse("-"));
 }
 
-TEST_F(Printer, ShowsWhenItHappenedIfItWasAppendedLater) {
+TEST_F(Printer, ShowsEventTimeAndAppendDelay) {
   fields_ = {};
   ReadRecord late = record("night job failed");
   late.event_time -= TimeMs{49} * 3'600'000;
@@ -137,7 +139,7 @@ TEST_F(Printer, JsonAlwaysHasEveryMember) {
               HasSubstr("\n  \"fields\": {}\n}"));
 }
 
-TEST_F(Printer, JsonWrapsBytesThatAreNotText) {
+TEST_F(Printer, JsonEncodesBinaryValuesAsBase64) {
   EXPECT_THAT(print_record(record("\xff\xfe"), as(OutputFormat::kJson)),
               HasSubstr(R"("msg":{"base64":"//4="})"));
   EXPECT_THAT(print_record(record("\xff\xfe\x01"), as(OutputFormat::kJson)),
@@ -148,8 +150,8 @@ TEST_F(Printer, JsonWrapsBytesThatAreNotText) {
               HasSubstr(R"("msg":"\u001b[2J\n")"));
 }
 
-// Names are bytes of others, too: none may look like another field, or a line of its own.
-TEST_F(Printer, NamesOfFieldsForgeNothing) {
+// Field names are untrusted too: a name must not be able to forge another field or line.
+TEST_F(Printer, SanitizesFieldNames) {
   fields_ = {{.name = "user id", .value = "7"}, {.name = "a\nb=\"", .value = "8"}};
   EXPECT_THAT(print_record(record("x"), as(OutputFormat::kLogfmt)),
               HasSubstr(" user_id=7 a_b__=8\n"));
@@ -164,7 +166,7 @@ TEST_F(Printer, JsonKeepsEveryValueOfARepeatedField) {
               HasSubstr(R"("fields":{"a":["1","2","3"]})"));
 }
 
-TEST_F(Printer, ControlCharactersAreShownToATerminalOnly) {
+TEST_F(Printer, EscapesControlCharactersOnlyForTerminal) {
   const ReadRecord hostile = record("a\x1b]0;title\x07z");
   for (const auto format : {OutputFormat::kShort, OutputFormat::kShortIso, OutputFormat::kCat,
                             OutputFormat::kVerbose}) {
@@ -180,7 +182,7 @@ TEST_F(Printer, ControlCharactersAreShownToATerminalOnly) {
 }
 
 // go-logfmt, the parser of Loki and others, refuses bare control characters.
-TEST_F(Printer, LogfmtHasTheEscapesOfJson) {
+TEST_F(Printer, LogfmtUsesJsonEscapes) {
   fields_ = {{.name = "a\xff\tb", .value = "C:\\temp"}, {.name = "c", .value = "\xff"}};
   const ReadRecord trace = record("cannot save\nError: \"x\"\n\tat a\\b\r\x1b[0m\x7f\xc3\xa9");
   const std::string expected = R"( msg="cannot save\nError: \"x\"\n\tat a\\b\r\u001b[0m\u007f)"
@@ -191,7 +193,7 @@ TEST_F(Printer, LogfmtHasTheEscapesOfJson) {
   EXPECT_TRUE(print_record(trace, options).ends_with(expected)) << print_record(trace, options);
 }
 
-TEST_F(Printer, ATerminalShowsNoColoursOfTheMessage) {
+TEST_F(Printer, StripsMessageColorsForTerminal) {
   PrintOptions options = as(OutputFormat::kCat);
   const ReadRecord colored = record("\x1b[1;31mERR\x1b[31mOR\x1b[0m \x1b[2J\x1b[");
   EXPECT_EQ(print_record(colored, options), "\x1b[1;31mERR\x1b[31mOR\x1b[0m \x1b[2J\x1b[\n");
@@ -199,14 +201,14 @@ TEST_F(Printer, ATerminalShowsNoColoursOfTheMessage) {
   EXPECT_EQ(print_record(colored, options), "ERROR \\x1b[2J\\x1b[\n");
 }
 
-TEST_F(Printer, TemplatesTakeTheLettersOfKcat) {
+TEST_F(Printer, TemplatesSupportKcatSpecifiers) {
   PrintOptions options = as(OutputFormat::kShort);
   options.record_template = R"(%t/%p@%o %T %k=%s [%l] %h%n\t%%)";
   EXPECT_EQ(print_record(record("v"), options),
             "app/2@41 1700000000123 k1=v [warn] host=web1,msg2=two words\n\t%");
 }
 
-TEST_F(Printer, ColoursByLevelOutsideOfWhatIsHighlighted) {
+TEST_F(Printer, CombinesLevelColorWithHighlighting) {
   PrintOptions options = as(OutputFormat::kCat);
   options.color = true;
   EXPECT_EQ(print_record(record("hot"), options), "\x1b[1;33mhot\x1b[0m\n");
@@ -217,21 +219,21 @@ TEST_F(Printer, ColoursByLevelOutsideOfWhatIsHighlighted) {
   EXPECT_THAT(print_record(record("hot"), options), HasSubstr(R"("msg":"hot")"));
 }
 
-TEST(Highlighter, StepsOverEmptyMatches) {
+TEST(Highlighter, SkipsEmptyMatches) {
   const auto highlighter = make_highlighter({*query::Condition::pattern("x*")});
   EXPECT_EQ(highlighter("axxb"), "a\x1b[7mxx\x1b[27mb");
   EXPECT_EQ(highlighter(""), "");
 }
 
-TEST(OutputFormats, AreNamed) {
+TEST(OutputFormats, AreParsedByName) {
   EXPECT_EQ(parse_output_format("json-pretty"), OutputFormat::kJsonPretty);
   const auto unknown = parse_output_format("yaml");
   ASSERT_FALSE(unknown);
   EXPECT_THAT(unknown.error().message(), HasSubstr("logfmt"));
 }
 
-// What was copied out can be appended again.
-TEST_F(Printer, JsonIsReadBack) {
+// Exported records can be appended again.
+TEST_F(Printer, JsonOutputRoundTrips) {
   const ingest::InputOptions input{.format = ingest::InputFormat::kRecords, .level = Level::kInfo};
   fields_ = {
       {.name = "a", .value = "1"}, {.name = "a", .value = "\xff"}, {.name = "b", .value = ""}};
@@ -265,7 +267,7 @@ TEST_F(Printer, JsonIsReadBack) {
   EXPECT_EQ(read->record.level, Level::kInfo);
 }
 
-TEST(ReadBack, WhatIsNoRecordIsRefusedByName) {
+TEST(ReadBack, InvalidRecordErrorNamesMember) {
   const ingest::InputOptions input{.format = ingest::InputFormat::kRecords};
   for (const auto& [line, complaint] : std::vector<std::pair<std::string_view, std::string_view>>{
            {R"({"message":"x"})", "no member 'message'"},
@@ -286,7 +288,7 @@ TEST(ReadBack, WhatIsNoRecordIsRefusedByName) {
   }
 }
 
-TEST(ContextLines, SaysWhenTheByteLimitCutsTheRecordsBeforeAMatch) {
+TEST(ContextLines, ReportsWhenByteLimitTruncatesLeadingContext) {
   ContextLines context({.before = 2});
   for (const std::size_t extra : {0U, 1U}) {
     EXPECT_FALSE(context.on_other("dropped by the count"));

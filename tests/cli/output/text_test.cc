@@ -1,3 +1,6 @@
+// Tests the parsing and formatting of sizes, durations, times and shard names, and logctl's tables
+// and exit codes.
+
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <stdlib.h>
@@ -29,7 +32,8 @@ using testing::HasSubstr;
 constexpr TimeUs kNow = 1'700'000'000'000'000;
 constexpr TimeUs kSecond = 1'000'000;
 
-// A zone east of Greenwich without daylight saving, so that local and UTC days differ.
+// Sets a time zone east of Greenwich without daylight saving time, so that local and UTC days
+// differ.
 class LocalTime : public testing::Test {
  protected:
   LocalTime() {
@@ -42,7 +46,7 @@ class LocalTime : public testing::Test {
   }
 };
 
-TEST(SizeText, TakesBinaryAndDecimalUnits) {
+TEST(SizeText, ParsesBinaryAndDecimalUnits) {
   EXPECT_EQ(parse_size("0"), 0U);
   EXPECT_EQ(parse_size("4096"), 4096U);
   EXPECT_EQ(parse_size("100B"), 100U);
@@ -55,7 +59,7 @@ TEST(SizeText, TakesBinaryAndDecimalUnits) {
   EXPECT_EQ(parse_size("1TB"), 1000000000000U);
 }
 
-TEST(SizeText, RefusesWhatIsNoSizeAndSaysHowOneLooks) {
+TEST(SizeText, RejectsInvalidSizeWithExample) {
   for (const std::string_view text : {"", "x", "-1", "1KIB", "1 ", "KiB", "nan", "inf", "0x10"}) {
     const auto size = parse_size(text);
     ASSERT_FALSE(size) << text;
@@ -64,7 +68,7 @@ TEST(SizeText, RefusesWhatIsNoSizeAndSaysHowOneLooks) {
   }
 }
 
-TEST(DurationText, IsGoStyle) {
+TEST(DurationText, ParsesGoStyleDurations) {
   EXPECT_EQ(parse_duration("0s"), microseconds(0));
   EXPECT_EQ(parse_duration("300ms"), milliseconds(300));
   EXPECT_EQ(parse_duration("1.5s"), milliseconds(1500));
@@ -76,13 +80,13 @@ TEST(DurationText, IsGoStyle) {
   EXPECT_EQ(parse_duration("1h0m1s"), hours(1) + seconds(1));
 }
 
-TEST(DurationText, RefusesNumbersWithoutUnit) {
+TEST(DurationText, RejectsMissingOrInvalidUnit) {
   for (const std::string_view text : {"", "5", "m", "5 m", "-5m", "5x", "1h2", "1e3s"}) {
     EXPECT_FALSE(parse_duration(text)) << text;
   }
 }
 
-TEST(TimeText, TakesRfc3339) {
+TEST(TimeText, ParsesRfc3339) {
   EXPECT_EQ(parse_time("2023-11-14T22:13:20Z", 0), kNow);
   EXPECT_EQ(parse_time("2023-11-14T22:13:20.5Z", 0), kNow + kSecond / 2);
   EXPECT_EQ(parse_time("2023-11-14T22:13:20.000001Z", 0), kNow + 1);
@@ -91,7 +95,7 @@ TEST(TimeText, TakesRfc3339) {
   EXPECT_EQ(parse_time("1969-12-31T23:59:59Z", 0), -kSecond);
 }
 
-TEST(TimeText, TakesEpochSecondsAndTimesAgo) {
+TEST(TimeText, ParsesEpochSecondsAndRelativeTimes) {
   EXPECT_EQ(parse_time("@1700000000", 0), kNow);
   EXPECT_EQ(parse_time("@1700000000.25", 0), kNow + kSecond / 4);
   EXPECT_EQ(parse_time("5m", kNow), kNow - 300 * kSecond);
@@ -101,7 +105,7 @@ TEST(TimeText, TakesEpochSecondsAndTimesAgo) {
   EXPECT_EQ(parse_time("now", kNow), kNow);
 }
 
-TEST_F(LocalTime, BareTimesAreLocal) {
+TEST_F(LocalTime, TimesWithoutZoneAreLocal) {
   EXPECT_EQ(parse_time("2023-11-15 03:43:20", 0), kNow);
   EXPECT_EQ(parse_time("2023-11-15 03:43", 0), kNow - 20 * kSecond);
   EXPECT_EQ(parse_time("2023-11-15", 0), parse_time("2023-11-14T18:30:00Z", 0));
@@ -111,8 +115,8 @@ TEST_F(LocalTime, BareTimesAreLocal) {
   EXPECT_EQ(short_time(kNow, Zone::kLocal), "Nov 15 03:43:20.000");
 }
 
-TEST_F(LocalTime, ATimeOfDayIsOfToday) {
-  // It is 03:43:20.
+TEST_F(LocalTime, TimeOfDayRefersToToday) {
+  // The local time is 03:43:20.
   EXPECT_EQ(parse_time("03:43", kNow), kNow - 20 * kSecond);
   EXPECT_EQ(parse_time("00:00:00", kNow), parse_time("today", kNow));
   EXPECT_EQ(parse_time("today 03:43", kNow), kNow - 20 * kSecond);
@@ -123,7 +127,7 @@ TEST_F(LocalTime, ATimeOfDayIsOfToday) {
   EXPECT_FALSE(is_time_of_day("2023-11-14 23:00"));
 }
 
-TEST(TimeText, TakesTheWordsOfPeople) {
+TEST(TimeText, ParsesInformalTimes) {
   for (const std::string_view text :
        {"1h", "-1h", "1 hour ago", "1h ago", "60min", "60 minutes ago", "30 min 30 min ago"}) {
     EXPECT_EQ(parse_time(text, kNow), kNow - 3600 * kSecond) << text;
@@ -135,7 +139,7 @@ TEST(TimeText, TakesTheWordsOfPeople) {
   EXPECT_EQ(parse_time("2023-11-14 22:13:20 UTC", kNow), kNow);
 }
 
-TEST(TimeText, RefusesWhatIsNoTime) {
+TEST(TimeText, RejectsMalformedTimes) {
   for (const std::string_view text :
        {"", "soon", "2023-13-01", "2023-11-14T22:13:20Zx", "2023-11-14T22:13:20+2", "@", "@x",
         "2023-11-14 22", "25:00", "20231114", "-", "ago", "5", "1 fortnight ago", "yesterdays"}) {
@@ -146,7 +150,7 @@ TEST(TimeText, RefusesWhatIsNoTime) {
   }
 }
 
-TEST(TimeText, RefusesWhatTheCalendarDoesNotHave) {
+TEST(TimeText, RejectsNonexistentDatesAndTimes) {
   for (const std::string_view text :
        {"2026-02-30", "2026-02-29", "2025-02-29", "1900-02-29", "2026-04-31", "2026-06-31 10:00",
         "2026-02-30T10:00:00Z", "2026-02-30T10:00:00+02:00", "2026-01-01T00:00:61Z"}) {
@@ -163,11 +167,11 @@ TEST(TimeText, RefusesWhatTheCalendarDoesNotHave) {
   }
   EXPECT_TRUE(parse_time("2024-02-29", kNow));
   EXPECT_TRUE(parse_time("2000-02-29T23:59:59Z", kNow));
-  // A leap second is the second before the next.
+  // A leap second maps to the first second of the next minute.
   EXPECT_EQ(parse_time("2016-12-31T23:59:60Z", 0), parse_time("2017-01-01T00:00:00Z", 0));
 }
 
-TEST(TimeText, PrintsWhatItReads) {
+TEST(TimeText, FormattedTimesRoundTrip) {
   EXPECT_EQ(rfc3339(kNow + 123456, Zone::kUtc), "2023-11-14T22:13:20.123456Z");
   EXPECT_EQ(rfc3339(-1, Zone::kUtc), "1969-12-31T23:59:59.999999Z");
   EXPECT_EQ(short_time(kNow + 7000, Zone::kUtc), "Nov 14 22:13:20.007");
@@ -176,7 +180,7 @@ TEST(TimeText, PrintsWhatItReads) {
   }
 }
 
-TEST(QuantityText, IsShortForPeople) {
+TEST(QuantityText, FormatsHumanReadableValues) {
   EXPECT_EQ(human_bytes(0), "0 B");
   EXPECT_EQ(human_bytes(1023), "1023 B");
   EXPECT_EQ(human_bytes(1536), "1.5 KiB");
@@ -185,7 +189,7 @@ TEST(QuantityText, IsShortForPeople) {
   EXPECT_EQ(human_duration(minutes(150)), "2h30m");
   EXPECT_EQ(human_duration(milliseconds(350)), "350ms");
   EXPECT_EQ(human_duration(milliseconds(0)), "0s");
-  EXPECT_EQ(human_duration(milliseconds(-1)), "for ever");
+  EXPECT_EQ(human_duration(milliseconds(-1)), "forever");
 }
 
 TEST(QuantityText, GroupsDigits) {
@@ -208,13 +212,14 @@ TEST(ShardName, SplitsAtTheSlash) {
   }
 }
 
-TEST(Visible, ShowsWhatWouldSteerATerminal) {
+TEST(Visible, EscapesControlCharactersAndInvalidUtf8) {
   EXPECT_EQ(visible("plain \xC3\xA9 \xF0\x9F\x98\x80\ttab"),
             "plain \xC3\xA9 \xF0\x9F\x98\x80\ttab");
   EXPECT_EQ(visible("\x1b[2Jx"), "\\x1b[2Jx");
   EXPECT_EQ(visible(std::string_view("a\0b", 3)), "a\\x00b");
   EXPECT_EQ(visible("\x7f"), "\\x7f");
-  // C1 control, encoded; a lone continuation byte; an overlong form; a surrogate; cut short.
+  // An encoded C1 control, a lone continuation byte, an overlong form, a surrogate and a truncated
+  // sequence.
   EXPECT_EQ(visible("\xC2\x9B"), "\\xc2\\x9b");
   EXPECT_EQ(visible("\x80"), "\\x80");
   EXPECT_EQ(visible("\xC0\xAF"), "\\xc0\\xaf");
@@ -234,7 +239,7 @@ TEST(Table, AlignsColumns) {
             "b\n");
 }
 
-// docs/cli.md lists these for scripts: they do not change.
+// docs/cli.md documents these codes for scripts, so they must not change.
 TEST(ExitCode, IsStable) {
   EXPECT_EQ(exit_code(Errc::kInvalidArgument), ExitCode::kUsage);
   EXPECT_EQ(exit_code(Errc::kNotFound), ExitCode::kNotFound);

@@ -1,4 +1,5 @@
-// What can be said of a shard that is lost: that nobody saw two records at one offset.
+// Tests the check for shards whose data is lost: clients must not have observed two different
+// records at one offset.
 
 #include <gtest/gtest.h>
 
@@ -14,7 +15,7 @@ namespace {
 
 constexpr ShardKey kShard{.stream = StreamId(1), .shard = ShardNumber(0)};
 
-// Client 1 appended three records from offset 5 on.
+// Client 1 appended three records starting at offset 5.
 ShardHistory appended() {
   ShardHistory history;
   history.add(Append{.value = Value(1, 10),
@@ -26,7 +27,7 @@ ShardHistory appended() {
   return history;
 }
 
-TEST(AgreementCheck, WhatEverybodySawAlikeIsRight) {
+TEST(AgreementCheck, AcceptsConsistentObservations) {
   ShardHistory history = appended();
   const std::array values = {Value(1, 11), Value(1, 12)};
   history.add(Read{.client = 2, .from = Offset(6), .invoked = 3, .returned = 4}, values);
@@ -37,7 +38,7 @@ TEST(AgreementCheck, WhatEverybodySawAlikeIsRight) {
   EXPECT_EQ(report.records, 3U);
 }
 
-TEST(AgreementCheck, AnOffsetThatMeantTwoRecordsIsNoticedWhoeverSawIt) {
+TEST(AgreementCheck, DetectsTwoRecordsAtOneOffset) {
   const std::array other = {Value(1, 12)};
   for (int who = 0; who < 3; ++who) {
     ShardHistory history = appended();
@@ -56,14 +57,14 @@ TEST(AgreementCheck, AnOffsetThatMeantTwoRecordsIsNoticedWhoeverSawIt) {
   EXPECT_EQ(check_agreement(kShard, twice).violations.count(Rule::kRead), 1U);
 }
 
-TEST(AgreementCheck, ARecordAtTwoOffsetsIsNoticed) {
+TEST(AgreementCheck, DetectsRecordAtTwoOffsets) {
   ShardHistory history = appended();
   const std::array values = {Value(1, 12)};
   history.add(Read{.client = 2, .from = Offset(9), .invoked = 3, .returned = 4}, values);
   EXPECT_EQ(check_agreement(kShard, history).violations.count(Rule::kDuplicate), 1U);
 }
 
-TEST(AgreementCheck, RecordsThatNobodyAppendedAreNoticed) {
+TEST(AgreementCheck, DetectsPhantomRecords) {
   for (const Value value : {Value(1, 13), Value(7, 0), Value::unreadable()}) {
     ShardHistory history = appended();
     const std::array values = {value};

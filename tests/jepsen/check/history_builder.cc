@@ -1,3 +1,5 @@
+// Implements the history generators and the brute-force linearizability search.
+
 #include "tests/jepsen/check/history_builder.h"
 
 #include <algorithm>
@@ -25,19 +27,19 @@ ShardHistory HistoryDraft::build() const {
   for (const Watermark& mark : watermarks) history.add(mark);
   for (const Chain& chain : chains) history.add(chain);
   for (const Label& label : labels) history.add(label);
-  for (const AppendTimes& stamp : append_times) history.add(stamp);
+  for (const AppendTimes& times : append_times) history.add(times);
   for (const Search& search : searches) history.add(search);
   for (const auto& [replica, log] : logs) {
     history.add_log({.replica = replica, .start = log.start}, log.values);
   }
-  for (const DraftChunk& more : more_logs) history.add_log(more.piece, more.values);
+  for (const DraftChunk& more : more_logs) history.add_log(more.chunk, more.values);
   return history;
 }
 
 namespace {
 
-// Plays operations one after another on a log, ten moments apart, and writes down what their
-// callers would have seen.
+// Executes operations sequentially on a log, 10 time units apart, and records what their callers
+// would have observed.
 class HistoryGenerator {
  public:
   HistoryGenerator(Random& random, const DraftOptions& options)
@@ -180,7 +182,7 @@ class HistoryGenerator {
     draft_.searches.push_back(search);
   }
 
-  // The next record that it wants, or an end.
+  // Delivers the next matching record to a filtered tail, or reports the end.
   void choose() {
     const std::uint64_t number = random_.below(choosers_.size());
     Chooser& chooser = choosers_[number];
@@ -247,7 +249,7 @@ class HistoryGenerator {
   };
   struct Chooser {
     Wanted wanted;
-    // None before it has begun.
+    // Empty until the tail has started.
     std::optional<Offset> next;
   };
 
@@ -255,7 +257,7 @@ class HistoryGenerator {
   const DraftOptions& options_;
   HistoryDraft draft_;
   Values log_;
-  // Of each record of the log.
+  // Parallel to `log_`.
   std::vector<Record> records_;
   std::vector<Chooser> choosers_;
   Offset kept_;
@@ -267,7 +269,7 @@ class HistoryGenerator {
   Moment now_ = 0;
 };
 
-// ---------------------------------------------------------------- small changes
+// ---------------------------------------------------------------- small mutations
 
 Offset nudged(Random& random, Offset offset) {
   return random.chance(1, 2) || offset == Offset(0) ? offset.next() : Offset(offset.value() - 1);
@@ -342,9 +344,9 @@ void change(Random& random, HistoryDraft& draft) {
   if (draw >= 85 && draw < 92) change_logs(random, draft);
 }
 
-// ---------------------------------------------------------------- every order
+// ---------------------------------------------------------------- brute-force search
 
-// One operation with its span; one of the pointers is set.
+// One operation and its time interval. Exactly one of the pointers is set.
 struct Item {
   Moment invoked = 0;
   Moment returned = 0;
@@ -385,7 +387,7 @@ class OrderSearch {
   }
 
  private:
-  // `done`: the operations that have taken effect, as bits.
+  // `done` is a bitmask of the operations that have taken effect.
   bool extend(std::uint64_t done) {
     if (complete(done)) return true;
     for (std::size_t i = 0; i < items_.size(); ++i) {
@@ -397,7 +399,7 @@ class OrderSearch {
     return false;
   }
 
-  // Nothing that is still to come had ended before this began.
+  // True if no remaining operation returned before `item` was invoked.
   [[nodiscard]] bool may_be_next(std::uint64_t done, const Item& item) const {
     for (std::size_t i = 0; i < items_.size(); ++i) {
       if ((done >> i & 1) == 0 && items_[i].returned < item.invoked) return false;
@@ -405,7 +407,7 @@ class OrderSearch {
     return true;
   }
 
-  // Does the operation; false where its caller saw something else.
+  // Applies the operation. Returns false if its caller observed a different result.
   bool take(const Item& item) {
     if (item.read != nullptr) return saw(*item.read);
     const Append& append = *item.append;
@@ -433,7 +435,7 @@ class OrderSearch {
     return std::ranges::equal(read.values, std::span(log_).subspan(from, read.values.size()));
   }
 
-  // So far the log is a prefix of the final one (as far as that is kept).
+  // True if the log so far is a prefix of the final log, ignoring trimmed records.
   [[nodiscard]] bool fits() const {
     const DraftLog& last = draft_.logs.begin()->second;
     const std::size_t start = last.start.value();

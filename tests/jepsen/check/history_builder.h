@@ -1,6 +1,7 @@
 #pragma once
 
-// A history that can still be changed, random ones, and a brute-force opinion about small ones.
+// Mutable histories, random history generators, and a brute-force linearizability check for small
+// histories.
 
 #include <cstdint>
 #include <map>
@@ -25,13 +26,13 @@ struct DraftLog {
   Offset start;
   Values values;
 };
-// A further piece of a replica's log.
+// An additional chunk of a replica's log.
 struct DraftChunk {
-  LogChunk piece;
+  LogChunk chunk;
   Values values;
 };
 
-// The parts of a ShardHistory, open to mutation.
+// The contents of a ShardHistory, in mutable form.
 struct HistoryDraft {
   std::vector<Append> appends;
   std::vector<DraftRead> reads;
@@ -50,33 +51,36 @@ struct HistoryDraft {
 };
 
 struct DraftOptions {
-  // Operations of clients.
+  // Number of client operations.
   std::uint64_t operations = 1000;
-  // The most that one append may hold.
+  // Maximum number of records per append.
   std::uint32_t batch_max = 3;
   std::uint32_t replicas = 3;
   std::uint32_t producers = 4;
   std::uint32_t tails = 2;
-  // Tails that want some of the records only.
+  // Number of filtered tails.
   std::uint32_t choosers = 2;
-  // Of 100 operations, conditional appends; a third of them is refused.
+  // Percentage of operations that are conditional appends. About a third of them are refused.
   std::uint64_t conditional = 10;
-  // How far calls and answers lie from the moment in between; moments are 10 apart.
+  // Maximum distance of invocation and return from the linearization point. Linearization points
+  // are 10 apart.
   std::uint64_t spread = 60;
   bool trims = true;
 };
 
-// A history that one log can have: every kind of operation, outcomes known and unknown.
+// Generates a valid history with every kind of operation, and both known and unknown outcomes.
 [[nodiscard]] HistoryDraft good_history(Random& random, const DraftOptions& options);
 
-// A few operations, mostly good, often with a few changes that may or may not be noticed.
+// Generates a short history, often with small mutations that may or may not make it invalid.
 [[nodiscard]] HistoryDraft small_history(Random& random, bool trims);
 
-// Few appends among many refused conditional ones, at random times: whether they fit is open.
+// Generates a few appends and many refused conditional appends at random times. The history may or
+// may not be valid.
 [[nodiscard]] HistoryDraft refused_history(Random& random);
 
-// Tries every order of the operations. Appends, reads, tails (as reads) and refusals; of trims only
-// that the log's start is unknown. Exponential: for some nine operations.
+// Tries every order of the operations: appends, reads, tails (as reads) and refusals. Trims are
+// modeled only as an unknown log prefix. Takes exponential time; use it for up to about nine
+// operations.
 [[nodiscard]] bool has_linearization(const HistoryDraft& draft);
 
 }  // namespace lignum::jepsen

@@ -1,3 +1,5 @@
+// Implements the helpers shared by the history mutation tests.
+
 #include "tests/jepsen/check/history_mutations.h"
 
 #include <gtest/gtest.h>
@@ -49,7 +51,7 @@ void expect_noticed(const Mutation& mutation) {
     std::string kept;
     for (const Violation& violation : report.violations.kept()) kept += violation.describe() + "\n";
     ASSERT_GT(report.violations.count(mutation.rule), 0U)
-        << mutation.name << ", seed " << seed << ": not noticed as " << rule_name(mutation.rule)
+        << mutation.name << ", seed " << seed << ": not detected as " << rule_name(mutation.rule)
         << "\n"
         << kept;
   }

@@ -1,6 +1,6 @@
 #pragma once
 
-// Ways to spoil a good history, and the test that each is noticed.
+// Helpers for mutating a valid history and asserting that the checker detects the mutation.
 
 #include <gtest/gtest.h>
 
@@ -20,10 +20,10 @@
 namespace lignum::jepsen {
 
 inline constexpr ShardKey kShard{.stream = StreamId(1), .shard = ShardNumber(0)};
-// After everything that a good history holds.
+// Later than every event of a generated history.
 inline constexpr Moment kLate = 1'000'000;
 
-// False where the history has nothing to spoil in this way; another seed is tried then.
+// Returns false if the mutation does not apply to the history; the caller then tries another seed.
 using HistoryMutator = std::function<bool(Random&, HistoryDraft&)>;
 
 struct Mutation {
@@ -33,7 +33,7 @@ struct Mutation {
 };
 
 [[nodiscard]] Offset end_of(const HistoryDraft& draft);
-// The place in a log of the offset, where it is kept.
+// Returns the index of `offset` in the final log, if the log contains it.
 [[nodiscard]] std::optional<std::size_t> kept(const HistoryDraft& draft, Offset offset);
 
 template <class Item, class Wanted>
@@ -45,12 +45,12 @@ Item* pick(Random& random, std::vector<Item>& items, const Wanted& wanted) {
   return found.empty() ? nullptr : found[random.below(found.size())];
 }
 
-// An acknowledged append of at least so many records, whose place is not trimmed.
+// Picks an acknowledged, untrimmed append of at least `count_min` records.
 [[nodiscard]] Append* pick_ok(Random& random, HistoryDraft& draft, std::uint32_t count_min = 1);
 
-// Spoils many good histories in this way, and expects that its rule notices each.
+// Applies the mutation to many valid histories, and expects a violation of its rule in each.
 void expect_noticed(const Mutation& mutation);
-// Of a parameterised test.
+// Returns the name of the parameterized test.
 [[nodiscard]] std::string mutation_name(const testing::TestParamInfo<Mutation>& info);
 
 }  // namespace lignum::jepsen

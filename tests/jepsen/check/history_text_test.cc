@@ -1,4 +1,4 @@
-// A history survives being written and read, and text that is none is refused with its line.
+// Tests the text format of histories: round trips, and line numbers in parse errors.
 
 #include "jepsen/check/history_text.h"
 
@@ -31,7 +31,7 @@ Result<History> parse(const std::string& text) {
   return read_history(in);
 }
 
-TEST(HistoryText, SurvivesTheTrip) {
+TEST(HistoryText, RoundTrips) {
   for (std::uint64_t seed = 0; seed < 20; ++seed) {
     Random random(seed, "text");
     History history;
@@ -47,7 +47,7 @@ TEST(HistoryText, SurvivesTheTrip) {
   }
 }
 
-TEST(HistoryText, IsAsTheHeaderSays) {
+TEST(HistoryText, MatchesDocumentedFormat) {
   const std::string text =
       "lignum-history 1\n"
       "append 1/0 3.7 2 100 180 ok 41 - in-order\n"
@@ -93,7 +93,7 @@ TEST(HistoryText, SplitsLongLogs) {
   EXPECT_EQ(text_of(*again), text_of(history));
 }
 
-TEST(HistoryText, NamesTheLineThatIsWrong) {
+TEST(HistoryText, ReportsLineNumberOfInvalidInput) {
   const std::vector<std::string> wrong = {
       "apend 1/0 3.7 2 100 180 ok 41 - none",
       "append 1 3.7 2 100 180 ok 41 - none",
@@ -131,7 +131,7 @@ TEST(HistoryText, NamesTheLineThatIsWrong) {
   EXPECT_FALSE(parse("lignum-history 2\n"));
 }
 
-TEST(CheckCommand, JudgesAFile) {
+TEST(CheckCommand, ChecksHistoryFile) {
   const std::string path = testing::TempDir() + "check_command_history";
   const auto run = [&](const std::vector<std::string>& arguments) {
     std::ostringstream out;
@@ -152,7 +152,7 @@ TEST(CheckCommand, JudgesAFile) {
             "lost: shard 1/0 at 0: the append of 3.7 [100, 180] was acknowledged here, where the "
             "final log has nothing: it ends at 0\n");
   write("nonsense\n");
-  EXPECT_TRUE(run({path}).starts_with("2:jepsen: '" + path + "' is no history: line 2: "));
+  EXPECT_TRUE(run({path}).starts_with("2:jepsen: '" + path + "' is not a valid history: line 2: "));
   EXPECT_TRUE(run({path + "-absent"}).starts_with("2:jepsen: cannot read"));
   EXPECT_TRUE(run({}).starts_with("2:usage"));
 }

@@ -1,5 +1,5 @@
-// The check and a brute-force search are asked about the same random small histories, and have to
-// agree about every one. LIGNUM_STRESS=full asks about a million.
+// Compares the checker with a brute-force search on small random histories. LIGNUM_STRESS=full
+// checks a million histories.
 
 #include <gtest/gtest.h>
 
@@ -32,7 +32,7 @@ std::string sentences(const CheckReport& report) {
   return text;
 }
 
-TEST(LogCheck, AgreesWithABruteForceSearchOnRandomHistories) {
+TEST(LogCheck, AgreesWithBruteForceOnRandomHistories) {
   const std::uint64_t seeds = wanted(20'000, 1'000'000);
   std::uint64_t violations = 0;
   Violations all;
@@ -49,7 +49,7 @@ TEST(LogCheck, AgreesWithABruteForceSearchOnRandomHistories) {
               static_cast<unsigned long long>(seeds - 1),
               static_cast<unsigned long long>(violations),
               100.0 * static_cast<double>(violations) / static_cast<double>(seeds));
-  // Each rule that a search knows of has decided some of them.
+  // Every rule that the search covers was violated at least once.
   for (const Rule rule : {Rule::kAgreement, Rule::kPhantom, Rule::kDuplicate, Rule::kAborted,
                           Rule::kLost, Rule::kOffset, Rule::kAtomic, Rule::kConditional,
                           Rule::kRead, Rule::kOrder, Rule::kSession, Rule::kShrunk}) {
@@ -59,8 +59,9 @@ TEST(LogCheck, AgreesWithABruteForceSearchOnRandomHistories) {
   EXPECT_LT(violations, seeds / 2);
 }
 
-// The one kind of operation that needs more than the earliest moment.
-TEST(LogCheck, AgreesWithABruteForceSearchOnRefusedConditionalAppends) {
+// A refused conditional append is the only operation that cannot simply be linearized as early as
+// possible.
+TEST(LogCheck, AgreesWithBruteForceOnRefusedConditionalAppends) {
   const std::uint64_t seeds = wanted(20'000, 1'000'000);
   std::uint64_t violations = 0;
   for (std::uint64_t seed = 0; seed < seeds; ++seed) {
@@ -78,16 +79,16 @@ TEST(LogCheck, AgreesWithABruteForceSearchOnRefusedConditionalAppends) {
   EXPECT_LT(violations, seeds * 9 / 10);
 }
 
-// Where the start of the log is trimmed and nobody read it, the check knows less than a search that
-// tries every record there: it may overlook, but must not accuse.
-TEST(LogCheck, NeverAccusesATrimmedLogThatASearchAcquits) {
+// If a log prefix is trimmed and was never read, the checker knows less than a search that tries
+// every record there. It may miss violations, but must not report false ones.
+TEST(LogCheck, HasNoFalsePositivesOnTrimmedLogs) {
   const std::uint64_t seeds = wanted(20'000, 200'000);
   std::uint64_t overlooked = 0;
   std::uint64_t violations = 0;
   for (std::uint64_t seed = 0; seed < seeds; ++seed) {
     Random random(seed, "trimmed");
     HistoryDraft draft = small_history(random, true);
-    // What a search does not know of: trims themselves.
+    // The search does not model the trims themselves.
     draft.trims = {{.start = Offset(1000)}};
     draft.trimmed.clear();
     std::erase_if(draft.tails,
@@ -99,14 +100,14 @@ TEST(LogCheck, NeverAccusesATrimmedLogThatASearchAcquits) {
     violations += possible ? 0 : 1;
     overlooked += !possible && !accused ? 1 : 0;
   }
-  std::printf("seeds 0 to %llu: none accused wrongly, %llu of %llu breaches overlooked\n",
+  std::printf("seeds 0 to %llu: no false positives, %llu of %llu violations missed\n",
               static_cast<unsigned long long>(seeds - 1),
               static_cast<unsigned long long>(overlooked),
               static_cast<unsigned long long>(violations));
   EXPECT_LT(overlooked * 10, violations);
 }
 
-TEST(LogCheck, FindsNothingInLongGoodHistories) {
+TEST(LogCheck, AcceptsLongValidHistories) {
   for (std::uint64_t seed = 0; seed < wanted(50, 2'000); ++seed) {
     Random random(seed, "good");
     const HistoryDraft draft = good_history(random, {.operations = 2'000});
@@ -116,7 +117,7 @@ TEST(LogCheck, FindsNothingInLongGoodHistories) {
   }
 }
 
-TEST(LogCheck, IsLinear) {
+TEST(LogCheck, RunsInLinearTime) {
   const std::uint64_t operations = wanted(200'000, 10'000'000);
   Random random(1, "speed");
   const ShardHistory history =

@@ -1,5 +1,5 @@
-// Good histories, spoiled in one way each: the check notices every time, and by the rule that was
-// broken.
+// Mutates valid histories in one way each, and expects the checker to report the rule that was
+// violated.
 
 #include "jepsen/check/log_check.h"
 
@@ -53,7 +53,7 @@ bool mutate_one_record(Random& random, HistoryDraft& draft,
   return true;
 }
 
-// ---------------------------------------------------------------- spoiled logs
+// ---------------------------------------------------------------- mutated logs
 
 const std::vector<Mutation> kLogMutations = {
     {.name = "an acknowledged record is missing in the middle",
@@ -82,7 +82,7 @@ const std::vector<Mutation> kLogMutations = {
            return mutate_one_record(random, draft,
                                     [](Values& tail) { tail.push_back(tail.front()); });
          }},
-    {.name = "a record that nobody appended",
+    {.name = "a record that was never appended",
      .rule = Rule::kPhantom,
      .mutator =
          [](Random&, HistoryDraft& draft) {
@@ -161,7 +161,7 @@ const std::vector<Mutation> kLogMutations = {
            if (log.values.size() < 3) return false;
            const auto cut = static_cast<std::ptrdiff_t>(1 + random.below(log.values.size() - 2));
            draft.more_logs.push_back(
-               {.piece = {.replica = 1, .start = log.start + static_cast<std::uint64_t>(cut) + 1},
+               {.chunk = {.replica = 1, .start = log.start + static_cast<std::uint64_t>(cut) + 1},
                 .values = Values(log.values.begin() + cut + 1, log.values.end())});
            log.values.erase(log.values.begin() + cut, log.values.end());
            return true;
@@ -186,7 +186,7 @@ const std::vector<Mutation> kLogMutations = {
          }},
 };
 
-// ---------------------------------------------------------------- spoiled answers
+// ---------------------------------------------------------------- mutated append replies
 
 const std::vector<Mutation> kAppendMutations = {
     {.name = "an ack names the next offset",
@@ -238,7 +238,7 @@ const std::vector<Mutation> kAppendMutations = {
            append->returned += 2'000;
            return true;
          }},
-    {.name = "an append took effect after its answer",
+    {.name = "an append took effect after its reply",
      .rule = Rule::kOrder,
      .mutator =
          [](Random& random, HistoryDraft& draft) {
@@ -263,7 +263,8 @@ const std::vector<Mutation> kAppendMutations = {
      .rule = Rule::kConditional,
      .mutator =
          [](Random& random, HistoryDraft& draft) {
-           // Otherwise the last one may have taken effect later than the refusal.
+           // The last append must be acknowledged; otherwise it may have taken effect after the
+           // refusal.
            const Append* const last = pick(random, draft.appends, [&](const Append& append) {
              return append.outcome == Outcome::kOk &&
                     *append.offset + append.count == end_of(draft);
@@ -276,7 +277,7 @@ const std::vector<Mutation> kAppendMutations = {
                                     .expected = end_of(draft)});
            return true;
          }},
-    {.name = "a refusal named an end of long ago",
+    {.name = "a refusal reported a stale end",
      .rule = Rule::kOrder,
      .mutator =
          [](Random& random, HistoryDraft& draft) {
@@ -290,7 +291,7 @@ const std::vector<Mutation> kAppendMutations = {
                                     .expected = end_of(draft)});
            return true;
          }},
-    {.name = "two appends of a producer changed places",
+    {.name = "two appends of a producer are swapped",
      .rule = Rule::kSession,
      .mutator =
          [](Random& random, HistoryDraft& draft) {
@@ -320,7 +321,7 @@ const std::vector<Mutation> kAppendMutations = {
            std::swap(one->value, other->value);
            return true;
          }},
-    {.name = "an answer before its call",
+    {.name = "a reply before its call",
      .rule = Rule::kHistory,
      .mutator =
          [](Random& random, HistoryDraft& draft) {
@@ -331,7 +332,7 @@ const std::vector<Mutation> kAppendMutations = {
          }},
 };
 
-// ---------------------------------------------------------------- spoiled views
+// ---------------------------------------------------------------- mutated reads and tails
 
 const std::vector<Mutation> kReadMutations = {
     {.name = "a stale linearizable read",
@@ -427,11 +428,11 @@ const std::vector<Mutation> kReadMutations = {
      .rule = Rule::kTrim,
      .mutator =
          [](Random& random, HistoryDraft& draft) {
-           const Trimmed* const told =
+           const Trimmed* const reported =
                pick(random, draft.trimmed, [](const Trimmed&) { return true; });
-           if (told == nullptr) return false;
+           if (reported == nullptr) return false;
            const Append* const append = pick(random, draft.appends, [&](const Append& one) {
-             return one.outcome == Outcome::kOk && *one.offset < told->first_kept;
+             return one.outcome == Outcome::kOk && *one.offset < reported->first_kept;
            });
            if (append == nullptr) return false;
            draft.reads.push_back({.read = {.from = *append->offset,
@@ -445,14 +446,15 @@ const std::vector<Mutation> kReadMutations = {
      .rule = Rule::kTrim,
      .mutator =
          [](Random& random, HistoryDraft& draft) {
-           Trimmed* const told = pick(random, draft.trimmed, [](const Trimmed&) { return true; });
-           if (told == nullptr) return false;
-           told->first_kept = end_of(draft).next();
+           Trimmed* const reported =
+               pick(random, draft.trimmed, [](const Trimmed&) { return true; });
+           if (reported == nullptr) return false;
+           reported->first_kept = end_of(draft).next();
            return true;
          }},
 };
 
-// The delivery of a tail that is followed by another of the same tail.
+// Picks a delivery that is followed by another delivery of the same tail.
 std::vector<DraftTail>::iterator pick_delivery(Random& random, HistoryDraft& draft) {
   DraftTail* const tail = pick(random, draft.tails, [&](const DraftTail& one) {
     return !one.values.empty() &&
@@ -562,7 +564,7 @@ const std::vector<Mutation> kTailMutations = {
 
 class HistoryMutationTest : public testing::TestWithParam<Mutation> {};
 
-TEST_P(HistoryMutationTest, IsNoticedByItsRule) { expect_noticed(GetParam()); }
+TEST_P(HistoryMutationTest, ViolatesExpectedRule) { expect_noticed(GetParam()); }
 
 INSTANTIATE_TEST_SUITE_P(Logs, HistoryMutationTest, testing::ValuesIn(kLogMutations),
                          mutation_name);
@@ -575,7 +577,7 @@ INSTANTIATE_TEST_SUITE_P(Tails, HistoryMutationTest, testing::ValuesIn(kTailMuta
 
 // ---------------------------------------------------------------- the report
 
-TEST(LogCheck, SaysWhichOperationsClash) {
+TEST(LogCheck, ReportsConflictingOperations) {
   ShardHistory history;
   history.add(Append{.value = Value(3, 7),
                      .outcome = Outcome::kOk,
@@ -593,7 +595,7 @@ TEST(LogCheck, SaysWhichOperationsClash) {
             "of the log");
 }
 
-TEST(LogCheck, CountsWhatItDoesNotKeep) {
+TEST(LogCheck, CountsViolationsBeyondRetainedLimit) {
   ShardHistory history;
   Values log;
   for (std::uint64_t i = 0; i < 1'000; ++i) log.emplace_back(1, i);
@@ -604,7 +606,7 @@ TEST(LogCheck, CountsWhatItDoesNotKeep) {
   EXPECT_EQ(report.violations.kept().size(), Violations::kKeptMax);
 }
 
-TEST(LogCheck, JudgesShardsApart) {
+TEST(LogCheck, ChecksShardsIndependently) {
   History history;
   for (std::uint32_t shard = 0; shard < 3; ++shard) {
     ShardHistory& part = history.shard({.stream = StreamId(1), .shard = ShardNumber(shard)});
@@ -626,8 +628,8 @@ TEST(LogCheck, JudgesShardsApart) {
   EXPECT_EQ(report.violations.kept().front().rule, Rule::kLost);
 }
 
-// An absurd end costs a violation, no memory.
-TEST(LogCheck, RefusesALogFarLongerThanWhatWasAppended) {
+// An absurd end offset causes a violation, not a huge allocation.
+TEST(LogCheck, RejectsLogFarLongerThanAllAppends) {
   ShardHistory history;
   history.add_log({.replica = 1, .start = Offset(2'000'000'000)}, std::vector{Value(3, 7)});
   EXPECT_EQ(check_shard(kShard, history).violations.count(Rule::kPhantom), 1U);

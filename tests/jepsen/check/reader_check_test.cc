@@ -1,4 +1,4 @@
-// Good histories, spoiled where readers choose: by label, by time, by a place to begin.
+// Mutates the reads of valid histories that select records by label, time or start position.
 
 #include "jepsen/check/reader_check.h"
 
@@ -16,7 +16,7 @@
 namespace lignum::jepsen {
 namespace {
 
-// A tail that begins at the offset, and one more event of it.
+// Adds a tail that starts at `from`, followed by one more event.
 void add_tail(HistoryDraft& draft, Offset from, const Tail& event) {
   Tail next = event;
   next.client = 40;
@@ -28,7 +28,7 @@ void add_tail(HistoryDraft& draft, Offset from, const Tail& event) {
   draft.tails.push_back({.tail = next, .values = {}});
 }
 
-// One that wants only a part of the records.
+// Picks a delivery of a filtered tail.
 DraftTail* pick_choice(Random& random, HistoryDraft& draft) {
   return pick(random, draft.tails, [&](const DraftTail& one) {
     return one.tail.event == TailEvent::kRecords && one.tail.wanted != Wanted{} &&
@@ -36,7 +36,7 @@ DraftTail* pick_choice(Random& random, HistoryDraft& draft) {
   });
 }
 
-// A search whose answer is kept, and not the first of what was searched.
+// Picks a search whose result is untrimmed and is not the first offset searched.
 Search* pick_search(Random& random, HistoryDraft& draft) {
   return pick(random, draft.searches, [&](const Search& one) {
     return one.found && *one.found > one.start && kept(draft, *one.found);
@@ -44,7 +44,7 @@ Search* pick_search(Random& random, HistoryDraft& draft) {
 }
 
 const std::vector<Mutation> kChoiceMutations = {
-    {.name = "a tail passed by a record that it wanted",
+    {.name = "a tail skipped a matching record",
      .rule = Rule::kMissed,
      .mutator =
          [](Random& random, HistoryDraft& draft) {
@@ -64,7 +64,7 @@ const std::vector<Mutation> kChoiceMutations = {
                     {.event = TailEvent::kEnd, .to = append->offset->next()});
            return true;
          }},
-    {.name = "a tail began behind a record that it wanted",
+    {.name = "a tail began after a matching record",
      .rule = Rule::kMissed,
      .mutator =
          [](Random& random, HistoryDraft& draft) {
@@ -73,7 +73,7 @@ const std::vector<Mutation> kChoiceMutations = {
            add_tail(draft, Offset(0), {.event = TailEvent::kBegin, .to = append->offset->next()});
            return true;
          }},
-    {.name = "a tail began behind what was appended after it",
+    {.name = "a tail began after a record that was appended later",
      .rule = Rule::kMissed,
      .mutator =
          [](Random& random, HistoryDraft& draft) {
@@ -94,7 +94,7 @@ const std::vector<Mutation> kChoiceMutations = {
            tail->tail.wanted.labels = ~tail->tail.wanted.labels;
            return true;
          }},
-    {.name = "a tail was given a record of after its end",
+    {.name = "a tail was given a record after its end time",
      .rule = Rule::kMissed,
      .mutator =
          [](Random& random, HistoryDraft& draft) {
@@ -116,11 +116,11 @@ const std::vector<Mutation> kChoiceMutations = {
      .rule = Rule::kTime,
      .mutator =
          [](Random& random, HistoryDraft& draft) {
-           AppendTimes* const stamp = pick(random, draft.append_times, [](const AppendTimes& one) {
+           AppendTimes* const times = pick(random, draft.append_times, [](const AppendTimes& one) {
              return one.from > Offset(0);
            });
-           if (stamp == nullptr) return false;
-           stamp->time = -kLate;
+           if (times == nullptr) return false;
+           times->time = -kLate;
            return true;
          }},
     {.name = "a search found too late a record",
@@ -154,7 +154,7 @@ const std::vector<Mutation> kChoiceMutations = {
 
 class ReaderMutationTest : public testing::TestWithParam<Mutation> {};
 
-TEST_P(ReaderMutationTest, IsNoticedByItsRule) { expect_noticed(GetParam()); }
+TEST_P(ReaderMutationTest, ViolatesExpectedRule) { expect_noticed(GetParam()); }
 
 INSTANTIATE_TEST_SUITE_P(Readers, ReaderMutationTest, testing::ValuesIn(kChoiceMutations),
                          mutation_name);

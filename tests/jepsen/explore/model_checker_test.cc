@@ -1,5 +1,5 @@
-// Every order of events of a small cluster. LIGNUM_STRESS=full takes the large scopes that
-// docs/raft.md names; `jepsen explore` takes any.
+// Model-checks small clusters. LIGNUM_STRESS=full adds the large scopes listed in docs/raft.md;
+// `jepsen explore` accepts any scope.
 
 #include <gtest/gtest.h>
 
@@ -29,7 +29,7 @@ Exploration run(const Scope& scope) {
 void expect_clean(const Exploration& found) {
   EXPECT_TRUE(found.complete);
   EXPECT_EQ(found.violation, "");
-  // The scope reaches what it is about.
+  // The scope is large enough to reach its goal state.
   EXPECT_GT(found.fulfilled, 0U);
 }
 
@@ -40,7 +40,7 @@ TEST(ModelCheckerTest, OneLeaderOneAppend) {
   EXPECT_GT(found.states, 1000U);
 }
 
-// The smallest one with a leader after a leader, or beside one: what a vote is given for matters.
+// The smallest scope with successive or concurrent leaders, in which the voting rules matter.
 constexpr Scope kTwoLeaders{.replicas = 3, .elections = 2, .appends = 0, .crashes = 0, .drops = 0};
 
 TEST(ModelCheckerTest, ThreeReplicasTwoElections) {
@@ -50,7 +50,7 @@ TEST(ModelCheckerTest, ThreeReplicasTwoElections) {
 }
 
 #ifdef LIGNUM_MUTANTS
-TEST(ModelCheckerTest, OnlyASecondElectionShowsVotesForTooShortALog) {
+TEST(ModelCheckerTest, VoteByDurableLogMutantNeedsTwoElections) {
   const Mutant before = selected_mutant();
   selected_mutant() = Mutant::kVoteByDurableLog;
   expect_clean(run({.replicas = 3, .elections = 1, .appends = 1, .crashes = 0, .drops = 0}));

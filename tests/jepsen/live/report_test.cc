@@ -1,4 +1,4 @@
-// The page about a run against a real cluster.
+// Tests the HTML report of a run against a live cluster.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -23,8 +23,7 @@ namespace {
 using testing::HasSubstr;
 using testing::Not;
 
-// Writes the page to the folder of temporary files, where it can be looked at, and returns its
-// text.
+// Writes the report to the temporary directory, where it can be inspected, and returns its text.
 std::string page_of(const Timeline& timeline, const std::string& name) {
   const std::filesystem::path path = std::filesystem::path(testing::TempDir()) / name;
   const Result<void> written = write_report(timeline, path);
@@ -42,7 +41,7 @@ std::size_t count(std::string_view text, std::string_view what) {
   return found;
 }
 
-TEST(LiveReport, ShowsARun) {
+TEST(LiveReport, RendersRun) {
   const Timeline run = sample_timeline({.seed = 7});
   const std::string page = page_of(run, "live_report.html");
   EXPECT_THAT(page, HasSubstr(run.verdict));
@@ -52,7 +51,7 @@ TEST(LiveReport, ShowsARun) {
   EXPECT_EQ(count(page, " acknowledged/s"), run.seconds.size());
   EXPECT_THAT(page, HasSubstr(">faults end 4:24.0<"));
   EXPECT_THAT(page, Not(HasSubstr("Violations")));
-  // Nothing is loaded from elsewhere.
+  // The page loads no external resources.
   for (const char* const link : {"://", "src=", "@import", "url("}) {
     EXPECT_THAT(page, Not(HasSubstr(link)));
   }
@@ -66,8 +65,8 @@ TEST(LiveReport, IsSmallForALongRun) {
   EXPECT_THAT(page, HasSubstr("200 more faults are not listed"));
 }
 
-// More of everything than a cluster can do.
-TEST(LiveReport, IsSmallWhateverHappened) {
+// More events of every kind than a real cluster can produce.
+TEST(LiveReport, SizeIsBoundedForAnyRun) {
   Timeline run = sample_timeline({.seed = 3, .duration = 7'200});
   for (double at = 0; at < run.duration; ++at) {
     run.faults.push_back({.name = "kill", .target = "node 1", .from = at, .to = at + 0.1});
@@ -80,7 +79,7 @@ TEST(LiveReport, IsSmallWhateverHappened) {
   EXPECT_LT(page_of(run, "live_report_full.html").size(), 2'000'000U);
 }
 
-TEST(LiveReport, ListsViolationsAsText) {
+TEST(LiveReport, EscapesViolations) {
   Timeline run = sample_timeline({.seed = 5});
   run.clean = false;
   run.verdict = "An acknowledged record was lost";
@@ -98,12 +97,12 @@ TEST(LiveReport, ListsViolationsAsText) {
   EXPECT_EQ(count(page, "</script>"), 1U);
 }
 
-TEST(LiveReport, NamesTheLongestPauseOfEachFault) {
+TEST(LiveReport, ShowsLongestPausePerFault) {
   Timeline run{.duration = 60};
   run.faults = {{.name = "freeze", .target = "node 1", .from = 5, .to = 8},
                 {.name = "kill", .target = "node 2", .from = 20, .to = 30},
                 {.name = "partition", .target = "node 3", .from = 40, .to = 50}};
-  // The first one begins before the kill and ends within it, the last one belongs to no fault.
+  // The first pause begins before the kill and ends during it. The last belongs to no fault.
   run.pauses = {{.from = 19, .to = 22.5}, {.from = 25, .to = 26.2}, {.from = 51, .to = 59}};
   const std::string page = page_of(run, "live_report_pauses.html");
   const std::string table = page.substr(page.find("<table>"));
@@ -114,13 +113,13 @@ TEST(LiveReport, NamesTheLongestPauseOfEachFault) {
   EXPECT_EQ(count(table, "<td>none</td>"), 2U);
 }
 
-TEST(LiveReport, OfARunThatNeverBeganHasNoBrokenNumbers) {
+TEST(LiveReport, EmptyRunHasNoNanOrInfinity) {
   const std::string page = page_of({}, "live_report_empty.html");
   const std::string drawing = page.substr(page.find("aria-label"));
   EXPECT_THAT(drawing, Not(testing::AnyOf(HasSubstr("nan"), HasSubstr("inf"))));
 }
 
-TEST(LiveReport, SaysWhyItCannotBeWritten) {
+TEST(LiveReport, ReportsWriteError) {
   const Result<void> written = write_report({}, "/nowhere/report.html");
   ASSERT_FALSE(written);
   EXPECT_EQ(written.error().code(), Errc::kIo);

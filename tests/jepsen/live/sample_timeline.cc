@@ -1,3 +1,5 @@
+// Generates the faults, leaders and throughput of a synthetic run.
+
 #include "tests/jepsen/live/sample_timeline.h"
 
 #include <algorithm>
@@ -77,7 +79,7 @@ class Sample {
     if (longest > 0) run_.pauses.push_back({.from = at, .to = at + longest});
   }
 
-  // How much of a second lies in a pause.
+  // Returns the fraction of the given second that is covered by pauses.
   [[nodiscard]] double paused(double second) const {
     double part = 0;
     for (const Pause& pause : run_.pauses) {

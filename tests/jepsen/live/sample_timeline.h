@@ -1,5 +1,7 @@
 #pragma once
 
+// Synthetic timelines for testing the HTML report.
+
 #include <cstdint>
 
 #include "jepsen/live/timeline.h"
@@ -13,8 +15,8 @@ struct SampleOptions {
   std::uint32_t faults = 12;
 };
 
-// A made-up run that looks like one of a real cluster: three nodes, nine groups, and faults that
-// stop appends until other nodes lead. The same options give the same run.
+// Returns a realistic run with three nodes, nine groups, and faults that pause appends until new
+// leaders are elected. The result depends only on `options`.
 [[nodiscard]] Timeline sample_timeline(const SampleOptions& options);
 
 }  // namespace lignum::jepsen

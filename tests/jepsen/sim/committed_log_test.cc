@@ -1,4 +1,4 @@
-// What the simulator's judge concludes from the entries that a group has committed.
+// Tests what the simulator's safety checker infers from a group's committed entries.
 
 #include "jepsen/sim/checker/replica_log.h"
 
@@ -25,7 +25,7 @@ CommittedLog known_log() {
   return log;
 }
 
-TEST(CommittedLog, NoticesASecondEntryAtAnIndex) {
+TEST(CommittedLog, DetectsConflictingEntryAtIndex) {
   CommittedLog log = known_log();
   EXPECT_TRUE(log.note(entry(1, 2), Term(5)));
   EXPECT_FALSE(log.note(entry(2, 2), Term(5)));
@@ -34,7 +34,7 @@ TEST(CommittedLog, NoticesASecondEntryAtAnIndex) {
   EXPECT_EQ(log.last(), Index(4));
 }
 
-TEST(CommittedLog, KnowsSinceWhenAnEntryIsCommitted) {
+TEST(CommittedLog, TracksTermInWhichEntryWasCommitted) {
   const CommittedLog log = known_log();
   EXPECT_TRUE(log.had(entry(1, 2), Term(2)));
   EXPECT_FALSE(log.had(entry(1, 2), Term(1)));

@@ -1,5 +1,5 @@
-// Runs whose disks are damaged: within what is promised they come right, beyond it nobody is lied
-// to; and what no node could notice the judge does.
+// Tests simulator runs with disk corruption. Within the fault model the cluster recovers; beyond
+// it, clients never receive wrong data. The checker detects losses that no node can detect.
 
 #include <gtest/gtest.h>
 
@@ -41,7 +41,7 @@ std::uint64_t corruptions(const RunReport& report) {
   return count;
 }
 
-TEST(CorruptionRuns, WithinWhatIsPromisedEverythingComesRight) {
+TEST(CorruptionRuns, RecoversWithinFaultModel) {
   std::uint64_t injected = 0;
   for (std::uint64_t seed = 1; seed <= 6; ++seed) {
     const RunReport report = run_plan(corruption_plan(seed), nullptr);
@@ -51,7 +51,7 @@ TEST(CorruptionRuns, WithinWhatIsPromisedEverythingComesRight) {
   EXPECT_GT(injected, 20U);
 }
 
-TEST(CorruptionRuns, BeyondItGroupsAreLostAndNobodyIsLiedTo) {
+TEST(CorruptionRuns, LosesGroupsButStaysSafeBeyondFaultModel) {
   std::uint64_t lost = 0;
   for (std::uint64_t seed = 1; seed <= 12; ++seed) {
     RunPlan plan = corruption_plan(seed);
@@ -64,9 +64,9 @@ TEST(CorruptionRuns, BeyondItGroupsAreLostAndNobodyIsLiedTo) {
   EXPECT_GT(lost, 2U);
 }
 
-// Nothing can tell it from a write that a crash tore: on all copies at once it takes with it what
-// was acknowledged.
-TEST(CorruptionRuns, WhatLooksLikeATornWriteIsNoticedByTheJudge) {
+// Such corruption is indistinguishable from a torn write. If it hits all replicas at once,
+// acknowledged records are lost.
+TEST(CorruptionRuns, CheckerDetectsLossThatResemblesTornWrite) {
   std::uint64_t noticed = 0;
   for (std::uint64_t seed = 1; seed <= 12; ++seed) {
     RunPlan plan = corruption_plan(seed);

@@ -1,3 +1,5 @@
+// Tests the order of simulated events, and the trace hash.
+
 #include "jepsen/sim/env/world.h"
 
 #include <gmock/gmock.h>
@@ -9,7 +11,7 @@
 namespace lignum::jepsen {
 namespace {
 
-TEST(EventQueue, RunsByTimeThenInTheOrderOfAsking) {
+TEST(EventQueue, OrdersByTimeThenBySchedulingOrder) {
   EventQueue queue;
   std::vector<int> ran;
   queue.at(20, [&] { ran.push_back(4); });
@@ -25,13 +27,13 @@ TEST(EventQueue, RunsByTimeThenInTheOrderOfAsking) {
   EXPECT_EQ(queue.next(), std::nullopt);
 }
 
-TEST(EventQueue, WhatAnEventAsksForAtOnceRunsBehindTheRestOfItsMoment) {
+TEST(EventQueue, ImmediateEventRunsAfterOthersAtSameTime) {
   EventQueue queue;
   std::vector<int> ran;
   queue.at(5, [&] {
     ran.push_back(1);
     queue.after(0, [&] { ran.push_back(3); });
-    // The past is now.
+    // A time in the past is clamped to now.
     queue.at(1, [&] { ran.push_back(4); });
   });
   queue.at(5, [&] { ran.push_back(2); });
@@ -41,7 +43,7 @@ TEST(EventQueue, WhatAnEventAsksForAtOnceRunsBehindTheRestOfItsMoment) {
   EXPECT_EQ(queue.now(), 5);
 }
 
-TEST(Trace, HashTellsOrderTimeAndNumbersApart) {
+TEST(Trace, HashDependsOnOrderTimeAndFields) {
   const auto hash_of = [](const std::vector<Trace::Event>& events) {
     Trace trace(nullptr);
     for (const Trace::Event& event : events) trace.note(event);

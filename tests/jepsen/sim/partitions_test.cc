@@ -1,3 +1,5 @@
+// Tests which links each partition shape cuts.
+
 #include "jepsen/sim/nemesis/partitions.h"
 
 #include <gtest/gtest.h>
@@ -18,7 +20,7 @@ bool cut(const std::vector<CutLink>& cuts, HostNumber from, HostNumber to) {
   return std::ranges::find(cuts, CutLink{.from = from, .to = to}) != cuts.end();
 }
 
-// The nodes with which a node talks both ways, itself included.
+// Returns the nodes that `node` can reach in both directions, including itself.
 std::set<HostNumber> seen_by(const std::vector<CutLink>& cuts, HostNumber node, HostNumber nodes) {
   std::set<HostNumber> seen{node};
   for (HostNumber other = 0; other < nodes; ++other) {
@@ -27,7 +29,7 @@ std::set<HostNumber> seen_by(const std::vector<CutLink>& cuts, HostNumber node, 
   return seen;
 }
 
-TEST(Partitions, InAMajoritiesRingEachSeesAMajorityAndNoTwoTheSame) {
+TEST(Partitions, MajoritiesRingGivesEachNodeDistinctMajority) {
   for (const HostNumber nodes : {4U, 5U, 7U}) {
     Random random(nodes);
     const auto cuts = make_partition(PartitionShape::kMajoritiesRing, random, 0, nodes, nodes);
@@ -42,21 +44,21 @@ TEST(Partitions, InAMajoritiesRingEachSeesAMajorityAndNoTwoTheSame) {
   }
 }
 
-TEST(Partitions, InASmallRingEachIsHeardByOneOther) {
+TEST(Partitions, ThreeNodeRingHasOnlyOneWayLinks) {
   Random random(3);
   const auto cuts = make_partition(PartitionShape::kMajoritiesRing, random, 0, 3, 3);
   EXPECT_EQ(cuts.size(), 3U);
   for (HostNumber node = 0; node < 3; ++node) EXPECT_EQ(seen_by(cuts, node, 3).size(), 1U);
 }
 
-TEST(Partitions, ABridgeMeetsBothSidesWhichDoNotMeet) {
+TEST(Partitions, BridgeConnectsOtherwiseSeparateSides) {
   Random random(1);
   const auto cuts = make_partition(PartitionShape::kBridge, random, 3, 5, 5);
   EXPECT_EQ(seen_by(cuts, 3, 5).size(), 5U);
   for (const HostNumber node : {0U, 1U, 2U, 4U}) EXPECT_EQ(seen_by(cuts, node, 5).size(), 3U);
 }
 
-TEST(Partitions, OneAloneHearsAndIsHeardAsItsShapeSays) {
+TEST(Partitions, SingleNodeCutsMatchTheirShape) {
   Random random(1);
   const auto deaf = make_partition(PartitionShape::kInboundCut, random, 1, 3, 3);
   EXPECT_TRUE(cut(deaf, 0, 1) && cut(deaf, 2, 1));

@@ -1,3 +1,5 @@
+// Tests the encoding of checker values in record payloads.
+
 #include "jepsen/sim/workload/record_registry.h"
 
 #include <gtest/gtest.h>
@@ -10,14 +12,14 @@
 namespace lignum::jepsen {
 namespace {
 
-TEST(RecordValue, ComesBackAtEverySize) {
+TEST(RecordValue, RoundTripsAtEverySize) {
   for (const std::size_t bytes : {0U, 12U, 13U, 500U}) {
     const Value value(77, 123'456'789);
     EXPECT_EQ(value_of(record_bytes(value, bytes)), value);
   }
 }
 
-TEST(RecordValue, EveryFlippedBitAndEveryCutIsNoticed) {
+TEST(RecordValue, DetectsBitFlipsAndTruncation) {
   const Value value(3, 9);
   const std::vector<std::byte> good = record_bytes(value, 64);
   for (std::size_t bit = 0; bit < good.size() * 8; ++bit) {

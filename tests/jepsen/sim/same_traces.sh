@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# The same seeds give the same runs, event by event, whatever the compiler made of the program:
-# runs them twice with each of the given builds of jepsen and compares the hashes of all traces.
+# Checks that the same seeds produce identical traces, regardless of compiler and build type.
+# Runs the seeds twice with each given build of jepsen, and compares the trace hashes.
 #
 #   tests/jepsen/sim/same_traces.sh 1..500 build/dev/bin/jepsen build/release/bin/jepsen ...
 set -euo pipefail
@@ -15,7 +15,7 @@ first=""
 status=0
 for binary in "$@"; do
   for run in 1 2; do
-    # A seed that fails is a run like any other here.
+    # A failing seed still produces a trace to compare.
     summary=$("$binary" sim --seeds "$seeds" --jobs "$(nproc)") || true
     hash=$(sed -n 's/^ *[0-9]* events, traces \([0-9a-f]*\)$/\1/p' <<<"$summary")
     printf '%s  run %s  %s\n' "${hash:-none}" "$run" "$binary"

@@ -1,4 +1,4 @@
-// What is left of a failing run: the little that fails for the same reason.
+// Tests the reduction of a failing run to a minimal one that fails for the same reason.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -20,7 +20,7 @@ namespace {
 
 using testing::ElementsAre;
 
-TEST(Reason, IsWhatWentWrongWithoutItsNumbers) {
+TEST(Reason, StripsNumbersAndTimestamp) {
   EXPECT_EQ(reason_of("at 12.345678 s: node 1, group 2: leads term 7, which node 10 led"),
             "node #, group #: leads term #, which node # led");
   EXPECT_EQ(reason_of("at rest"), "at rest");
@@ -28,8 +28,8 @@ TEST(Reason, IsWhatWentWrongWithoutItsNumbers) {
   EXPECT_NE(reason_of("signal 6 (Aborted)"), reason_of("signal 11 (Segmentation fault)"));
 }
 
-// Strikes of three kinds, eight of each: together `needed` are one bug; of the others any three are
-// another bug with the same verdict.
+// Fakes runs with eight injections of each of three kinds. The `needed` injections together trigger
+// one bug; any three others trigger a different bug with the same verdict.
 struct FakeRuns {
   Verdict verdict = Verdict::kSafety;
   std::set<InjectionId> needed{{.kind = 1, .number = 3}, {.kind = 2, .number = 6}};
@@ -43,7 +43,7 @@ struct FakeRuns {
         const InjectionId id{.kind = kind, .number = number};
         if (plan.faults.only && !plan.faults.only->contains(id)) continue;
         of_needed += needed.contains(id) ? 1 : 0;
-        // Who crashes leaves no ids.
+        // A run that crashes reports no injection IDs.
         report.injected.push_back({.id = verdict == Verdict::kCrash ? InjectionId{} : id,
                                    .what = kind == 0   ? "pause"
                                            : kind == 1 ? "power cut"
@@ -62,7 +62,7 @@ struct FakeRuns {
   }
 };
 
-TEST(Shrink, KeepsTheReasonAndNotOnlyTheVerdict) {
+TEST(Shrink, PreservesReasonAsWellAsVerdict) {
   for (const Verdict verdict : {Verdict::kSafety, Verdict::kLiveness, Verdict::kCrash}) {
     const FakeRuns runs{.verdict = verdict};
     const RunPlan plan = draw_plan(1);

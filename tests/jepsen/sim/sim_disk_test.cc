@@ -1,3 +1,5 @@
+// Tests the simulated disk: its crash model, injected faults, capacity and locks.
+
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -79,7 +81,7 @@ TEST(SimDisk, UnsyncedBytesAreLostKeptOrMixedBySector) {
     std::string pattern;
     for (std::size_t at = 0; at < bytes.size(); at += kSectorBytes) {
       for (std::size_t i = 0; i < kSectorBytes; ++i) {
-        ASSERT_EQ(bytes[at + i], bytes[at]) << "a sector is old or new as a whole";
+        ASSERT_EQ(bytes[at + i], bytes[at]) << "a sector is either entirely old or entirely new";
       }
       pattern.push_back(static_cast<char>(bytes[at]));
     }
@@ -103,7 +105,7 @@ TEST(SimDisk, AnEarlierWriteOfASectorCanSurviveALaterOne) {
   EXPECT_EQ(seen, (std::set<std::string>{"none", "1", "2"}));
 }
 
-TEST(SimDisk, SizeComesWithTheBytesThatExtended) {
+TEST(SimDisk, FileSizeFollowsSurvivingWrites) {
   SimDisk disk;
   const auto root = disk.root();
   const auto file = made(*root, "a");
@@ -121,7 +123,7 @@ TEST(SimDisk, SizeComesWithTheBytesThatExtended) {
   EXPECT_EQ(seen, (std::set<std::string>{"0", "512", "1024 hole", "1024 full"}));
 }
 
-TEST(SimDisk, TearsTheLastSectorInside) {
+TEST(SimDisk, CanTearWithinLastSector) {
   SimDisk disk;
   const auto root = disk.root();
   const auto file = made(*root, "a");
@@ -167,7 +169,7 @@ TEST(SimDisk, UnsyncedNamesAreLostOrKept) {
   EXPECT_EQ(seen.size(), 8U);
 }
 
-TEST(SimDisk, ARenameReplacesWholeFiles) {
+TEST(SimDisk, RenameReplacesFileAtomically) {
   SimDisk disk;
   const auto root = disk.root();
   ASSERT_TRUE(made(*root, "m")->write_at(0, filled(10, '1')));
@@ -185,7 +187,7 @@ TEST(SimDisk, ARenameReplacesWholeFiles) {
   EXPECT_EQ(seen, (std::set<std::string>{"1111111111", "2222222222"}));
 }
 
-TEST(SimDisk, DiesAtTheChosenCallAndStaysDead) {
+TEST(SimDisk, CrashesAtChosenCallAndKeepsFailing) {
   for (std::uint64_t at = 1; at <= 6; ++at) {
     SimDisk disk;
     disk.crash_at(at);
@@ -206,13 +208,14 @@ TEST(SimDisk, DiesAtTheChosenCallAndStaysDead) {
     EXPECT_EQ(disk.operations(), at);
     EXPECT_FALSE(root->list());
     const auto kept = disk.crash(1, {.data = Survival::kNone, .names = Survival::kNone});
-    EXPECT_EQ(kept->files().size(), at <= 4 ? 0U : 1U) << "dying in the sync syncs nothing";
+    EXPECT_EQ(kept->files().size(), at <= 4 ? 0U : 1U)
+        << "a crash during the sync makes nothing durable";
     const auto all = disk.crash(1, {.data = Survival::kAll, .names = Survival::kAll});
-    EXPECT_EQ(all->files().size(), at == 6 ? 0U : 1U) << "the last act may reach the disk";
+    EXPECT_EQ(all->files().size(), at == 6 ? 0U : 1U) << "the last operation may reach the disk";
   }
 }
 
-TEST(SimDisk, ARestartKeepsThePageCacheAndNoMore) {
+TEST(SimDisk, RestartKeepsPageCacheButDoesNotSyncIt) {
   SimDisk disk;
   auto root = disk.root();
   auto lock = root->lock();
@@ -233,7 +236,7 @@ TEST(SimDisk, ARestartKeepsThePageCacheAndNoMore) {
             filled(600, 'x'));
 }
 
-TEST(SimDisk, NothingSavesBytesWhoseSyncFailed) {
+TEST(SimDisk, LaterSyncDoesNotPersistBytesOfFailedSync) {
   SimDisk disk;
   const auto root = disk.root();
   const auto file = made(*root, "a");
@@ -249,7 +252,7 @@ TEST(SimDisk, NothingSavesBytesWhoseSyncFailed) {
   EXPECT_EQ(disk.crash(1, {.data = Survival::kNone})->contents("a"), filled(512, 'y'));
 }
 
-TEST(SimDisk, FaultsStrikeTheNthMatchingCall) {
+TEST(SimDisk, FaultHitsNthMatchingCall) {
   SimDisk disk;
   const auto root = disk.root();
   const auto a = made(*root, "a");
@@ -269,7 +272,7 @@ TEST(SimDisk, FaultsStrikeTheNthMatchingCall) {
   EXPECT_TRUE(a->read_at(0, out));
 }
 
-TEST(SimDisk, AFullDiskHealsWhenSpaceReturns) {
+TEST(SimDisk, FullDiskRecoversWhenSpaceIsFreed) {
   SimDisk disk({.capacity_bytes = 1000});
   const auto root = disk.root();
   auto a = made(*root, "a");
@@ -289,7 +292,7 @@ TEST(SimDisk, AFullDiskHealsWhenSpaceReturns) {
   EXPECT_EQ(root->free_bytes(), 1400U);
 }
 
-TEST(SimDisk, DirectHandlesWantAlignment) {
+TEST(SimDisk, DirectIoRequiresAlignment) {
   SimDisk disk;
   const auto root = disk.root();
   made(*root, "a");
@@ -305,7 +308,7 @@ TEST(SimDisk, DirectHandlesWantAlignment) {
   EXPECT_FALSE((*buffered.root()->open("a", OpenMode::kWriteDirect))->direct());
 }
 
-TEST(SimDisk, DamageAndClones) {
+TEST(SimDisk, SupportsCorruptionAndIndependentClones) {
   SimDisk disk;
   const auto root = disk.root();
   const auto sub = *root->open_directory("groups");
@@ -324,7 +327,7 @@ TEST(SimDisk, DamageAndClones) {
   EXPECT_EQ(copy->used_bytes(), 4U);
 }
 
-TEST(SimDisk, WhatIsRemovedUnderAProcessIsNotSyncedAndNotFound) {
+TEST(SimDisk, ExternalRemovalFailsSyncAndLookups) {
   SimDisk disk;
   const auto root = disk.root();
   const auto groups = *root->open_directory("groups");
@@ -336,12 +339,12 @@ TEST(SimDisk, WhatIsRemovedUnderAProcessIsNotSyncedAndNotFound) {
   EXPECT_EQ(errc_of(one->check_path()), Errc::kNotFound);
   EXPECT_EQ(errc_of(one->open("b", OpenMode::kCreate)), Errc::kNotFound);
   EXPECT_TRUE(root->check_path());
-  // Another one of that name is another one.
+  // A new directory with the same name is a different directory.
   ASSERT_TRUE(root->open_directory("groups"));
   EXPECT_EQ(errc_of(groups->check_path()), Errc::kNotFound);
 }
 
-TEST(SimDisk, RefusesNamesThatClimbAndSecondLocks) {
+TEST(SimDisk, RejectsPathTraversalAndSecondLock) {
   SimDisk disk;
   const auto root = disk.root();
   for (const std::string_view name : {"", ".", "..", "a/b", "/"}) {
@@ -357,7 +360,7 @@ TEST(SimDisk, RefusesNamesThatClimbAndSecondLocks) {
   EXPECT_EQ(errc_of(root->open("a", OpenMode::kCreate)), Errc::kAlreadyExists);
 }
 
-TEST(SimDisk, TheSameSeedGivesTheSameDisk) {
+TEST(SimDisk, CrashIsDeterministicForSeed) {
   SimDisk disk;
   const auto root = disk.root();
   for (const std::string_view name : {"a", "b", "c"}) {

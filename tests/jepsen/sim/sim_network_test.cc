@@ -1,3 +1,5 @@
+// Tests the streams and messages of the simulated network under faults.
+
 #include "jepsen/sim/env/sim_network.h"
 
 #include <gmock/gmock.h>
@@ -57,20 +59,20 @@ class NetworkTest : public ::testing::Test {
   Listener client;
 };
 
-TEST_F(NetworkTest, AStreamKeepsItsOrderThroughDelaysAndLosses) {
+TEST_F(NetworkTest, StreamKeepsOrderDespiteDelayAndLoss) {
   network.link(1, 0).link_conditions = {.delay_min = 1, .delay_max = 50'000, .loss_rate = 300'000};
   const StreamNumber stream = connect();
   std::string sent;
   for (int i = 0; i < 500; ++i) {
-    const std::string piece = std::to_string(i) + ",";
-    sent += piece;
-    network.send(1, stream, to_bytes(piece));
+    const std::string chunk = std::to_string(i) + ",";
+    sent += chunk;
+    network.send(1, stream, to_bytes(chunk));
   }
   run(100 * net::kSecond);
   EXPECT_EQ(server.text, sent);
 }
 
-TEST_F(NetworkTest, ABlockedLinkHoldsBytesBackAndAtLastBreaksTheStream) {
+TEST_F(NetworkTest, BlockedLinkDelaysBytesThenBreaksStream) {
   const StreamNumber stream = connect();
   network.link(1, 0).cut = true;
   network.send(1, stream, to_bytes("late"));
@@ -87,7 +89,7 @@ TEST_F(NetworkTest, ABlockedLinkHoldsBytesBackAndAtLastBreaksTheStream) {
   EXPECT_THAT(server.closed, ::testing::ElementsAre(stream));
 }
 
-TEST_F(NetworkTest, AMachineThatDiesIsSilentUntilItIsUpAgain) {
+TEST_F(NetworkTest, MachineCrashIsSilentUntilRestart) {
   const StreamNumber stream = connect();
   network.die(0, Death::kSilent);
   network.send(1, stream, to_bytes("anybody there"));
@@ -100,7 +102,7 @@ TEST_F(NetworkTest, AMachineThatDiesIsSilentUntilItIsUpAgain) {
   EXPECT_EQ(server.text, "");
 }
 
-TEST_F(NetworkTest, AProcessThatDiesIsHeardOfAndRefusesConnections) {
+TEST_F(NetworkTest, ProcessCrashResetsAndRefusesConnections) {
   const StreamNumber stream = connect();
   network.die(0, Death::kReset);
   run(net::kSecond);
@@ -110,7 +112,7 @@ TEST_F(NetworkTest, AProcessThatDiesIsHeardOfAndRefusesConnections) {
   EXPECT_THAT(client.closed, ::testing::ElementsAre(stream, refused));
 }
 
-TEST_F(NetworkTest, MessagesAreLostDoubledAndOvertakeOneAnother) {
+TEST_F(NetworkTest, MessagesAreLostDuplicatedAndReordered) {
   network.link(1, 0).link_conditions = {.delay_min = 1,
                                         .delay_max = 10'000,
                                         .loss_rate = 200'000,
@@ -125,7 +127,7 @@ TEST_F(NetworkTest, MessagesAreLostDoubledAndOvertakeOneAnother) {
   }));
 }
 
-TEST_F(NetworkTest, WhatIsSeldomSentComesAgainAsOftenAsTheRest) {
+TEST_F(NetworkTest, RareMessageKindsAreReplayedEquallyOften) {
   network.link(1, 0).link_conditions.replay_rate = 100'000;
   network.send_message(1, 0, {std::byte{7}}, 1);
   for (int i = 0; i < 1000; ++i) network.send_message(1, 0, {std::byte{8}}, 2);
@@ -135,7 +137,7 @@ TEST_F(NetworkTest, WhatIsSeldomSentComesAgainAsOftenAsTheRest) {
   EXPECT_NEAR(static_cast<double>(server.messages.size()), 1101, 40);
 }
 
-TEST_F(NetworkTest, CorruptionTurnsOneBitAndCutsLoseMessages) {
+TEST_F(NetworkTest, CorruptionFlipsOneBitAndCutDropsMessages) {
   network.link(1, 0).link_conditions.corrupt_rate = 1'000'000;
   network.send_message(1, 0, std::vector<std::byte>(64));
   run(net::kSecond);

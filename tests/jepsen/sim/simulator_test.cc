@@ -1,4 +1,4 @@
-// The simulator as a whole: same seed, same run; and what it is there for, it notices.
+// End-to-end tests of the simulator: runs are deterministic, and violations are detected.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -18,7 +18,7 @@
 namespace lignum::jepsen {
 namespace {
 
-// A short run without faults but those a test adds.
+// A short run without faults, to which tests add their own.
 RunPlan quiet_plan(std::uint64_t seed, std::uint32_t nodes) {
   RunPlan plan = draw_plan(seed);
   plan.nodes = nodes;
@@ -32,7 +32,7 @@ RunPlan quiet_plan(std::uint64_t seed, std::uint32_t nodes) {
   return plan;
 }
 
-TEST(Simulator, TheSameSeedIsTheSameRun) {
+TEST(Simulator, RunIsDeterministicForSeed) {
   for (const std::uint64_t seed : {3U, 4U}) {
     RunPlan plan = draw_plan(seed);
     plan.fault_duration = 10 * net::kSecond;
@@ -47,7 +47,7 @@ TEST(Simulator, TheSameSeedIsTheSameRun) {
   }
 }
 
-TEST(Simulator, AClusterWithoutFaultsServesEverybody) {
+TEST(Simulator, FaultFreeClusterServesAllClients) {
   for (const std::uint32_t nodes : {1U, 3U}) {
     const RunReport report = run_plan(quiet_plan(7, nodes), nullptr);
     EXPECT_EQ(report.verdict, Verdict::kClean) << report.what;
@@ -56,7 +56,7 @@ TEST(Simulator, AClusterWithoutFaultsServesEverybody) {
   }
 }
 
-TEST(Simulator, ADiskThatLiesIsNoticed) {
+TEST(Simulator, DetectsDiskThatIgnoresSync) {
   RunPlan plan = quiet_plan(7, 3);
   plan.node.disk.lies = true;
   const RunReport report = run_plan(plan, nullptr);
@@ -64,14 +64,14 @@ TEST(Simulator, ADiskThatLiesIsNoticed) {
   EXPECT_THAT(report.what, ::testing::HasSubstr("disk"));
 }
 
-TEST(Simulator, AClusterThatDoesNotComeRightInTimeIsNoticed) {
+TEST(Simulator, DetectsSlowRecovery) {
   RunPlan plan = quiet_plan(7, 1);
   plan.recovery_time_max = 10;
   const RunReport report = run_plan(plan, nullptr);
   EXPECT_EQ(report.verdict, Verdict::kLiveness);
 }
 
-TEST(Simulator, PowerCutsLoseNothingThatWasAcknowledged) {
+TEST(Simulator, PowerCutsLoseNoAcknowledgedRecords) {
   RunPlan plan = quiet_plan(7, 1);
   plan.fault_duration = 20 * net::kSecond;
   plan.faults.power_cut = 2 * net::kSecond;
@@ -81,7 +81,7 @@ TEST(Simulator, PowerCutsLoseNothingThatWasAcknowledged) {
   EXPECT_GT(report.faults.at("power cut"), 2U);
 }
 
-// Disks are lost, and members change, while nodes die.
+// Combines disk wipes, membership changes and node kills.
 RunPlan wiping_plan(std::uint64_t seed, std::uint32_t nodes) {
   RunPlan plan = quiet_plan(seed, nodes);
   plan.held_down = 0;
@@ -93,7 +93,7 @@ RunPlan wiping_plan(std::uint64_t seed, std::uint32_t nodes) {
   return plan;
 }
 
-TEST(Simulator, WhoLosesItsDiskComesBackAsAnotherMemberAndNothingIsLost) {
+TEST(Simulator, WipedNodeRejoinsAsNewMemberWithoutDataLoss) {
   for (const std::uint32_t nodes : {3U, 5U}) {
     const RunReport report = run_plan(wiping_plan(7, nodes), nullptr);
     EXPECT_EQ(report.verdict, Verdict::kClean) << report.what;
@@ -103,8 +103,8 @@ TEST(Simulator, WhoLosesItsDiskComesBackAsAnotherMemberAndNothingIsLost) {
   }
 }
 
-// Its vote may count twice, and what it has acknowledged is gone.
-TEST(Simulator, ANodeThatForgetsAndComesBackAsWhoItWasIsNoticed) {
+// Such a node may vote twice in a term, and has lost entries that it acknowledged.
+TEST(Simulator, DetectsWipedNodeRejoiningAsSameMember) {
   for (std::uint64_t seed = 1; seed <= 5; ++seed) {
     RunPlan plan = wiping_plan(seed, 3);
     plan.faults.rejoin_mode = SimNode::RejoinMode::kSameMember;
@@ -113,7 +113,7 @@ TEST(Simulator, ANodeThatForgetsAndComesBackAsWhoItWasIsNoticed) {
   }
 }
 
-TEST(Simulator, AClusterThatGrowsPutsItsReplicasWhereItWantsThem) {
+TEST(Simulator, GrowingClusterReachesTargetPlacement) {
   RunPlan plan = quiet_plan(7, 5);
   plan.node.members = 1;
   plan.node.replace_after_us = 2 * net::kSecond;
@@ -133,7 +133,7 @@ TEST(Simulator, AClusterThatGrowsPutsItsReplicasWhereItWantsThem) {
   EXPECT_GT(report.faults.at("node joined"), 3U);
 }
 
-TEST(Simulator, HalfOfTheVotersAreLostForEverAndNothingIsLost) {
+TEST(Simulator, PermanentLossOfHalfTheVotersLosesNoData) {
   for (const std::uint32_t nodes : {2U, 4U}) {
     for (const std::uint64_t seed : {7U, 8U}) {
       RunPlan plan = quiet_plan(seed, nodes);
@@ -150,7 +150,7 @@ TEST(Simulator, HalfOfTheVotersAreLostForEverAndNothingIsLost) {
   }
 }
 
-TEST(Simulator, EveryRarePathIsTakenAndHarmsNobody) {
+TEST(Simulator, EveryBuggifyPointFiresWithoutViolation) {
   std::map<std::string_view, std::uint64_t> fired;
   for (const std::uint32_t nodes : {1U, 3U}) {
     RunPlan plan = quiet_plan(11, nodes);
@@ -160,7 +160,8 @@ TEST(Simulator, EveryRarePathIsTakenAndHarmsNobody) {
     plan.workload.mix = {.conditional = 5, .read = 20, .trim = 5};
     plan.faults.kill = 5 * net::kSecond;
     plan.buggify_points.fill(50'000);
-    // What is asked for once or twice in a run; and limits that leave a choice.
+    // Force the points that are reached only once or twice per run, and set limits that leave room
+    // for both branches.
     for (const Buggify seldom : {Buggify::kServerProducerBlock, Buggify::kStorageSmallStateFile,
                                  Buggify::kServerFreshSnapshotFile}) {
       plan.buggify_points.at(static_cast<std::size_t>(seldom)) = 1'000'000;

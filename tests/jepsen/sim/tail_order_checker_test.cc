@@ -1,4 +1,4 @@
-// What a tail may show, and in which order.
+// Tests the checker for which records a tail may deliver, and in which order.
 
 #include "jepsen/sim/checker/tail_order_checker.h"
 
@@ -34,7 +34,7 @@ class TailOrderCheckerTest : public ::testing::Test {
     positions.shards[kSecond];
     return positions;
   }
-  // A record that was appended with `appended`, as a tail shows it.
+  // Delivers a record with level `shown` that was appended with level `appended`.
   void show(TailOrderChecker& witness, ShardKey shard, std::uint64_t offset, TimeUs time,
             Level appended = Level::kInfo, Level shown = Level::kInfo) {
     const Value value(1, next_++);
@@ -58,7 +58,7 @@ class TailOrderCheckerTest : public ::testing::Test {
   std::uint64_t next_ = 0;
 };
 
-TEST_F(TailOrderCheckerTest, TheOrderIsByTimeThenShardThenOffset) {
+TEST_F(TailOrderCheckerTest, OrdersByTimeThenShardThenOffset) {
   TailOrderChecker witness(workload, both(), {});
   show(witness, kSecond, 0, 10);
   show(witness, kFirst, 0, 20);
@@ -69,7 +69,7 @@ TEST_F(TailOrderCheckerTest, TheOrderIsByTimeThenShardThenOffset) {
   EXPECT_TRUE(violation().contains("is out of order: 2 of shard 1/0")) << violation();
 }
 
-TEST_F(TailOrderCheckerTest, TheOrderHoldsAcrossACursor) {
+TEST_F(TailOrderCheckerTest, ChecksOrderAcrossCursor) {
   TailOrderChecker before(workload, both(), {});
   show(before, kFirst, 0, 20);
   TailOrderChecker after(workload, before.positions(), {});
@@ -78,13 +78,13 @@ TEST_F(TailOrderCheckerTest, TheOrderHoldsAcrossACursor) {
   EXPECT_TRUE(violation().contains("is out of order")) << violation();
 }
 
-TEST_F(TailOrderCheckerTest, ARecordWithAnotherLevelIsNoticed) {
+TEST_F(TailOrderCheckerTest, DetectsChangedLevel) {
   TailOrderChecker witness(workload, both(), {});
   show(witness, kFirst, 0, 10, Level::kInfo, Level::kWarn);
   EXPECT_TRUE(violation().contains("another key, level or field")) << violation();
 }
 
-TEST_F(TailOrderCheckerTest, ARecordOfAnotherShardIsNoticed) {
+TEST_F(TailOrderCheckerTest, DetectsRecordOfUnrequestedShard) {
   ReaderPositions positions;
   positions.shards[kFirst];
   TailOrderChecker witness(workload, positions, {});
@@ -92,7 +92,7 @@ TEST_F(TailOrderCheckerTest, ARecordOfAnotherShardIsNoticed) {
   EXPECT_TRUE(violation().contains("which it does not read")) << violation();
 }
 
-TEST_F(TailOrderCheckerTest, MoreThanTheLastRecordsIsNoticed) {
+TEST_F(TailOrderCheckerTest, DetectsMoreLastRecordsThanRequested) {
   TailOrderChecker witness(workload, both(), {});
   show(witness, kFirst, 0, 10);
   show(witness, kFirst, 1, 20);
@@ -100,7 +100,7 @@ TEST_F(TailOrderCheckerTest, MoreThanTheLastRecordsIsNoticed) {
   EXPECT_TRUE(violation().contains("was to show the last 1 records, and showed 2")) << violation();
 }
 
-// Two of the last three were trimmed after the tail had found its start.
+// Two of the last three records were trimmed after the tail had found its start position.
 TEST_F(TailOrderCheckerTest, TrimmedRecordsCountAmongTheLast) {
   workload.add({.name = "app", .id = kFirst.stream, .shards = 2});
   TailOrderChecker witness(workload, both(), {});
@@ -111,7 +111,7 @@ TEST_F(TailOrderCheckerTest, TrimmedRecordsCountAmongTheLast) {
   const Tail& before = workload.history().shard(kSecond).tails().back();
   EXPECT_EQ(before.event, TailEvent::kBegin);
   EXPECT_EQ(before.to, Offset(7));
-  // Older records may well exist.
+  // Older records may exist.
   EXPECT_EQ(before.wanted.since, 51);
 }
 

@@ -1,4 +1,4 @@
-// The encryption of the objects of backups.
+// Tests the encryption of backup objects.
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>

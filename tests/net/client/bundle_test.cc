@@ -1,4 +1,4 @@
-// Bundles give back the batches that were put in, and notice every changed byte.
+// Tests backup bundles: round trips of batches, and detection of corruption.
 
 #include "net/client/backup/bundle.h"
 
@@ -25,7 +25,7 @@ constexpr GroupId kGroup{3};
 
 Entry make_entry(Random& random, std::size_t bytes_max, Offset base, TimeUs time) {
   std::vector<std::byte> bytes(1 + random.below(bytes_max));
-  // Half of them can be compressed.
+  // Half of the payloads are compressible.
   const bool plain = random.below(2) == 0;
   std::uint64_t state = random.below(1U << 30U);
   for (std::byte& byte : bytes) {
@@ -69,8 +69,8 @@ std::vector<std::byte> write(const std::vector<Entry>& entries) {
   return *writer.finish();
 }
 
-TEST(Bundle, GivesBackItsBatches) {
-  // Some are larger than a piece.
+TEST(Bundle, RoundTripsBatches) {
+  // Some batches are larger than a chunk.
   const std::vector<Entry> entries = make_entries(12, 2 * kBundleChunkBytes);
   const auto read = read_bundle(kGroup, write(entries));
   ASSERT_TRUE(read) << read.error().message();
@@ -80,7 +80,7 @@ TEST(Bundle, GivesBackItsBatches) {
   }));
 }
 
-TEST(Bundle, NoticesEveryChangedByte) {
+TEST(Bundle, DetectsEveryChangedByte) {
   const std::vector<std::byte> sound = write(make_entries(5, 100));
   ASSERT_TRUE(read_bundle(kGroup, sound));
   EXPECT_FALSE(read_bundle(GroupId(4), sound));
@@ -94,11 +94,11 @@ TEST(Bundle, NoticesEveryChangedByte) {
   }
 }
 
-TEST(Bundle, SaysWhatItHas) {
+TEST(Bundle, ReportsShardRangeAfterGap) {
   BundleWriter writer(kGroup);
   Random random(2, "bundle");
   EXPECT_TRUE(writer.empty());
-  // Records 10 to 19 were deleted between two requests, so those before them are worth nothing.
+  // Records 10 to 19 were deleted between two requests, so the earlier ones no longer count.
   for (const std::uint64_t base : {0U, 20U}) {
     Entry entry = make_entry(random, 10, Offset(base), static_cast<TimeUs>(base) + 1);
     entry.header.record_count = 10;

@@ -1,4 +1,4 @@
-// Logins and encrypted connections of the client library, over real sockets.
+// Tests authentication and TLS in the client library, over real sockets.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -30,7 +30,7 @@ using std::chrono::seconds;
 using ::testing::AllOf;
 using ::testing::HasSubstr;
 
-// An error that is found only at a deadline would take longer.
+// An error that surfaces only at a deadline would take longer than this.
 constexpr seconds kAtOnce{5};
 
 const std::string kKey = "lgn_" + std::string(43, 'k');
@@ -55,11 +55,11 @@ class ClientAccess : public testing::Test {
   ModelNode node_{0, std::make_shared<const TlsServer>(keys_of('a'))};
 };
 
-TEST_F(ClientAccess, ALoginIsShownInsideAnEncryptedConnection) {
-  // The addresses of the line count.
+TEST_F(ClientAccess, SendsLoginOverTls) {
+  // The endpoints come from the connection string.
   const auto client = Client::connect({.login = login_to({node_.address()}, 'a')});
   ASSERT_TRUE(client) << client.error().describe();
-  // Also more than one write.
+  // Includes records that need more than one write.
   for (const std::size_t bytes : {10U, 100'000U, 1'000'000U}) {
     const auto ack = (*client)->append_wait("app", record(bytes));
     EXPECT_TRUE(ack) << ack.error().describe();
@@ -73,7 +73,7 @@ TEST_F(ClientAccess, ALoginIsShownInsideAnEncryptedConnection) {
   EXPECT_EQ(guests.front().login->key, net::hash_key(kKey));
 }
 
-TEST_F(ClientAccess, ATokenIsProvedAndNotSent) {
+TEST_F(ClientAccess, ProvesTokenWithoutSendingIt) {
   const auto client =
       Client::connect({.endpoints = {node_.address()}, .token = std::string(64, 'a') + "\n"});
   ASSERT_TRUE(client) << client.error().describe();
@@ -81,7 +81,7 @@ TEST_F(ClientAccess, ATokenIsProvedAndNotSent) {
   EXPECT_FALSE(node_.guests().front().login);
 }
 
-TEST_F(ClientAccess, ANodeOfAnotherClusterLearnsNothing) {
+TEST_F(ClientAccess, SendsNoCredentialsToAnotherCluster) {
   for (const ClientOptions& options :
        {ClientOptions{.login = login_to({node_.address()}, 'b')},
         ClientOptions{.endpoints = {node_.address()}, .token = std::string(64, 'b')}}) {
@@ -93,7 +93,7 @@ TEST_F(ClientAccess, ANodeOfAnotherClusterLearnsNothing) {
   EXPECT_TRUE(node_.guests().empty());
 }
 
-TEST_F(ClientAccess, ALoginNeverGoesOverPlainText) {
+TEST_F(ClientAccess, NeverSendsLoginInPlaintext) {
   ModelNode plain;
   for (const bool insecure : {false, true}) {
     const auto client =
@@ -104,8 +104,8 @@ TEST_F(ClientAccess, ALoginNeverGoesOverPlainText) {
   EXPECT_TRUE(plain.guests().empty());
 }
 
-// 0.0.0.0 is no loopback address, but reaches this machine.
-TEST_F(ClientAccess, PlainTextStaysOnThisMachineUnlessItIsAllowed) {
+// 0.0.0.0 is not a loopback address, but reaches this machine.
+TEST_F(ClientAccess, RemotePlaintextRequiresInsecure) {
   const std::string elsewhere = "0.0.0.0:" + std::to_string(node_.port());
   const auto refused = Client::connect({.endpoints = {elsewhere, elsewhere}});
   ASSERT_FALSE(refused);
@@ -117,8 +117,8 @@ TEST_F(ClientAccess, PlainTextStaysOnThisMachineUnlessItIsAllowed) {
   EXPECT_TRUE(Client::connect({.endpoints = {"localhost:" + std::to_string(node_.port())}}));
 }
 
-// Requests of a client that connects later end at once, too, and so do its appends.
-TEST_F(ClientAccess, RefusalsAreNotRepeatedUntilADeadline) {
+// With connect_later, requests and appends also fail immediately.
+TEST_F(ClientAccess, AccessErrorsFailWithoutRetry) {
   const std::string elsewhere = "0.0.0.0:" + std::to_string(node_.port());
   node_.reject_client(Error(Errc::kUnauthenticated, "the key of user 'ada' is wrong"));
   for (const auto& [options, code] :
@@ -143,19 +143,19 @@ TEST_F(ClientAccess, RefusalsAreNotRepeatedUntilADeadline) {
   }
 }
 
-// One address of the login line now belongs to somebody else.
-TEST_F(ClientAccess, AStrangerAmongTheEndpointsIsPassedOver) {
-  ModelNode stranger(0, std::make_shared<const TlsServer>(keys_of('b')));
+// One address of the connection string now belongs to another cluster.
+TEST_F(ClientAccess, SkipsEndpointOfAnotherCluster) {
+  ModelNode foreign_node(0, std::make_shared<const TlsServer>(keys_of('b')));
   const auto client = Client::connect(
-      {.login = login_to({stranger.address(), node_.address()}, 'a'), .connect_later = true});
+      {.login = login_to({foreign_node.address(), node_.address()}, 'a'), .connect_later = true});
   ASSERT_TRUE(client);
   const auto stat = (*client)->stat();
   EXPECT_TRUE(stat) << stat.error().describe();
   EXPECT_TRUE((*client)->append_wait("app", record(1)));
-  EXPECT_TRUE(stranger.guests().empty());
+  EXPECT_TRUE(foreign_node.guests().empty());
 }
 
-TEST_F(ClientAccess, WrongOptionsAreNotQuoted) {
+TEST_F(ClientAccess, OptionErrorsDoNotQuoteSecrets) {
   for (const ClientOptions& options :
        {ClientOptions{.login = "lignum://ada:secret"}, ClientOptions{.token = "secret"},
         ClientOptions{.login = login_to({}, 'a'), .token = std::string(64, 'a')}}) {

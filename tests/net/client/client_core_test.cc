@@ -1,4 +1,4 @@
-// The client core and its connections, event by event.
+// Tests ClientCore and its connections, one event at a time.
 
 #include "net/client/client_core.h"
 
@@ -30,7 +30,7 @@ using ::testing::ElementsAre;
 using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 
-// Carries out nothing by itself: the test plays the sockets.
+// Collects the core's effects without executing them; the test simulates the sockets.
 class Wire {
  public:
   explicit Wire(std::vector<std::string> endpoints = {"a:1"})
@@ -67,7 +67,7 @@ class Wire {
     }
   }
 
-  // The newest socket connects and the node answers the hello.
+  // Connects the newest socket and replies to its hello.
   void accept() {
     const auto [connection, open] = opened.back();
     core.on_connected(connection, open.generation, now);
@@ -141,7 +141,7 @@ wire::Response stat_reply() {
 
 ShardKey shard_zero() { return {.stream = StreamId(1), .shard = ShardNumber(0)}; }
 
-// Two calls tell the client that "leader:9" leads shard_zero().
+// Makes two calls, from which the client learns that "leader:9" leads shard_zero().
 void learn_shard_leader(Wire& wire) {
   wire.call(Retry::kIdempotent);
   wire.accept();
@@ -158,7 +158,7 @@ void learn_shard_leader(Wire& wire) {
   wire.answer(wire.take(), std::move(routing));
 }
 
-// One call tells it that "b:2" leads group 0.
+// Makes one call, from which the client learns that "b:2" is the metadata leader.
 void learn_meta_leader(Wire& wire) {
   wire.call(Retry::kIdempotent);
   wire.accept();
@@ -168,7 +168,7 @@ void learn_meta_leader(Wire& wire) {
   wire.answer(wire.take(), std::move(routing));
 }
 
-TEST(ClientCoreTest, StartNamesEveryEndpointThatCannotBeReached) {
+TEST(ClientCoreTest, StartErrorListsEveryUnreachableEndpoint) {
   Wire wire({"a:1", "b:2"});
   std::optional<std::optional<Error>> started;
   wire.core.start([&](std::optional<Error> error) { started = std::move(error); }, wire.now);
@@ -176,15 +176,15 @@ TEST(ClientCoreTest, StartNamesEveryEndpointThatCannotBeReached) {
   wire.refuse();
   ASSERT_FALSE(started);
   ASSERT_EQ(wire.opened.back().second.address, "b:2");
-  wire.pass(2 * kSecond);  // never answers
+  wire.pass(2 * kSecond);  // never responds
   ASSERT_TRUE(started && *started);
   EXPECT_EQ((*started)->code(), Errc::kUnavailable);
-  // Each address once, whether the reason begins with it or not.
+  // Each address appears once, whether or not its error message begins with it.
   EXPECT_EQ((*started)->message(),
-            "no endpoint can be reached (a:1: refused; b:2 did not answer in time)");
+            "no endpoint can be reached (a:1: refused; b:2 did not respond in time)");
 }
 
-TEST(ClientCoreTest, StartTakesTheFirstEndpointThatShakesHands) {
+TEST(ClientCoreTest, StartUsesFirstEndpointThatCompletesHandshake) {
   Wire wire({"a:1", "b:2"});
   std::optional<std::optional<Error>> started;
   wire.core.start([&](std::optional<Error> error) { started = std::move(error); }, wire.now);
@@ -209,7 +209,7 @@ TEST(ClientCoreTest, NothingIsSentBeforeTheHandshake) {
   EXPECT_TRUE(wire.sent.front().request.has_hello());
 }
 
-TEST(ClientCoreTest, AnswersFindTheirCallsInAnyOrder) {
+TEST(ClientCoreTest, MatchesOutOfOrderRepliesToCalls) {
   Wire wire;
   std::vector<int> order;
   for (int i = 0; i < 3; ++i) {
@@ -225,7 +225,7 @@ TEST(ClientCoreTest, AnswersFindTheirCallsInAnyOrder) {
   const auto sent = wire.sent;
   wire.answer(sent.at(2), stat_reply());
   wire.answer(sent.at(0), stat_reply());
-  wire.answer(sent.at(2), stat_reply());  // twice: ignored
+  wire.answer(sent.at(2), stat_reply());  // duplicate: ignored
   wire.answer(sent.at(1), stat_reply());
   EXPECT_THAT(order, ElementsAre(2, 0, 1));
 }
@@ -244,11 +244,11 @@ TEST(ClientCoreTest, IdempotentCallsSurviveALostConnection) {
   EXPECT_EQ(wire.code(), "ok");
 }
 
-TEST(ClientCoreTest, StartedCallsThatMustNotBeRepeatedAreUnknown) {
+TEST(ClientCoreTest, LostNonRetryableCallHasUnknownOutcome) {
   Wire wire;
   wire.call(Retry::kUnlessStarted);
   wire.refuse();
-  EXPECT_EQ(wire.code(), "open");  // never left: tried again
+  EXPECT_EQ(wire.code(), "open");  // never sent, so it is retried
   wire.pass(kSecond / 2);
   wire.accept();
   const auto first = wire.take();
@@ -264,8 +264,8 @@ Call making_a_stream(Wire& wire) {
   return call;
 }
 
-// Doing it twice equals doing it once; that it is not done is another matter.
-TEST(ClientCoreTest, ChangesWithoutAnAnswerAreUnknownAndOthersNeverHappened) {
+// The request is idempotent, but an error must still say whether it may have taken effect.
+TEST(ClientCoreTest, MutationOutcomeIsUnknownOnlyIfItMayHaveRun) {
   Wire silent;
   silent.core.call(making_a_stream(silent), silent.now);
   silent.collect();
@@ -282,7 +282,7 @@ TEST(ClientCoreTest, ChangesWithoutAnAnswerAreUnknownAndOthersNeverHappened) {
   }
   EXPECT_EQ(down.code(), "timeout");
 
-  // The node itself does not know, and does not answer again.
+  // The node reports an unknown outcome, and refuses all retries.
   Wire unsure;
   unsure.core.call(making_a_stream(unsure), unsure.now);
   unsure.collect();
@@ -295,7 +295,7 @@ TEST(ClientCoreTest, ChangesWithoutAnAnswerAreUnknownAndOthersNeverHappened) {
   EXPECT_EQ(unsure.code(), "unknown-outcome");
 }
 
-TEST(ClientCoreTest, StopTellsWhatNeverLeft) {
+TEST(ClientCoreTest, StopDistinguishesUnsentFromSentCalls) {
   Wire wire;
   wire.core.call(making_a_stream(wire), wire.now);
   wire.collect();
@@ -311,7 +311,7 @@ TEST(ClientCoreTest, StopTellsWhatNeverLeft) {
   EXPECT_EQ(sent.code(), "unknown-outcome");
 }
 
-TEST(ClientCoreTest, CallersThatRetryThemselvesHearOfEachAttempt) {
+TEST(ClientCoreTest, RetryNeverReportsEveryAttempt) {
   Wire wire;
   wire.call(Retry::kNever);
   wire.accept();
@@ -319,12 +319,12 @@ TEST(ClientCoreTest, CallersThatRetryThemselvesHearOfEachAttempt) {
   wire.lose(first.connection, first.generation, "reset");
   ASSERT_EQ(wire.code(), "unavailable");
   EXPECT_TRUE(wire.results.front().maybe_processed);
-  wire.call(Retry::kNever);  // the connection pauses
+  wire.call(Retry::kNever);  // the connection is backing off
   ASSERT_EQ(wire.code(1), "unavailable");
   EXPECT_FALSE(wire.results.back().maybe_processed);
 }
 
-TEST(ClientCoreTest, PassingRefusalsAreRetriedUntilTheDeadline) {
+TEST(ClientCoreTest, TransientErrorsAreRetriedUntilDeadline) {
   Wire wire;
   wire.call(Retry::kIdempotent, kSecond);
   wire.accept();
@@ -341,7 +341,7 @@ TEST(ClientCoreTest, PassingRefusalsAreRetriedUntilTheDeadline) {
   EXPECT_THAT(wire.results.front().error->message(), HasSubstr("overloaded"));
 }
 
-TEST(ClientCoreTest, FinalRefusalsAreNotRetried) {
+TEST(ClientCoreTest, PermanentErrorsAreNotRetried) {
   Wire wire;
   wire.call(Retry::kIdempotent);
   wire.accept();
@@ -349,7 +349,7 @@ TEST(ClientCoreTest, FinalRefusalsAreNotRetried) {
   EXPECT_EQ(wire.code(), "invalid-argument");
 }
 
-TEST(ClientCoreTest, SilentNodeCostsOneDeadline) {
+TEST(ClientCoreTest, SilentNodeIsDisconnectedAtFirstDeadline) {
   Wire wire;
   wire.call(Retry::kNever, kSecond);
   wire.accept();
@@ -364,9 +364,9 @@ TEST(ClientCoreTest, SilentNodeCostsOneDeadline) {
 const Moment kPingAfter = ConnectionCore::Options{}.ping_after;
 const Moment kPingTimeout = ConnectionCore::Options{}.ping_timeout;
 
-TEST(ClientCoreTest, ASilentNodeIsPingedAndThenLost) {
+TEST(ClientCoreTest, SilentNodeIsPingedThenDisconnected) {
   Wire wire({"a:1", "b:2"});
-  // As long as most requests have: enough for another node.
+  // The usual request timeout leaves enough time to try another node.
   wire.call(Retry::kIdempotent, 10 * kSecond);
   wire.accept();
   wire.take();
@@ -385,7 +385,7 @@ TEST(ClientCoreTest, ASilentNodeIsPingedAndThenLost) {
   EXPECT_EQ(wire.code(), "ok");
 }
 
-TEST(ClientCoreTest, WhoAnswersPingsMayTakeItsTime) {
+TEST(ClientCoreTest, SlowNodeThatRepliesToPingsStaysConnected) {
   Wire wire;
   wire.call(Retry::kNever, 60 * kSecond);
   wire.accept();
@@ -396,18 +396,18 @@ TEST(ClientCoreTest, WhoAnswersPingsMayTakeItsTime) {
     const auto ping = wire.take();
     ASSERT_TRUE(ping.request.has_ping());
     wire.pass(kPingTimeout - 1);
-    // An older node does not know what it is asked; it is there all the same.
+    // An older node does not support pings, but its error still proves that it is alive.
     i % 2 == 0 ? wire.reply_with_failure(ping, Errc::kUnsupported) : wire.answer(ping, {});
   }
   EXPECT_EQ(wire.closed, 0);
   wire.answer(slow, stat_reply());
   EXPECT_EQ(wire.code(), "ok");
-  // Nothing is owed: nobody is asked.
+  // Without outstanding requests, no pings are sent.
   wire.pass(60 * kSecond);
   EXPECT_THAT(wire.sent, IsEmpty());
 }
 
-TEST(ClientCoreTest, ALongMessageOnItsWayIsASignOfLife) {
+TEST(ClientCoreTest, PartialMessageCountsAsLiveness) {
   Wire wire;
   wire.call(Retry::kNever, 60 * kSecond);
   wire.accept();
@@ -419,13 +419,13 @@ TEST(ClientCoreTest, ALongMessageOnItsWayIsASignOfLife) {
   EXPECT_THAT(wire.sent, IsEmpty());
   wire.pass(kPingAfter);
   EXPECT_TRUE(wire.take().request.has_ping());
-  wire.core.on_bytes(slow.connection, slow.generation + 1, wire.now);  // of another socket
+  wire.core.on_bytes(slow.connection, slow.generation + 1, wire.now);  // from another socket
   wire.pass(kPingTimeout);
   EXPECT_EQ(wire.code(), "unavailable");
 }
 
-// Whoever calls was held up, and nothing was read meanwhile: that says nothing of the node.
-TEST(ClientCoreTest, ALateTickAsksOnceMore) {
+// The client itself was stalled and read nothing, so the silence says nothing about the node.
+TEST(ClientCoreTest, LateTickPingsAgain) {
   Wire wire;
   wire.call(Retry::kNever, 60 * kSecond);
   wire.accept();
@@ -441,8 +441,8 @@ TEST(ClientCoreTest, ALateTickAsksOnceMore) {
   EXPECT_EQ(wire.code(), "unavailable");
 }
 
-// A server reads no further request while it has as many as it takes, so no ping either.
-TEST(ClientCoreTest, SilenceBehindAFullServerIsNotJudged) {
+// A server at its limit of outstanding requests stops reading, so it would not see a ping.
+TEST(ClientCoreTest, DoesNotPingServerAtRequestLimit) {
   Wire wire;
   for (std::size_t i = 0; i < ConnectionCore::kPingOutstandingMax; ++i) {
     wire.call(Retry::kNever, 60 * kSecond);
@@ -457,8 +457,8 @@ TEST(ClientCoreTest, SilenceBehindAFullServerIsNotJudged) {
   EXPECT_EQ(wire.sent.size(), 1U);
 }
 
-// A length that was damaged on the way makes one message of all that follows.
-TEST(ClientCoreTest, BytesThatNeverMakeAMessageCostOneDeadline) {
+// A length corrupted in transit turns all following bytes into one message.
+TEST(ClientCoreTest, EndlessMessageDisconnectsAtFirstDeadline) {
   Wire wire;
   wire.call(Retry::kNever, 3 * kSecond);
   wire.accept();
@@ -473,8 +473,8 @@ TEST(ClientCoreTest, BytesThatNeverMakeAMessageCostOneDeadline) {
   EXPECT_EQ(wire.closed, 1);
 }
 
-// Which node leads group 0 is asked anew where the one that did is gone.
-TEST(ClientCoreTest, GroupZerosLeaderIsForgottenWithItsConnection) {
+// The client refreshes its routing when the metadata leader is gone.
+TEST(ClientCoreTest, ForgetsMetadataLeaderOnDisconnect) {
   Wire wire({"a:1", "b:2"});
   learn_meta_leader(wire);
   const auto init = [&] {
@@ -499,8 +499,8 @@ TEST(ClientCoreTest, GroupZerosLeaderIsForgottenWithItsConnection) {
   EXPECT_EQ(wire.sent.front().connection, 0U);
 }
 
-// A leader that answers, if only that it cannot now, is there.
-TEST(ClientCoreTest, GroupZerosLeaderStaysWhereItRefuses) {
+// A leader that replies, even with kUnavailable, is still reachable.
+TEST(ClientCoreTest, KeepsMetadataLeaderAfterTransientError) {
   Wire wire({"a:1", "b:2"});
   learn_meta_leader(wire);
   Call call;
@@ -519,8 +519,8 @@ TEST(ClientCoreTest, GroupZerosLeaderStaysWhereItRefuses) {
   EXPECT_EQ(wire.sent.front().connection, first.connection);
 }
 
-// The leader of a shard that lets a request pass its deadline is not asked again first.
-TEST(ClientCoreTest, ALeaderThatDoesNotAnswerIsForgotten) {
+// After a timeout, the next request for the shard goes to another node.
+TEST(ClientCoreTest, ForgetsShardLeaderAfterTimeout) {
   Wire wire({"a:1"});
   learn_shard_leader(wire);
   wire.call(Retry::kNever, kSecond, shard_zero());
@@ -535,8 +535,8 @@ TEST(ClientCoreTest, ALeaderThatDoesNotAnswerIsForgotten) {
   EXPECT_EQ(wire.sent.front().connection, 0U);
 }
 
-// It is off, or cut off: nothing says that it does not exist.
-TEST(ClientCoreTest, ALeaderThatCannotBeReachedCostsASecond) {
+// The leader is down or partitioned, so the connection attempt gets no response at all.
+TEST(ClientCoreTest, FallsBackFromUnreachableLeaderAfterOneSecond) {
   Wire wire(ClientCore::Options{
       .endpoints = {"a:1"}, .client_name = "test", .connect_timeout = 10 * kSecond, .backoff = {}});
   learn_shard_leader(wire);
@@ -549,8 +549,8 @@ TEST(ClientCoreTest, ALeaderThatCannotBeReachedCostsASecond) {
   EXPECT_EQ(wire.code(2), "ok");
 }
 
-// It answers others, and may wait for ever for what the next node has.
-TEST(ClientCoreTest, ANodeThatLetADeadlinePassIsNotAskedAgainFirst) {
+// The node serves other requests, but may wait forever for data that the next node has.
+TEST(ClientCoreTest, SwitchesNodeAfterTimeout) {
   Wire wire({"a:1", "b:2"});
   wire.call(Retry::kNever, kSecond);
   wire.accept();
@@ -565,7 +565,7 @@ TEST(ClientCoreTest, ANodeThatLetADeadlinePassIsNotAskedAgainFirst) {
   EXPECT_EQ(wire.opened.back().second.address, "b:2");
 }
 
-TEST(ClientCoreTest, ANodeThatCannotServeACallForAnyNodeIsNotAskedAgainFirst) {
+TEST(ClientCoreTest, SwitchesNodeAfterNotLeaderOnUnroutedCall) {
   Wire wire({"a:1", "b:2"});
   wire.call(Retry::kIdempotent, 10 * kSecond);
   wire.accept();
@@ -577,8 +577,8 @@ TEST(ClientCoreTest, ANodeThatCannotServeACallForAnyNodeIsNotAskedAgainFirst) {
   EXPECT_EQ(wire.code(0), "ok");
 }
 
-// Others may join it.
-TEST(ClientCoreTest, ALoneNodeIsAskedForOthersAgainAndAgain) {
+// Other nodes may join the cluster.
+TEST(ClientCoreTest, RefreshesRoutingOfSingleNodePeriodically) {
   Wire wire({"a:1"});
   wire.call(Retry::kIdempotent);
   wire.accept();
@@ -593,7 +593,7 @@ TEST(ClientCoreTest, ALoneNodeIsAskedForOthersAgainAndAgain) {
   }
 }
 
-TEST(ClientCoreTest, OtherNodesAreNeverAskedWhereOnlyTheEndpointsMayBe) {
+TEST(ClientCoreTest, OnlyEndpointsIgnoresDiscoveredNodes) {
   Wire wire(
       ClientCore::Options{.endpoints = {"a:1"}, .client_name = "test", .only_endpoints = true});
   wire.call(Retry::kIdempotent);
@@ -611,7 +611,7 @@ TEST(ClientCoreTest, OtherNodesAreNeverAskedWhereOnlyTheEndpointsMayBe) {
   for (const auto& [connection, open] : wire.opened) EXPECT_EQ(open.address, "a:1");
 }
 
-TEST(ClientCoreTest, ActsForOthersAndAsksInItsOwnName) {
+TEST(ClientCoreTest, ProxyClientSendsOwnRequestsUnderOwnName) {
   Wire wire(ClientCore::Options{.endpoints = {"a:1"}, .client_name = "test", .own_name = "node"});
   wire.core.start([](const std::optional<Error>&) {}, wire.now);
   wire.collect();
@@ -625,12 +625,12 @@ TEST(ClientCoreTest, ActsForOthersAndAsksInItsOwnName) {
   const auto routing = wire.take();
   EXPECT_TRUE(routing.request.has_routing());
   EXPECT_EQ(routing.request.acts_for(), "node");
-  // Whoever calls says for whom.
+  // The caller sets acts_for on its own requests.
   wire.call(Retry::kNever);
   EXPECT_EQ(wire.take().request.acts_for(), "");
 }
 
-TEST(ClientCoreTest, SlowAnswerDoesNotCostTheConnection) {
+TEST(ClientCoreTest, SlowReplyDoesNotCloseConnection) {
   Wire wire;
   wire.call(Retry::kNever, kSecond);
   wire.accept();
@@ -640,11 +640,11 @@ TEST(ClientCoreTest, SlowAnswerDoesNotCostTheConnection) {
   wire.answer(wire.take(), stat_reply());
   wire.pass(kSecond);
   EXPECT_EQ(wire.closed, 0);
-  wire.answer(slow, stat_reply());  // too late: nobody waits
+  wire.answer(slow, stat_reply());  // too late: the call has timed out
   EXPECT_EQ(wire.results.size(), 2U);
 }
 
-TEST(ClientCoreTest, ShardsGoToTheirLeaderAndComeBackFromAWrongOne) {
+TEST(ClientCoreTest, RoutesToShardLeaderAndFallsBackOnNotLeader) {
   Wire wire({"a:1"});
   learn_shard_leader(wire);
 
@@ -652,7 +652,8 @@ TEST(ClientCoreTest, ShardsGoToTheirLeaderAndComeBackFromAWrongOne) {
   ASSERT_EQ(wire.opened.back().second.address, "leader:9");
   wire.accept();
   wire.reply_with_failure(wire.take(), Errc::kNotLeader);
-  // Asks an endpoint for the table, and the shard's request goes there too until it is known.
+  // The client requests the routing table from an endpoint, and sends the shard's request there
+  // until the leader is known.
   ASSERT_EQ(wire.sent.size(), 1U);
   EXPECT_TRUE(wire.sent.front().request.has_routing());
   EXPECT_EQ(wire.sent.front().connection, 0U);
@@ -676,7 +677,7 @@ TEST(ClientCoreTest, EventsOfAnOldSocketAreIgnored) {
   EXPECT_THAT(wire.sent, IsEmpty());
 }
 
-TEST(ClientCoreTest, LastWordsOfTheNodeAreTheReason) {
+TEST(ClientCoreTest, ReportsFatalMessageOfNodeAsError) {
   Wire wire;
   wire.call(Retry::kNever);
   wire.accept();
@@ -704,7 +705,7 @@ TEST(ClientCoreTest, StopEndsEveryCall) {
   EXPECT_EQ(wire.code(2), "cancelled");
 }
 
-TEST(ConnectionCoreTest, RefusesMoreRequestsThanItsBound) {
+TEST(ConnectionCoreTest, RefusesRequestsBeyondOutstandingLimit) {
   ConnectionCore connection({.address = "a:1", .client_name = "test"});
   for (std::size_t i = 0; i <= ConnectionCore::kOutstandingMax; ++i) {
     connection.submit(i, {}, {}, kSecond, 0);
@@ -738,7 +739,7 @@ TEST(RoutingCacheTest, OlderTablesAreIgnored) {
   EXPECT_FALSE(cache.leader_of(shard_zero()));
 }
 
-// It does not know who leads the group.
+// Such a node does not know the group's leader.
 TEST(RoutingCacheTest, ANodeWithoutTheGroupDoesNotReplaceItsLeader) {
   RoutingCache cache;
   wire::Response resolve;
@@ -764,7 +765,7 @@ TEST(RoutingCacheTest, ANodeWithoutTheGroupDoesNotReplaceItsLeader) {
   EXPECT_EQ(cache.leader_of(shard_zero()), "follower:1");
 }
 
-TEST(BackoffTest, DoublesWithinItsBoundsAndStartsAnew) {
+TEST(BackoffTest, DoublesWithinBoundsAndResets) {
   Backoff backoff({.first = 100, .most = 1000}, 42);
   Moment range = 100;
   for (int i = 0; i < 10; ++i) {

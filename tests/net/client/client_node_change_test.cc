@@ -1,5 +1,5 @@
-// A client that outlives the nodes that it knows: tables that do not arrive, leaders that change,
-// nodes that are replaced one after the other.
+// Tests a client that outlives the nodes it knows: failed routing refreshes, leader changes, and
+// rolling node replacement.
 
 #include <fmt/format.h>
 #include <gtest/gtest.h>
@@ -41,14 +41,14 @@ class World {
   std::vector<std::string> leaders = {"a:1", "b:1", "c:1"};
   std::uint64_t epoch = 1;
   bool names_leader = false;
-  // Nodes take requests and do not reply.
+  // Nodes accept requests but do not reply.
   bool silent = false;
   // Requests to a node that does not lead the shard.
   int refusals = 0;
-  // Connections that the client has made use of.
+  // Number of connection IDs that the client has used.
   std::size_t connections = 0;
 
-  // The node that leads a shard ends, and another one takes its place in the cluster.
+  // Stops the leader of `shard` and replaces it with a new node.
   void replace(std::size_t shard, const std::string& replacement) {
     const std::string old = std::exchange(leaders.at(shard), replacement);
     ++epoch;
@@ -66,8 +66,8 @@ class World {
     }
     now_ = end;
   }
-  // The result of a request, which has 10 seconds. Appends need the leader of the shard, others any
-  // node.
+  // Sends a request with a 10 s timeout and returns its error. Appends need the shard's leader;
+  // other requests go to any node.
   std::optional<Error> call(wire::Request request, std::optional<ShardKey> shard) {
     std::optional<CallResult> result;
     Call call;
@@ -178,10 +178,10 @@ class World {
   std::map<ClientCore::ConnectionId, Socket> sockets_;
 };
 
-// Long enough for a refresh of the routing, also if the one before it has failed.
+// Long enough for a routing refresh, even if the previous one failed.
 constexpr Moment kRefreshed = 2 * ClientCore::kRefreshEvery;
 
-TEST(ClientNodeChange, AClientOutlivesAllNodesThatItBeganWith) {
+TEST(ClientNodeChange, ClientOutlivesAllInitialNodes) {
   for (const bool refresh_fails : {false, true}) {
     SCOPED_TRACE(refresh_fails);
     World world;
@@ -201,7 +201,7 @@ TEST(ClientNodeChange, AClientOutlivesAllNodesThatItBeganWith) {
   }
 }
 
-// Such a table is as new as the one before it.
+// The new routing table has the same epoch as the previous one.
 TEST(ClientNodeChange, LeadersMayChangeWithoutANewEpoch) {
   World world;
   ASSERT_FALSE(world.resolve());
@@ -215,8 +215,8 @@ TEST(ClientNodeChange, LeadersMayChangeWithoutANewEpoch) {
   }
 }
 
-// More addresses than the client may know, and more than it may have connections.
-TEST(ClientNodeChange, NodesMayBeReplacedAsOftenAsOneLikes) {
+// Uses more addresses than the client's limits on known nodes and on connections.
+TEST(ClientNodeChange, SurvivesUnlimitedNodeReplacements) {
   World world;
   ASSERT_FALSE(world.resolve());
   for (std::size_t i = 0; i < ClientCore::kConnectionsMax + 100; ++i) {
@@ -229,8 +229,8 @@ TEST(ClientNodeChange, NodesMayBeReplacedAsOftenAsOneLikes) {
   EXPECT_LE(world.connections, ClientCore::kConnectionsMax);
 }
 
-// The client does not know in which group the shard is, so it cannot note who leads it.
-TEST(ClientNodeChange, AnUnknownShardIsFoundAlthoughEachNodeNamesItsLeader) {
+// The client does not know the shard's group, so it cannot cache the leader hint.
+TEST(ClientNodeChange, FindsUnknownShardDespiteLeaderHints) {
   World world;
   world.names_leader = true;
   ASSERT_NO_FATAL_FAILURE(world.expect_to_append());

@@ -1,5 +1,5 @@
-// The client over real sockets and threads, against the RPC server with a model behind it. Meant
-// for ThreadSanitizer too; waits on conditions, never sleeps.
+// Tests the client over real sockets and threads, against an RPC server backed by the model
+// cluster. Also runs under ThreadSanitizer; the tests wait on conditions and never sleep.
 
 #include "net/client/client.h"
 
@@ -62,7 +62,7 @@ std::string text(Bytes bytes) {
   return value;
 }
 
-TEST(ClientTest, NobodyListens) {
+TEST(ClientTest, ConnectFailsIfNoEndpointIsReachable) {
   ClientOptions options;
   options.endpoints = {"127.0.0.1:1", "nonsense"};
   options.connect_timeout = seconds(5);
@@ -104,8 +104,8 @@ TEST(ClientTest, AppendsAndReadsBack) {
   ASSERT_TRUE(item && std::holds_alternative<Tail::End>(*item));
 }
 
-// The model returns the records, as a node does that cannot count.
-TEST(ClientTest, WhatNoNodeCountsComesAsRecords) {
+// The model returns the records, like a node that does not support counting.
+TEST(ClientTest, CountFallsBackToRecords) {
   ModelNode node;
   node.with([](ModelCluster& cluster) { return cluster.create("app", 2, 2); });
   const auto client = connect(node);
@@ -143,7 +143,7 @@ TEST(ClientTest, UnknownStreamIsNotFound) {
   EXPECT_EQ(tail.error().code(), Errc::kNotFound);
 }
 
-// Appends "KEY:0" to "KEY:COUNT-1", one in 500 of them waiting for its outcome.
+// Appends "KEY:0" to "KEY:COUNT-1", and waits for the outcome of every 500th.
 void append_numbers(Client& client, const std::string& key, int count, std::atomic<int>& good) {
   for (int i = 0; i < count; ++i) {
     const std::string value = key + ":" + std::to_string(i);
@@ -159,8 +159,8 @@ void append_numbers(Client& client, const std::string& key, int count, std::atom
   }
 }
 
-// On a command line it could not be told from a flag.
-TEST(ClientTest, NoStreamIsMadeWithADashInFront) {
+// A command line would parse such a name as a flag.
+TEST(ClientTest, RejectsStreamNameWithLeadingDash) {
   ModelNode node;
   const auto client = connect(node);
   for (const char* const name : {"-", "-x", "--yes"}) {
@@ -204,7 +204,7 @@ TEST(ClientTest, ManyThreadsAppendEachRecordOnceAndInOrder) {
   }
 }
 
-TEST(ClientTest, ListenersHearOfWholeBatches) {
+TEST(ClientTest, ListenerReceivesOutcomesPerBatch) {
   class Listener final : public AppendListener {
    public:
     void on_appended(std::span<const std::uint64_t> tags, const Result<AppendAck>& first) override {
@@ -235,8 +235,9 @@ TEST(ClientTest, ListenersHearOfWholeBatches) {
   }
 }
 
-// With nothing else on its way, so that what the first half appends travels meanwhile.
-TEST(ClientTest, LargeOutcomesAreToldInTwoHalves) {
+// If nothing else is in flight, the appends made by the first half are sent while the second half
+// is delivered.
+TEST(ClientTest, DeliversLargeOutcomeInTwoHalves) {
   constexpr std::uint64_t kRecords = 1024;
   class Listener final : public AppendListener {
    public:
@@ -261,7 +262,7 @@ TEST(ClientTest, LargeOutcomesAreToldInTwoHalves) {
   };
   ModelNode node;
   node.with([](ModelCluster& cluster) { return cluster.create("app", 1, 1); });
-  // One batch: it leaves with the flush.
+  // All records form one batch, which the flush sends.
   const auto client = connect(node, {.linger = std::chrono::hours(1)});
   Listener listener;
   listener.client = client.get();
@@ -277,8 +278,8 @@ TEST(ClientTest, LargeOutcomesAreToldInTwoHalves) {
   for (std::uint64_t i = 0; i < 2 * kRecords; ++i) EXPECT_EQ(listener.offsets[i], Offset(i));
 }
 
-// There is no half of one.
-TEST(ClientTest, ALargeRecordIsToldOnce) {
+// A single record cannot be split into halves.
+TEST(ClientTest, DeliversOutcomeOfLargeRecordOnce) {
   ModelNode node;
   node.with([](ModelCluster& cluster) { return cluster.create("app", 1, 1); });
   const auto client = connect(node);
@@ -360,7 +361,7 @@ TEST(ClientTest, TailFollowsWhatAnotherThreadAppends) {
       EXPECT_TRUE(writer->append_wait("app", record(std::to_string(i), std::to_string(i % 7))));
     }
   });
-  // One appender that waits for each: the merged order is its own.
+  // A single appender waits for each record, so the merged order is the append order.
   for (int i = 0; i < 300; ++i) {
     auto item = (*tail)->next(seconds(20));
     ASSERT_TRUE(item) << item.error().describe();
@@ -377,7 +378,7 @@ TEST(ClientTest, TailFollowsWhatAnotherThreadAppends) {
   EXPECT_TRUE(std::holds_alternative<Tail::End>(*end));
 }
 
-TEST(ClientTest, GoesOnWhenTheNodeComesBack) {
+TEST(ClientTest, ResumesAfterNodeRestart) {
   auto node = std::make_unique<ModelNode>();
   node->with([](ModelCluster& cluster) { return cluster.create("app", 1, 1); });
   const auto client = connect(*node);
@@ -387,7 +388,8 @@ TEST(ClientTest, GoesOnWhenTheNodeComesBack) {
   auto later =
       std::async(std::launch::async, [&] { return client->append_wait("app", record("b")); });
   node = std::make_unique<ModelNode>(port);
-  // The new node knows neither stream nor producer: the old stream is gone for the client.
+  // The new node knows neither the stream nor the producer, so the client sees the stream as
+  // deleted.
   const auto lost = later.get();
   ASSERT_FALSE(lost);
   EXPECT_TRUE(lost.error().code() == Errc::kNotFound || lost.error().outcome_unknown())
@@ -401,7 +403,7 @@ TEST(ClientTest, GoesOnWhenTheNodeComesBack) {
   EXPECT_EQ(ack->offset, Offset(0));
 }
 
-TEST(ClientTest, EndOfTheClientEndsItsTailsAndAppends) {
+TEST(ClientTest, DestructorCancelsTailsAndAppends) {
   ModelNode node;
   node.with([](ModelCluster& cluster) { return cluster.create("app", 1, 1); });
   auto client = connect(node);
@@ -423,12 +425,12 @@ TEST(ClientTest, EndOfTheClientEndsItsTailsAndAppends) {
   EXPECT_EQ(item.error().code(), Errc::kCancelled);
 }
 
-TEST(ClientTest, WrongOptionsAreRefused) {
+TEST(ClientTest, RejectsInvalidOptions) {
   EXPECT_EQ(Client::connect({.endpoints = {}}).error().code(), Errc::kInvalidArgument);
   EXPECT_EQ(Client::connect({.compression = "brotli"}).error().code(), Errc::kInvalidArgument);
 }
 
-TEST(ClientTest, Stat) {
+TEST(ClientTest, StatReturnsNodeVersion) {
   const ModelNode node;
   const auto client = connect(node);
   const auto stat = client->stat();

@@ -1,4 +1,4 @@
-// A client keeps to its cluster, or to the one that has replaced it.
+// Tests that a client stays with its cluster, or follows it to a restored successor.
 
 #include "net/wire/cluster_lineage.h"
 
@@ -40,10 +40,10 @@ TEST(ClusterLineageTest, LaterRestoresReplaceEarlierOnes) {
   EXPECT_FALSE(replaces(first, ""));
 }
 
-// Nodes that answer at once, each for its cluster.
+// Fake nodes that reply immediately, each with its own cluster ID.
 class Nodes : public ::testing::Test {
  protected:
-  // Returns the address that has served a request, or the error.
+  // Sends a request. Returns the address that served it, or the error message.
   std::string ask() {
     std::string result;
     Call call;
@@ -84,9 +84,9 @@ class Nodes : public ::testing::Test {
     core_.on_message(effect.connection, send->generation, std::move(response), {}, now_);
   }
 
-  // By address. Empty: the node is down.
+  // Cluster ID by address; empty if the node is down.
   std::map<std::string, std::string> clusters_;
-  // This node sends the client to another one.
+  // The address of a node that replies with kNotLeader.
   std::string refusing_;
   // The address and the cluster of each connection.
   std::map<ClientCore::ConnectionId, std::pair<std::string, std::string>> sockets_;
@@ -109,7 +109,7 @@ TEST_F(Nodes, AClientDoesNotContinueInAnotherCluster) {
   clusters_ = {{"a:1", kOld}, {"b:1", kOther}};
   EXPECT_EQ(ask(), "a:1");
   clusters_["a:1"] = kOther;
-  EXPECT_THAT(ask(), HasSubstr("belongs to another cluster"));
+  EXPECT_THAT(ask(), HasSubstr("belongs to a different cluster"));
   clusters_["a:1"] = kOld;
   EXPECT_EQ(ask(), "a:1");
 }

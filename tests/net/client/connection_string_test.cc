@@ -1,3 +1,5 @@
+// Tests the parsing and formatting of connection strings.
+
 #include "net/client/connection_string.h"
 
 #include <gmock/gmock.h>
@@ -23,7 +25,7 @@ const std::string kKey = "lgn_" + kSecret;
 const std::string kCluster = "ZeuH0123456789abcdefghijklmnopqrstuvwxyzABC";
 const std::string kOther = "Other123456789abcdefghijklmnopqrstuvwxyzABC";
 
-// `text` with KEY and CLUSTER in place of a key and a public key.
+// Replaces KEY and CLUSTER in `text` with a user key and a cluster public key.
 std::string fill(std::string text) {
   for (const auto& [word, value] : {std::pair("KEY", kKey), std::pair("CLUSTER", kCluster)}) {
     const std::string_view name = word;
@@ -35,7 +37,7 @@ std::string fill(std::string text) {
   return text;
 }
 
-TEST(ConnectionString, HasEverythingToLogIn) {
+TEST(ConnectionString, ParsesAllParts) {
   const auto line =
       parse_connection_string(fill("lignum://ada:KEY@10.0.0.1:7400,[::1]:7401/CLUSTER,") + kOther);
   ASSERT_TRUE(line) << line.error().message();
@@ -45,7 +47,7 @@ TEST(ConnectionString, HasEverythingToLogIn) {
   EXPECT_THAT(line->cluster_keys, ElementsAre(kCluster, kOther));
 }
 
-TEST(ConnectionString, NeedsNoAddresses) {
+TEST(ConnectionString, AddressesAreOptional) {
   const std::string text = fill("lignum://ada@example.org:KEY@/CLUSTER");
   const auto line = parse_connection_string("\n " + text + "\r\n");
   ASSERT_TRUE(line) << line.error().message();
@@ -54,7 +56,7 @@ TEST(ConnectionString, NeedsNoAddresses) {
   EXPECT_EQ(format_connection_string(*line), text);
 }
 
-TEST(ConnectionString, IsRefusedByThePartThatIsWrongWithoutItsKey) {
+TEST(ConnectionString, ErrorNamesInvalidPartWithoutLeakingKey) {
   for (const auto& [form, complaint] : std::vector<std::pair<std::string, std::string>>{
            {"", "it is empty"},
            {" \n", "it is empty"},
@@ -66,16 +68,16 @@ TEST(ConnectionString, IsRefusedByThePartThatIsWrongWithoutItsKey) {
            {"lignum://:KEY@a:1/CLUSTER", "no user"},
            {"lignum://ada:secret@a:1/CLUSTER", "the key must begin with lgn_"},
            {"lignum://ada:lgn_x4Zq-_0123456789@a:1/CLUSTER", "the key is incomplete"},
-           {"lignum://ada:KEY%@a:1/CLUSTER", "the key has characters"},
-           {"lignum://ada:KEY@10.0.0.1/CLUSTER", "'10.0.0.1' is not an endpoint: it has no port"},
-           {"lignum://ada:KEY@a:1,KEY:2/CLUSTER", "a key among the addresses"},
-           {"lignum://ada:KEY@a:1", "the public key of the cluster is missing"},
-           {"lignum://ada:KEY@a:1/", "the public key of the cluster, its last part, is incomplete"},
+           {"lignum://ada:KEY%@a:1/CLUSTER", "the key contains invalid characters"},
+           {"lignum://ada:KEY@10.0.0.1/CLUSTER", "invalid endpoint '10.0.0.1': it has no port"},
+           {"lignum://ada:KEY@a:1,KEY:2/CLUSTER", "the address list contains a key"},
+           {"lignum://ada:KEY@a:1", "the cluster's public key is missing"},
+           {"lignum://ada:KEY@a:1/", "the cluster's public key (the last part) is incomplete"},
            {"lignum://ada:KEY@a:1/CLUSTER,", "incomplete"},
            {"lignum://ada:KEY@a:1/ZeuH", "incomplete"},
-           {"lignum://ada:KEY@a:1/CLUSTER/", "characters that do not belong"},
+           {"lignum://ada:KEY@a:1/CLUSTER/", "contains invalid characters"},
            {"lignum://ada:KEY@a:1/CLUSTERlignum://ada:KEY@a:1/CLUSTER",
-            "characters that do not belong"},
+            "contains invalid characters"},
            {"lignum://ada:KEY@a:1\n/CLUSTER", "copy it as one line"}}) {
     const auto line = parse_connection_string(fill(form));
     ASSERT_FALSE(line) << form;

@@ -1,4 +1,4 @@
-// Counts in the client: top values within bounded memory, and intervals in time zones.
+// Tests client-side counting: top values in bounded memory, and intervals in time zones.
 
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -42,7 +42,7 @@ Counts counts_of(std::optional<std::string> value, std::uint64_t records = 1, Ti
   return counts;
 }
 
-TEST(CountTable, AFrequentValueThatArrivesLastIsFirstAndExact) {
+TEST(CountTable, LateFrequentValueRanksFirstWithExactCount) {
   CountTable tally({.field = "ip"}, TimeZone::utc());
   for (int i = 0; i < 100'000; ++i) ASSERT_TRUE(tally.add(counts_of(std::to_string(i))));
   ASSERT_TRUE(tally.add(counts_of("late", 2)));
@@ -51,13 +51,13 @@ TEST(CountTable, AFrequentValueThatArrivesLastIsFirstAndExact) {
             "{\"value\":\"late\",\"records\":2}\n{\"others\":true,\"records\":100000}\n");
 }
 
-TEST(CountTable, BeyondItsMemoryEveryCountIsWithinTheStatedError) {
+TEST(CountTable, CountsStayWithinErrorBoundOverMemoryLimit) {
   constexpr std::uint64_t kRecords = 30'000;
   CountTable tally({.field = "ip"}, TimeZone::utc(), 40'000);
   std::map<std::string, std::uint64_t> truth;
   Random random(1);
   for (std::uint64_t i = 0; i < kRecords; ++i) {
-    // Rare values; values that are frequent for a while; one that is rare until near the end.
+    // Mixes rare values, bursts of frequent values, and one value that is rare until near the end.
     std::string value = fmt::format("rare{}", random.below(5000));
     if (random.chance(1, 5)) value = fmt::format("burst{}", i / 500 % 7);
     if (i % 1000 == 0 || (i > kRecords * 8 / 10 && i % 2 == 0)) value = "top";
@@ -164,7 +164,7 @@ TEST(TimeBuckets, NodesCountByTheLongestIntervalThatFits) {
   EXPECT_EQ(TimeBuckets(kDay, *TimeZone::named("Asia/Kolkata")).resolution(), 30 * kMinute);
 }
 
-TEST(TimeZone, AppliesToTimesWithoutAZoneOfTheirOwn) {
+TEST(TimeZone, AppliesToTimesWithoutExplicitZone) {
   const TimeZone tokyo = *TimeZone::named("Asia/Tokyo");
   const TimeUs now = utc("2026-05-01 20:00");
   EXPECT_EQ(parse_time("2026-05-01", now, tokyo), utc("2026-04-30 15:00"));
@@ -172,7 +172,7 @@ TEST(TimeZone, AppliesToTimesWithoutAZoneOfTheirOwn) {
   EXPECT_EQ(parse_time("2026-05-01T00:00:00Z", now, tokyo), utc("2026-05-01"));
 }
 
-TEST(TimeZone, OnlyNamesOfZonesAndOffsetsAreAccepted) {
+TEST(TimeZone, AcceptsOnlyZoneNamesAndOffsets) {
   for (const char* const name : {"", "Europe", "Mars/Olympus", "/etc/localtime", "../zoneinfo/UTC",
                                  "Europe//Berlin", "leapseconds", "+24:00", "+5:30", "+05:3x"}) {
     const auto zone = TimeZone::named(name);

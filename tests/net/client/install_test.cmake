@@ -1,5 +1,5 @@
-# Installs the client library into a fresh directory and builds a stranger's program with it.
-# Called with -DBUILD= (build tree), -DSOURCE= (of the program), -DCOMPILER=, -DWORK= (scratch).
+# Installs the client library into a fresh directory and builds a consumer program against it.
+# Called with -DBUILD= (build tree), -DSOURCE= (consumer sources), -DCOMPILER=, -DWORK= (scratch).
 function(run)
   execute_process(COMMAND ${ARGN} RESULT_VARIABLE failed OUTPUT_VARIABLE output
                   ERROR_VARIABLE output)
@@ -15,6 +15,6 @@ run(${CMAKE_COMMAND} -S ${SOURCE} -B ${WORK}/build -G Ninja -DCMAKE_CXX_COMPILER
     -DCMAKE_PREFIX_PATH=${WORK}/prefix)
 run(${CMAKE_COMMAND} --build ${WORK}/build)
 run(${WORK}/build/consumer)
-# They wait for a node only for a while.
+# These programs give up on the unreachable node after a timeout.
 run(${WORK}/build/logging 127.0.0.1:1)
 run(${WORK}/build/spdlog_logging 127.0.0.1:1)

@@ -1,3 +1,5 @@
+// Tests the logger's output formats and the truncation of oversized records.
+
 #include "net/client/logger/log_formatter.h"
 
 #include <gmock/gmock.h>
@@ -45,7 +47,7 @@ TEST(LogFormatterTest, Short) {
   ::tzset();
   EXPECT_EQ(print_as(LogFormat::kShort, "disk is hot", {{"host", "web 1"}, {"celsius", 71.5}}),
             "2025-12-20 13:17:54.058 warn  disk is hot host=\"web 1\" celsius=71.5\n");
-  // A stack trace stays one; what would steer a terminal does not.
+  // Newlines and tabs of a stack trace are kept; terminal control characters are escaped.
   EXPECT_EQ(print_as(LogFormat::kShort, "oops\n\tat f\x1b[2J"),
             "2025-12-20 13:17:54.058 warn  oops\n\tat f\\u001b[2J\n");
 }
@@ -72,12 +74,12 @@ TEST(LogFormatterTest, JsonKeepsTypes) {
             "\"grade\":\"b\",\"user\":\"(null)\",\"level_\":\"gold\"}\n");
 }
 
-TEST(LogFormatterTest, JsonIsValidWhateverIsLogged) {
+TEST(LogFormatterTest, JsonIsValidForArbitraryInput) {
   EXPECT_THAT(print_as(LogFormat::kJson,
                        "\xff"
                        "a\xc3\xa9\x80\xed\xa0\x80\x01\"\\"),
               HasSubstr("\"msg\":\"\\ufffda\xc3\xa9\\ufffd\\ufffd\\ufffd\\ufffd\\u0001\\\"\\\\\""));
-  // Half a character at the end.
+  // A truncated UTF-8 sequence at the end.
   EXPECT_THAT(print_as(LogFormat::kJson, "x\xe2\x82"), HasSubstr("\"msg\":\"x\\ufffd\\ufffd\"}"));
   EXPECT_THAT(print_as(LogFormat::kJson, "", {{"a", 1}, {"b", 2}, {"a", "x"}}),
               HasSubstr("\"msg\":\"\",\"a\":[1,\"x\"],\"b\":2}"));
@@ -93,8 +95,8 @@ std::size_t bytes_of(const DecodedLogRecord& record) {
   return bytes;
 }
 
-TEST(RecordBufferTest, WhatIsTooLargeIsCutAndSaysSo) {
-  // Characters of two bytes, so that a cut may fall into one.
+TEST(RecordBufferTest, TruncatesOversizedRecordAndReportsCutBytes) {
+  // Two-byte characters, so that truncation may split one.
   std::string text = "x";
   while (text.size() < 2 * kRecordBytesMax) text += "\xc3\xa9";
   const std::vector<LogField> fields(2000,

@@ -1,3 +1,5 @@
+// Tests the logger's bounded queue: order, drops, waiting for space, and flushing.
+
 #include "net/client/logger/log_queue.h"
 
 #include <gmock/gmock.h>
@@ -19,8 +21,8 @@ using std::chrono::milliseconds;
 using std::chrono::seconds;
 using testing::ElementsAre;
 
-// Room for four records of one character.
-constexpr std::size_t kRoom = 4 * 100;
+// Capacity for four one-character records.
+constexpr std::size_t kCapacity = 4 * 100;
 
 class LogQueueTest : public testing::Test {
  protected:
@@ -29,7 +31,7 @@ class LogQueueTest : public testing::Test {
     encode_log_record({.text = text, .bound = {}, .fields = {}}, encoded);
     queue_.push({encoded.data(), encoded.size()}, patience);
   }
-  // Takes everything, without settling it.
+  // Takes all queued records without settling them.
   std::vector<std::string> take() {
     std::vector<std::string> texts;
     for (const std::string& chunk : queue_.take()) {
@@ -51,11 +53,11 @@ class LogQueueTest : public testing::Test {
     taken_ = {};
   }
 
-  LogQueue queue_{kRoom};
+  LogQueue queue_{kCapacity};
   LogQueue::Settled taken_;
 };
 
-TEST_F(LogQueueTest, KeepsTheOrder) {
+TEST_F(LogQueueTest, PreservesOrder) {
   push("a");
   push("b");
   EXPECT_TRUE(queue_.wait(seconds(20)));
@@ -64,11 +66,11 @@ TEST_F(LogQueueTest, KeepsTheOrder) {
   EXPECT_THAT(take(), ElementsAre("c"));
 }
 
-TEST_F(LogQueueTest, DropsWithoutRoomAndSaysSoOnce) {
+TEST_F(LogQueueTest, DropsWhenFullAndReportsOnce) {
   for (const char* text : {"a", "b", "c", "d", "e", "f", "g"}) push(text);
   const auto stored = take();
   EXPECT_EQ(queue_.counts().dropped, 7 - stored.size());
-  // Still in memory: taking a record makes no room.
+  // Taken records use memory until they are settled.
   push("h");
   EXPECT_TRUE(take().empty());
   settle();
@@ -80,7 +82,7 @@ TEST_F(LogQueueTest, DropsWithoutRoomAndSaysSoOnce) {
   EXPECT_THAT(take(), ElementsAre("j"));
 }
 
-TEST_F(LogQueueTest, RecordsThatFailedAreDropped) {
+TEST_F(LogQueueTest, FailedRecordsCountAsDropped) {
   push("a");
   EXPECT_THAT(take(), ElementsAre("a"));
   settle(/*failed=*/true);
@@ -88,14 +90,14 @@ TEST_F(LogQueueTest, RecordsThatFailedAreDropped) {
   EXPECT_THAT(take(), ElementsAre("1 record was dropped"));
 }
 
-TEST_F(LogQueueTest, TakesALargeRecordAlone) {
-  push(std::string(2 * kRoom, 'x'));
+TEST_F(LogQueueTest, AcceptsOversizedRecordWhenEmpty) {
+  push(std::string(2 * kCapacity, 'x'));
   push("a");
-  EXPECT_THAT(take(), ElementsAre(std::string(2 * kRoom, 'x')));
+  EXPECT_THAT(take(), ElementsAre(std::string(2 * kCapacity, 'x')));
   EXPECT_EQ(queue_.counts().dropped, 1U);
 }
 
-TEST_F(LogQueueTest, WaitsForRoomForAsLongAsTold) {
+TEST_F(LogQueueTest, WaitsForSpaceUntilTimeout) {
   while (queue_.counts().dropped == 0) push("x");
   const auto before = std::chrono::steady_clock::now();
   push("late", milliseconds(30));
@@ -108,7 +110,7 @@ TEST_F(LogQueueTest, WaitsForRoomForAsLongAsTold) {
   EXPECT_THAT(take(), ElementsAre("2 records were dropped", "in time"));
 }
 
-TEST_F(LogQueueTest, FlushWaitsForWhatWasPushedBefore) {
+TEST_F(LogQueueTest, FlushWaitsForEarlierRecords) {
   push("a");
   EXPECT_FALSE(queue_.flush(LogQueue::Clock::now() + milliseconds(10)));
   static_cast<void>(take());

@@ -1,5 +1,5 @@
-// The logger against a node with real sockets. Meant for ThreadSanitizer too; waits on conditions,
-// never sleeps.
+// Tests the logger against a node over real sockets. Also runs under ThreadSanitizer; the tests
+// wait on conditions and never sleep.
 
 #include "net/client/logger/logger.h"
 
@@ -46,7 +46,7 @@ using testing::ElementsAre;
 using testing::HasSubstr;
 using testing::StartsWith;
 
-// A record as "level text name=value ...".
+// Records formatted as "level text name=value ...".
 using Lines = std::vector<std::string>;
 
 std::string line_of(const ReadRecord& record) {
@@ -59,7 +59,7 @@ std::string line_of(const ReadRecord& record) {
   return line;
 }
 
-// Everything in the stream "app". `last_time`: the event time of the last record.
+// Returns all records of the stream "app", and sets `last_time` to the event time of the last one.
 Lines read_all(const ModelNode& node, TimeMs* last_time = nullptr) {
   const auto client = Client::connect({.endpoints = {node.address()}});
   EXPECT_TRUE(client);
@@ -80,8 +80,8 @@ LoggerOptions options_for(const ModelNode& node) {
   return {.stream = "app", .endpoints = {node.address()}, .flush_timeout = seconds(60)};
 }
 
-// What a logger has said about itself.
-class Told {
+// Collects a logger's on_error messages.
+class ErrorRecorder {
  public:
   std::function<void(const std::string&)> listener() {
     return [this](const std::string& sentence) {
@@ -90,7 +90,7 @@ class Told {
       changed_.notify_all();
     };
   }
-  // Returns everything as soon as there are so many sentences, or after 20 s.
+  // Returns all messages once there are `count` of them, or after 20 s.
   Lines wait_for(std::size_t count) {
     const auto until = std::chrono::steady_clock::now() + seconds(20);
     const MutexLock lock(mutex_);
@@ -123,7 +123,7 @@ TEST(LoggerTest, StoresLevelsFieldsAndTimesInOrder) {
   EXPECT_EQ(log.dropped(), 0U);
 }
 
-TEST(LoggerTest, TheLevelChangesForAllCopies) {
+TEST(LoggerTest, SetLevelAffectsAllCopies) {
   const ModelNode node;
   Logger log(options_for(node));
   const Logger request = log.with({{"request", std::string("r") + "1"}, {"try", 1}});
@@ -140,7 +140,7 @@ TEST(LoggerTest, TheLevelChangesForAllCopies) {
                                           "error shown request=r1 try=1"));
 }
 
-TEST(LoggerTest, NamesTheSourceIfAsked) {
+TEST(LoggerTest, AddsSourceLocationIfEnabled) {
   const ModelNode node;
   LoggerOptions options = options_for(node);
   options.source = true;
@@ -152,44 +152,45 @@ TEST(LoggerTest, NamesTheSourceIfAsked) {
               ElementsAre("info here source=logger_test.cc:" + std::to_string(line)));
 }
 
-TEST(LoggerTest, ANodeThatIsDownIsWaitedFor) {
+TEST(LoggerTest, BuffersRecordsWhileNodeIsDown) {
   std::uint16_t port = 0;
   {
     const ModelNode node;
     port = node.port();
   }
-  Told told;
+  ErrorRecorder errors;
   LoggerOptions options{.stream = "app",
                         .endpoints = {"127.0.0.1:" + std::to_string(port)},
-                        .on_error = told.listener()};
+                        .on_error = errors.listener()};
   const Logger log(options);
   log.info("early");
   EXPECT_FALSE(log.flush(milliseconds(10)));
-  EXPECT_THAT(told.wait_for(1), ElementsAre(HasSubstr("stream 'app' wait in memory: ")));
+  EXPECT_THAT(errors.wait_for(1),
+              ElementsAre(HasSubstr("buffering records for stream 'app' in memory: ")));
   const ModelNode node(port);
   log.info("late");
   EXPECT_TRUE(log.flush(seconds(60)));
-  EXPECT_THAT(told.wait_for(2).back(), "stream 'app' takes records again");
+  EXPECT_THAT(errors.wait_for(2).back(), "stream 'app' is accepting records again");
   EXPECT_THAT(read_all(node), ElementsAre("info early", "info late"));
 }
 
-TEST(LoggerTest, TheEndIsBoundedAndNamesTheLoss) {
-  Told told;
+TEST(LoggerTest, ShutdownTimesOutAndReportsLostRecords) {
+  ErrorRecorder errors;
   const auto before = std::chrono::steady_clock::now();
   {
     const Logger log({.stream = "app",
                       .endpoints = {"127.0.0.1:1"},
                       .flush_timeout = milliseconds(50),
-                      .on_error = told.listener()});
+                      .on_error = errors.listener()});
     log.info("lost");
     log.fatal("lost, too");
   }
   EXPECT_LT(std::chrono::steady_clock::now() - before, seconds(10));
-  EXPECT_THAT(told.wait_for(1),
-              ElementsAre(StartsWith("2 records for stream 'app' lost at the end")));
+  EXPECT_THAT(errors.wait_for(1),
+              ElementsAre(StartsWith("2 records for stream 'app' lost at program exit")));
 }
 
-TEST(LoggerTest, ASlowNodeHoldsNobodyUpAndTheLogSaysWhatIsMissing) {
+TEST(LoggerTest, SlowNodeCausesLoggedDropsInsteadOfBlocking) {
   constexpr std::size_t kRecords = 5000;
   ModelNode node;
   LoggerOptions options = options_for(node);
@@ -213,7 +214,7 @@ TEST(LoggerTest, ASlowNodeHoldsNobodyUpAndTheLogSaysWhatIsMissing) {
   EXPECT_EQ(lines.back(), "info last");
 }
 
-TEST(LoggerTest, WaitsForRoomIfTold) {
+TEST(LoggerTest, WaitsForSpaceIfConfigured) {
   ModelNode node;
   LoggerOptions options = options_for(node);
   options.buffer_bytes_max = 1000;
@@ -240,7 +241,7 @@ TEST(LoggerTest, FatalAndTheDestructorFlush) {
   EXPECT_EQ(read_all(node).size(), 1001U);
 }
 
-TEST(LoggerTest, ADeletedStreamIsMadeAgain) {
+TEST(LoggerTest, RecreatesDeletedStream) {
   ModelNode node;
   const Logger log(options_for(node));
   log.info("a");
@@ -280,7 +281,7 @@ TEST(LoggerTest, ManyThreadsLogEachRecordOnceAndInOrder) {
   for (const auto& [writer, count] : next) EXPECT_EQ(count, kRecords) << writer;
 }
 
-TEST(LoggerTest, PrintsInsteadOfAStream) {
+TEST(LoggerTest, PrintsToStderrWithoutStream) {
   testing::internal::CaptureStderr();
   {
     const Logger plain;
@@ -294,16 +295,16 @@ TEST(LoggerTest, PrintsInsteadOfAStream) {
   EXPECT_THAT(printed, HasSubstr("\"level\":\"warn\",\"msg\":\"json\",\"n\":1}\n"));
 }
 
-TEST(LoggerTest, AWrongOptionIsNamedAndTheRestWorks) {
-  Told told;
-  const Logger log({.stream = "app", .endpoints = {}, .on_error = told.listener()});
+TEST(LoggerTest, ReportsInvalidOptionAndKeepsWorking) {
+  ErrorRecorder errors;
+  const Logger log({.stream = "app", .endpoints = {}, .on_error = errors.listener()});
   log.info("nowhere");
   EXPECT_TRUE(log.flush());
-  EXPECT_THAT(told.wait_for(1), ElementsAre(HasSubstr("at least one endpoint")));
+  EXPECT_THAT(errors.wait_for(1), ElementsAre(HasSubstr("at least one endpoint")));
 }
 
-// A pipe that nobody reads must not stop the program, nor its end.
-TEST(StderrOutputTest, AReaderThatHangsHoldsNobodyUp) {
+// An unread pipe must block neither the program nor its exit.
+TEST(StderrOutputTest, StalledReaderDoesNotBlockCaller) {
   std::array<int, 2> ends{};
   ASSERT_EQ(::pipe(ends.data()), 0);
   {
@@ -322,8 +323,8 @@ TEST(StderrOutputTest, AReaderThatHangsHoldsNobodyUp) {
   ::close(ends[1]);
 }
 
-// The child has none of the threads that the end of a logger waits for.
-TEST(LoggerTest, TheChildOfAForkEnds) {
+// The child has none of the threads that the logger's destructor waits for.
+TEST(LoggerTest, DestructorReturnsInForkedChild) {
   const ModelNode node;
   std::optional<Logger> log(options_for(node));
   const pid_t child = ::fork();
@@ -339,7 +340,7 @@ TEST(LoggerTest, TheChildOfAForkEnds) {
   EXPECT_TRUE(log->flush());
 }
 
-TEST(SpdlogSinkTest, StoresWhatSpdlogLogs) {
+TEST(SpdlogSinkTest, StoresSpdlogRecords) {
   const ModelNode node;
   spdlog::logger log("cart", std::make_shared<SpdlogSink>(Logger(options_for(node))));
   log.set_level(spdlog::level::trace);

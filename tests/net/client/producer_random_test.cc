@@ -1,6 +1,6 @@
-// Random histories of the producer over the client core: whatever the network and the nodes do,
-// what was acknowledged is in the log exactly once and in order, what failed is not in it, and
-// what is unknown is in it at most once. LIGNUM_STRESS=full runs many more seeds.
+// Randomized tests of the producer over ClientCore. Under any network and node faults, acknowledged
+// records are stored exactly once and in order, failed records are not stored, and records with an
+// unknown outcome are stored at most once. LIGNUM_STRESS=full runs many more seeds.
 
 #include <gtest/gtest.h>
 
@@ -47,7 +47,7 @@ class History {
     ASSERT_TRUE(world_.run(all_ended, 60 * kSecond))
         << "some append has no outcome: " << ended_ << " ended";
     EXPECT_EQ(producer_.buffered_bytes(), 0U);
-    // What is still on its way somewhere arrives now.
+    // Let the requests that are still in flight arrive.
     world_.run([] { return false; }, world_.now() + 20 * kSecond);
     check();
   }
@@ -66,7 +66,7 @@ class History {
     return options;
   }
 
-  // "<key>:<number in the order of appends>".
+  // Appends the value "<key>:<number>".
   void append(int number) {
     const std::string key = "k" + std::to_string(world_.draw(kKeys));
     const std::string value = key + ":" + std::to_string(number);
@@ -155,7 +155,7 @@ class History {
         }
         EXPECT_EQ(outcome->offset, Offset(offset)) << value;
         auto& before = last[value.substr(0, value.find(':'))];
-        EXPECT_LE(before.first, order_.at(value)) << value << " lies behind " << before.second;
+        EXPECT_LE(before.first, order_.at(value)) << value << " is stored after " << before.second;
         before = {order_.at(value), value};
       }
     }
@@ -185,7 +185,7 @@ int seeds() {
   return stress != nullptr && std::string_view(stress) == "full" ? 20'000 : 300;
 }
 
-TEST(ProducerHistoryTest, OutcomesTellTheTruth) {
+TEST(ProducerHistoryTest, OutcomesMatchTheLog) {
   std::map<std::string, int> codes;
   for (int seed = 1; seed <= seeds() && !::testing::Test::HasFailure(); ++seed) {
     SCOPED_TRACE(seed);
@@ -202,7 +202,7 @@ TEST(ProducerHistoryTest, OutcomesTellTheTruth) {
       codes[code] += count;
     }
   }
-  // The histories are worth something only where all outcomes occur.
+  // The histories are meaningful only if every outcome occurs.
   EXPECT_GT(codes["ok"], 0);
   EXPECT_GT(codes["unknown-outcome"], 0);
   EXPECT_GT(codes["timeout"], 0);

@@ -1,5 +1,5 @@
-// The producer core against a model of the cluster, over a network that loses connections, delays,
-// reorders, and delivers late what its sender had given up.
+// Tests the producer core against the model cluster, with lost connections, delays, reordering, and
+// late delivery of abandoned requests.
 
 #include "net/client/producer/producer.h"
 
@@ -47,7 +47,7 @@ Producer::Options small_options() {
   return options;
 }
 
-// One producer whose effects the test carries out by hand.
+// A producer whose effects the test executes manually.
 class Bench {
  public:
   explicit Bench(Producer::Options options = small_options()) : producer(options) {}
@@ -69,7 +69,7 @@ class Bench {
     ASSERT_TRUE(added.has_value()) << added.error().describe();
   }
 
-  // Answers resolve and init at once.
+  // Runs the producer, and replies to resolve and init requests immediately.
   void turn() {
     for (int i = 0; i < 4; ++i) {
       producer.turn(now);
@@ -107,7 +107,7 @@ class Bench {
     return request;
   }
 
-  // The server acts on the oldest send; the answer arrives.
+  // Executes the oldest pending send and delivers the reply.
   void serve() {
     const SendBatch send = take_send();
     const auto answer = cluster.handle(request_of(send), send.batch.bytes());
@@ -125,7 +125,7 @@ class Bench {
                  .response = answer.response,
                  .payload = {}});
   }
-  // The connection breaks after the request had left; the server did or did not act.
+  // Breaks the connection after the request was sent. `acted` says whether the server executed it.
   void lose(bool acted) {
     const SendBatch send = take_send();
     if (acted) {
@@ -136,7 +136,7 @@ class Bench {
                  .response = {},
                  .payload = {}});
   }
-  // No connection to the shard's node was accepted.
+  // Fails the oldest send because the shard's node rejected the connection.
   void reject_client(Errc code) {
     reply(take_send(), {.error = Error(code, "another key"),
                         .maybe_processed = false,
@@ -175,7 +175,7 @@ class Bench {
   std::int16_t first_epoch = 0;
 };
 
-TEST(ProducerTest, LoneAppendLeavesAtOnce) {
+TEST(ProducerTest, SingleAppendIsSentImmediately) {
   Bench bench;
   bench.append("a");
   bench.turn();
@@ -185,7 +185,7 @@ TEST(ProducerTest, LoneAppendLeavesAtOnce) {
   EXPECT_EQ(bench.producer.buffered_bytes(), 0U);
 }
 
-TEST(ProducerTest, BurstGathersBehindTheBatchesOnTheirWay) {
+TEST(ProducerTest, BurstIsBatchedWhileRequestsAreInFlight) {
   Bench bench;
   bench.append("0");
   bench.turn();
@@ -202,7 +202,7 @@ TEST(ProducerTest, BurstGathersBehindTheBatchesOnTheirWay) {
   EXPECT_EQ(parse_batch_header(bench.sends.back().batch.bytes())->record_count, 7);
 }
 
-TEST(ProducerTest, NeverMoreThanFiveBatchesOnTheirWay) {
+TEST(ProducerTest, AtMostFiveBatchesAreInFlight) {
   Bench bench;
   for (int i = 0; i < 40; ++i) {
     bench.append(std::string(300, static_cast<char>('a' + i % 26)) + std::to_string(i));
@@ -211,7 +211,7 @@ TEST(ProducerTest, NeverMoreThanFiveBatchesOnTheirWay) {
   EXPECT_EQ(bench.sends.size(), ProducerShard::kUnacknowledgedMax);
 }
 
-TEST(ProducerTest, LingerHoldsAnOpenBatchBack) {
+TEST(ProducerTest, LingerDelaysOpenBatch) {
   auto options = small_options();
   options.settings.linger = 5 * kMillisecond;
   Bench bench(options);
@@ -223,7 +223,7 @@ TEST(ProducerTest, LingerHoldsAnOpenBatchBack) {
   EXPECT_EQ(bench.sends.size(), 1U);
 }
 
-TEST(ProducerTest, LostAnswerIsAskedForWithTheSameBytes) {
+TEST(ProducerTest, LostReplyIsRetriedWithSameBytes) {
   Bench bench;
   bench.append("a");
   bench.turn();
@@ -238,7 +238,7 @@ TEST(ProducerTest, LostAnswerIsAskedForWithTheSameBytes) {
   EXPECT_THAT(bench.log(), ElementsAre("a"));
 }
 
-TEST(ProducerTest, NothingMoreLeavesUntilTheRetryIsDone) {
+TEST(ProducerTest, RetryBlocksLaterBatches) {
   Bench bench;
   bench.append("a");
   bench.turn();
@@ -248,7 +248,7 @@ TEST(ProducerTest, NothingMoreLeavesUntilTheRetryIsDone) {
   bench.refuse(Errc::kNotLeader);
   bench.append("c");
   bench.pass(kSecond / 2);
-  ASSERT_EQ(bench.sends.size(), 1U);  // b is still on its way
+  ASSERT_EQ(bench.sends.size(), 1U);  // b is still in flight
   bench.serve();                      // out of sequence: a was not admitted
   bench.pass(kSecond / 2);
   while (!bench.sends.empty()) {
@@ -258,7 +258,7 @@ TEST(ProducerTest, NothingMoreLeavesUntilTheRetryIsDone) {
   EXPECT_EQ(bench.identities, 1);
 }
 
-TEST(ProducerTest, DeadlineOfASentBatchIsUnknownAndTheSessionGoesOnUnderItsNextEpoch) {
+TEST(ProducerTest, SentBatchTimesOutAsUnknownAndBumpsEpoch) {
   Bench bench;
   bench.append("a");
   bench.turn();
@@ -277,12 +277,12 @@ TEST(ProducerTest, DeadlineOfASentBatchIsUnknownAndTheSessionGoesOnUnderItsNextE
   bench.serve();
   EXPECT_EQ(bench.code("b"), "ok");
   EXPECT_EQ(bench.identities, 1);
-  // When the lost request arrives after all it does not step behind what came later.
+  // If the lost request arrives after all, it is not stored after the later batch.
   bench.cluster.handle(Bench::request_of(limbo), limbo.batch.bytes());
   EXPECT_THAT(bench.log(), ElementsAre("b"));
 }
 
-TEST(ProducerTest, WhatArrivesBeforeTheNextEpochKeepsItsPlace) {
+TEST(ProducerTest, AbandonedBatchArrivingBeforeNewEpochIsStored) {
   Bench bench;
   bench.append("a");
   bench.turn();
@@ -300,8 +300,9 @@ TEST(ProducerTest, WhatArrivesBeforeTheNextEpochKeepsItsPlace) {
   EXPECT_EQ(bench.identities, 1);
 }
 
-// The first batch of all hangs; the shard knows nothing of its producer when the next one comes.
-TEST(ProducerTest, AFirstBatchThatWasGivenUpDoesNotLandBehindTheNextOne) {
+// The very first batch is delayed, so the shard has no state for the producer when the next one
+// arrives.
+TEST(ProducerTest, AbandonedFirstBatchIsNotStoredAfterNext) {
   Bench bench;
   bench.append("a");
   bench.turn();
@@ -325,7 +326,7 @@ TEST(ProducerTest, AFirstBatchThatWasGivenUpDoesNotLandBehindTheNextOne) {
 }
 
 // An epoch is 16 bits wide.
-TEST(ProducerTest, AfterTheLastEpochTheSessionGoesOnUnderAFreshId) {
+TEST(ProducerTest, EpochExhaustionSwitchesToNewProducerId) {
   Bench bench;
   bench.first_epoch = std::numeric_limits<std::int16_t>::max() - 1;
   for (const char* value : {"a", "b", "c"}) {
@@ -352,7 +353,7 @@ TEST(ProducerTest, DeadlineOfAnUnsentBatchIsATimeout) {
   EXPECT_EQ(bench.code("a"), "unknown-outcome");
 }
 
-// What comes during an outage gathers in one batch, which ends with its first record.
+// Records appended during an outage share a batch, which expires with its first record.
 TEST(ProducerTest, ARecordDoesNotInheritTheDeadlineOfAnOlderOne) {
   Bench bench;
   const auto refuse_until = [&](Moment time) {
@@ -381,7 +382,7 @@ TEST(ProducerTest, ARecordDoesNotInheritTheDeadlineOfAnOlderOne) {
   EXPECT_THAT(bench.log(), ElementsAre("young"));
 }
 
-TEST(ProducerTest, AResolveThatTimedOutFailsOnlyWhatIsTooLate) {
+TEST(ProducerTest, ResolveTimeoutFailsOnlyExpiredRecords) {
   Producer producer(small_options());
   const auto append = [&](Moment now) {
     const auto added =
@@ -401,9 +402,9 @@ TEST(ProducerTest, AResolveThatTimedOutFailsOnlyWhatIsTooLate) {
   EXPECT_FALSE(producer.idle());
 }
 
-// The server remembers five batches: one whose answer is lost must be among them when it is sent
-// again, however quickly those behind it were acknowledged.
-TEST(ProducerTest, ABatchWhoseAnswerHangsIsNotLeftBehind) {
+// The server remembers five batches. A batch whose reply was lost must still be among them when it
+// is resent, however quickly later batches were acknowledged.
+TEST(ProducerTest, UnacknowledgedBatchStaysInDeduplicationWindow) {
   Bench bench;
   bench.append("0");
   bench.turn();
@@ -428,7 +429,7 @@ TEST(ProducerTest, ABatchWhoseAnswerHangsIsNotLeftBehind) {
   EXPECT_EQ(bench.log(), values);
 }
 
-TEST(ProducerTest, RefusedAllTheTimeIsATimeoutNotUnknown) {
+TEST(ProducerTest, AlwaysRefusedBatchFailsWithTimeout) {
   Bench bench;
   bench.append("a");
   bench.turn();
@@ -443,10 +444,10 @@ TEST(ProducerTest, RefusedAllTheTimeIsATimeoutNotUnknown) {
   bench.turn();
   bench.serve();
   EXPECT_THAT(bench.log(), ElementsAre("b"));
-  EXPECT_EQ(bench.identities, 1);  // its numbers were never used
+  EXPECT_EQ(bench.identities, 1);  // its sequence numbers were never used
 }
 
-TEST(ProducerTest, AServerThatAsksForAPauseGetsIt) {
+TEST(ProducerTest, HonorsRetryDelayFromServer) {
   Bench bench;
   bench.append("a");
   bench.turn();
@@ -457,7 +458,7 @@ TEST(ProducerTest, AServerThatAsksForAPauseGetsIt) {
   EXPECT_EQ(bench.sends.size(), 1U);
 }
 
-TEST(ProducerTest, ForgottenSessionNeverRepeatsWhatMayBeInTheLog) {
+TEST(ProducerTest, EvictedProducerDoesNotResendAmbiguousBatch) {
   Bench bench;
   bench.append("a");
   bench.turn();
@@ -473,7 +474,7 @@ TEST(ProducerTest, ForgottenSessionNeverRepeatsWhatMayBeInTheLog) {
   EXPECT_THAT(bench.log(), ElementsAre("a", "b"));
 }
 
-TEST(ProducerTest, ForgottenSessionResendsWhatWasRefused) {
+TEST(ProducerTest, EvictedProducerResendsRefusedBatch) {
   Bench bench;
   bench.append("a");
   bench.turn();
@@ -482,7 +483,7 @@ TEST(ProducerTest, ForgottenSessionResendsWhatWasRefused) {
   bench.append("b");
   bench.turn();
   bench.serve();
-  // Its next epoch is as unknown; a fresh id is not.
+  // The shard refuses the next epoch too, but accepts a new producer ID.
   for (int i = 0; i < 2; ++i) {
     EXPECT_EQ(bench.code("b"), "open");
     bench.pass(kSecond);
@@ -493,9 +494,9 @@ TEST(ProducerTest, ForgottenSessionResendsWhatWasRefused) {
   EXPECT_THAT(bench.log(), ElementsAre("a", "b"));
 }
 
-// The shard has forgotten a younger producer, so it cannot tell this one, which never was there,
-// from one that was forgotten, too.
-TEST(ProducerTest, AnIdOlderThanWhatWasForgottenIsChangedForAFreshOne) {
+// The shard has evicted a newer producer, so it cannot distinguish this new producer from an
+// evicted one.
+TEST(ProducerTest, ReplacesIdOlderThanEvictedProducer) {
   Bench bench;
   bench.append("first");
   bench.append("second");
@@ -506,7 +507,7 @@ TEST(ProducerTest, AnIdOlderThanWhatWasForgottenIsChangedForAFreshOne) {
   ASSERT_EQ(bench.sends.size(), 2U);
   bench.cluster.shard(bench.stream, 0).evicted = ProducerId(1);
   bench.serve();
-  // The connection breaks behind the refusal; what was on its way cannot have been taken either.
+  // The connection breaks after the refusal. The batch in flight cannot have been accepted either.
   bench.lose(true);
   EXPECT_EQ(bench.code("first"), "open");
   for (int i = 0; i < 20 && bench.code("fourth") == "open"; ++i) {
@@ -522,8 +523,8 @@ TEST(ProducerTest, AnIdOlderThanWhatWasForgottenIsChangedForAFreshOne) {
   EXPECT_EQ(bench.identities, 2);
 }
 
-// The retry of a first batch must not be taken for a beginning, nor be sent under another id.
-TEST(ProducerTest, AFirstBatchThatMayHaveBeenForgottenIsUnknownAndNeverTwice) {
+// The retry of a first batch must neither start new producer state nor be sent under another ID.
+TEST(ProducerTest, EvictedFirstBatchIsUnknownAndNotDuplicated) {
   Bench bench;
   bench.append("a");
   bench.turn();
@@ -544,8 +545,8 @@ TEST(ProducerTest, AFirstBatchThatMayHaveBeenForgottenIsUnknownAndNeverTwice) {
   EXPECT_THAT(bench.log(), ElementsAre("a", "b"));
 }
 
-// The routing may be old, so a few other attempts are worth it.
-TEST(ProducerTest, ARefusedConnectionIsNotTriedUntilTheDeadline) {
+// The routing may be stale, so a few retries are worthwhile.
+TEST(ProducerTest, RejectedConnectionFailsBeforeDeadline) {
   Bench bench;
   bench.append("a");
   bench.turn();
@@ -562,7 +563,7 @@ TEST(ProducerTest, ARefusedConnectionIsNotTriedUntilTheDeadline) {
   EXPECT_EQ(bench.code("b"), "permission-denied");
 }
 
-TEST(ProducerTest, FinalRefusalFailsItsBatchOnly) {
+TEST(ProducerTest, PermanentErrorFailsOnlyItsBatch) {
   Bench bench;
   bench.append("a");
   bench.turn();
@@ -580,10 +581,8 @@ TEST(ProducerTest, FinalRefusalFailsItsBatchOnly) {
   EXPECT_THAT(bench.log(), ElementsAre("b"));
 }
 
-// A group that halted takes nothing until somebody acts, so nobody is kept waiting for it; a batch
-// that was damaged on its way is sent again.
-// Else what was appended behind a long outage would stand behind a hole.
-TEST(ProducerTest, WhereItStopsAtAFailureNothingLeavesBehindOne) {
+// Otherwise, records appended after a long outage would be stored after a gap.
+TEST(ProducerTest, StopAtFailureCancelsLaterAppends) {
   Producer::Options options = small_options();
   options.settings.stop_at_failure = true;
   Bench bench(options);
@@ -605,7 +604,9 @@ TEST(ProducerTest, WhereItStopsAtAFailureNothingLeavesBehindOne) {
   EXPECT_THAT(bench.log(), ElementsAre("a"));
 }
 
-TEST(ProducerTest, AHaltedGroupEndsTheBatchAtOnceAndADamagedBatchIsSentAgain) {
+// A halted group accepts nothing until an operator intervenes, so the producer does not wait for
+// it. A batch that was corrupted in transit is resent.
+TEST(ProducerTest, RetriesCorruptBatchButFailsOnHaltedGroup) {
   Bench bench;
   bench.append("a");
   bench.turn();
@@ -619,7 +620,7 @@ TEST(ProducerTest, AHaltedGroupEndsTheBatchAtOnceAndADamagedBatchIsSentAgain) {
   EXPECT_TRUE(bench.sends.empty());
 }
 
-TEST(ProducerTest, RejectedBatchFailsDefinitelyWhenRetriesStopBeforeClose) {
+TEST(ProducerTest, RejectedBatchFailsDefinitelyAfterStopRetrying) {
   for (const Errc rejection : {Errc::kHalted, Errc::kNoSpace}) {
     auto options = small_options();
     options.settings.wait_while_halted = true;
@@ -644,14 +645,14 @@ TEST(ProducerTest, RejectedBatchFailsDefinitelyWhenRetriesStopBeforeClose) {
   }
 }
 
-TEST(ProducerTest, NumbersOfABatchStillOnItsWayAreNotUsedAgain) {
+TEST(ProducerTest, DoesNotReuseSequenceOfBatchInFlight) {
   Bench bench;
   bench.append("a");
   bench.turn();
   bench.append("b");
   bench.turn();
   bench.refuse(Errc::kTooLarge);
-  const SendBatch limbo = bench.take_send();  // b under its first number, not yet arrived
+  const SendBatch limbo = bench.take_send();  // b with its first sequence number, in flight
   bench.pass(kSecond);
   ASSERT_EQ(bench.sends.size(), 1U);
   bench.serve();
@@ -673,8 +674,8 @@ TEST(ProducerTest, DeletedStreamFailsItsRecords) {
   EXPECT_TRUE(bench.producer.idle());
 }
 
-// The catalogue of a node may be behind.
-TEST(ProducerTest, ADeletedStreamDoesNotComeBackInPlaceOfTheNewOne) {
+// A node's cluster metadata may be stale.
+TEST(ProducerTest, StaleMetadataDoesNotReviveDeletedStream) {
   Bench bench;
   bench.append("a");
   bench.turn();
@@ -696,7 +697,7 @@ TEST(ProducerTest, ADeletedStreamDoesNotComeBackInPlaceOfTheNewOne) {
   EXPECT_THAT(bench.log(), ElementsAre("b"));
 }
 
-TEST(ProducerTest, ConditionalAppendTravelsAloneAndReportsTheMismatch) {
+TEST(ProducerTest, ConditionalAppendIsSentAloneAndReportsMismatch) {
   Bench bench;
   bench.append("a");
   bench.turn();
@@ -730,10 +731,10 @@ TEST(ProducerTest, ConditionalAppendTravelsAloneAndReportsTheMismatch) {
   EXPECT_EQ(bench.identities, 1);
 }
 
-TEST(ProducerTest, ConditionalAppendDoesNotOvertakeWhatWaitsForTheFirstIdentity) {
+TEST(ProducerTest, ConditionalAppendKeepsOrderWhileAwaitingId) {
   Bench bench;
   bench.append("a");
-  // The stream is known, a producer id is not.
+  // The stream is resolved, but there is no producer ID yet.
   wire::Request request;
   request.mutable_resolve()->add_names("app");
   bench.producer.on_stream(bench.cluster.handle(request, {})->response.resolve().streams(0),
@@ -763,7 +764,7 @@ TEST(ProducerTest, FullBufferRefuses) {
   EXPECT_EQ(second.error().code(), Errc::kOverloaded);
 }
 
-TEST(ProducerTest, OnlyStreamsThatAreAppendedToTakeAPlace) {
+TEST(ProducerTest, OnlyAppendedStreamsCountTowardLimit) {
   Producer producer(small_options());
   const Producer::Now now{.moment = 1, .wall = 1};
   const auto append = [&](const std::string& name) {
@@ -784,7 +785,7 @@ TEST(ProducerTest, OnlyStreamsThatAreAppendedToTakeAPlace) {
   EXPECT_TRUE(append("app").has_value());
 }
 
-TEST(ProducerTest, StopEndsEverything) {
+TEST(ProducerTest, StopCompletesAllAppends) {
   Bench bench;
   bench.append("a");
   bench.turn();
@@ -799,27 +800,29 @@ TEST(ProducerTest, StopEndsEverything) {
   EXPECT_TRUE(bench.producer.idle());
 }
 
-TEST(ProducerTest, StopTellsOutcomesInTheOrderOfAppends) {
+TEST(ProducerTest, StopDeliversOutcomesInAppendOrder) {
   Producer producer(small_options());
-  std::vector<int> told;
+  std::vector<int> reported;
   std::vector<int> asked;
   for (int i = 0; i < 20; ++i) {
     asked.push_back(i);
-    const auto added = producer.append(
-        "stream " + std::to_string(i), {},
-        {.listener = nullptr, .tag = 0, .callback = [&told, i](const auto&) { told.push_back(i); }},
-        {.moment = 1, .wall = 1});
+    const auto added =
+        producer.append("stream " + std::to_string(i), {},
+                        {.listener = nullptr,
+                         .tag = 0,
+                         .callback = [&reported, i](const auto&) { reported.push_back(i); }},
+                        {.moment = 1, .wall = 1});
     ASSERT_TRUE(added.has_value());
   }
   producer.stop();
   for (const AppendOutcome& outcome : producer.take_output().outcomes) {
     outcome.waiters.deliver(outcome.first);
   }
-  EXPECT_EQ(told, asked);
+  EXPECT_EQ(reported, asked);
 }
 
-// The node is slow, so an attempt that starts shortly before the deadline gets no answer.
-TEST(Producer, AFullDiskIsReportedAlthoughTheLastAttemptWouldBeCutOff) {
+// The node is slow, so an attempt that starts shortly before the deadline gets no reply.
+TEST(Producer, ReportsFullDiskInsteadOfLastAttemptTimeout) {
   Bench bench;
   const Moment deadline = bench.now + small_options().settings.append_deadline;
   bench.append("a");
@@ -831,7 +834,7 @@ TEST(Producer, AFullDiskIsReportedAlthoughTheLastAttemptWouldBeCutOff) {
   EXPECT_EQ(bench.outcomes.at("a").error().code(), Errc::kNoSpace);
 }
 
-TEST(Producer, ARecordThatWaitedForAProducerIdNamesTheCause) {
+TEST(Producer, TimeoutAwaitingProducerIdReportsCause) {
   Bench bench;
   bench.append("a");
   bench.producer.turn(bench.now);
@@ -844,7 +847,7 @@ TEST(Producer, ARecordThatWaitedForAProducerIdNamesTheCause) {
   EXPECT_EQ(bench.outcomes.at("a").error().code(), Errc::kNoSpace);
 }
 
-TEST(Producer, ALostSessionFailsTheAppendOnRequest) {
+TEST(Producer, LostProducerStateFailsAppendIfConfigured) {
   Producer::Options options = small_options();
   options.settings.stop_at_lost_session = true;
   Bench bench(options);

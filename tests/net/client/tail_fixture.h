@@ -1,6 +1,6 @@
 #pragma once
 
-// The fixture of tail_test.cc: a TailReader over a model of the cluster, in virtual time.
+// The fixture of tail_test.cc: a TailReader over the model cluster, in virtual time.
 
 #include <gtest/gtest.h>
 
@@ -50,7 +50,7 @@ inline std::vector<std::byte> batch_of(
   return *builder.build(std::nullopt, codec);
 }
 
-// Every test runs with requests for each shard, and with requests for each group.
+// Every test runs with per-shard requests (narrow) and with per-group requests (wide).
 enum class Width : std::uint8_t { kNarrow, kWide };
 using TailTest = ::testing::TestWithParam<Width>;
 
@@ -62,7 +62,7 @@ inline const wire::OffsetsRequest& offsets_of(const wire::Request& request) {
   return request.has_bulk() ? request.bulk().offsets() : request.offsets();
 }
 
-// A world with two streams, and one tail at a time over it.
+// A simulated cluster with two streams, read by one tail at a time.
 class TailFixture {
  public:
   explicit TailFixture(std::uint64_t seed, SimFaults faults = {}) : world(seed, faults) {
@@ -78,7 +78,8 @@ class TailFixture {
     world.cluster_changed();
   }
 
-  // `count` batches spread over shards and levels, the same for every seed of the network.
+  // Appends `count` batches across shards and levels. The content is independent of the network's
+  // seed.
   void fill(int count, std::uint64_t content_seed) {
     std::mt19937_64 random(content_seed);
     TimeUs wall = 1'000'000'000;
@@ -120,7 +121,7 @@ class TailFixture {
     stalled_at_ = kMomentMax;
   }
 
-  // Reads to the end, to an error, or to `limit` lines.
+  // Reads until the end, an error, or `limit` lines.
   void read(std::size_t limit = SIZE_MAX, Moment time = 300 * kSecond) {
     line_limit_ = limit;
     finished_ =
@@ -133,7 +134,7 @@ class TailFixture {
     return lines;
   }
 
-  // Every record in the order of the contract.
+  // Returns all records in the documented merge order.
   [[nodiscard]] std::vector<std::string> expected(
       std::uint32_t mask = 0xFFFFFFFFU, std::vector<std::pair<StreamId, std::uint32_t>> of = {}) {
     if (of.empty()) {
@@ -163,7 +164,7 @@ class TailFixture {
 
   ClientSimulation world;
   Moment request_timeout = 60 * kSecond;
-  // Every group: nobody confirms an end.
+  // If set, every group is halted and linearizable offset requests fail.
   bool halted = false;
   StreamId app;
   StreamId web;

@@ -1,5 +1,5 @@
-// The search for the last records of a merged order, on logs made up of nothing but times: it must
-// find the very last, ask little and scan little, however old the last record is.
+// Tests the search for the last records of a merged order, on logs that consist only of timestamps.
+// The search must be exact, and need few requests and short scans, however old the last record is.
 
 #include "net/client/tail/tail_merge.h"
 
@@ -22,7 +22,7 @@ constexpr TimeUs kSecond = 1'000'000;
 constexpr TimeUs kHour = 3'600 * kSecond;
 constexpr TimeUs kNow = 1'000'000 * kHour;
 
-// The times of each shard's records, in order; a record's offset is its place.
+// The append times of each shard's records, indexed by offset.
 using Logs = std::vector<std::vector<TimeUs>>;
 using Passes = std::function<bool(std::size_t shard, std::uint64_t offset)>;
 
@@ -70,7 +70,7 @@ Found search(const Logs& logs, std::uint64_t count, const Passes& passes = every
   while (true) {
     ++found.questions;
     if (found.questions > 1000) {
-      ADD_FAILURE() << "it asks for ever";
+      ADD_FAILURE() << "the search does not terminate";
       return found;
     }
     if (last.on_window(bounds(logs, last.window_start())) ==
@@ -105,7 +105,7 @@ std::vector<Offset> by_looking_at_all(const Logs& logs, std::uint64_t count, con
   return starts;
 }
 
-// Ten thousand records of ten seconds, `age` ago.
+// Returns 10,000 records that span ten seconds and end `age` ago.
 std::vector<TimeUs> filled(TimeUs age) {
   std::vector<TimeUs> log;
   for (TimeUs i = 0; i < 10'000; ++i) {
@@ -114,7 +114,7 @@ std::vector<TimeUs> filled(TimeUs age) {
   return log;
 }
 
-TEST(LastRecordsSearch, AnIdleStreamIsNotReadAsAWhole) {
+TEST(LastRecordsSearch, IdleStreamIsNotScannedInFull) {
   for (const TimeUs age : {TimeUs{0}, kSecond, 40 * kSecond, kHour, 1000 * kHour}) {
     SCOPED_TRACE(age);
     const Logs logs = {filled(age), {}, filled(age + kSecond)};
@@ -122,36 +122,38 @@ TEST(LastRecordsSearch, AnIdleStreamIsNotReadAsAWhole) {
       const Found found = search(logs, count);
       EXPECT_EQ(found.starts, by_looking_at_all(logs, count, everything));
       EXPECT_LE(found.questions, 60U);
-      // Four times as many and a few, or those of a millisecond.
+      // At most four times the count plus a margin, or the records of one millisecond.
       EXPECT_LE(found.scanned, 4 * count + 200U);
     }
   }
 }
 
-TEST(LastRecordsSearch, WhereFewPassTheNextWindowHoldsFourTimesAsMany) {
+TEST(LastRecordsSearch, SelectiveFilterQuadruplesWindow) {
   const Logs logs = {filled(kHour), filled(kHour)};
   const Passes one_of_twenty = [](std::size_t, std::uint64_t offset) { return offset % 20 == 0; };
   const Found found = search(logs, 10, one_of_twenty);
   EXPECT_EQ(found.starts, by_looking_at_all(logs, 10, one_of_twenty));
-  // The last scan holds at most sixteen times what was needed, and all before it a third of that.
+  // The last scan covers at most 16 times the required records, and all earlier scans a third of
+  // that.
   EXPECT_LE(found.scanned, 16 * 200 * 4 / 3);
   EXPECT_GE(found.scanned, 190U);
 }
 
-TEST(LastRecordsSearch, WhereNothingPassesEverythingIsScannedAndItEnds) {
+TEST(LastRecordsSearch, ScansEverythingAndEndsIfNothingMatches) {
   const Logs logs = {{kNow - kHour, kNow - 10}, {kNow - 2 * kHour}};
   const Found found = search(logs, 3, [](std::size_t, std::uint64_t) { return false; });
   EXPECT_EQ(found.starts, (std::vector{Offset(2), Offset(1)}));
   EXPECT_EQ(search({{}, {}}, 3).starts, (std::vector{Offset(0), Offset(0)}));
 }
 
-TEST(LastRecordsSearch, AgreesWithLookingAtAll) {
+TEST(LastRecordsSearch, AgreesWithFullScan) {
   for (std::uint64_t seed = 1; seed <= 2000; ++seed) {
     SCOPED_TRACE(seed);
     Random random(seed);
     Logs logs(1 + random.below(4));
     for (std::vector<TimeUs>& log : logs) {
-      // Bursts between pauses of very different lengths; records of a burst share their time.
+      // Bursts separated by pauses of widely varying length. The records of a burst share a
+      // timestamp.
       TimeUs time = kNow - static_cast<TimeUs>(random.below(std::uint64_t{1} << random.below(50)));
       for (std::uint64_t bursts = random.below(6); bursts > 0 && time <= kNow; --bursts) {
         log.insert(log.end(), 1 + random.below(40), time);

@@ -1,4 +1,4 @@
-// One shard of a tail, and cursors as text.
+// Tests TailShard and the text format of cursors.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -24,7 +24,8 @@ namespace {
 
 using ::testing::HasSubstr;
 
-// The answer to a read from offset 0: `count` batches of one record, and how far time is closed.
+// Returns the reply to a read from offset 0, with `count` one-record batches and the closed time
+// `closed`.
 CallResult batches(std::uint32_t count, TimeUs closed) {
   CallResult result;
   wire::ReadReply& reply = *result.response.mutable_read();
@@ -44,7 +45,7 @@ CallResult batches(std::uint32_t count, TimeUs closed) {
 
 constexpr ShardKey kShard{.stream = StreamId(1), .shard = ShardNumber(0)};
 
-TEST(TailShardTest, WhatAReadMeetsBehindUntilIsNoGap) {
+TEST(TailShardTest, CorruptionAfterUntilIsNotAGap) {
   TailShard::Settings settings;
   settings.follow = true;
   settings.until = 20;
@@ -56,7 +57,7 @@ TEST(TailShardTest, WhatAReadMeetsBehindUntilIsNoGap) {
     shard.turn(1, requests);
     shard.request_close(19, 1, requests);
     ASSERT_EQ(requests.size(), 2U);
-    // The one read ends the shard while the other is under way.
+    // One read finishes the shard while the other is in flight.
     EXPECT_EQ(shard.on_reply(requests[1].token, batches(count, 30), 2), TailShard::Effect::kNone);
     ASSERT_TRUE(shard.finished());
     if (shard.head() != nullptr) {
@@ -71,7 +72,7 @@ TEST(TailShardTest, WhatAReadMeetsBehindUntilIsNoGap) {
   }
 }
 
-TEST(TailShardTest, ANodeThatLagsBehindTheEndIsAskedAgainAfterAPause) {
+TEST(TailShardTest, RetriesLaggingNodeAfterBackoff) {
   const TailShard::Settings settings{};
   TailShard shard(settings, kShard, "app", 1, 1);
   shard.begin({.offset = Offset(0)}, TailPosition{.offset = Offset(5)});
@@ -87,7 +88,7 @@ TEST(TailShardTest, ANodeThatLagsBehindTheEndIsAskedAgainAfterAPause) {
   EXPECT_EQ(requests.size(), 2U);
 }
 
-TEST(TailShardTest, APlaceAtTheEndHasTheTimeOfTheRecordBeforeTheEnd) {
+TEST(TailShardTest, PositionAtEndHasTimeOfPrecedingRecord) {
   const TailShard::Settings settings{};
   const TailPosition end{.offset = Offset(2), .after = 18};
   TailShard shard(settings, kShard, "app", 1, 1);
@@ -95,7 +96,7 @@ TEST(TailShardTest, APlaceAtTheEndHasTheTimeOfTheRecordBeforeTheEnd) {
   std::vector<TailRequest> requests;
   shard.turn(1, requests);
   ASSERT_EQ(requests.size(), 1U);
-  // Appended at 17, 18, 19 and 20: two of them after the end was asked for.
+  // Appended at 17, 18, 19 and 20; the last two after the end was requested.
   EXPECT_EQ(shard.on_reply(requests[0].token, batches(4, 20), 2), TailShard::Effect::kNone);
   for (const TimeUs after : {17, 18, 18, 18}) {
     shard.pass(shard.take());
@@ -111,7 +112,7 @@ TEST(TailGroupsTest, RangesCoverAllIdsAndKeepTheLargestGaps) {
   EXPECT_THAT(covering_ranges({9, 1, 2, 50, 5}, 1), ElementsAre(1, 51));
 }
 
-TEST(TailCursorTest, TimeCursorSurvivesItsTextAndDamageIsRefused) {
+TEST(TailCursorTest, TimeCursorRoundTripsAndRejectsMalformedText) {
   const TimeCursor cursor{.time = 17,
                           .groups = {{GroupId(2), 19}},
                           .positions = {{kShard, {.offset = Offset(4), .after = 18}}}};
@@ -124,7 +125,7 @@ TEST(TailCursorTest, TimeCursorSurvivesItsTextAndDamageIsRefused) {
   }
 }
 
-TEST(TailCursorTest, TextAndBack) {
+TEST(TailCursorTest, OffsetCursorRoundTripsAndRejectsMalformedText) {
   const TailPositions positions = {
       {{.stream = StreamId(7), .shard = ShardNumber(0)}, {.offset = Offset(12), .after = 1700}},
       {{.stream = StreamId(7), .shard = ShardNumber(1)}, {.offset = Offset(0)}},
@@ -132,7 +133,7 @@ TEST(TailCursorTest, TextAndBack) {
   const std::string text = format_cursor(positions);
   EXPECT_EQ(text, "v2:7:0=12@1700,1=0;9:3=18446744073709551615");
   EXPECT_EQ(*parse_cursor(text), positions);
-  // The place is told, in bytes from 0.
+  // The error gives the zero-based byte position.
   EXPECT_THAT(parse_cursor("v2:7:0=12,1=x").error().message(), HasSubstr("byte 10: '1=x'"));
   EXPECT_THAT(parse_cursor("v2:7:0=12;9").error().message(), HasSubstr("byte 10: '9'"));
   for (const char* const bad :

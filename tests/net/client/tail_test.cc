@@ -1,4 +1,4 @@
-// The merged tail over the client core, against a model of the cluster, in virtual time.
+// Tests the merged tail over ClientCore, against the model cluster, in virtual time.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -78,7 +78,7 @@ SimFaults bad_network(int seed) {
           .delay_max = seed % 5 == 0 ? 200 * kMillisecond : 3 * kMillisecond};
 }
 
-TEST_P(TailTest, EverythingInOneOrderWhateverTheTimings) {
+TEST_P(TailTest, MergeOrderIsIndependentOfTiming) {
   for (int seed = 1; seed <= seeds(); ++seed) {
     SCOPED_TRACE(seed);
     TailFixture world(static_cast<std::uint64_t>(seed), bad_network(seed));
@@ -90,7 +90,7 @@ TEST_P(TailTest, EverythingInOneOrderWhateverTheTimings) {
   }
 }
 
-TEST_P(TailTest, FollowsLiveAppendsInOneOrder) {
+TEST_P(TailTest, FollowsLiveAppendsInMergeOrder) {
   for (int seed = 1; seed <= seeds(); ++seed) {
     SCOPED_TRACE(seed);
     TailFixture world(static_cast<std::uint64_t>(seed), bad_network(seed));
@@ -110,18 +110,18 @@ TEST_P(TailTest, FollowsLiveAppendsInOneOrder) {
   }
 }
 
-TEST_P(TailTest, CursorGoesOnWhereItStopped) {
+TEST_P(TailTest, CursorResumesWhereTailStopped) {
   for (int seed = 1; seed <= seeds() / 3; ++seed) {
     TailFixture world(static_cast<std::uint64_t>(seed), bad_network(seed));
     world.fill(60, 5);
     std::vector<std::string> seen;
     std::string cursor;
-    for (std::size_t piece = 1; seen.size() < world.expected().size(); piece += 3) {
+    for (std::size_t chunk_size = 1; seen.size() < world.expected().size(); chunk_size += 3) {
       TailOptions options =
           from(cursor.empty() ? TailStart::Kind::kEarliest : TailStart::Kind::kCursor);
       options.start.cursor = cursor;
       world.open(options);
-      world.read(piece);
+      world.read(chunk_size);
       ASSERT_FALSE(world.error) << world.error->describe();
       ASSERT_FALSE(world.lines.empty());
       seen.insert(seen.end(), world.lines.begin(), world.lines.end());
@@ -131,7 +131,7 @@ TEST_P(TailTest, CursorGoesOnWhereItStopped) {
   }
 }
 
-TEST_P(TailTest, LastRecordsOfTheMergedOrderAfterTheFilter) {
+TEST_P(TailTest, LastRecordsAreCountedAfterFiltering) {
   for (int seed = 1; seed <= seeds() / 3; ++seed) {
     SCOPED_TRACE(seed);
     TailFixture world(static_cast<std::uint64_t>(seed), bad_network(seed));
@@ -155,7 +155,7 @@ TEST_P(TailTest, LevelFilterKeepsTheOrder) {
   EXPECT_EQ(world.read_all(options), world.expected(options.level_mask));
 }
 
-TEST_P(TailTest, TimesCutTheMergedOrder) {
+TEST_P(TailTest, TimeRangeBoundsMergedOrder) {
   TailFixture world(3);
   for (int i = 0; i < 10; ++i) {
     world.world.cluster.set_wall(1'000'000'000 + i * 1000);
@@ -166,13 +166,13 @@ TEST_P(TailTest, TimesCutTheMergedOrder) {
   options.start.time = 1'000'003'000;
   options.until = 1'000'007'000;
   EXPECT_THAT(world.read_all(options), ElementsAre("3", "4", "5", "6"));
-  // The cursor of a tail that ended at `until` goes on there.
+  // The cursor of a tail that ended at `until` resumes there.
   TailOptions rest = from(TailStart::Kind::kCursor);
   rest.start.cursor = world.tail->cursor();
   EXPECT_THAT(world.read_all(rest), ElementsAre("7", "8", "9"));
 }
 
-TEST_P(TailTest, TheCursorOfTheLastBeforeATimeGoesOnThereInEveryShard) {
+TEST_P(TailTest, CursorOfLastBeforeUntilResumesInEveryShard) {
   TailFixture world(3);
   for (int i = 0; i < 10; ++i) {
     world.world.cluster.set_wall(1'000'000'000 + i * 1000);
@@ -196,7 +196,7 @@ TEST_P(TailTest, FollowUntilEndsOnIdleGroupsToo) {
   EXPECT_THAT(world.read_all(options), ElementsAre("a"));
 }
 
-TEST_P(TailTest, NotFollowingEndsAtTheWatermarksSeenFirst) {
+TEST_P(TailTest, WithoutFollowEndsAtInitialWatermarks) {
   TailFixture world(3);
   world.append(world.app, 0, "a");
   world.open(from(TailStart::Kind::kEarliest));
@@ -208,8 +208,8 @@ TEST_P(TailTest, NotFollowingEndsAtTheWatermarksSeenFirst) {
   EXPECT_THAT(world.lines, ElementsAre("a"));
 }
 
-// A new leader may not know yet all that was acknowledged.
-TEST_P(TailTest, WhereItEndsIsConfirmedByTheLeaders) {
+// A new leader may not yet know that all acknowledged records are committed.
+TEST_P(TailTest, EndOffsetsAreConfirmedByLeaders) {
   TailFixture world(3);
   world.append(world.app, 0, "a");
   int confirmed = 0;
@@ -225,7 +225,7 @@ TEST_P(TailTest, WhereItEndsIsConfirmedByTheLeaders) {
   EXPECT_THAT(world.read_all(options), ElementsAre("a"));
   EXPECT_EQ(confirmed, 5);
   EXPECT_EQ(unconfirmed, 0);
-  // What can still be read of a group that has halted is read.
+  // The readable records of a halted group are still delivered.
   world.halted = true;
   EXPECT_THAT(world.read_all(options), ElementsAre("a"));
   EXPECT_EQ(unconfirmed, 5);
@@ -237,7 +237,7 @@ TEST_P(TailTest, WhereItEndsIsConfirmedByTheLeaders) {
   EXPECT_EQ(unconfirmed, 10);
 }
 
-TEST_P(TailTest, LatestShowsOnlyWhatComes) {
+TEST_P(TailTest, LatestDeliversOnlyNewRecords) {
   TailFixture world(3);
   world.append(world.app, 0, "old");
   TailOptions options = from(TailStart::Kind::kLatest);
@@ -248,7 +248,7 @@ TEST_P(TailTest, LatestShowsOnlyWhatComes) {
   EXPECT_THAT(world.lines, ElementsAre("new"));
 }
 
-TEST_P(TailTest, IdleGroupsAreAskedToCloseTheTime) {
+TEST_P(TailTest, RequestsClosedTimeFromIdleGroups) {
   TailFixture world(3);
   TailOptions options = from(TailStart::Kind::kEarliest);
   options.follow = true;
@@ -260,7 +260,7 @@ TEST_P(TailTest, IdleGroupsAreAskedToCloseTheTime) {
   EXPECT_LT(world.world.now() - start, 2 * kSecond);
 }
 
-TEST_P(TailTest, TrimmedOffsetsAreAnErrorOrAGapButNeverSilent) {
+TEST_P(TailTest, TrimmedOffsetsCauseErrorOrGap) {
   TailFixture world(3);
   for (int i = 0; i < 6; ++i) {
     world.append(world.app, 1, std::to_string(i));
@@ -282,7 +282,7 @@ TEST_P(TailTest, TrimmedOffsetsAreAnErrorOrAGapButNeverSilent) {
   EXPECT_EQ(world.gaps.front().to, Offset(4));
 }
 
-TEST_P(TailTest, WhatANodeCannotReadIsAnErrorOrAGapButNeverSilent) {
+TEST_P(TailTest, CorruptRecordsCauseErrorOrGap) {
   TailFixture world(3);
   for (int i = 0; i < 6; ++i) {
     world.append(world.app, 1, std::to_string(i));
@@ -294,10 +294,10 @@ TEST_P(TailTest, WhatANodeCannotReadIsAnErrorOrAGapButNeverSilent) {
   world.read();
   ASSERT_TRUE(world.error);
   EXPECT_EQ(world.error->code(), Errc::kCorrupt);
-  // What lies before it came.
+  // The records before the corruption were delivered.
   EXPECT_THAT(world.lines, ElementsAre("0", "1"));
   EXPECT_THAT(world.error->message(), HasSubstr("app/1 at offset 2: file: byte 7"));
-  EXPECT_THAT(world.error->message(), HasSubstr("offset 4 and what follows is served"));
+  EXPECT_THAT(world.error->message(), HasSubstr("offset 4 and later are readable"));
   options.skip_gaps = true;
   EXPECT_THAT(world.read_all(options), ElementsAre("0", "1", "4", "5"));
   ASSERT_EQ(world.gaps.size(), 1U);
@@ -320,7 +320,7 @@ TEST_P(TailTest, UnreadableRecordsAreReportedIfTheyMayBeAmongTheLast) {
     return world.gaps.size();
   };
   world.world.cluster.shard(world.app, 1).corrupt_to = Offset(1);
-  // The clock stands still, so the only record of shard 2 is among the first of the merged order.
+  // The clock is frozen, so the only record of shard 2 is among the first of the merged order.
   EXPECT_EQ(gaps_in_last(4), 0U);
   EXPECT_EQ(gaps_in_last(6), 1U);
   // No readable record of this shard is among the last.
@@ -328,7 +328,7 @@ TEST_P(TailTest, UnreadableRecordsAreReportedIfTheyMayBeAmongTheLast) {
   EXPECT_EQ(gaps_in_last(3), 1U);
 }
 
-TEST_P(TailTest, HoleThatTheNodeDoesNotOwnUpToIsAnErrorNotSilence) {
+TEST_P(TailTest, UnreportedHoleIsProtocolError) {
   TailFixture world(3);
   for (int i = 0; i < 6; ++i) {
     world.append(world.app, 1, std::to_string(i));
@@ -339,7 +339,7 @@ TEST_P(TailTest, HoleThatTheNodeDoesNotOwnUpToIsAnErrorNotSilence) {
   world.read();
   ASSERT_TRUE(world.error);
   EXPECT_EQ(world.error->code(), Errc::kProtocol);
-  EXPECT_THAT(world.error->message(), HasSubstr("left out"));
+  EXPECT_THAT(world.error->message(), HasSubstr("skipped the records"));
 }
 
 TEST_P(TailTest, DeletedStreamEndsTheTail) {
@@ -387,7 +387,7 @@ TEST_P(TailTest, IsEmptyIfAllStreamsWereDeletedAndSkipped) {
   }
 }
 
-// Batches that fill a read each, so that a tail with little memory needs many round trips.
+// Appends batches that each fill a read, so that a tail with a small buffer needs many round trips.
 void fill_large(TailFixture& world, int count) {
   for (int i = 0; i < count; ++i) {
     world.append(world.app, 0, std::string(40'000, 'x') + std::to_string(i));
@@ -401,7 +401,7 @@ TailOptions thrifty(TailStart::Kind kind) {
   return options;
 }
 
-TEST_P(TailTest, WithAnEndItFailsWhereANodeFallsSilent) {
+TEST_P(TailTest, BoundedTailTimesOutOnSilentNode) {
   for (int seed = 1; seed <= seeds(); ++seed) {
     SCOPED_TRACE(seed);
     TailFixture world(static_cast<std::uint64_t>(seed), bad_network(seed));
@@ -417,14 +417,14 @@ TEST_P(TailTest, WithAnEndItFailsWhereANodeFallsSilent) {
     world.read(SIZE_MAX, 100 * kSecond);
     ASSERT_TRUE(world.error);
     EXPECT_EQ(world.error->code(), Errc::kTimeout);
-    EXPECT_THAT(world.error->message(), HasSubstr("nothing arrived of "));
+    EXPECT_THAT(world.error->message(), HasSubstr("timed out waiting for shard "));
     EXPECT_LT(world.world.now() - fell_silent, 6 * kSecond);
     ASSERT_FALSE(HasFailure());
   }
 }
 
-// The deadline is for nothing at all: what arrives in time puts it off.
-TEST_P(TailTest, WithAnEndItReadsAsLongAsSomethingArrives) {
+// The timeout measures inactivity: every reply resets it.
+TEST_P(TailTest, BoundedTailContinuesWhileRepliesArrive) {
   TailFixture world(7, {.delay_max = 400 * kMillisecond});
   world.request_timeout = kSecond;
   fill_large(world, 60);
@@ -436,7 +436,7 @@ TEST_P(TailTest, WithAnEndItReadsAsLongAsSomethingArrives) {
   EXPECT_GT(world.world.now() - begun, 5 * kSecond);
 }
 
-TEST_P(TailTest, WithoutAnEndItWaitsForEver) {
+TEST_P(TailTest, FollowingTailNeverTimesOut) {
   TailFixture world(8);
   world.request_timeout = 2 * kSecond;
   world.append(world.app, 0, "one");
@@ -453,8 +453,9 @@ TEST_P(TailTest, WithoutAnEndItWaitsForEver) {
   EXPECT_THAT(world.lines, ElementsAre("one", "two"));
 }
 
-// Where the reader takes no records the tail asks for none: that is not the node's silence.
-TEST_P(TailTest, AReaderMayPauseForLongerThanTheDeadline) {
+// While the reader takes no records, the tail sends no requests. That time must not count toward
+// the timeout.
+TEST_P(TailTest, ReaderMayPauseLongerThanTimeout) {
   TailFixture world(9);
   world.request_timeout = 2 * kSecond;
   fill_large(world, 40);
@@ -466,8 +467,8 @@ TEST_P(TailTest, AReaderMayPauseForLongerThanTheDeadline) {
   EXPECT_EQ(world.lines.size(), 40U);
 }
 
-// So many names that they fit neither into one request nor into one answer.
-TEST_P(TailTest, NamesAreLookedUpInAsManyRequestsAsItTakes) {
+// The names fit into neither one request nor one reply.
+TEST_P(TailTest, ResolvesManyNamesInSeveralRequests) {
   TailFixture world(3);
   std::vector<std::string> names;
   std::vector<std::string> values;
@@ -483,7 +484,7 @@ TEST_P(TailTest, NamesAreLookedUpInAsManyRequestsAsItTakes) {
   options.streams = names;
   for (const int page : {1, 7, 100'000}) {
     world.world.cluster.set_page(page);
-    EXPECT_EQ(world.read_all(options), values) << page << " streams an answer";
+    EXPECT_EQ(world.read_all(options), values) << page << " streams per reply";
   }
   options.streams.push_back("nothing");
   world.open(options);
@@ -503,7 +504,7 @@ TEST_P(TailTest, NamesAreLookedUpInAsManyRequestsAsItTakes) {
   EXPECT_THAT(world.error->message(), HasSubstr(names.back() + "' was deleted"));
 }
 
-TEST_P(TailTest, WrongQuestionsAreRefused) {
+TEST_P(TailTest, RejectsInvalidOptions) {
   TailFixture world(3);
   const auto code = [&](const TailOptions& options) {
     world.open(options);
@@ -577,7 +578,7 @@ std::vector<std::string> add_streams(TailFixture& world, int count) {
   return names;
 }
 
-TEST_P(TailTest, QuietShardsOfAWideTailCostNoRequests) {
+TEST_P(TailTest, IdleShardsOfWideTailCauseNoRequests) {
   if (GetParam() == Width::kNarrow) return;
   TailFixture world(3);
   TailOptions options = from(TailStart::Kind::kLatest);
@@ -600,7 +601,7 @@ TEST_P(TailTest, QuietShardsOfAWideTailCostNoRequests) {
   EXPECT_EQ(shards, 1);
 }
 
-TEST_P(TailTest, ShardsThatMoveAndWatchesThatResetLoseNoRecord) {
+TEST_P(TailTest, ShardMovesAndWatchResetsLoseNoRecords) {
   for (int seed = 1; seed <= seeds(); ++seed) {
     SCOPED_TRACE(seed);
     TailFixture world(static_cast<std::uint64_t>(seed), bad_network(seed));
@@ -626,7 +627,7 @@ TEST_P(TailTest, ShardsThatMoveAndWatchesThatResetLoseNoRecord) {
   }
 }
 
-// The shards' records lie one after the other in time, so the merge needs one shard at a time.
+// The shards' records do not overlap in time, so the merge needs one shard at a time.
 TEST_P(TailTest, AWideTailDoesNotHoldABatchOfEveryShard) {
   if (GetParam() == Width::kNarrow) return;
   TailFixture world(3);
@@ -654,7 +655,7 @@ TEST_P(TailTest, AWideTailDoesNotHoldABatchOfEveryShard) {
   EXPECT_TRUE(world.lines.back().ends_with("x199"));
 }
 
-TEST_P(TailTest, TheLastRecordsAreLookedForOnlyInShardsThatMayHaveThem) {
+TEST_P(TailTest, LastRecordsSearchSkipsOlderShards) {
   TailFixture world(3);
   TailOptions options = last(3);
   options.streams = add_streams(world, 100);
@@ -676,7 +677,7 @@ TEST_P(TailTest, ATimeCursorContinuesWhereTheTailStopped) {
     SCOPED_TRACE(seed);
     TailFixture world(static_cast<std::uint64_t>(seed), bad_network(seed));
     std::mt19937_64 random(static_cast<std::uint64_t>(seed));
-    // Without a clock that moves, the groups have equal append times.
+    // With a frozen clock, the groups have equal append times.
     for (int i = 0; i < 30; ++i) world.append_random(i, random);
     std::vector<std::string> seen;
     TailOptions options = from(TailStart::Kind::kEarliest);
@@ -697,7 +698,7 @@ TEST_P(TailTest, ATimeCursorContinuesWhereTheTailStopped) {
 }
 
 // One group's clock is behind, so its next record is older than the last one of another group.
-TEST_P(TailTest, ATimeCursorAtTheEndMissesNoRecordOfAGroupThatIsBehind) {
+TEST_P(TailTest, TimeCursorAtEndMissesNoRecordOfLaggingGroup) {
   for (const TailStart& start : {TailStart{.kind = TailStart::Kind::kEarliest}, last(1).start,
                                  TailStart{.kind = TailStart::Kind::kLatest}}) {
     TailFixture world(3);
@@ -712,7 +713,7 @@ TEST_P(TailTest, ATimeCursorAtTheEndMissesNoRecordOfAGroupThatIsBehind) {
   }
 }
 
-// A tail of a pattern notices a new stream up to a second late, and goes on meanwhile.
+// A pattern tail notices a new stream up to a second late, and advances in the meantime.
 TEST_P(TailTest, ATimeCursorReadsANewerStreamFromItsBeginning) {
   TailFixture world(3);
   const StreamId late = world.world.cluster.create("late", 2, 3);
@@ -751,7 +752,7 @@ TEST_P(TailTest, ATimeCursorReportsRecordsThatWereTrimmedAfterIt) {
   EXPECT_EQ(world.gaps.front().to, Offset(2));
 }
 
-// ---- The log is put back to an earlier copy while readers live on.
+// ---- The log is rolled back to an earlier copy while readers keep running.
 
 // Drops the last batches of a shard.
 void roll_back(TailFixture& world, StreamId stream, std::uint32_t number, std::size_t keep) {
@@ -763,7 +764,7 @@ void roll_back(TailFixture& world, StreamId stream, std::uint32_t number, std::s
   world.world.cluster_changed();
 }
 
-// One shard of batches with three records each, "0.0", "0.1" ...
+// Appends batches of three records to one shard: "0.0", "0.1" ...
 void fill_threes(TailFixture& world, const std::string& name, int count) {
   for (int i = 0; i < count; ++i) {
     const std::string text = name + std::to_string(i) + ".";
@@ -774,9 +775,9 @@ void fill_threes(TailFixture& world, const std::string& name, int count) {
   }
 }
 
-// Wherever the cursor was taken, also in the middle of a batch: it goes on in its own history, and
-// is refused in another one, whatever that one's length is.
-TEST_P(TailTest, ACursorIsRefusedInAnotherHistoryForEver) {
+// A cursor, even one taken inside a batch, resumes in its own history and is refused in a diverged
+// history of any length.
+TEST_P(TailTest, CursorIsAlwaysRefusedAfterRollback) {
   for (std::size_t taken = 1; taken <= 12; ++taken) {
     for (const std::uint32_t mask : {0xFFFFFFFFU, level_bit(Level::kError)}) {
       TailFixture world(taken + 1);
@@ -808,8 +809,9 @@ TEST_P(TailTest, ACursorIsRefusedInAnotherHistoryForEver) {
   }
 }
 
-// It asks for what comes next, and must not take records of the new history for that.
-TEST_P(TailTest, ATailThatLivesOnIsRefusedToo) {
+// The tail requests the next offset, and must not accept records of the new history as its
+// continuation.
+TEST_P(TailTest, RunningTailFailsAfterRollback) {
   for (const int grown : {0, 1, 3, 8}) {
     SCOPED_TRACE(grown);
     TailFixture world(5);

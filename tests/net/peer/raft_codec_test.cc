@@ -1,4 +1,4 @@
-// Peer messages: what is encoded comes back, what was never encoded is refused.
+// Tests the codec for peer messages: round trips, and rejection of malformed input.
 
 #include <gtest/gtest.h>
 #include <algorithm>
@@ -64,14 +64,14 @@ struct Cut {
   std::vector<std::byte> header;
   Payload payload;
 };
-// As the receiver's MessageReader cuts it.
+// Splits a message into header and payload, as the receiver's MessageReader does.
 Cut cut(const EncodedPeerMessage& encoded) {
   MessageReader reader(kPeerLimits);
   const auto put = [&reader](Bytes bytes) {
     while (!bytes.empty()) {
-      const auto room = reader.prepare();
-      const std::size_t n = std::min(room.size(), bytes.size());
-      std::ranges::copy(bytes.first(n), room.begin());
+      const auto space = reader.prepare();
+      const std::size_t n = std::min(space.size(), bytes.size());
+      std::ranges::copy(bytes.first(n), space.begin());
       reader.commit(n);
       bytes = bytes.subspan(n);
     }
@@ -101,7 +101,7 @@ T back(Body body) {
   return std::get<T>(std::get<raft::Message>(received->body).body);
 }
 
-TEST(RaftCodecTest, EntriesComeBackWhole) {
+TEST(RaftCodecTest, EntriesRoundTrip) {
   const raft::AppendEntries sent{
       .term = Term(4),
       .session = 9,
@@ -121,7 +121,7 @@ TEST(RaftCodecTest, EntriesComeBackWhole) {
   }
 }
 
-TEST(RaftCodecTest, WhatANodeSaysOfItsClocksComesBack) {
+TEST(RaftCodecTest, ClockFieldsRoundTrip) {
   PeerMessage sent = message(raft::TimeoutNow{.term = Term(7)});
   auto received = through(sent);
   ASSERT_TRUE(received);
@@ -137,7 +137,7 @@ TEST(RaftCodecTest, WhatANodeSaysOfItsClocksComesBack) {
   EXPECT_EQ(received->wall_ahead_us, -9);
 }
 
-TEST(RaftCodecTest, VotesComeBack) {
+TEST(RaftCodecTest, VotesRoundTrip) {
   for (const auto kind :
        {raft::Campaign::kPreVote, raft::Campaign::kElection, raft::Campaign::kTransfer}) {
     const auto request = back<raft::RequestVote>(raft::RequestVote{
@@ -153,12 +153,12 @@ TEST(RaftCodecTest, VotesComeBack) {
   }
 }
 
-TEST(RaftCodecTest, RepliesComeBack) {
+TEST(RaftCodecTest, RepliesRoundTrip) {
   auto reply = back<raft::AppendEntriesReply>(raft::AppendEntriesReply{
       .term = Term(1), .session = 2, .previous = Index(3), .match = Index(4), .conflict = {}});
   EXPECT_EQ(reply.match, Index(4));
   EXPECT_FALSE(reply.conflict);
-  // At the beginning of the log: all zeros is not the same as none.
+  // A conflict at the start of the log is all zeros, which differs from no conflict.
   reply = back<raft::AppendEntriesReply>(raft::AppendEntriesReply{
       .term = Term(1), .session = 2, .previous = Index(3), .match = {}, .conflict = LogId{}});
   EXPECT_EQ(reply.conflict, LogId{});
@@ -193,7 +193,7 @@ Errc refusal(const peer::PeerHeader& header, std::string_view payload) {
   return decoded ? Errc{} : decoded.error().code();
 }
 
-TEST(RaftCodecTest, WhatNobodyEncodesIsRefused) {
+TEST(RaftCodecTest, RejectsMalformedMessages) {
   EXPECT_EQ(refusal(append_header(), "onetwo"), Errc{});
   EXPECT_EQ(refusal(append_header(), "onetw"), Errc::kProtocol);
   EXPECT_EQ(refusal(append_header(), "onetwo!"), Errc::kProtocol);
@@ -219,8 +219,7 @@ TEST(RaftCodecTest, WhatNobodyEncodesIsRefused) {
   EXPECT_EQ(refusal(header, "payload"), Errc::kProtocol);
 }
 
-// Nobody could campaign or recover behind the last one.
-TEST(RaftCodecTest, NewsOfANodeComeBackAndAreJudged) {
+TEST(RaftCodecTest, GossipRoundTripsAndIsValidated) {
   const NodeGossip news{.from = kOne,
                         .to = kTwo,
                         .clock = {.wall_us = -5, .monotonic_us = 6},
@@ -234,13 +233,14 @@ TEST(RaftCodecTest, NewsOfANodeComeBackAndAreJudged) {
   ASSERT_TRUE(back) << back.error().message();
   EXPECT_EQ(std::get<NodeGossip>(back->body).clock, news.clock);
   EXPECT_EQ(std::get<NodeGossip>(back->body).addresses, news.addresses);
-  // A difference of such times would overflow.
+  // Subtracting such times would overflow.
   NodeGossip wild = news;
   wild.clock.wall_us = INT64_MIN;
   EXPECT_FALSE(received(wild));
 }
 
-TEST(RaftCodecTest, TermsAndRecoveriesLeaveRoomForOthers) {
+// After the maximum value, no replica could campaign or recover again.
+TEST(RaftCodecTest, RejectsTermsAndRecoveriesNearOverflow) {
   constexpr std::uint64_t kMost = UINT64_MAX / 2;
   auto header = append_header();
   header.mutable_heartbeat()->set_term(kMost);
@@ -258,8 +258,9 @@ TEST(RaftCodecTest, TermsAndRecoveriesLeaveRoomForOthers) {
   EXPECT_EQ(refusal(header, ""), Errc::kProtocol);
 }
 
-// What a host alone says to its core, when it has the snapshot: once field 16.
-TEST(RaftCodecTest, NobodyElseInstallsASnapshot) {
+// Only the local host may tell its core that a snapshot has arrived. That message used to be field
+// 16.
+TEST(RaftCodecTest, RejectsInstallSnapshotFromPeer) {
   peer::PeerHeader header = append_header();
   header.clear_append_entries();
   const std::string bytes = header.SerializeAsString() + std::string("\x82\x01\x00", 3);
@@ -285,7 +286,7 @@ Result<T> snapshot_back(T body) {
   return std::get<T>(received.body);
 }
 
-TEST(RaftCodecTest, WhatMovesASnapshotComesBack) {
+TEST(RaftCodecTest, SnapshotTransferMessagesRoundTrip) {
   const LogId last = mark(90).id;
   const raft::Snapshot snapshot{.id = last, .membership = {.voters = {kOne, kTwo}}};
   const auto offer = snapshot_back(SnapshotOffer{.term = Term(4),
@@ -323,7 +324,7 @@ TEST(RaftCodecTest, WhatMovesASnapshotComesBack) {
   EXPECT_TRUE(std::ranges::equal(snapshot_file->bytes.bytes(), std::as_bytes(std::span("abc", 3))));
 }
 
-TEST(RaftCodecTest, ItemsOfASnapshotComeBackAndAreJudged) {
+TEST(RaftCodecTest, SnapshotLogChunkRoundTripsAndIsValidated) {
   SnapshotLogChunk sent{.session = 5, .snapshot = mark(90).id, .after = mark(10), .items = {}};
   sent.items.push_back({.skip_to = std::nullopt, .entry = entry(11, 3, "one")});
   sent.items.push_back({.skip_to = mark(40), .entry = {}});
@@ -346,7 +347,7 @@ TEST(RaftCodecTest, ItemsOfASnapshotComeBackAndAreJudged) {
             Errc::kProtocol);
 }
 
-TEST(RaftCodecTest, WhatRepairsALogComesBackAndIsJudged) {
+TEST(RaftCodecTest, LogRepairMessagesRoundTripAndAreValidated) {
   const RepairRequest asked{.number = 7, .after = mark(10), .last = Index(40)};
   const auto request = snapshot_back(asked);
   ASSERT_TRUE(request) << request.error().message();
@@ -388,13 +389,13 @@ TEST(RaftCodecTest, WhatRepairsALogComesBackAndIsJudged) {
   EXPECT_EQ(refused.error().code(), Errc::kProtocol);
 }
 
-TEST(RaftCodecTest, TheUseOfAKeyComesBack) {
+TEST(RaftCodecTest, KeyUseRoundTrips) {
   const auto use = snapshot_back(KeyUse{.user = "ada", .number = 3});
   EXPECT_EQ(use->user, "ada");
   EXPECT_EQ(use->number, 3U);
 }
 
-TEST(RaftCodecTest, SizesOfStreamsComeBackAndAreJudged) {
+TEST(RaftCodecTest, SizeMessagesRoundTripAndAreValidated) {
   const ShardKey key{.stream = StreamId(4), .shard = ShardNumber(2)};
   SizeReport report{
       .shards = {
@@ -413,7 +414,7 @@ TEST(RaftCodecTest, SizesOfStreamsComeBackAndAreJudged) {
   EXPECT_EQ(snapshot_back(cuts).error().code(), Errc::kProtocol);
 }
 
-TEST(RaftCodecTest, AnImageForARepairComesBackAndIsJudged) {
+TEST(RaftCodecTest, RepairSnapshotFileRoundTripsAndIsValidated) {
   const LogId snapshot_file{.term = Term(3), .index = Index(40)};
   const RepairSnapshotFileRequest asked{
       .number = 7, .least = Index(30), .snapshot_file = snapshot_file, .from_byte = 5000};
@@ -425,13 +426,13 @@ TEST(RaftCodecTest, AnImageForARepairComesBackAndIsJudged) {
   EXPECT_EQ(request->from_byte, 5000U);
   EXPECT_EQ(snapshot_back(RepairSnapshotFileRequest{})->snapshot_file, std::nullopt);
 
-  RepairSnapshotFile piece{.number = 7,
+  RepairSnapshotFile chunk{.number = 7,
                            .recovery = 9,
                            .snapshot_file = snapshot_file,
                            .snapshot_file_bytes = 6000,
                            .from_byte = 5000,
                            .bytes = Payload(std::vector<std::byte>(1000))};
-  const auto back = snapshot_back(piece);
+  const auto back = snapshot_back(chunk);
   ASSERT_TRUE(back) << back.error().message();
   EXPECT_EQ(back->number, 7U);
   EXPECT_EQ(back->snapshot_file, snapshot_file);
@@ -439,11 +440,11 @@ TEST(RaftCodecTest, AnImageForARepairComesBackAndIsJudged) {
   EXPECT_EQ(back->snapshot_file_bytes, 6000U);
   EXPECT_EQ(back->from_byte, 5000U);
   EXPECT_EQ(back->bytes.size(), 1000U);
-  // A piece that leads behind the end of its image.
-  piece.snapshot_file_bytes = 5999;
-  EXPECT_EQ(snapshot_back(piece).error().code(), Errc::kProtocol);
-  piece.snapshot_file_bytes = 4000;
-  EXPECT_EQ(snapshot_back(piece).error().code(), Errc::kProtocol);
+  // A chunk that extends past the end of its snapshot file.
+  chunk.snapshot_file_bytes = 5999;
+  EXPECT_EQ(snapshot_back(chunk).error().code(), Errc::kProtocol);
+  chunk.snapshot_file_bytes = 4000;
+  EXPECT_EQ(snapshot_back(chunk).error().code(), Errc::kProtocol);
 }
 
 }  // namespace

@@ -1,4 +1,4 @@
-// Where shards and keys go.
+// Tests the mapping of shards to groups and of keys to shards, and the routing table.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -39,8 +39,8 @@ std::vector<ShardKey> shards_of(std::uint64_t streams, std::uint32_t shards) {
   return keys;
 }
 
-// The ring is recorded in group 0 by its version: the same version must mean the same answers.
-TEST(HashRing, GivesTheAnswersOfItsVersion) {
+// The cluster metadata stores only the ring's version, so a version's placement must never change.
+TEST(HashRing, PlacementIsStableForRingVersion) {
   ASSERT_EQ(kRingVersion, 1U);
   const HashRing ring(groups_up_to(8));
   std::vector<std::uint32_t> answers;
@@ -62,7 +62,7 @@ TEST(HashRing, SpreadsShardsOverGroups) {
   }
 }
 
-TEST(HashRing, AGroupMoreTakesItsShareAndMovesNothingElse) {
+TEST(HashRing, NewGroupTakesItsShareAndMovesNothingElse) {
   const auto keys = shards_of(2000, 4);
   for (std::uint32_t groups = 1; groups < 16; ++groups) {
     const HashRing before(groups_up_to(groups));
@@ -81,7 +81,7 @@ TEST(HashRing, AGroupMoreTakesItsShareAndMovesNothingElse) {
   }
 }
 
-TEST(HashRing, DoesNotCareInWhichOrderGroupsAreNamed) {
+TEST(HashRing, IsIndependentOfGroupOrder) {
   auto groups = groups_up_to(5);
   const HashRing forward(groups);
   std::reverse(groups.begin(), groups.end());
@@ -91,12 +91,12 @@ TEST(HashRing, DoesNotCareInWhichOrderGroupsAreNamed) {
   }
 }
 
-TEST(HashRingDeathTest, AnEmptyRingIsABug) { EXPECT_DEATH(HashRing({}), "empty"); }
+TEST(HashRingDeathTest, EmptyRingFailsCheck) { EXPECT_DEATH(HashRing({}), "empty"); }
 
 Bytes bytes_of(std::string_view text) { return std::as_bytes(std::span(text)); }
 
-// The vectors of Kafka's own test of its murmur2.
-TEST(Partitioner, Murmur2IsKafkas) {
+// The test vectors of Kafka's murmur2.
+TEST(Partitioner, Murmur2MatchesKafka) {
   EXPECT_EQ(murmur2(bytes_of("21")), -973932308);
   EXPECT_EQ(murmur2(bytes_of("foobar")), -790332482);
   EXPECT_EQ(murmur2(bytes_of("a-little-bit-long-string")), -985981536);
@@ -105,7 +105,7 @@ TEST(Partitioner, Murmur2IsKafkas) {
   EXPECT_EQ(murmur2(bytes_of("abc")), 479470107);
 }
 
-TEST(Partitioner, TakesTheSignAwayAndThenTheRest) {
+TEST(Partitioner, ClearsSignBitBeforeModulo) {
   EXPECT_EQ(shard_of_key(bytes_of("abc"), 4), ShardNumber(479470107 % 4));
   // Kafka clears the sign bit; it does not negate.
   EXPECT_EQ(shard_of_key(bytes_of("21"), 1000),
@@ -144,12 +144,12 @@ TEST(RoutingTable, FindsStreamsByNameAndById) {
   EXPECT_EQ(table.group_of({.stream = StreamId(4), .shard = ShardNumber(0)}), std::nullopt);
 }
 
-TEST(RoutingTable, IsVisitedInTheOrderOfNamesFromAnywhere) {
+TEST(RoutingTable, VisitsInNameOrderFromAnyStart) {
   std::map<StreamId, StreamRoute> streams;
   std::vector<std::string> names;
   Random random(6, "names");
   for (std::uint64_t i = 1; i <= 1500; ++i) {
-    // Long and short ones, so that one is the beginning of another.
+    // Names vary in length, so that some are prefixes of others.
     std::string name(1 + random.below(6), 'a');
     for (char& c : name) c = "aAz-._09"[random.below(8)];
     if (std::ranges::find(names, name) != names.end()) continue;
@@ -171,7 +171,7 @@ TEST(RoutingTable, IsVisitedInTheOrderOfNamesFromAnywhere) {
   for (int i = 0; i < 200; ++i) {
     const std::size_t place = random.below(names.size());
     const std::size_t count = 1 + random.below(20);
-    // Behind a name, whether it is there or not.
+    // Starts after a name, whether or not that name exists.
     const auto first = names.begin() + static_cast<std::ptrdiff_t>(place) + 1;
     const auto last =
         first + std::min<std::ptrdiff_t>(static_cast<std::ptrdiff_t>(count), names.end() - first);
@@ -183,8 +183,8 @@ TEST(RoutingTable, IsVisitedInTheOrderOfNamesFromAnywhere) {
   EXPECT_TRUE(visited("zzzzzzzzz", 5).empty());
 }
 
-// Made step by step it is the table that is made at once; and those it was made from stay.
-TEST(RoutingTable, ChangesShareWhatStays) {
+// Incremental updates produce the same table as a full build, and leave older tables unchanged.
+TEST(RoutingTable, UpdatesShareUnchangedStreams) {
   std::map<StreamId, StreamRoute> streams;
   RoutingTable table(Epoch(1), groups_up_to(2), streams);
   const RoutingTable first = table;
@@ -195,7 +195,7 @@ TEST(RoutingTable, ChangesShareWhatStays) {
     for (std::uint64_t n = 1 + random.below(3); n > 0; --n) {
       if (streams.empty() || random.below(5) < 3) {
         const StreamId id(next++);
-        // A name that was deleted is taken again.
+        // Names of deleted streams are reused.
         streams.emplace(id, StreamRoute{.id = id, .name = "s" + std::to_string(round * 4 + n)});
         changed.push_back(id);
       } else {
@@ -225,7 +225,7 @@ TEST(RoutingTable, ChangesShareWhatStays) {
       ASSERT_EQ(table.find(stream->name), stream);
       ASSERT_EQ(table.find(stream->id), stream);
       const bool same = std::ranges::find(changed, stream->id) == changed.end();
-      ASSERT_EQ(before.find(stream->id) == stream, same) << "what stays is shared";
+      ASSERT_EQ(before.find(stream->id) == stream, same) << "unchanged streams are shared";
       ++at;
     }
     for (const StreamId id : changed) ASSERT_EQ(table.find(id) != nullptr, streams.contains(id));
@@ -233,7 +233,7 @@ TEST(RoutingTable, ChangesShareWhatStays) {
   EXPECT_TRUE(first.streams().empty());
 }
 
-TEST(RoutingTable, NamesTheStreamsThatChangedSinceAnOlderTable) {
+TEST(RoutingTable, ListsStreamsChangedSinceOlderTable) {
   std::map<StreamId, StreamRoute> streams;
   const auto put = [&streams](std::uint64_t id) {
     streams[StreamId(id)] = {.id = StreamId(id), .name = std::to_string(id), .shards = {}};

@@ -1,5 +1,5 @@
-// The RPC server against clients that mean it harm: what they get is a clear error or a closed
-// connection; what they cost is bounded; who behaves is served meanwhile.
+// Tests the RPC server against hostile clients. They get a clear error or a closed connection,
+// their resource use is bounded, and well-behaved clients are still served.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -36,7 +36,7 @@ using Buffer = std::vector<std::byte>;
 #endif
 #endif
 #if defined(LIGNUM_SANITIZED)
-// A sanitizer's own memory drowns the figure.
+// A sanitizer's own memory use would dominate the measurement.
 constexpr bool kResidentCounts = false;
 #else
 constexpr bool kResidentCounts = true;
@@ -62,7 +62,7 @@ Buffer whole_message(const wire::Request& request, std::size_t payload_bytes) {
 
 class RpcHostileTest : public RpcTest {
  protected:
-  // The last word is an error of this code; then the connection is closed.
+  // Expects a fatal error with this code, after which the server closes the connection.
   static void expect_refused(RawClient& client, Errc code) {
     const auto last = client.receive();
     ASSERT_TRUE(last.has_value());
@@ -71,7 +71,8 @@ class RpcHostileTest : public RpcTest {
     EXPECT_FALSE(client.receive().has_value());
   }
 
-  // Two descriptors for each connection of the test and the server within it.
+  // Raises the descriptor limit. Each connection needs two, because the server runs in this
+  // process.
   static bool may_open(std::size_t descriptors) {
     rlimit limit{};
     if (getrlimit(RLIMIT_NOFILE, &limit) != 0) return false;
@@ -94,7 +95,7 @@ TEST_F(RpcHostileTest, GarbageIsRefused) {
   expect_healthy();
 }
 
-TEST_F(RpcHostileTest, LyingLengthsAreRefused) {
+TEST_F(RpcHostileTest, OversizedLengthsAreRefused) {
   start();
   for (const std::size_t at : {8U, 12U}) {
     for (const bool after_handshake : {false, true}) {
@@ -140,7 +141,7 @@ TEST_F(RpcHostileTest, UnknownFieldsAreIgnored) {
   EXPECT_TRUE(reply->response.has_stat());
 }
 
-TEST_F(RpcHostileTest, HalfAMessageAndAHangUpIsForgotten) {
+TEST_F(RpcHostileTest, DisconnectDiscardsPartialMessage) {
   start();
   for (std::size_t part = 1; part < 60; part += 7) {
     RawClient client = shaken();
@@ -151,7 +152,7 @@ TEST_F(RpcHostileTest, HalfAMessageAndAHangUpIsForgotten) {
   expect_healthy();
 }
 
-TEST_F(RpcHostileTest, WhoDoesNotShakeHandsInTimeIsClosed) {
+TEST_F(RpcHostileTest, HandshakeTimeoutClosesConnection) {
   options_.session.handshake_deadline = 100 * kMillisecond;
   start();
   RawClient silent = connect();
@@ -163,7 +164,7 @@ TEST_F(RpcHostileTest, WhoDoesNotShakeHandsInTimeIsClosed) {
   expect_healthy();
 }
 
-TEST_F(RpcHostileTest, WhoDoesNotFinishAMessageIsClosed) {
+TEST_F(RpcHostileTest, IncompleteMessageClosesConnection) {
   options_.session.stall_deadline = 100 * kMillisecond;
   start();
   RawClient client = shaken();
@@ -173,20 +174,21 @@ TEST_F(RpcHostileTest, WhoDoesNotFinishAMessageIsClosed) {
   expect_healthy();
 }
 
-TEST_F(RpcHostileTest, WhoTakesNoRepliesIsClosed) {
+TEST_F(RpcHostileTest, UnreadRepliesCloseConnection) {
   options_.session.stall_deadline = 200 * kMillisecond;
   start();
   RawClient client = shaken();
-  // Until the kernel's buffers and the server's bounds are full, or the server has closed.
+  // Sends until the kernel's and the server's buffers are full, or the server closes the
+  // connection.
   for (std::uint64_t id = 2; client.send(stat_request(id), Payload(Buffer(1'000'000))); ++id) {
   }
   EXPECT_TRUE(eventually([&] { return server_->counters().connections_stalled == 1; }));
   expect_healthy();
 }
 
-// The large header makes the server's buffer grow; then more requests fit into one read than may be
+// The large header grows the server's buffer, so that one read then holds more requests than may be
 // outstanding.
-TEST_F(RpcHostileTest, AFloodOfSmallRequestsBehindALargeHeaderIsServed) {
+TEST_F(RpcHostileTest, ServesFloodOfSmallRequestsAfterLargeHeader) {
   start();
   RawClient client = shaken();
   wire::Request large;
@@ -204,7 +206,7 @@ TEST_F(RpcHostileTest, AFloodOfSmallRequestsBehindALargeHeaderIsServed) {
   EXPECT_EQ(answered, kRequests);
 }
 
-TEST_F(RpcHostileTest, ThousandsOfSilentConnectionsCostLittle) {
+TEST_F(RpcHostileTest, ThousandsOfIdleConnectionsUseLittleMemory) {
   if (!may_open((2 * kIdleConnections) + 100)) GTEST_SKIP() << "too few file descriptors";
   start();
   RawClient good = shaken();
@@ -220,14 +222,14 @@ TEST_F(RpcHostileTest, ThousandsOfSilentConnectionsCostLittle) {
   if (kResidentCounts) EXPECT_LE(growth, kResidentGrowthMax);
 }
 
-TEST_F(RpcHostileTest, ThousandsOfHalfMessagesCostLittle) {
+TEST_F(RpcHostileTest, ThousandsOfPartialMessagesUseLittleMemory) {
   if (!may_open((2 * kIdleConnections) + 100)) GTEST_SKIP() << "too few file descriptors";
   start();
   RawClient good = shaken();
   ASSERT_TRUE(good.call(stat_request(2)).has_value());
   const std::size_t before = resident_bytes();
-  // The prefix of the largest message allowed: a server that took memory on its word would need
-  // 32 GB.
+  // The prefix of the largest allowed message. A server that allocated the announced size would
+  // need 32 GB.
   Buffer half = whole_message(stat_request(2), (std::size_t{16} << 20) - 200);
   half.resize(1000);
   const std::size_t received = server_->counters().bytes_received;

@@ -1,4 +1,4 @@
-// The lanes: order, timers, and the two ways to end.
+// Tests the reactors: task order, timers, finish() and stop().
 
 #include "net/rpc/reactors.h"
 
@@ -24,7 +24,7 @@ class ReactorsTest : public testing::TestWithParam<microseconds> {
   Reactors reactors_{ReactorsOptions{.count = 3, .spin = GetParam()}};
 };
 
-TEST_P(ReactorsTest, TasksOfALaneKeepTheirOrderAndItsThread) {
+TEST_P(ReactorsTest, TasksRunInOrderOnTheirReactorThread) {
   std::vector<int> order;
   std::thread::id thread;
   reactors_.post(1, [&] { thread = std::this_thread::get_id(); });
@@ -39,8 +39,8 @@ TEST_P(ReactorsTest, TasksOfALaneKeepTheirOrderAndItsThread) {
   for (int i = 0; i < 1000; ++i) EXPECT_EQ(order[static_cast<std::size_t>(i)], i);
 }
 
-TEST_P(ReactorsTest, LanesAreThreadsOfTheirOwn) {
-  // Each task waits for the others: on one thread they would never meet.
+TEST_P(ReactorsTest, EachReactorHasItsOwnThread) {
+  // Each task waits for the others, which would deadlock on a single thread.
   std::atomic<int> met{0};
   for (std::size_t reactor = 0; reactor < reactors_.count(); ++reactor) {
     reactors_.post(reactor, [&] {
@@ -52,16 +52,16 @@ TEST_P(ReactorsTest, LanesAreThreadsOfTheirOwn) {
   EXPECT_EQ(met.load(), 3);
 }
 
-TEST_P(ReactorsTest, FinishWaitsForTimersAndWhatTheyPost) {
+TEST_P(ReactorsTest, FinishWaitsForTimers) {
   const auto start = std::chrono::steady_clock::now();
   std::atomic<bool> ran{false};
   reactors_.post_after(0, milliseconds(30), [&] { reactors_.post(2, [&] { ran = true; }); });
   reactors_.finish();
-  // Lane 2 may have run dry before the timer posted to it.
+  // Reactor 2 may have exited before the timer posted to it.
   EXPECT_GE(std::chrono::steady_clock::now() - start, milliseconds(30));
 }
 
-TEST_P(ReactorsTest, StopDestroysTheRestUnrun) {
+TEST_P(ReactorsTest, StopDestroysPendingTasksWithoutRunningThem) {
   const auto witness = std::make_shared<int>(0);
   std::atomic<bool> ran{false};
   {
@@ -75,7 +75,7 @@ TEST_P(ReactorsTest, StopDestroysTheRestUnrun) {
   EXPECT_FALSE(ran.load());
 }
 
-TEST_P(ReactorsTest, WakesUpForAPostAfterAPause) {
+TEST_P(ReactorsTest, PostWakesIdleReactor) {
   for (int i = 0; i < 50; ++i) {
     Mutex mutex;
     ConditionVariable changed;

@@ -1,5 +1,5 @@
-// The RPC server over real sockets and threads: requests, replies from anywhere, caps, shutdown.
-// Meant for ThreadSanitizer too.
+// Tests the RPC server over real sockets and threads: requests, replies from any thread, limits and
+// shutdown. Also runs under ThreadSanitizer.
 
 #include "net/rpc/rpc_server.h"
 
@@ -65,18 +65,18 @@ TEST_F(RpcServerTest, ServesRequests) {
   EXPECT_TRUE(eventually([&] { return server_->counters().bytes_sent > 100; }));
 }
 
-// Without a file descriptor left, connections wait in the kernel until there is one again.
-TEST_F(RpcServerTest, WithoutDescriptorsItSaysSoAndGoesOnWhenThereAreSome) {
-  std::atomic<int> told = 0;
-  options_.report = [&told](const std::string& text) {
-    if (text.contains("Too many open files")) ++told;
+// While file descriptors are exhausted, connections wait in the kernel's backlog.
+TEST_F(RpcServerTest, ReportsDescriptorExhaustionAndRecovers) {
+  std::atomic<int> reported = 0;
+  options_.report = [&reported](const std::string& text) {
+    if (text.contains("Too many open files")) ++reported;
   };
   start();
   const int client = ::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
   ASSERT_GE(client, 0);
   rlimit before{};
   ASSERT_EQ(::getrlimit(RLIMIT_NOFILE, &before), 0);
-  // Lower than any number that is free.
+  // Lower than any free descriptor number.
   const rlimit none{.rlim_cur = 1, .rlim_max = before.rlim_max};
   ASSERT_EQ(::setrlimit(RLIMIT_NOFILE, &none), 0);
   sockaddr_in address{};
@@ -86,18 +86,18 @@ TEST_F(RpcServerTest, WithoutDescriptorsItSaysSoAndGoesOnWhenThereAreSome) {
   // NOLINTNEXTLINE(cppcoreguidelines-pro-type-reinterpret-cast): the sockets API.
   const auto* const to = reinterpret_cast<const sockaddr*>(&address);
   const bool connected = ::connect(client, to, sizeof address) == 0;
-  const bool said = eventually([&] { return told > 0; });
+  const bool said = eventually([&] { return reported > 0; });
   ASSERT_EQ(::setrlimit(RLIMIT_NOFILE, &before), 0);
   EXPECT_TRUE(connected);
   EXPECT_TRUE(said);
   EXPECT_TRUE(eventually([&] { return server_->counters().connections_accepted == 1; }));
   expect_healthy();
-  // Once, not at every attempt.
-  EXPECT_EQ(told, 1);
+  // The error is reported once, not at every attempt.
+  EXPECT_EQ(reported, 1);
   ::close(client);
 }
 
-TEST_F(RpcServerTest, TheHandlerLearnsWhoAsks) {
+TEST_F(RpcServerTest, HandlerReceivesClientContext) {
   start();
   RawClient client = shaken();
   ASSERT_TRUE(client.send(parking_request(2)));
@@ -108,11 +108,11 @@ TEST_F(RpcServerTest, TheHandlerLearnsWhoAsks) {
   EXPECT_FALSE(parked->context.closed->load());
   client.close();
   EXPECT_TRUE(eventually([&] { return parked->context.closed->load(); }));
-  // Nobody is there to hear it; nothing happens.
+  // A reply to a closed connection is discarded.
   parked->reply(empty_read(), {});
 }
 
-TEST_F(RpcServerTest, PipelinedRequestsAreAllAnswered) {
+TEST_F(RpcServerTest, RepliesToAllPipelinedRequests) {
   start();
   RawClient client = shaken();
   constexpr std::uint64_t kRequests = 3000;
@@ -132,7 +132,7 @@ TEST_F(RpcServerTest, PipelinedRequestsAreAllAnswered) {
   EXPECT_EQ(answered.size(), kRequests);
 }
 
-TEST_F(RpcServerTest, LargePayloadsComeBackWhole) {
+TEST_F(RpcServerTest, LargePayloadsRoundTrip) {
   start();
   RawClient client = shaken();
   std::vector<std::byte> bytes((std::size_t{16} << 20) - 200);
@@ -145,8 +145,8 @@ TEST_F(RpcServerTest, LargePayloadsComeBackWhole) {
   EXPECT_TRUE(std::ranges::equal(reply->payload.bytes(), payload.bytes()));
 }
 
-// Sends far more than all bounds hold before it reads the first reply: nothing is dropped.
-TEST_F(RpcServerTest, AtABoundTheServerStopsReadingAndLosesNothing) {
+// Sends far more than the limits allow before reading the first reply. No request is dropped.
+TEST_F(RpcServerTest, BackpressureLosesNoRequests) {
   options_.session.outstanding_max = 4;
   options_.session.output_bytes_max = std::size_t{1} << 20;
   start();
@@ -157,7 +157,7 @@ TEST_F(RpcServerTest, AtABoundTheServerStopsReadingAndLosesNothing) {
       EXPECT_TRUE(client.send(stat_request(id), Payload(std::vector<std::byte>(200'000))));
     }
   });
-  // The server reads no further than its bounds and the kernel's buffers.
+  // The server stops reading at its limits, and the kernel's buffers fill up.
   ASSERT_TRUE(eventually([&] { return server_->requests() > 2; }));
   std::uint64_t answered = 0;
   while (answered < kRequests && client.receive()) ++answered;
@@ -165,8 +165,8 @@ TEST_F(RpcServerTest, AtABoundTheServerStopsReadingAndLosesNothing) {
   EXPECT_EQ(answered, kRequests);
 }
 
-// All have been read when the first are answered, and nothing comes after them.
-TEST_F(RpcServerTest, WhatWasReadAtABoundIsServedWithoutAnotherRead) {
+// All requests are buffered by the time of the first replies, and no further input arrives.
+TEST_F(RpcServerTest, ServesBufferedRequestsWithoutAnotherRead) {
   options_.session.outstanding_max = 4;
   start();
   RawClient client = shaken();
@@ -207,7 +207,7 @@ TEST_F(RpcServerTest, RepliesComeFromAnyThreadInAnyOrder) {
   EXPECT_EQ(answered.size(), kRequests);
 }
 
-TEST_F(RpcServerTest, AReplyThatIsDroppedAnswersInternal) {
+TEST_F(RpcServerTest, DroppedReplySendsInternalError) {
   start();
   RawClient client = shaken();
   ASSERT_TRUE(client.send(parking_request(5)));
@@ -218,7 +218,7 @@ TEST_F(RpcServerTest, AReplyThatIsDroppedAnswersInternal) {
   EXPECT_EQ(reply->response.failure().code(), static_cast<std::uint32_t>(Errc::kInternal));
 }
 
-TEST_F(RpcServerTest, AReplyOutlivesConnectionServerAndLanes) {
+TEST_F(RpcServerTest, ReplyOutlivesConnectionServerAndReactors) {
   start();
   std::optional<TestHandler::Parked> parked;
   {
@@ -232,7 +232,7 @@ TEST_F(RpcServerTest, AReplyOutlivesConnectionServerAndLanes) {
   parked->reply(empty_read(), {});
 }
 
-TEST_F(RpcServerTest, OverTheCapANewConnectionIsClosedAtOnce) {
+TEST_F(RpcServerTest, ClosesNewConnectionsAtLimit) {
   options_.connections_max = 3;
   start();
   std::vector<RawClient> clients;
@@ -255,7 +255,7 @@ TEST(ConnectionLimiter, OneAddressCannotTakeAllConnections) {
   EXPECT_EQ(limiter.admit("127.0.0.1", true), Admission::kProvisional);
 }
 
-TEST_F(RpcServerTest, ClientThatDoesNotLogInIsClosedAndTheOldestGoesFirst) {
+TEST_F(RpcServerTest, ClosesUnauthenticatedClientsOldestFirst) {
   options_.requires_login = [] { return true; };
   options_.session.budgets.logins = LoginSlots({.slots = 1});
   start();
@@ -266,7 +266,7 @@ TEST_F(RpcServerTest, ClientThatDoesNotLogInIsClosedAndTheOldestGoesFirst) {
   EXPECT_TRUE(newest.wait_closed());
 }
 
-// Somebody who opens connections and says nothing.
+// An attacker opens connections and sends nothing.
 TEST_F(RpcServerTest, ClientsDoNotLockOutNodes) {
   const std::string token(64, 'a');
   const auto keys = ClusterKeys::derive(token);
@@ -291,14 +291,14 @@ TEST_F(RpcServerTest, ClientsDoNotLockOutNodes) {
                                      .token = token,
                                      .only_endpoints = true});
   ASSERT_TRUE(node.has_value()) << node.error().describe();
-  // Longer than a trial takes.
+  // This outlasts the time allowed to a provisional connection.
   EXPECT_TRUE(connect().wait_closed());
   const auto stat = (*node)->stat();
   ASSERT_TRUE(stat.has_value()) << stat.error().describe();
   EXPECT_EQ(stat->connections, 7U);
 }
 
-TEST_F(RpcServerTest, APortInUseIsNamed) {
+TEST_F(RpcServerTest, StartErrorNamesPortInUse) {
   start();
   RpcServerOptions options;
   options.port = server_->port();
@@ -311,7 +311,7 @@ TEST_F(RpcServerTest, APortInUseIsNamed) {
   EXPECT_THAT(started.error().message(), testing::HasSubstr("in use"));
 }
 
-TEST_F(RpcServerTest, AnAddressThatIsNotOursIsNamed) {
+TEST_F(RpcServerTest, StartErrorNamesNonLocalAddress) {
   options_.host = "192.0.2.1";
   reactors_.emplace(ReactorsOptions{});
   RpcServer server(options_, reactors_->contexts(), handler_);
@@ -320,7 +320,7 @@ TEST_F(RpcServerTest, AnAddressThatIsNotOursIsNamed) {
   EXPECT_THAT(started.error().message(), testing::HasSubstr("192.0.2.1"));
 }
 
-TEST_F(RpcServerTest, DrainingAnswersWhatIsOutstandingAndThenCloses) {
+TEST_F(RpcServerTest, DrainCompletesOutstandingRequestsThenCloses) {
   start();
   RawClient busy = shaken();
   RawClient idle = shaken();
@@ -330,7 +330,7 @@ TEST_F(RpcServerTest, DrainingAnswersWhatIsOutstandingAndThenCloses) {
   server_->drain();
   EXPECT_TRUE(idle.wait_closed());
   EXPECT_FALSE(server_->wait_closed(milliseconds(1)));
-  // A request that comes now is told why it is not served.
+  // A new request is refused with kShuttingDown.
   ASSERT_TRUE(busy.send(stat_request(6)));
   auto reply = busy.receive();
   ASSERT_TRUE(reply.has_value());
@@ -344,11 +344,11 @@ TEST_F(RpcServerTest, DrainingAnswersWhatIsOutstandingAndThenCloses) {
   busy.close();
   EXPECT_TRUE(server_->wait_closed(seconds(20)));
   EXPECT_FALSE(connect().handshake());
-  // Nothing of the server keeps the lanes from running dry.
+  // The server leaves no pending work on the reactors.
   reactors_->finish();
 }
 
-TEST_F(RpcServerTest, StopClosesEverythingNow) {
+TEST_F(RpcServerTest, StopClosesAllConnectionsImmediately) {
   start();
   RawClient client = shaken();
   ASSERT_TRUE(client.send(parking_request(5)));
@@ -361,7 +361,7 @@ TEST_F(RpcServerTest, StopClosesEverythingNow) {
   EXPECT_EQ(server_->counters().connections_open, 0U);
 }
 
-TEST_F(RpcServerTest, ConnectionsAreSpreadOverTheLanes) {
+TEST_F(RpcServerTest, SpreadsConnectionsOverReactors) {
   start(2);
   std::set<std::size_t> reactors;
   std::vector<RawClient> clients;

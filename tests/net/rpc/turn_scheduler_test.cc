@@ -1,4 +1,4 @@
-// Accounts share the time of a lane, however many connections they have.
+// Tests that accounts share a reactor's time fairly, however many connections they have.
 
 #include "net/rpc/turn_scheduler.h"
 
@@ -57,7 +57,7 @@ TEST_F(TurnSchedulerTest, InternalClientsGetTheTimeOfEightUsers) {
   EXPECT_EQ(std::ranges::count(turns, 'b'), 10);
 }
 
-TEST_F(TurnSchedulerTest, AnAccountWaitsOnlyAfterAWholeQuantum) {
+TEST_F(TurnSchedulerTest, AccountWaitsOnlyAfterFullQuantum) {
   scheduler.charge("a", TurnScheduler::kQuantum - 1);
   EXPECT_TRUE(scheduler.may_run("a"));
   EXPECT_TRUE(posted.empty());

@@ -1,4 +1,4 @@
-// Keys of a cluster, and encrypted connections between two engines in memory.
+// Tests cluster keys, and TLS connections between two engines in memory.
 
 #include "net/tls/tls_engine.h"
 
@@ -38,15 +38,15 @@ std::shared_ptr<X509> parse_certificate(const std::string& text) {
   return {PEM_read_bio_X509(in.get(), nullptr, nullptr, nullptr), X509_free};
 }
 
-// Login lines contain this key: a change of the derivation would lock everybody out.
-TEST(ClusterKeys, AreTheSameInEveryVersion) {
+// Connection strings contain this key, so a change in the derivation would lock out all users.
+TEST(ClusterKeys, DerivationIsStable) {
   EXPECT_EQ(keys_of('a')->public_key(), "PsezhI8vuphVP7_OwiuVVuSSk80rCeMECvQMrDdUBzM");
   EXPECT_EQ(keys_of('b')->public_key().size(), 43U);
   EXPECT_NE(keys_of('a')->public_key(), keys_of('b')->public_key());
   EXPECT_EQ(public_key_of(keys_of('a')->node_certificate()), keys_of('a')->public_key());
 }
 
-TEST(ClusterKeys, NeedAToken) {
+TEST(ClusterKeys, RequireValidToken) {
   EXPECT_TRUE(ClusterKeys::derive(std::string(64, 'a') + "\n"));
   for (const std::string& wrong : {std::string(), std::string(63, 'a'), std::string(64, 'A')}) {
     const auto keys = ClusterKeys::derive(wrong);
@@ -55,8 +55,8 @@ TEST(ClusterKeys, NeedAToken) {
   }
 }
 
-// As curl and browsers check it.
-TEST(ClusterKeys, SignCertificatesThatForeignProgramsAccept) {
+// Verifies the certificate as curl and browsers do.
+TEST(ClusterKeys, SignCertificatesThatThirdPartyClientsAccept) {
   const TimeMs now = TimeMs{std::time(nullptr)} * 1000;
   const auto signed_one =
       keys_of('a')->sign_certificate({"node-1.example", "10.0.0.7", "::1"}, now);
@@ -64,8 +64,8 @@ TEST(ClusterKeys, SignCertificatesThatForeignProgramsAccept) {
   const auto certificate = parse_certificate(signed_one->chain);
   // Another node of the cluster computes an equivalent authority.
   const auto authority = parse_certificate(keys_of('a')->authority());
-  const auto stranger = parse_certificate(keys_of('b')->authority());
-  ASSERT_TRUE(certificate && authority && stranger);
+  const auto other_authority = parse_certificate(keys_of('b')->authority());
+  ASSERT_TRUE(certificate && authority && other_authority);
   const auto accepted_by = [&](X509* root, const char* host, const char* address) {
     const std::shared_ptr<X509_STORE> store(X509_STORE_new(), X509_STORE_free);
     X509_STORE_add_cert(store.get(), root);
@@ -82,7 +82,7 @@ TEST(ClusterKeys, SignCertificatesThatForeignProgramsAccept) {
   EXPECT_TRUE(accepted_by(authority.get(), nullptr, "10.0.0.7"));
   EXPECT_TRUE(accepted_by(authority.get(), nullptr, "::1"));
   EXPECT_FALSE(accepted_by(authority.get(), "node-2.example", nullptr));
-  EXPECT_FALSE(accepted_by(stranger.get(), "node-1.example", nullptr));
+  EXPECT_FALSE(accepted_by(other_authority.get(), "node-1.example", nullptr));
   EXPECT_NE(X509_get0_authority_key_id(certificate.get()), nullptr);
   int days = 0;
   int seconds = 0;
@@ -94,7 +94,7 @@ TEST(ClusterKeys, SignCertificatesThatForeignProgramsAccept) {
   EXPECT_FALSE(keys_of('a')->sign_certificate({}, now));
 }
 
-TEST(TlsEngine, CarriesBytesHoweverTheyAreCut) {
+TEST(TlsEngine, TransfersBytesInAnyChunkSize) {
   for (const std::size_t cut : {1U, 2U, 5U, 1000U, 100000U}) {
     EnginePair pair(keys_of('a'), TlsClient(PeerKeys{keys_of('a')->public_key()}), cut);
     ASSERT_TRUE(pair.handshake()) << cut;
@@ -106,13 +106,13 @@ TEST(TlsEngine, CarriesBytesHoweverTheyAreCut) {
   }
 }
 
-TEST(TlsEngine, ShowsWhoHasTheToken) {
+TEST(TlsEngine, AuthenticatesClientWithToken) {
   EnginePair pair(keys_of('a'), TlsClient(*keys_of('a')));
   ASSERT_TRUE(pair.handshake());
   EXPECT_TRUE(pair.server->peer_has_key());
 }
 
-// The server, too, looks at the key and not only for a certificate.
+// The server also verifies the key, not just the presence of a certificate.
 TEST(TlsEngine, RefusesAClientWithTheTokenOfAnotherCluster) {
   const std::shared_ptr<SSL_CTX> context = make_node_context();
   const auto other = keys_of('b');
@@ -126,8 +126,7 @@ TEST(TlsEngine, RefusesAClientWithTheTokenOfAnotherCluster) {
   EXPECT_FALSE(pair.server->peer_has_key());
 }
 
-// A man in the middle with a key of his own learns nothing, and neither does the node of another
-// cluster.
+// Neither a man in the middle with its own key nor a node of another cluster learns anything.
 TEST(TlsEngine, SendsNothingToANodeWithAnotherKey) {
   for (const bool has_token : {false, true}) {
     const TlsClient client =
@@ -137,7 +136,7 @@ TEST(TlsEngine, SendsNothingToANodeWithAnotherKey) {
     ASSERT_TRUE(pair.client->error());
     EXPECT_EQ(pair.client->error()->code(), Errc::kPermissionDenied);
     EXPECT_THAT(pair.client->error()->message(), HasSubstr("Nothing was sent"));
-    // After its ClientHello: an alert. A certificate would take 300 bytes.
+    // After its ClientHello, the client sends only an alert. A certificate would take 300 bytes.
     EXPECT_LT(pair.sent_later, 50U);
     const std::array<Bytes, 1> secret = {std::as_bytes(std::span(std::string_view("secret")))};
     EXPECT_EQ(pair.client->write(secret), 0U);
@@ -151,11 +150,11 @@ TEST(TlsEngine, AcceptsOneOfSeveralKeys) {
   EXPECT_FALSE(EnginePair(keys_of('c'), TlsClient(either)).handshake());
 }
 
-// Whoever stole such a certificate must not pass as a node.
-TEST(TlsEngine, RefusesACertificateForForeignPrograms) {
+// An attacker who steals such a certificate must not be able to impersonate a node.
+TEST(TlsEngine, RefusesCertificateIssuedForThirdPartyClients) {
   const auto signed_one = keys_of('a')->sign_certificate({"lignum"}, 1'800'000'000'000);
   ASSERT_TRUE(signed_one);
-  // Without the limit of signature algorithms, so that the key itself is checked.
+  // No restriction on signature algorithms, so that the key itself is checked.
   const std::shared_ptr<SSL_CTX> thief = make_tls_context();
   const auto certificate = parse_certificate(signed_one->chain);
   const std::shared_ptr<BIO> in(BIO_new_mem_buf(signed_one->key.data(), -1), BIO_free);
@@ -172,12 +171,12 @@ TEST(TlsEngine, RefusesACertificateForForeignPrograms) {
   }
 }
 
-TEST(TlsEngine, TellsAnEndFromACut) {
+TEST(TlsEngine, DetectsCleanHalfClose) {
   EnginePair pair(keys_of('a'), TlsClient(*keys_of('a')));
   ASSERT_TRUE(pair.handshake());
   const std::vector<std::byte> last = pattern(100);
-  const std::array<Bytes, 1> pieces = {Bytes(last)};
-  EXPECT_EQ(pair.client->write(pieces), last.size());
+  const std::array<Bytes, 1> buffers = {Bytes(last)};
+  EXPECT_EQ(pair.client->write(buffers), last.size());
   pair.client->close();
   pair.move(*pair.client, *pair.server);
   std::vector<std::byte> got(200);
@@ -188,7 +187,7 @@ TEST(TlsEngine, TellsAnEndFromACut) {
   EXPECT_FALSE(pair.client->ended());
 }
 
-TEST(TlsEngine, SaysThatAnOlderNodeSpeaksPlainText) {
+TEST(TlsEngine, ReportsPlaintextServerAsUnsupported) {
   const auto client = TlsClient(PeerKeys{"key"}).dial();
   EXPECT_FALSE(client->handshake());
   const std::string reply = "LGNM and more";
@@ -199,19 +198,19 @@ TEST(TlsEngine, SaysThatAnOlderNodeSpeaksPlainText) {
   EXPECT_EQ(client->error()->code(), Errc::kUnsupported);
 }
 
-// A peer that takes nothing must not fill the memory.
-TEST(TlsEngine, BoundsWhatThePeerDoesNotTake) {
+// A peer that does not read must not exhaust memory.
+TEST(TlsEngine, BoundsUnsentOutput) {
   EnginePair pair(keys_of('a'), TlsClient(*keys_of('a')));
   ASSERT_TRUE(pair.handshake());
   const std::vector<std::byte> much = pattern(1 << 20);
-  const std::array<Bytes, 1> pieces = {Bytes(much)};
-  const std::size_t taken = pair.server->write(pieces);
+  const std::array<Bytes, 1> buffers = {Bytes(much)};
+  const std::size_t taken = pair.server->write(buffers);
   EXPECT_LT(taken, TlsEngine::kOutputMax + TlsEngine::kRecordBytes);
-  EXPECT_EQ(pair.server->write(pieces), 0U);
-  // Nor one that takes a little at a time.
+  EXPECT_EQ(pair.server->write(buffers), 0U);
+  // The same holds for a peer that reads slowly.
   for (int i = 0; i < 1000; ++i) {
     pair.server->sent(10'000);
-    static_cast<void>(pair.server->write(pieces));
+    static_cast<void>(pair.server->write(buffers));
     ASSERT_LT(pair.server->output().size(), 2 * TlsEngine::kOutputMax);
   }
 }

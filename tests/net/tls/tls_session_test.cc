@@ -1,5 +1,5 @@
-// The first bytes of a connection, and the session behind an encrypted one: driven by hand, as a
-// Connection does it.
+// Tests TLS detection on a new connection, and the session wrapped by TLS. The tests drive the
+// session manually, as a Connection does.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -36,36 +36,36 @@ Buffer bytes_of(std::string_view text) {
   return {bytes.begin(), bytes.end()};
 }
 
-// What the test sees of the inner session, also after its end.
+// The observable state of the inner session, which outlives the session.
 struct InnerSessionState {
   std::optional<ConnectionInfo> facts;
   Buffer received;
   Buffer replies;
   bool takes_input = true;
   bool drained = false;
-  // It owes a reply.
+  // The session still owes a reply.
   bool busy = false;
   bool closed = false;
   std::optional<Moment> first_tick;
 };
 
-// Says what it got, when the test wants it.
+// An inner session that records its input and sends the replies that the test supplies.
 class Recorder final : public Session {
  public:
   explicit Recorder(InnerSessionState& inside) : inside_(inside) {}
 
   [[nodiscard]] bool wants_read() const override { return inside_.takes_input; }
-  [[nodiscard]] std::span<std::byte> prepare() override { return room_; }
+  [[nodiscard]] std::span<std::byte> prepare() override { return buffer_; }
   void commit(std::size_t bytes) override {
-    const Bytes got = Bytes(room_).first(bytes);
+    const Bytes got = Bytes(buffer_).first(bytes);
     inside_.received.insert(inside_.received.end(), got.begin(), got.end());
   }
   [[nodiscard]] bool holds_buffer() const override { return false; }
   void release_idle() override {}
   [[nodiscard]] bool advance() override { return false; }
-  [[nodiscard]] std::size_t output(std::span<Bytes> pieces) const override {
+  [[nodiscard]] std::size_t output(std::span<Bytes> buffers) const override {
     if (inside_.replies.empty()) return 0;
-    pieces.front() = inside_.replies;
+    buffers.front() = inside_.replies;
     return 1;
   }
   void sent(std::size_t bytes) override {
@@ -85,7 +85,7 @@ class Recorder final : public Session {
 
  private:
   InnerSessionState& inside_;
-  std::array<std::byte, 100> room_{};
+  std::array<std::byte, 100> buffer_{};
 };
 
 class TlsSessionTest : public testing::Test {
@@ -98,13 +98,13 @@ class TlsSessionTest : public testing::Test {
     EXPECT_FALSE(session_->on_tick(0));
   }
 
-  // As far as the session reads.
+  // Feeds bytes for as long as the session reads, and returns their count.
   std::size_t feed(Bytes bytes) {
     std::size_t fed = 0;
     while (fed < bytes.size() && session_->wants_read()) {
-      const std::span<std::byte> room = session_->prepare();
-      const std::size_t count = std::min(room.size(), bytes.size() - fed);
-      std::ranges::copy(bytes.subspan(fed, count), room.begin());
+      const std::span<std::byte> space = session_->prepare();
+      const std::size_t count = std::min(space.size(), bytes.size() - fed);
+      std::ranges::copy(bytes.subspan(fed, count), space.begin());
       session_->commit(count);
       fed += count;
       while (session_->advance()) {
@@ -114,17 +114,17 @@ class TlsSessionTest : public testing::Test {
   }
   Buffer take() {
     Buffer all;
-    std::array<Bytes, 3> pieces;
-    while (const std::size_t count = session_->output(pieces)) {
-      for (const Bytes piece : std::span(pieces).first(count)) {
-        all.insert(all.end(), piece.begin(), piece.end());
-        session_->sent(piece.size());
+    std::array<Bytes, 3> buffers;
+    while (const std::size_t count = session_->output(buffers)) {
+      for (const Bytes chunk : std::span(buffers).first(count)) {
+        all.insert(all.end(), chunk.begin(), chunk.end());
+        session_->sent(chunk.size());
         break;
       }
     }
     return all;
   }
-  // Passes on everything between the client and the session.
+  // Transfers all pending bytes between the client and the session.
   void exchange(TlsEngine& client) {
     for (int round = 0; round < 10; ++round) {
       static_cast<void>(client.handshake());
@@ -141,8 +141,8 @@ class TlsSessionTest : public testing::Test {
     }
   }
   static void say(TlsEngine& client, std::string_view text) {
-    const std::array<Bytes, 1> pieces = {std::as_bytes(std::span(text))};
-    EXPECT_EQ(client.write(pieces), text.size());
+    const std::array<Bytes, 1> buffers = {std::as_bytes(std::span(text))};
+    EXPECT_EQ(client.write(buffers), text.size());
   }
 
   TlsServer server_{keys_of('a')};
@@ -166,7 +166,7 @@ TEST_F(TlsSessionTest, PlainTextPassesUnchanged) {
   EXPECT_EQ(take(), bytes_of("reply"));
 }
 
-TEST_F(TlsSessionTest, TheInnerSessionLearnsWhatWasProved) {
+TEST_F(TlsSessionTest, InnerSessionLearnsAuthenticationState) {
   for (const bool has_token : {false, true}) {
     open();
     const auto client = has_token ? TlsClient(*keys_of('a')).dial() : dialler_.dial();
@@ -175,7 +175,7 @@ TEST_F(TlsSessionTest, TheInnerSessionLearnsWhatWasProved) {
     ASSERT_TRUE(inside_.facts);
     EXPECT_TRUE(inside_.facts->encrypted);
     EXPECT_EQ(inside_.facts->has_token, has_token);
-    // The time for the login runs since the connection was opened.
+    // The login timeout counts from when the connection was opened.
     EXPECT_EQ(inside_.first_tick, 0);
     say(*client, "question");
     exchange(*client);
@@ -183,7 +183,7 @@ TEST_F(TlsSessionTest, TheInnerSessionLearnsWhatWasProved) {
   }
 }
 
-TEST_F(TlsSessionTest, EndsForAnotherKeyBeforeTheInnerSessionExists) {
+TEST_F(TlsSessionTest, KeyMismatchEndsBeforeInnerSessionExists) {
   const auto client = TlsClient(PeerKeys{keys_of('b')->public_key()}).dial();
   exchange(*client);
   EXPECT_TRUE(client->error());
@@ -192,7 +192,7 @@ TEST_F(TlsSessionTest, EndsForAnotherKeyBeforeTheInnerSessionExists) {
   EXPECT_TRUE(session_->broken());
 }
 
-TEST_F(TlsSessionTest, RubbishEndsTheConnection) {
+TEST_F(TlsSessionTest, GarbageEndsConnection) {
   Buffer rubbish = pattern(300);
   rubbish[0] = std::byte{0x16};
   static_cast<void>(feed(rubbish));
@@ -201,7 +201,7 @@ TEST_F(TlsSessionTest, RubbishEndsTheConnection) {
   EXPECT_FALSE(inside_.facts);
 }
 
-TEST_F(TlsSessionTest, APeerThatNeverFinishesIsLate) {
+TEST_F(TlsSessionTest, IncompleteHandshakeTimesOut) {
   const auto client = dialler_.dial();
   static_cast<void>(client->handshake());
   const Buffer hello(client->output().begin(), client->output().end());
@@ -214,7 +214,7 @@ TEST_F(TlsSessionTest, APeerThatNeverFinishesIsLate) {
   }
 }
 
-TEST_F(TlsSessionTest, WithoutKeysNobodyGetsIn) {
+TEST_F(TlsSessionTest, RefusesHandshakeWithoutKeys) {
   server_.set_keys(nullptr);
   open();
   const auto client = dialler_.dial();
@@ -227,7 +227,7 @@ TEST_F(TlsSessionTest, WithoutKeysNobodyGetsIn) {
   EXPECT_TRUE(inside_.facts);
 }
 
-// All that was sent before the end is read, and all replies go out.
+// All bytes sent before the close are read, and all replies are sent.
 TEST_F(TlsSessionTest, AHalfClosedStreamLosesNothing) {
   const auto client = dialler_.dial();
   exchange(*client);
@@ -243,13 +243,13 @@ TEST_F(TlsSessionTest, AHalfClosedStreamLosesNothing) {
   inside_.replies = bytes_of("the reply");
   static_cast<void>(session_->advance());
   exchange(*client);
-  std::array<std::byte, 100> room{};
-  EXPECT_EQ(client->read(room), 9U);
+  std::array<std::byte, 100> space{};
+  EXPECT_EQ(client->read(space), 9U);
   EXPECT_TRUE(client->ended());
   EXPECT_TRUE(session_->finished());
 }
 
-TEST_F(TlsSessionTest, ASessionThatTakesNoMoreStopsThePeer) {
+TEST_F(TlsSessionTest, InnerSessionAppliesBackpressure) {
   const auto client = dialler_.dial();
   exchange(*client);
   inside_.takes_input = false;
@@ -263,13 +263,13 @@ TEST_F(TlsSessionTest, ASessionThatTakesNoMoreStopsThePeer) {
   EXPECT_TRUE(inside_.received.empty());
 }
 
-TEST_F(TlsSessionTest, APeerThatTakesNothingIsBoundedAndLate) {
+TEST_F(TlsSessionTest, UnreadOutputIsBoundedAndTimesOut) {
   exchange(*dialler_.dial());
   inside_.replies = pattern(1 << 20);
   static_cast<void>(session_->advance());
-  std::array<Bytes, 1> pieces;
-  ASSERT_EQ(session_->output(pieces), 1U);
-  EXPECT_LT(pieces[0].size(), 2 * TlsEngine::kOutputMax);
+  std::array<Bytes, 1> buffers;
+  ASSERT_EQ(session_->output(buffers), 1U);
+  EXPECT_LT(buffers[0].size(), 2 * TlsEngine::kOutputMax);
   EXPECT_GT(inside_.replies.size(), std::size_t{900'000});
   EXPECT_FALSE(session_->on_tick(100 * kSecond));
   EXPECT_FALSE(session_->on_tick(159 * kSecond));
@@ -279,7 +279,7 @@ TEST_F(TlsSessionTest, APeerThatTakesNothingIsBoundedAndLate) {
   EXPECT_TRUE(session_->on_tick(221 * kSecond));
 }
 
-TEST_F(TlsSessionTest, AnIdleConnectionGivesItsBuffersBack) {
+TEST_F(TlsSessionTest, IdleConnectionReleasesBuffers) {
   const auto client = dialler_.dial();
   exchange(*client);
   EXPECT_TRUE(session_->holds_buffer());
@@ -290,10 +290,10 @@ TEST_F(TlsSessionTest, AnIdleConnectionGivesItsBuffersBack) {
   EXPECT_EQ(inside_.received, bytes_of("still there"));
 }
 
-// Programs of others: they check the name, and are asked for no certificate.
-class Stranger {
+// A third-party TLS client, which sends a server name and presents no certificate.
+class ForeignClient {
  public:
-  Stranger(int newest_version, const std::string& name)
+  ForeignClient(int newest_version, const std::string& name)
       : context_(SSL_CTX_new(TLS_client_method()), SSL_CTX_free) {
     SSL_CTX_set_min_proto_version(context_.get(), 0);
     SSL_CTX_set_max_proto_version(context_.get(), newest_version);
@@ -325,20 +325,20 @@ class Stranger {
   std::shared_ptr<SSL> ssl_;
 };
 
-TEST_F(TlsSessionTest, ForeignProgramsGetTheirCertificate) {
+TEST_F(TlsSessionTest, ThirdPartyClientsGetServerCertificate) {
   const auto visit = [this](int newest_version, const std::string& name) {
     open();
-    Stranger stranger(newest_version, name);
+    ForeignClient foreign(newest_version, name);
     Buffer back;
     for (int round = 0; round < 5; ++round) {
-      static_cast<void>(feed(stranger.turn(back)));
+      static_cast<void>(feed(foreign.turn(back)));
       back = take();
     }
-    if (stranger.done) {
-      EXPECT_EQ(public_key_of(*SSL_get0_peer_certificate(stranger.ssl())), "");
+    if (foreign.done) {
+      EXPECT_EQ(public_key_of(*SSL_get0_peer_certificate(foreign.ssl())), "");
       EXPECT_TRUE(inside_.facts && inside_.facts->encrypted && !inside_.facts->has_token);
     }
-    return stranger.done;
+    return foreign.done;
   };
   EXPECT_FALSE(visit(TLS1_3_VERSION, "node-1"));
   const auto certificate = keys_of('a')->sign_certificate({"node-1"}, 1'800'000'000'000);
@@ -348,9 +348,9 @@ TEST_F(TlsSessionTest, ForeignProgramsGetTheirCertificate) {
   EXPECT_TRUE(visit(TLS1_3_VERSION, ""));
   EXPECT_TRUE(visit(TLS1_2_VERSION, "node-1"));
   EXPECT_FALSE(visit(TLS1_1_VERSION, "node-1"));
-  // Nodes speak TLS 1.3 only.
+  // Nodes use TLS 1.3 only.
   EXPECT_FALSE(visit(TLS1_2_VERSION, "lignum"));
-  // Our own programs still get the key of the cluster.
+  // Lignum's own clients still get the cluster key.
   open();
   const auto client = dialler_.dial();
   exchange(*client);
@@ -358,7 +358,7 @@ TEST_F(TlsSessionTest, ForeignProgramsGetTheirCertificate) {
   EXPECT_TRUE(inside_.facts);
 }
 
-TEST_F(TlsSessionTest, AWrongCertificateIsRefusedAndTheOldOneStays) {
+TEST_F(TlsSessionTest, RejectsInvalidCertificate) {
   const auto one = keys_of('a')->sign_certificate({"one"}, 1'800'000'000'000);
   const auto two = keys_of('a')->sign_certificate({"two"}, 1'800'000'000'000);
   ASSERT_TRUE(one && two);

@@ -1,4 +1,4 @@
-// Budget and LoginSlots: the rule, the order of waiting grants, and random use.
+// Tests Budget and LoginSlots: the sharing rule, the order of waiting grants, and random use.
 
 #include "net/wire/budget.h"
 
@@ -28,7 +28,7 @@ class BudgetTest : public testing::Test {
  protected:
   static constexpr std::size_t kUnits = 800;
 
-  // Notes `label` in `woken` if the grant has waited.
+  // Appends `label` to `woken` when a waiting grant becomes ready.
   Grant acquire(const std::string& name, std::size_t units, int label = 0) {
     return pool.acquire({.name = name}, units, [this, label] { woken.push_back(label); }).value();
   }
@@ -125,7 +125,7 @@ class RandomBudgetUse {
     }
   }
 
-  // If holders finish, every grant gets its turn.
+  // As holders release their grants, every waiting grant becomes ready.
   void drain() {
     while (!holders_.empty()) {
       const auto ready =

@@ -1,5 +1,5 @@
-// The wire message: whatever the reads cut the stream into, the same messages come out; whatever
-// is damaged is noticed; no length is believed before it was held against the limits.
+// Tests message framing. Any split of the stream into reads yields the same messages, corruption is
+// detected, and lengths are checked against the limits before they are used.
 
 #include "net/wire/message.h"
 
@@ -43,7 +43,7 @@ Buffer message_bytes(std::uint64_t id, std::size_t payload_bytes) {
   wire::Request request;
   request.set_id(id);
   request.mutable_append()->set_stream(id * 7);
-  // Two slices, as replies have them.
+  // Uses two slices, as replies do.
   const Payload payload(pattern(payload_bytes, id));
   const std::size_t half = payload_bytes / 2;
   const std::vector<Payload> slices = {payload.slice(0, half),
@@ -77,10 +77,10 @@ template <class NextSize>
 Result<std::vector<Seen>> feed(MessageReader& reader, Bytes bytes, NextSize next_size) {
   std::vector<Seen> seen;
   while (!bytes.empty()) {
-    const std::span<std::byte> room = reader.prepare();
-    EXPECT_FALSE(room.empty());
-    const std::size_t n = std::min<std::size_t>({room.size(), bytes.size(), next_size()});
-    std::ranges::copy(bytes.first(n), room.begin());
+    const std::span<std::byte> space = reader.prepare();
+    EXPECT_FALSE(space.empty());
+    const std::size_t n = std::min<std::size_t>({space.size(), bytes.size(), next_size()});
+    std::ranges::copy(bytes.first(n), space.begin());
     reader.commit(n);
     bytes = bytes.subspan(n);
     TRY_ASSIGN(some, take_all(reader));
@@ -113,8 +113,8 @@ TEST(Message, AnEmptyHeaderAndAnEmptyPayloadAreAMessage) {
   EXPECT_THAT(*seen, testing::ElementsAre(Seen{}));
 }
 
-// The property: sizes around every threshold, 200 random ways to cut the stream.
-TEST(Message, AnyCuttingOfTheStreamGivesTheSameMessages) {
+// Uses sizes around every threshold, and 200 random splits of the stream.
+TEST(Message, AnySplitOfStreamYieldsSameMessages) {
   const std::vector<std::size_t> sizes = {0,
                                           1,
                                           100,
@@ -158,7 +158,7 @@ TEST(Message, ByteByByteGivesTheSameMessages) {
               testing::ElementsAre(Seen{.id = 1, .payload = pattern(300, 1)}, Seen{.id = 2}));
 }
 
-// A payload that is kept does not change when the reader goes on, and holds no whole chunk.
+// A retained payload does not change as the reader continues, and does not pin an entire chunk.
 TEST(Message, APayloadOutlivesTheReader) {
   std::vector<Payload> kept;
   {
@@ -167,9 +167,9 @@ TEST(Message, APayloadOutlivesTheReader) {
       Bytes bytes;
       const Buffer stream = message_bytes(id, id * 1000);
       for (bytes = stream; !bytes.empty();) {
-        const auto room = reader.prepare();
-        const std::size_t n = std::min({room.size(), bytes.size(), std::size_t{5000}});
-        std::ranges::copy(bytes.first(n), room.begin());
+        const auto space = reader.prepare();
+        const std::size_t n = std::min({space.size(), bytes.size(), std::size_t{5000}});
+        std::ranges::copy(bytes.first(n), space.begin());
         reader.commit(n);
         bytes = bytes.subspan(n);
         auto message = reader.next();
@@ -184,9 +184,9 @@ TEST(Message, APayloadOutlivesTheReader) {
   }
 }
 
-// Every byte of prefix, header and payload, every bit: a CRC-32C misses no single flip, and no
-// damaged length makes the reader hand out anything.
-TEST(Message, EveryFlippedBitIsNoticed) {
+// Flips every bit of prefix, header and payload. CRC-32C detects any single-bit error, and a
+// corrupt length never makes the reader return a message.
+TEST(Message, DetectsEveryBitFlip) {
   const Buffer good = message_bytes(77, 200);
   for (std::size_t at = 0; at < good.size(); ++at) {
     for (unsigned bit = 0; bit < 8; ++bit) {
@@ -194,7 +194,7 @@ TEST(Message, EveryFlippedBitIsNoticed) {
       bad[at] ^= static_cast<std::byte>(1U << bit);
       MessageReader reader{MessageLimits{}};
       const auto seen = feed(reader, bad, [] { return SIZE_MAX; });
-      // A larger length makes it wait for more, which is not a message either.
+      // A larger length makes the reader wait for more bytes, which yields no message either.
       EXPECT_TRUE(!seen || seen->empty()) << "byte " << at << " bit " << bit;
       const bool in_lengths = at >= kHeaderLengthAt && at < kPrefixBytes - 4;
       EXPECT_TRUE(!seen || in_lengths) << "byte " << at << " bit " << bit;
@@ -202,7 +202,7 @@ TEST(Message, EveryFlippedBitIsNoticed) {
   }
 }
 
-TEST(Message, ErrorsSayWhatIsWrong) {
+TEST(Message, ErrorCodeIdentifiesDefect) {
   const Buffer good = message_bytes(1, 10);
   Buffer bytes = good;
   bytes[0] = std::byte{'X'};
@@ -215,8 +215,8 @@ TEST(Message, ErrorsSayWhatIsWrong) {
   EXPECT_EQ(read_whole(bytes).error().code(), Errc::kCorrupt);
 }
 
-// The lie about the length is found from the prefix alone and costs no memory.
-TEST(Message, LyingLengthsTakeNoMemory) {
+// An oversized length is detected from the prefix alone, without allocating.
+TEST(Message, OversizedLengthsAllocateNothing) {
   for (const std::size_t at : {kHeaderLengthAt, kPayloadLengthAt}) {
     for (const std::uint32_t lie : {0xFFFFFFFFU, 0x80000000U, (16U << 20) + 1}) {
       Buffer bytes = message_bytes(1, 10);
@@ -230,17 +230,17 @@ TEST(Message, LyingLengthsTakeNoMemory) {
   }
 }
 
-// Also an honest length is not believed before the bytes come.
-TEST(Message, MemoryFollowsWhatWasReceived) {
+// Even for a valid length, memory is allocated only as the bytes arrive.
+TEST(Message, MemoryGrowsWithReceivedBytes) {
   const Buffer bytes = message_bytes(1, std::size_t{10} << 20);
   MessageReader reader{MessageLimits{}};
   std::size_t received = 0;
   while (received < bytes.size()) {
-    const auto room = reader.prepare();
+    const auto space = reader.prepare();
     const std::size_t fast = std::min(16 * received, std::size_t{1} << 20);
     EXPECT_LE(reader.capacity(), std::max(4 * received, fast) + ReadBuffer::kChunkBytes);
-    const std::size_t n = std::min<std::size_t>({room.size(), bytes.size() - received, 10'000});
-    std::ranges::copy(Bytes(bytes).subspan(received, n), room.begin());
+    const std::size_t n = std::min<std::size_t>({space.size(), bytes.size() - received, 10'000});
+    std::ranges::copy(Bytes(bytes).subspan(received, n), space.begin());
     reader.commit(n);
     received += n;
     const auto message = reader.next();
@@ -249,7 +249,7 @@ TEST(Message, MemoryFollowsWhatWasReceived) {
   }
 }
 
-TEST(Message, TheLargestMessageAllowedIsReadAndOneByteMoreIsNot) {
+TEST(Message, EnforcesSizeLimitsExactly) {
   Buffer bytes = message_bytes(3, 50'000);
   const MessageLimits exact{.message_bytes_max = bytes.size()};
   EXPECT_TRUE(read_whole(bytes, exact).has_value());
@@ -280,7 +280,7 @@ TEST(Message, AnIdleReaderHoldsNothing) {
   EXPECT_EQ(seen->size(), 1U);
 }
 
-// Many small messages share one read and one buffer, which is used again for the next read.
+// Many small messages share one read and one buffer, which the next read reuses.
 TEST(Message, SmallMessagesReuseTheChunk) {
   Buffer stream;
   for (std::uint64_t id = 1; id <= 5000; ++id) {
@@ -295,9 +295,9 @@ TEST(Message, SmallMessagesReuseTheChunk) {
   EXPECT_EQ(reader.prepare().data(), chunk);
 }
 
-// A large header leaves a buffer behind that holds more small messages than a chunk does. They stay
-// whole also where the next read comes before they are taken.
-TEST(Message, WhatWaitsInAGrownBufferStaysWhole) {
+// A large header leaves a buffer that holds more small messages than a chunk does. They stay intact
+// even if the next read comes before they are taken.
+TEST(Message, PendingMessagesInGrownBufferStayIntact) {
   wire::Request large;
   large.mutable_hello()->set_client_name(std::string(250'000, 'x'));
   MessageReader reader{MessageLimits{}};
@@ -310,11 +310,11 @@ TEST(Message, WhatWaitsInAGrownBufferStaysWhole) {
     stream.insert(stream.end(), bytes.begin(), bytes.end());
     expected.push_back({.id = id, .payload = {}});
   }
-  const std::span<std::byte> room = reader.prepare();
-  ASSERT_GT(room.size(), 3 * ReadBuffer::kChunkBytes);
-  std::ranges::copy(Bytes(stream).first(room.size()), room.begin());
-  reader.commit(room.size());
-  const auto seen = feed(reader, Bytes(stream).subspan(room.size()), [] { return SIZE_MAX; });
+  const std::span<std::byte> space = reader.prepare();
+  ASSERT_GT(space.size(), 3 * ReadBuffer::kChunkBytes);
+  std::ranges::copy(Bytes(stream).first(space.size()), space.begin());
+  reader.commit(space.size());
+  const auto seen = feed(reader, Bytes(stream).subspan(space.size()), [] { return SIZE_MAX; });
   ASSERT_TRUE(seen.has_value()) << seen.error().describe();
   EXPECT_TRUE(*seen == expected);
   EXPECT_TRUE(reader.at_boundary());

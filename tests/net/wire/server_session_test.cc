@@ -1,5 +1,5 @@
-// The server's end of a connection, fed by hand: handshake, bounds, deadlines, and what becomes of
-// a peer that breaks the protocol.
+// Tests the server side of a connection with manually fed input: handshake, limits, deadlines and
+// protocol violations.
 
 #include "net/wire/server_session.h"
 
@@ -55,7 +55,7 @@ class ServerSessionTest : public testing::Test {
     options_.budgets.internal_memory = Budget({.name = "internal memory", .units = memory});
   }
 
-  struct Told {
+  struct SentMessage {
     wire::Response response;
     Payload payload;
   };
@@ -69,9 +69,9 @@ class ServerSessionTest : public testing::Test {
 
   void put(Bytes bytes) {
     while (!bytes.empty()) {
-      const std::span<std::byte> room = session().prepare();
-      const std::size_t n = std::min(room.size(), bytes.size());
-      std::ranges::copy(bytes.first(n), room.begin());
+      const std::span<std::byte> space = session().prepare();
+      const std::size_t n = std::min(space.size(), bytes.size());
+      std::ranges::copy(bytes.first(n), space.begin());
       session().commit(n);
       bytes = bytes.subspan(n);
       while (auto incoming = session().next_request()) {
@@ -92,7 +92,7 @@ class ServerSessionTest : public testing::Test {
   }
   void handshake() {
     put(hello());
-    ASSERT_EQ(told().size(), 1U);
+    ASSERT_EQ(sent_messages().size(), 1U);
     ASSERT_TRUE(session().handshaken());
   }
   void answer(std::uint64_t id, std::vector<Payload> payload = {}) {
@@ -109,18 +109,18 @@ class ServerSessionTest : public testing::Test {
   }
   [[nodiscard]] std::size_t held() const { return options_.budgets.memory.usage().held; }
 
-  // Everything that is there to be sent, taken in bites of `bite` bytes.
-  std::vector<Told> told(std::size_t bite = SIZE_MAX) {
-    std::vector<Told> all;
-    std::array<Bytes, 4> pieces;
-    while (const std::size_t count = session().output(pieces)) {
+  // Returns all pending replies, sending at most `bite` bytes at a time.
+  std::vector<SentMessage> sent_messages(std::size_t bite = SIZE_MAX) {
+    std::vector<SentMessage> all;
+    std::array<Bytes, 4> buffers;
+    while (const std::size_t count = session().output(buffers)) {
       std::size_t sent = 0;
-      for (const Bytes& piece : std::span(pieces).first(count)) {
-        const std::size_t n = std::min(piece.size(), bite - sent);
-        for (Bytes rest = piece.first(n); !rest.empty();) {
-          const auto room = client_.prepare();
-          const std::size_t part = std::min(room.size(), rest.size());
-          std::ranges::copy(rest.first(part), room.begin());
+      for (const Bytes& chunk : std::span(buffers).first(count)) {
+        const std::size_t n = std::min(chunk.size(), bite - sent);
+        for (Bytes rest = chunk.first(n); !rest.empty();) {
+          const auto space = client_.prepare();
+          const std::size_t part = std::min(space.size(), rest.size());
+          std::ranges::copy(rest.first(part), space.begin());
           client_.commit(part);
           rest = rest.subspan(part);
           collect(all);
@@ -132,12 +132,12 @@ class ServerSessionTest : public testing::Test {
     return all;
   }
 
-  void collect(std::vector<Told>& all) {
+  void collect(std::vector<SentMessage>& all) {
     while (true) {
       auto message = client_.next();
       ASSERT_TRUE(message.has_value());
       if (!*message) return;
-      Told& one = all.emplace_back();
+      SentMessage& one = all.emplace_back();
       ASSERT_TRUE(one.response.ParseFromArray((*message)->header.data(),
                                               static_cast<int>((*message)->header.size())));
       one.payload = std::move((*message)->payload);
@@ -148,7 +148,7 @@ class ServerSessionTest : public testing::Test {
     ASSERT_TRUE(session().broken().has_value());
     EXPECT_EQ(session().broken()->code(), code) << session().broken()->describe();
     EXPECT_FALSE(session().wants_read());
-    const auto last = told();
+    const auto last = sent_messages();
     ASSERT_FALSE(last.empty());
     EXPECT_EQ(last.back().response.id(), 0U);
     EXPECT_EQ(last.back().response.failure().code(), static_cast<std::uint32_t>(code));
@@ -162,16 +162,16 @@ class ServerSessionTest : public testing::Test {
   MessageReader client_{MessageLimits{.message_bytes_max = std::size_t{64} << 20}};
 };
 
-TEST_F(ServerSessionTest, AnswersTheHello) {
+TEST_F(ServerSessionTest, RepliesToHello) {
   put(hello());
-  const auto replies = told();
+  const auto replies = sent_messages();
   ASSERT_EQ(replies.size(), 1U);
   EXPECT_EQ(replies[0].response.id(), 1U);
   EXPECT_EQ(replies[0].response.hello().node_id(), 7U);
 }
 
-// The services may need a while, for example to ask for the newest users.
-TEST_F(ServerSessionTest, NothingIsReadUntilSomebodyHasDecidedAboutTheHello) {
+// Authentication may take a while, for example to fetch the latest users.
+TEST_F(ServerSessionTest, ReadsNothingUntilHelloIsAcceptedOrRejected) {
   const std::vector<std::byte> bytes = encode_message(hello(), {});
   std::ranges::copy(bytes, session().prepare().begin());
   session().commit(bytes.size());
@@ -188,18 +188,18 @@ TEST_F(ServerSessionTest, AnythingBeforeTheHelloIsRefused) {
   expect_broken(Errc::kProtocol);
 }
 
-TEST_F(ServerSessionTest, AnotherProtocolVersionIsRefusedInWords) {
+TEST_F(ServerSessionTest, RefusesOtherProtocolVersionWithMessage) {
   put(hello(kProtocolVersion + 1));
   expect_broken(Errc::kUnsupported);
   EXPECT_THAT(session().broken()->message(), testing::HasSubstr("protocol version 2"));
 }
 
-TEST_F(ServerSessionTest, ASecondHelloIsAnsweredNo) {
+TEST_F(ServerSessionTest, RefusesSecondHello) {
   handshake();
   wire::Request again = hello();
   again.set_id(9);
   put(again);
-  const auto replies = told();
+  const auto replies = sent_messages();
   ASSERT_EQ(replies.size(), 1U);
   EXPECT_EQ(replies[0].response.id(), 9U);
   EXPECT_EQ(replies[0].response.failure().code(),
@@ -207,30 +207,30 @@ TEST_F(ServerSessionTest, ASecondHelloIsAnsweredNo) {
   EXPECT_FALSE(session().broken().has_value());
 }
 
-TEST_F(ServerSessionTest, APingIsAnsweredByTheSession) {
+TEST_F(ServerSessionTest, RepliesToPingItself) {
   handshake();
   wire::Request ping;
   ping.set_id(9);
   ping.mutable_ping();
   put(ping);
-  const auto replies = told();
+  const auto replies = sent_messages();
   ASSERT_EQ(replies.size(), 1U);
   EXPECT_EQ(replies[0].response.id(), 9U);
   EXPECT_TRUE(replies[0].response.has_ping());
   EXPECT_EQ(session().outstanding(), 0U);
 }
 
-TEST_F(ServerSessionTest, AnUnknownKindOfRequestIsAnsweredNo) {
+TEST_F(ServerSessionTest, RefusesUnknownRequestType) {
   handshake();
   wire::Request request;
   request.set_id(3);
   put(request);
-  const auto replies = told();
+  const auto replies = sent_messages();
   ASSERT_EQ(replies.size(), 1U);
   EXPECT_EQ(replies[0].response.failure().code(), static_cast<std::uint32_t>(Errc::kUnsupported));
 }
 
-// Field 1000, of a newer client, in an otherwise known request.
+// Adds field 1000, as a newer client might, to an otherwise known request.
 TEST_F(ServerSessionTest, UnknownFieldsAreIgnored) {
   handshake();
   wire::Request request = stat(4);
@@ -256,7 +256,7 @@ struct ServerSessionMemory : ServerSessionTest {
     return options_.budgets.memory.try_acquire(account, bytes).value();
   }
   void expect_refused(std::uint64_t id) {
-    const auto replies = told();
+    const auto replies = sent_messages();
     ASSERT_EQ(replies.size(), 1U);
     EXPECT_EQ(replies[0].response.id(), id);
     EXPECT_EQ(replies[0].response.failure().code(), static_cast<std::uint32_t>(Errc::kOverloaded));
@@ -286,7 +286,7 @@ TEST_F(ServerSessionMemory, WaitForMemoryHasADeadline) {
   EXPECT_TRUE(session().on_tick(options_.stall_deadline));
 }
 
-TEST_F(ServerSessionMemory, MessageThatCanNeverFitIsRefusedByName) {
+TEST_F(ServerSessionMemory, MessageThatCanNeverFitFailsWithPoolName) {
   handshake();
   put(stat(2), 300'000);
   expect_broken(Errc::kTooLarge);
@@ -307,7 +307,7 @@ TEST_F(ServerSessionMemory, LargeReplyHoldsMemoryUntilItIsSentOrIsRefused) {
   put(stat(2));
   answer(2, {Payload(Buffer(90'000))});
   EXPECT_GT(held(), 90'000U);
-  EXPECT_EQ(told().size(), 1U);
+  EXPECT_EQ(sent_messages().size(), 1U);
   EXPECT_EQ(held(), 0U);
   const Grant other = hold({.name = "other"}, 870'000);
   put(stat(3));
@@ -349,14 +349,14 @@ TEST_F(ServerSessionMemory, UserBeyondItsShareOfConnectionsIsRefused) {
 }
 
 // A header over the limit would break the connection at the client.
-TEST_F(ServerSessionTest, AnAnswerThatCannotBeSentFailsItsRequestOnly) {
+TEST_F(ServerSessionTest, OversizedReplyFailsOnlyItsRequest) {
   handshake();
   for (const std::uint64_t id : {2U, 3U}) put(stat(id));
   wire::Response large;
   large.mutable_stat()->set_version(std::string(options_.limits.header_bytes_max, 'x'));
   session().reply(2, std::move(large), {Payload(Buffer(5000, std::byte{1}))}, memory_of(2));
   answer(3);
-  const auto replies = told();
+  const auto replies = sent_messages();
   ASSERT_EQ(replies.size(), 2U);
   EXPECT_EQ(replies[0].response.id(), 2U);
   EXPECT_EQ(replies[0].response.failure().code(), static_cast<std::uint32_t>(Errc::kTooLarge));
@@ -367,7 +367,7 @@ TEST_F(ServerSessionTest, AnAnswerThatCannotBeSentFailsItsRequestOnly) {
   EXPECT_FALSE(session().broken().has_value());
 }
 
-TEST_F(ServerSessionTest, IdsOfOutstandingRequestsAreTaken) {
+TEST_F(ServerSessionTest, RefusesIdOfOutstandingRequest) {
   handshake();
   put(stat(5));
   answer(5);
@@ -383,7 +383,7 @@ TEST_F(ServerSessionTest, GarbageIsRefused) {
   expect_broken(Errc::kProtocol);
 }
 
-TEST_F(ServerSessionTest, AHeaderThatIsNoRequestIsRefused) {
+TEST_F(ServerSessionTest, RefusesUnparsableHeader) {
   handshake();
   Buffer bytes = encode_message(stat(2), {});
   bytes[kPrefixBytes] = std::byte{0xFF};
@@ -395,19 +395,19 @@ TEST_F(ServerSessionTest, AHeaderThatIsNoRequestIsRefused) {
   expect_broken(Errc::kProtocol);
 }
 
-TEST_F(ServerSessionTest, RepliesComeInAnyOrderAndWhole) {
+TEST_F(ServerSessionTest, OutOfOrderRepliesArriveIntact) {
   handshake();
   std::vector<Payload> payloads;
   for (std::uint64_t id = 1; id <= 50; ++id) put(stat(id));
   ASSERT_EQ(taken_.size(), 50U);
-  // Sizes on both sides of what is copied and what is sent in place.
+  // Sizes on both sides of the threshold between copying and sending in place.
   const std::array<std::size_t, 5> sizes = {0, 10, 1024, 1025, 70'000};
   for (std::uint64_t id = 50; id >= 1; --id) {
     const Payload payload(Buffer(sizes[id % 5], static_cast<std::byte>(id)));
     answer(id, {payload, Payload(), payload});
   }
   for (const std::size_t bite : {std::size_t{999}}) {
-    const auto replies = told(bite);
+    const auto replies = sent_messages(bite);
     ASSERT_EQ(replies.size(), 50U);
     for (std::uint64_t i = 0; i < 50; ++i) {
       const std::uint64_t id = 50 - i;
@@ -421,7 +421,7 @@ TEST_F(ServerSessionTest, RepliesComeInAnyOrderAndWhole) {
   EXPECT_EQ(session().output_bytes(), 0U);
 }
 
-TEST_F(ServerSessionTest, StopsReadingAtTheBoundOfOutstandingRequests) {
+TEST_F(ServerSessionTest, StopsReadingAtOutstandingRequestLimit) {
   options_.outstanding_max = 3;
   handshake();
   Buffer stream;
@@ -434,14 +434,14 @@ TEST_F(ServerSessionTest, StopsReadingAtTheBoundOfOutstandingRequests) {
   EXPECT_FALSE(session().wants_read());
   answer(2);
   EXPECT_TRUE(session().wants_read());
-  // What was read already is served without another read.
+  // Buffered requests are served without another read.
   const auto fourth = session().next_request();
   ASSERT_TRUE(fourth.has_value());
   EXPECT_EQ(fourth->request.id(), 4U);
   EXPECT_FALSE(session().next_request().has_value());
 }
 
-TEST_F(ServerSessionTest, StopsReadingAtTheBoundOfPayloadBytes) {
+TEST_F(ServerSessionTest, StopsReadingAtOutstandingByteLimit) {
   options_.outstanding_bytes_max = 1000;
   handshake();
   put(stat(1), 600);
@@ -452,7 +452,7 @@ TEST_F(ServerSessionTest, StopsReadingAtTheBoundOfPayloadBytes) {
   EXPECT_TRUE(session().wants_read());
 }
 
-TEST_F(ServerSessionTest, HeadersCountTowardsThatBound) {
+TEST_F(ServerSessionTest, HeadersCountTowardOutstandingByteLimit) {
   options_.outstanding_bytes_max = 1000;
   handshake();
   for (const std::uint64_t id : {1U, 2U}) {
@@ -467,7 +467,7 @@ TEST_F(ServerSessionTest, HeadersCountTowardsThatBound) {
   EXPECT_TRUE(session().wants_read());
 }
 
-TEST_F(ServerSessionTest, AReaderThatTakesNoRepliesIsReadNoFurtherAndThenClosed) {
+TEST_F(ServerSessionTest, UnreadRepliesPauseReadingThenCloseSession) {
   options_.output_bytes_max = 10'000;
   options_.output_bytes_hard_max = 30'000;
   handshake();
@@ -482,7 +482,7 @@ TEST_F(ServerSessionTest, AReaderThatTakesNoRepliesIsReadNoFurtherAndThenClosed)
   ASSERT_TRUE(session().broken().has_value());
   EXPECT_EQ(session().broken()->code(), Errc::kOverloaded);
   EXPECT_TRUE(session().finished());
-  // Late answers do no harm.
+  // Late replies are discarded.
   answer(4);
   EXPECT_EQ(session().output_bytes(), 0U);
 }
@@ -495,7 +495,7 @@ TEST_F(ServerSessionTest, TheHandshakeHasADeadline) {
   EXPECT_EQ(session().broken()->code(), Errc::kTimeout);
 }
 
-TEST_F(ServerSessionTest, AfterTheHandshakeAConnectionMayBeIdleForEver) {
+TEST_F(ServerSessionTest, IdleConnectionNeverTimesOutAfterHandshake) {
   EXPECT_FALSE(session().on_tick(0));
   handshake();
   EXPECT_FALSE(session().on_tick(10 * kSecond));
@@ -504,7 +504,7 @@ TEST_F(ServerSessionTest, AfterTheHandshakeAConnectionMayBeIdleForEver) {
   EXPECT_FALSE(session().holds_buffer());
 }
 
-// One byte now and then: a slow loris after the handshake.
+// A Slowloris attack after the handshake: one byte every 10 s.
 TEST_F(ServerSessionTest, AMessageHasADeadline) {
   EXPECT_FALSE(session().on_tick(0));
   handshake();
@@ -520,34 +520,34 @@ TEST_F(ServerSessionTest, AMessageHasADeadline) {
   FAIL();
 }
 
-TEST_F(ServerSessionTest, TakingRepliesHasADeadline) {
+TEST_F(ServerSessionTest, ReadingRepliesHasADeadline) {
   EXPECT_FALSE(session().on_tick(0));
   handshake();
   put(stat(1));
   answer(1, {Payload(Buffer(100'000))});
   EXPECT_FALSE(session().on_tick(10 * kSecond));
   EXPECT_FALSE(session().on_tick(69 * kSecond));
-  // Progress, however little, starts it anew.
+  // Any progress resets the deadline.
   session().sent(1);
   EXPECT_FALSE(session().on_tick(70 * kSecond));
   EXPECT_FALSE(session().on_tick(129 * kSecond));
   EXPECT_TRUE(session().on_tick(130 * kSecond));
 }
 
-TEST_F(ServerSessionTest, DrainingAnswersWhatIsOutstandingAndRefusesTheRest) {
+TEST_F(ServerSessionTest, DrainCompletesOutstandingAndRefusesNewRequests) {
   handshake();
   put(stat(1));
   session().drain();
   EXPECT_FALSE(session().finished());
   put(stat(2));
   EXPECT_EQ(taken_.size(), 1U);
-  auto replies = told();
+  auto replies = sent_messages();
   ASSERT_EQ(replies.size(), 1U);
   EXPECT_EQ(replies[0].response.id(), 2U);
   EXPECT_EQ(replies[0].response.failure().code(), static_cast<std::uint32_t>(Errc::kShuttingDown));
   answer(1);
   EXPECT_FALSE(session().finished());
-  replies = told();
+  replies = sent_messages();
   ASSERT_EQ(replies.size(), 1U);
   EXPECT_TRUE(replies[0].response.has_stat());
   EXPECT_TRUE(session().finished());

@@ -1,4 +1,4 @@
-// What a process says before it ends goes through whoever was made its writer.
+// Tests that fatal messages go to the installed writer, or to stderr by default.
 
 #include <gtest/gtest.h>
 
@@ -15,7 +15,7 @@ void write_marked(std::string_view text) {
   std::fprintf(stderr, "<%.*s>", static_cast<int>(text.size()), text.data());
 }
 
-TEST(FatalMessageDeathTest, OfABrokenInvariant) {
+TEST(FatalMessageDeathTest, FailedCheckUsesInstalledWriter) {
   EXPECT_EXIT(
       {
         set_fatal_message_writer(write_marked);
@@ -24,7 +24,7 @@ TEST(FatalMessageDeathTest, OfABrokenInvariant) {
       ::testing::KilledBySignal(SIGABRT), "<CHECK failed: 1 > 2 at .*fatal_message_test.cc:.*\n>");
 }
 
-TEST(FatalMessageDeathTest, OfAFailedDisk) {
+TEST(FatalMessageDeathTest, DiskFailureUsesInstalledWriter) {
   EXPECT_EXIT(
       {
         set_fatal_message_writer(write_marked);
@@ -33,7 +33,7 @@ TEST(FatalMessageDeathTest, OfAFailedDisk) {
       ::testing::ExitedWithCode(7), "<fatal: segment 7\nThe node stops .*disk-failure.md.*\n>");
 }
 
-TEST(FatalMessageDeathTest, GoToStderrWhereNobodySaysBetter) {
+TEST(FatalMessageDeathTest, DefaultsToStderr) {
   EXPECT_DEATH(CHECK(false), "^CHECK failed: false");
 }
 

@@ -1,4 +1,4 @@
-// The random source: the same numbers everywhere, and no favourite among them.
+// Tests that Random is reproducible across builds and unbiased.
 
 #include <gtest/gtest.h>
 
@@ -11,7 +11,7 @@
 namespace lignum {
 namespace {
 
-// xoshiro256** from a state that splitmix64 fills from 1, computed apart from this code.
+// Reference values for xoshiro256** seeded by splitmix64(1), computed independently.
 TEST(Random, GivesTheSameNumbersInEveryBuild) {
   Random random(1);
   const std::array<std::uint64_t, 4> first = {random.next(), random.next(), random.next(),
@@ -31,7 +31,7 @@ TEST(Random, StreamsOfOneSeedDiffer) {
   EXPECT_EQ(Random(7, "disk").next(), Random(7, "disk").next());
 }
 
-TEST(Random, BelowIsEvenAndBounded) {
+TEST(Random, BelowIsUniformAndBounded) {
   constexpr std::uint64_t kBound = 7;
   constexpr int kDraws = 70'000;
   std::array<int, kBound> seen{};
@@ -44,7 +44,7 @@ TEST(Random, BelowIsEvenAndBounded) {
   EXPECT_EQ(random.below(1), 0U);
 }
 
-// Three quarters of 2^64: a plain remainder would favour the lower third by two to one.
+// With a bound of 3/4 of 2^64, a plain modulo would favor the lowest third by two to one.
 TEST(Random, BelowHasNoModuloBias) {
   constexpr std::uint64_t kBound = std::uint64_t{3} << 62;
   constexpr int kDraws = 30'000;
@@ -54,7 +54,7 @@ TEST(Random, BelowHasNoModuloBias) {
   EXPECT_NEAR(low, 10'000, 600);
 }
 
-TEST(Random, ChanceIsAFraction) {
+TEST(Random, ChanceMatchesItsProbability) {
   constexpr int kDraws = 40'000;
   int hits = 0;
   Random random(5);
@@ -62,7 +62,7 @@ TEST(Random, ChanceIsAFraction) {
   EXPECT_NEAR(hits, 10'000, 800);
 }
 
-TEST(RandomDeathTest, BelowZeroIsABug) {
+TEST(RandomDeathTest, BelowZeroAborts) {
   EXPECT_DEATH(static_cast<void>(Random(1).below(0)), "bound > 0");
 }
 

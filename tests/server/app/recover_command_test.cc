@@ -64,7 +64,7 @@ class RecoverCommand : public ::testing::Test {
         {.data = data,
          .now = read_clocks(),
          .read_file =
-             [](const std::string& file) { return read_small_file(file, "file of facts"); },
+             [](const std::string& file) { return read_small_file(file, "recovery report"); },
          .print = [this](const std::string& text) { out += text; },
          .warn = [](const std::string&) {}});
     return done ? std::nullopt : std::optional<Error>(done.error());
@@ -86,7 +86,7 @@ TEST_F(RecoverCommand, RecoversWithOneOfThreeNodes) {
   const std::string facts = write("node1.facts", out);
 
   ASSERT_EQ(run({.survivors = {facts}, .dry_run = true}), std::nullopt);
-  EXPECT_THAT(out, HasSubstr("lost for ever 2, 3"));
+  EXPECT_THAT(out, HasSubstr("permanently lost 2, 3"));
   EXPECT_THAT(out, HasSubstr("MAY BE LOST"));
   EXPECT_THAT(out, HasSubstr("nothing was changed"));
   const std::string planned = out.substr(0, out.find("dry run"));
@@ -95,7 +95,7 @@ TEST_F(RecoverCommand, RecoversWithOneOfThreeNodes) {
   EXPECT_THAT(out, HasSubstr("group 1: node 1's part is done\n"));
   EXPECT_THAT(out, Not(HasSubstr("group 0")));
   ASSERT_EQ(run({.survivors = {facts}}), std::nullopt);
-  EXPECT_THAT(out, HasSubstr(planned)) << "what was said before it was done";
+  EXPECT_THAT(out, HasSubstr(planned)) << "the output includes the plan of the dry run";
   EXPECT_THAT(out, HasSubstr("group 0: node 1's part is done\n"));
   EXPECT_THAT(out, HasSubstr("group 1: node 1's part is done already\n"));
 
@@ -107,7 +107,7 @@ TEST_F(RecoverCommand, RecoversWithOneOfThreeNodes) {
   App app(settings);
   const auto started = app.start();
   ASSERT_TRUE(started) << started.error().message();
-  EXPECT_EQ(run({}).value().code(), Errc::kLocked) << "it is served";
+  EXPECT_EQ(run({}).value().code(), Errc::kLocked) << "the node is running";
   const auto client = Client::connect({.endpoints = {"127.0.0.1:" + std::to_string(app.port())}});
   ASSERT_TRUE(client) << client.error().message();
   const auto created = (*client)->create_stream("app", {});
@@ -119,7 +119,7 @@ TEST_F(RecoverCommand, ReportsInvalidInput) {
   const auto nothing = run({});
   ASSERT_TRUE(nothing);
   EXPECT_EQ(nothing->code(), Errc::kNotFound);
-  EXPECT_FALSE(std::filesystem::exists(data)) << "nothing is made";
+  EXPECT_FALSE(std::filesystem::exists(data)) << "no directory is created";
   make_node();
   ASSERT_EQ(run({}), std::nullopt);
   const std::string facts = write("node1.facts", out);
@@ -132,11 +132,11 @@ TEST_F(RecoverCommand, ReportsInvalidInput) {
   EXPECT_THAT(run({.survivors = {facts}, .group = 7}).value().message(),
               HasSubstr("no group found"));
   EXPECT_THAT(run({.survivors = {directory + "/none"}}).value().message(),
-              HasSubstr("file of facts"));
+              HasSubstr("recovery report"));
   EXPECT_THAT(run({.survivors = {changed}}).value().message(), HasSubstr("changed:3:"));
   // All groups are planned before any of them is modified.
   const auto twice = run({.survivors = {facts, facts}});
-  EXPECT_THAT(twice.value().message(), HasSubstr("named twice"));
+  EXPECT_THAT(twice.value().message(), HasSubstr("listed twice"));
   ASSERT_EQ(run({.survivors = {facts}, .dry_run = true}), std::nullopt);
 }
 
@@ -151,10 +151,11 @@ TEST_F(RecoverCommand, FailsIfGroupIsTemporarilyUnreadable) {
   const auto refused = run({});
   ASSERT_TRUE(refused);
   EXPECT_EQ(refused->code(), Errc::kIo);
-  EXPECT_THAT(refused->message(), HasSubstr("group 1 cannot be read now"));
+  EXPECT_THAT(refused->message(), HasSubstr("cannot read group 1"));
   EXPECT_THAT(out, HasSubstr("survivor group=0 "));
-  EXPECT_THAT(run({.survivors = {facts}, .group = 1}).value().message(), HasSubstr("try again"));
-  EXPECT_EQ(run({.group = 0}), std::nullopt) << "the others are asked for alone";
+  EXPECT_THAT(run({.survivors = {facts}, .group = 1}).value().message(),
+              HasSubstr("is temporarily unreadable; retry"));
+  EXPECT_EQ(run({.group = 0}), std::nullopt) << "other groups can be selected individually";
   std::filesystem::remove(snapshot_files);
   EXPECT_EQ(run({}), std::nullopt);
 }
@@ -171,7 +172,7 @@ TEST_F(RecoverCommand, RejectsRecoveryOfSingleNodeCluster) {
   const auto refused = run({.survivors = {write("facts", out)}});
   ASSERT_TRUE(refused);
   EXPECT_EQ(exit_code(*refused), 2);
-  EXPECT_THAT(refused->message(), HasSubstr("nothing is lost, start them"));
+  EXPECT_THAT(refused->message(), HasSubstr("need no recovery; start them normally"));
 }
 
 }  // namespace

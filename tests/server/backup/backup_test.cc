@@ -120,8 +120,8 @@ class BackupTest : public ClusterTest {
   }
   static Payload join(const ServiceReply& answer) {
     std::vector<std::byte> all;
-    for (const Payload& piece : answer.payload) {
-      all.insert(all.end(), piece.bytes().begin(), piece.bytes().end());
+    for (const Payload& chunk : answer.payload) {
+      all.insert(all.end(), chunk.bytes().begin(), chunk.bytes().end());
     }
     return Payload(std::move(all));
   }
@@ -173,7 +173,8 @@ class BackupTest : public ClusterTest {
     const auto outcome = back_up();
     ASSERT_TRUE(outcome) << outcome.error().message();
     EXPECT_TRUE(outcome->complete());
-    EXPECT_THAT(outcome->warnings, ::testing::ElementsAre(::testing::HasSubstr("as a whole")));
+    EXPECT_THAT(outcome->warnings,
+                ::testing::ElementsAre(::testing::HasSubstr("is copied in full")));
     EXPECT_EQ(restored(*outcome), known(0, start));
     expect_intact();
   }
@@ -411,7 +412,7 @@ TEST_F(BackupTest, UnreadableGroupKeepsPreviousBackupData) {
   ASSERT_TRUE(back_up());
   net::ClusterReader reader([this](const wire::Request& request) -> net::CallResult {
     if (request.has_read_group() && request.read_group().has_batches()) {
-      return {.error = Error(Errc::kHalted, "it is damaged"), .response = {}, .payload = {}};
+      return {.error = Error(Errc::kHalted, "it is corrupt"), .response = {}, .payload = {}};
     }
     return ask(request);
   });
@@ -419,7 +420,7 @@ TEST_F(BackupTest, UnreadableGroupKeepsPreviousBackupData) {
   const auto outcome = net::make_backup(reader, store, options);
   ASSERT_TRUE(outcome) << outcome.error().message();
   EXPECT_FALSE(outcome->complete());
-  EXPECT_THAT(outcome->backup.groups(1).missing(), ::testing::HasSubstr("it is damaged"));
+  EXPECT_THAT(outcome->backup.groups(1).missing(), ::testing::HasSubstr("it is corrupt"));
   EXPECT_EQ(restored(*outcome), before);
   expect_intact();
 }
@@ -448,7 +449,7 @@ TEST_F(BackupTest, ChainMismatchTriggersFullCopy) {
   ASSERT_TRUE(outcome);
   // The full copy mismatches too, so the previous backup is kept.
   EXPECT_FALSE(outcome->complete());
-  EXPECT_THAT(outcome->warnings, ::testing::ElementsAre(::testing::HasSubstr("as a whole")));
+  EXPECT_THAT(outcome->warnings, ::testing::ElementsAre(::testing::HasSubstr("is copied in full")));
 }
 
 TEST_F(BackupTest, BackupTimeAdvancesOnIdleCluster) {
@@ -613,7 +614,9 @@ TEST_F(BackupTest, VerifyDetectsWrongHashChain) {
     *group.mutable_state() = *repository.put_state(state);
   }
   ASSERT_TRUE(repository.put_backup(forged, signer_with(keys_of_sim_cluster())));
-  EXPECT_THAT(check().corruption, ::testing::ElementsAre(::testing::HasSubstr("are not those")));
+  EXPECT_THAT(
+      check().corruption,
+      ::testing::ElementsAre(::testing::HasSubstr("do not match the cluster's hash chain")));
 }
 
 // The forger can read and write the store, and has a token of its own.
@@ -704,7 +707,7 @@ TEST_F(ForgedBackup, IsRejectedInDirectoryOfAnotherCluster) {
   const std::string other(32, '7');
   store.objects[other + "/backups/" + outcome->name] = store.objects.at(name_of("backups"));
   EXPECT_THAT(net::BackupRepository(store, other).backup(outcome->name).error().message(),
-              ::testing::HasSubstr("signature is wrong"));
+              ::testing::HasSubstr("signature is invalid"));
 }
 
 TEST_F(ForgedBackup, BackupKeyAloneRefusesPlaintextAndOtherKeys) {
@@ -800,7 +803,7 @@ TEST_F(BackupTest, ExpiryKeepsObjectsThatMayBeReferenced) {
 
   // The objects that a corrupt backup references are unknown.
   store.objects[directory_name() + "/backups/" + first->name].pop_back();
-  EXPECT_THAT(expire(*second, 30 * kDay).error, ::testing::HasSubstr("damaged"));
+  EXPECT_THAT(expire(*second, 30 * kDay).error, ::testing::HasSubstr("corrupt"));
   EXPECT_TRUE(store.objects.contains(bundle));
 
   // Object Lock keeps the old backup, so its records stay, too.

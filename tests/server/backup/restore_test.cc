@@ -69,8 +69,8 @@ net::CallResult ask(SimCluster& cluster, const wire::Request& request,
     result.error = net::failure_of(answer->response);
     if (result.error && result.error->may_retry()) continue;
     std::vector<std::byte> all;
-    for (const Payload& piece : answer->payload) {
-      all.insert(all.end(), piece.bytes().begin(), piece.bytes().end());
+    for (const Payload& chunk : answer->payload) {
+      all.insert(all.end(), chunk.bytes().begin(), chunk.bytes().end());
     }
     return {
         .error = result.error, .response = answer->response, .payload = Payload(std::move(all))};
@@ -258,13 +258,13 @@ TEST_F(RestoreTest, ConsumerGroupsKeepTheirOffsetsAndLoseTheirMembers) {
 
 TEST_F(RestoreTest, SurvivesCrashAtAnyWrite) {
   back_up();
-  jepsen::SimDisk whole;
-  ASSERT_TRUE(restore(whole));
-  const std::uint64_t operations = whole.operations();
+  jepsen::SimDisk intact;
+  ASSERT_TRUE(restore(intact));
+  const std::uint64_t operations = intact.operations();
   ASSERT_GT(operations, 50U);
   int refused = 0;
   for (std::uint64_t at = 1; at <= operations; ++at) {
-    SCOPED_TRACE(whole.calls().at(at - 1).describe());
+    SCOPED_TRACE(intact.calls().at(at - 1).describe());
     jepsen::SimDisk dying;
     dying.crash_at(at);
     ASSERT_FALSE(restore(dying) && at < operations);

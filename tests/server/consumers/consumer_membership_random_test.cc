@@ -169,13 +169,13 @@ class ConsumersHistory {
       protocol.set_name(std::string(1, name));
       protocol.set_data(fmt::format("for {}", name));
     }
-    const auto check = [this, asked = consumer](const Generation& told) {
-      check_join(asked, told);
+    const auto check = [this, asked = consumer](const Generation& reported) {
+      check_join(asked, reported);
     };
-    const auto take = [this, &consumer](const Generation& told) {
-      consumer.claim.member = told.member;
-      consumer.claim.generation = told.number;
-      consumer.peers = told.peers;
+    const auto take = [this, &consumer](const Generation& reported) {
+      consumer.claim.member = reported.member;
+      consumer.claim.generation = reported.number;
+      consumer.peers = reported.peers;
       consumer.next = Next::kSync;
       claims_.push_back(consumer.claim);
     };
@@ -183,21 +183,22 @@ class ConsumersHistory {
     members_.join(std::move(wish), fmt::format("m{}", serial_), now_, std::move(tell));
   }
 
-  void check_join(const Consumer& asked, const Generation& told) {
-    EXPECT_FALSE(asked.claim.member.empty() && *asked.closed) << "nobody will use this id";
-    EXPECT_TRUE(asked.claim.member.empty() || asked.claim.member == told.member);
-    EXPECT_TRUE(asked.protocols.contains(told.protocol));
-    EXPECT_EQ(told.peers.empty(), told.member != told.leader);
-    for (const Generation::Peer& peer : told.peers) EXPECT_EQ(peer.data, "for " + told.protocol);
-    EXPECT_GE(told.number, generation_);
-    if (std::exchange(generation_, told.number) != told.number) {
+  void check_join(const Consumer& asked, const Generation& reported) {
+    EXPECT_FALSE(asked.claim.member.empty() && *asked.closed) << "no client will use this id";
+    EXPECT_TRUE(asked.claim.member.empty() || asked.claim.member == reported.member);
+    EXPECT_TRUE(asked.protocols.contains(reported.protocol));
+    EXPECT_EQ(reported.peers.empty(), reported.member != reported.leader);
+    for (const Generation::Peer& peer : reported.peers)
+      EXPECT_EQ(peer.data, "for " + reported.protocol);
+    EXPECT_GE(reported.number, generation_);
+    if (std::exchange(generation_, reported.number) != reported.number) {
       in_generation_.clear();
-      leader_ = told.leader;
+      leader_ = reported.leader;
       assigned_ = false;
     }
-    EXPECT_EQ(told.leader, leader_);
-    in_generation_.insert(told.member);
-    heard_[told.member] = {.surely = now_, .at_most = now_};
+    EXPECT_EQ(reported.leader, leader_);
+    in_generation_.insert(reported.member);
+    heard_[reported.member] = {.surely = now_, .at_most = now_};
   }
 
   void sync(Consumer& consumer) {
@@ -206,13 +207,13 @@ class ConsumersHistory {
     for (const Generation::Peer& peer : consumer.peers) {
       assignments.push_back({.member = peer.id, .data = fmt::format("{} {}", peer.id, serial_)});
     }
-    const auto check = [this, claim = consumer.claim](const std::string& told) {
+    const auto check = [this, claim = consumer.claim](const std::string& reported) {
       ++seen_["assignment"];
       EXPECT_EQ(stored_.generation(), claim.generation);
       const auto kept =
           std::ranges::find(stored_.members(), claim.member, &schema::ConsumerMember::id);
       ASSERT_NE(kept, stored_.members().end());
-      EXPECT_EQ(told, kept->assignment());
+      EXPECT_EQ(reported, kept->assignment());
       heard_[claim.member].surely = now_;
     };
     const auto take = [&consumer](const std::string& /*told*/) {

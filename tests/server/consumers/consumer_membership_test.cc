@@ -33,14 +33,15 @@ class MembershipTest : public ::testing::Test {
  protected:
   void join(const std::string& name, JoinParams wish = join_request_of("")) {
     joined.erase(name);
-    members.join(std::move(wish), name, now, [this, name](CoordinatorResult<Generation> told) {
-      joined[name] = std::move(told);
+    members.join(std::move(wish), name, now, [this, name](CoordinatorResult<Generation> reported) {
+      joined[name] = std::move(reported);
     });
   }
   void sync(const std::string& name, std::vector<Assignment> assignments = {}) {
-    members.sync(
-        claim(name), std::move(assignments), now,
-        [this, name](CoordinatorResult<std::string> told) { synced[name] = std::move(told); });
+    members.sync(claim(name), std::move(assignments), now,
+                 [this, name](CoordinatorResult<std::string> reported) {
+                   synced[name] = std::move(reported);
+                 });
   }
   MemberIdentity claim(const std::string& name) {
     return {.member = name, .generation = joined.at(name).value().number};

@@ -84,9 +84,9 @@ TEST_F(NodeAge, DeletesExpiredRecordsAndLogsReason) {
   EXPECT_EQ(deleted(), 0U);
   pass(kHour + 2 * kMinute);
   EXPECT_EQ(deleted(), 1U);
-  EXPECT_THAT(node->world.reports,
-              Contains(HasSubstr("deleted offsets 0 to 0 of app/0 so far: they were "
-                                 "kept for as long as asked for")));
+  EXPECT_THAT(
+      node->world.reports,
+      Contains(HasSubstr("deleted offsets 0 to 0 of app/0 so far: retention time exceeded")));
   pass(kHour);
   EXPECT_EQ(deleted(), 2U);
 }

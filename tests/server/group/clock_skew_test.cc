@@ -64,11 +64,11 @@ TEST_F(NodeClock, FutureAppendTimeCanBeClosedInEveryGroup) {
   ASSERT_TRUE(append(stream, 0, 1)->response.has_append());
   node->world.now.wall_us -= kHour;
   const auto late = append(stream, 0, 1);
-  const TimeUs stamp = late->response.append().append_time_us();
-  ASSERT_GT(stamp, node->world.now.wall_us + kHour / 2);
-  const auto closed = node->call(close_request(stream, 1, stamp));
+  const TimeUs append_time = late->response.append().append_time_us();
+  ASSERT_GT(append_time, node->world.now.wall_us + kHour / 2);
+  const auto closed = node->call(close_request(stream, 1, append_time));
   ASSERT_TRUE(closed && closed->response.has_read()) << closed->response.failure().message();
-  EXPECT_GE(closed->response.read().closed_time_us(), stamp);
+  EXPECT_GE(closed->response.read().closed_time_us(), append_time);
 }
 
 TEST_F(NodeClock, RestartRecoversMaxAppendTime) {
@@ -77,9 +77,9 @@ TEST_F(NodeClock, RestartRecoversMaxAppendTime) {
   node->world.now.wall_us += kYear;
   const auto ahead = append(stream, 0, 1);
   restart_after_kill();
-  const TimeUs stamp = ahead->response.append().append_time_us();
-  ASSERT_GT(stamp, node->world.now.wall_us + kYear / 2);
-  const auto closed = node->call(close_request(stream, 1, stamp));
+  const TimeUs append_time = ahead->response.append().append_time_us();
+  ASSERT_GT(append_time, node->world.now.wall_us + kYear / 2);
+  const auto closed = node->call(close_request(stream, 1, append_time));
   ASSERT_TRUE(closed && closed->response.has_read()) << closed->response.failure().message();
 }
 
@@ -96,8 +96,8 @@ TEST_F(NodeClock, ReaderCannotCloseTimeFarBeyondMaxAppendTime) {
     node->send(close_request(stream, 1, node->world.now.wall_us + 500'000));
     node->world.advance(1'000);
   }
-  const auto stamped = append(stream, 1, 1)->response.append().append_time_us();
-  EXPECT_LE(stamped, node->world.now.wall_us + 501'000);
+  const auto appended_at = append(stream, 1, 1)->response.append().append_time_us();
+  EXPECT_LE(appended_at, node->world.now.wall_us + 501'000);
 }
 
 class ClusterClock : public ClusterTest {
@@ -139,18 +139,19 @@ TEST_F(ClusterClock, RemoteGroupClosesAppendTimeSeenOnOtherNode) {
       shards[*table->group_of({.stream = StreamId(stream), .shard = ShardNumber(shard)})] = shard;
     }
   }
-  std::optional<TimeUs> stamp;
+  std::optional<TimeUs> append_time;
   ASSERT_TRUE(cluster.wait([&] {
     const auto answer =
         cluster.call(0, append_request(stream, shards.at(ahead)), make_batch(1, std::nullopt));
-    if (answer && answer->response.has_append()) stamp = answer->response.append().append_time_us();
-    return stamp.has_value();
+    if (answer && answer->response.has_append())
+      append_time = answer->response.append().append_time_us();
+    return append_time.has_value();
   }));
-  ASSERT_GT(*stamp, cluster.node(1).world.now.wall_us + kYear / 2);
+  ASSERT_GT(*append_time, cluster.node(1).world.now.wall_us + kYear / 2);
   ASSERT_EQ(cluster.leader(other), 1U);
-  const auto closed = cluster.call(1, close_request(stream, shards.at(other), *stamp));
+  const auto closed = cluster.call(1, close_request(stream, shards.at(other), *append_time));
   ASSERT_TRUE(closed && closed->response.has_read()) << message_of(closed);
-  EXPECT_GE(closed->response.read().closed_time_us(), *stamp);
+  EXPECT_GE(closed->response.read().closed_time_us(), *append_time);
 }
 
 // A read callback runs while the replica drains its Raft core, so the change is staged only after

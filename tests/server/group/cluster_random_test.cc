@@ -36,12 +36,12 @@ using testing::SimCluster;
 
 constexpr GroupId kData{1};
 
-enum class Kind : std::uint8_t { kWhole, kTrimmed };
+enum class Kind : std::uint8_t { kUntrimmed, kTrimmed };
 
 class Life {
  public:
   Life(std::uint64_t seed, Kind kind) : random_(seed, "life"), kind_(kind) {
-    if (kind_ == Kind::kWhole) return;
+    if (kind_ == Kind::kUntrimmed) return;
     for (std::size_t i = 0; i < cluster_.size(); ++i) {
       cluster_.cell(i).snapshot_chunk_bytes = 1 + random_.below(40'000);
     }
@@ -178,11 +178,11 @@ class Life {
       const auto answer =
           cluster_.call(*leader, append_request(stream_, 0), make_batch(1, std::nullopt, "end"));
       return answer && answer->response.has_append();
-    })) << "nobody leads";
+    })) << "no leader was elected";
     harvest();
     for (const GroupId group : {kMetaGroup, kData}) {
       ASSERT_TRUE(cluster_.wait([&] { return converged(group); }))
-          << "somebody lags behind in group " << group.value();
+          << "a replica lags behind in group " << group.value();
     }
     for (std::size_t i = 0; i < cluster_.size(); ++i) count_snapshots(i);
     std::optional<std::map<std::uint64_t, std::string>> first;
@@ -249,7 +249,7 @@ TEST(ClusterRandomTest, ReplicasConvergeWithoutLosingAckedRecords) {
   const std::uint64_t seeds = std::getenv("LIGNUM_STRESS") == nullptr ? 30 : 3000;
   for (std::uint64_t seed = 1; seed <= seeds; ++seed) {
     SCOPED_TRACE("seed " + std::to_string(seed));
-    Life(seed, Kind::kWhole).run();
+    Life(seed, Kind::kUntrimmed).run();
     if (::testing::Test::HasFailure()) return;
   }
 }

@@ -350,7 +350,7 @@ TEST_F(ClusterTest, LastVoterDefersLinearizableReadUntilElected) {
     return answer && answer->response.has_read();
   }));
   std::size_t bytes = 0;
-  for (const Payload& piece : answer->payload) bytes += piece.bytes().size();
+  for (const Payload& chunk : answer->payload) bytes += chunk.bytes().size();
   EXPECT_GT(bytes, before.size());
 }
 
@@ -429,12 +429,12 @@ TEST_F(ClusterTest, LeaderTransfersLeadershipAfterClockStep) {
   const Pending busy =
       cluster.node(old).send(append_request(stream, 0), make_batch(1, std::nullopt));
   cluster.advance(1);
-  const TimeUs stamped = leading_replica().last_append_time();
+  const TimeUs appended_at = leading_replica().last_append_time();
   cluster.node(old).world.now.wall_us += 3'600'000'000;
   // The leader does not close time up to the new clock value either.
   Entry mark;
   mark.header.kind = EntryKind::kNoOp;
-  EXPECT_FALSE(leading_replica().propose_at_least(stamped + 1, std::move(mark)));
+  EXPECT_FALSE(leading_replica().propose_at_least(appended_at + 1, std::move(mark)));
   const auto refused = cluster.call(old, append_request(stream, 0), make_batch(1, std::nullopt));
   EXPECT_EQ(code_of(refused), Errc::kNotLeader) << message_of(refused);
   cluster.advance(kElectionUs);
@@ -442,8 +442,8 @@ TEST_F(ClusterTest, LeaderTransfersLeadershipAfterClockStep) {
   EXPECT_TRUE(busy->has_value() && (*busy)->response.has_append());
   ASSERT_TRUE(append(1));
   // No entry carries the stepped time.
-  EXPECT_GT(leading_replica().last_append_time(), stamped);
-  EXPECT_LT(leading_replica().last_append_time(), stamped + 60'000'000);
+  EXPECT_GT(leading_replica().last_append_time(), appended_at);
+  EXPECT_LT(leading_replica().last_append_time(), appended_at + 60'000'000);
   expect_same_bytes();
 }
 

@@ -189,8 +189,9 @@ TEST_F(CorruptionTest, StreamWithUnopenableShardsIsReportedAsCreated) {
   start();
   const auto made = node->call(create_request("late"));
   ASSERT_EQ(code_of(made), Errc::kHalted);
-  EXPECT_THAT(made->response.failure().message(),
-              HasSubstr("stream 'late' is made, but not all its shards are open yet: halted: "));
+  EXPECT_THAT(
+      made->response.failure().message(),
+      HasSubstr("stream 'late' was created, but not all its shards are open yet: halted: "));
   EXPECT_NE(node->host().router().table()->find("late"), nullptr);
 }
 
@@ -222,9 +223,9 @@ TEST_F(CorruptionTest, PreallocationFailureIsReportedEarlyAndRecovers) {
   node->world.advance(20'000'000);
   EXPECT_EQ(code_of(append(taken)), Errc::kUnavailable);
   // Once a minute.
-  const auto told = reports_of("cannot be prepared");
-  ASSERT_EQ(told.size(), 1U);
-  EXPECT_THAT(told.front(), AllOf(HasSubstr("groups/1/"), HasSubstr("injected fault")));
+  const auto reported = reports_of("cannot be prepared");
+  ASSERT_EQ(reported.size(), 1U);
+  EXPECT_THAT(reported.front(), AllOf(HasSubstr("groups/1/"), HasSubstr("injected fault")));
   EXPECT_FALSE(state().disk_full);
   ASSERT_FALSE(node->world.dead) << node->world.death;
   cell.disk->clear_faults();
@@ -245,7 +246,7 @@ TEST_F(CorruptionTest, FullDiskReportsRequiredSpaceAndRecovers) {
   ASSERT_EQ(code_of(answer), Errc::kNoSpace);
   EXPECT_THAT(answer->response.failure().message(),
               AllOf(HasSubstr("groups/1"), HasSubstr("bytes are free"),
-                    HasSubstr("takes 131072 and must leave 16777216")));
+                    HasSubstr("needs 131072 and 16777216 must stay free")));
   EXPECT_TRUE(state().disk_full);
   EXPECT_THAT(state().status.error, HasSubstr("no-space"));
   cell.disk->set_capacity(kNoLimit);

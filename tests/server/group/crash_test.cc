@@ -265,10 +265,10 @@ constexpr CrashModel kCrashImages[] = {
     {.data = Survival::kNone, .names = Survival::kAll}};
 
 TEST(NodeCrash, SurvivesCrashAtEveryCallAndDuringRecovery) {
-  Cell whole = make_cell();
-  Outcome all = live(whole, 1);
+  Cell intact = make_cell();
+  Outcome all = live(intact, 1);
   ASSERT_EQ(all.client_history.streams.size(), 2U);
-  ASSERT_TRUE(recover(whole, all.client_history));
+  ASSERT_TRUE(recover(intact, all.client_history));
   const std::uint64_t calls = all.operations;
   const std::uint64_t step = full_stress() ? 1 : std::max<std::uint64_t>(1, calls / 60);
   std::uint64_t crashes = 0;
@@ -294,16 +294,16 @@ TEST(NodeCrash, SurvivesCrashAtEveryCallAndDuringRecovery) {
       const auto call =
           at <= cell.disk->calls().size() ? cell.disk->calls()[at - 1].describe() : "";
       ASSERT_TRUE(recover(after, lived.client_history))
-          << "call " << at << " image " << i << ": " << call;
+          << "call " << at << " crash state " << i << ": " << call;
       ASSERT_TRUE(recover(twice, lived.client_history))
-          << "call " << at << " image " << i << " twice: " << call;
+          << "call " << at << " crash state " << i << " twice: " << call;
       crashes += 2;
     }
   }
   RecordProperty("calls", static_cast<int>(calls));
   RecordProperty("crashes", static_cast<int>(crashes));
   std::map<std::string_view, int> kinds;
-  for (const auto& call : whole.disk->calls()) ++kinds[jepsen::disk_op_name(call.op)];
+  for (const auto& call : intact.disk->calls()) ++kinds[jepsen::disk_op_name(call.op)];
   for (const auto& [kind, count] : kinds) fmt::print("{} {}, ", count, kind);
   fmt::print("{} calls, {} crashes\n", calls, crashes);
 }

@@ -84,7 +84,7 @@ TEST_F(ClusterTest, TruncationWaitsForDiskSpace) {
   cluster.heal();
   ASSERT_TRUE(cluster.wait([&] {
     return std::ranges::any_of(cluster.node(old).world.reports, [](const std::string& each) {
-      return each.contains("what is to be flushed has to wait");
+      return each.contains("cannot flush the log; retrying");
     });
   }));
   cluster.advance(10'000'000);

@@ -118,8 +118,8 @@ class LostQuorum {
     std::vector<std::byte> bytes;
     const auto answer = cluster.call(i, read_request(stream, 0, 0));
     if (!answer || !answer->response.has_read()) return bytes;
-    for (const Payload& piece : answer->payload) {
-      bytes.insert(bytes.end(), piece.bytes().begin(), piece.bytes().end());
+    for (const Payload& chunk : answer->payload) {
+      bytes.insert(bytes.end(), chunk.bytes().begin(), chunk.bytes().end());
     }
     return bytes;
   }
@@ -412,8 +412,8 @@ TEST(LostQuorum, AbortedRecoveryDoesNotBlockOtherNodes) {
       continue;
     }
     EXPECT_EQ(status.role, raft::Role::kFollower);
-    EXPECT_THAT(status.error, HasSubstr("may have been broken off"));
-    EXPECT_THAT(status.error, Not(HasSubstr("wiped")));
+    EXPECT_THAT(status.error, HasSubstr("may have been interrupted"));
+    EXPECT_THAT(status.error, Not(HasSubstr("wipe")));
   }
 }
 
@@ -495,11 +495,11 @@ TEST(LostQuorum, ACrashLeavesTheOldStateOrTheNewOne) {
         const Opened opened(*left, store);
         ASSERT_TRUE(opened.node) << opened.error;
         for (const GroupSurvivor& each : opened.node->survivors()) {
-          const raft::Survivor& told = facts.at(each.group).front();
-          const bool old = each.survivor == told;
+          const raft::Survivor& reported = facts.at(each.group).front();
+          const bool old = each.survivor == reported;
           const bool recovered = each.survivor.membership.recovery == 1 &&
                                  each.survivor.hard_state.recovery == 1 &&
-                                 each.survivor.membership.voters == std::vector{told.self};
+                                 each.survivor.membership.voters == std::vector{reported.self};
           EXPECT_TRUE(old || recovered) << print_survivor(each);
           old_states += old ? 1 : 0;
           new_states += recovered ? 1 : 0;
@@ -518,7 +518,7 @@ TEST(LostQuorum, DoesNotCreateDataDirectory) {
   storage::MemoryStateStore store;
   const Opened opened(disk, store);
   EXPECT_FALSE(opened.node);
-  EXPECT_THAT(opened.error, HasSubstr("no node's data"));
+  EXPECT_THAT(opened.error, HasSubstr("not a data directory"));
   EXPECT_EQ(disk.operations(), 0U);
 }
 

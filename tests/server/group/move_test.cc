@@ -342,18 +342,18 @@ TEST_F(Balance, APlanOfMoreThan300MovesIsMarkedAsPartial) {
     inner().advance(kSecond);
     return state();
   };
-  const std::string remark = "only the next 300 moves are listed";
+  const std::string warning = "only the next 300 moves are listed";
 
   // Three groups give away 78 shards each.
   const wire::BalanceState within = plan_after_load(1);
   EXPECT_GT(within.next_size(), 200);
   EXPECT_LT(within.next_size(), 300);
-  EXPECT_THAT(within.warnings(), ::testing::Not(Contains(remark)));
+  EXPECT_THAT(within.warnings(), ::testing::Not(Contains(warning)));
 
   // Six groups give away 55 shards each.
   const wire::BalanceState beyond = plan_after_load(4);
   EXPECT_EQ(beyond.next_size(), 300);
-  EXPECT_THAT(beyond.warnings(), Contains(remark));
+  EXPECT_THAT(beyond.warnings(), Contains(warning));
 }
 
 TEST_F(Balance, WithdrawsStalledMove) {

@@ -114,7 +114,7 @@ TEST_F(RollbackTest, DoesNotReuseIdsOfLostHistory) {
     ProducerId last(0);
     for (int i = 0; i < 5; ++i) {
       const ProducerId id = new_producer();
-      EXPECT_GT(id, last) << "they rise";
+      EXPECT_GT(id, last) << "ids must increase";
       last = id;
       EXPECT_TRUE(producers.insert(id).second) << id.value() << " in life " << life;
       const std::uint64_t stream = create("s" + std::to_string(i));
@@ -133,7 +133,8 @@ TEST_F(RollbackTest, AProducerOfALostHistoryIsRefused) {
   const ProducerId lost = new_producer();
   for (int i = 0; i < 3; ++i) ASSERT_TRUE(batch(lost, i)->response.has_append());
   put_back();
-  EXPECT_EQ(code_of(batch(lost, 3)), Errc::kUnknownProducer) << "nobody has an id yet";
+  EXPECT_EQ(code_of(batch(lost, 3)), Errc::kUnknownProducer)
+      << "no producer id has been allocated yet";
   const ProducerId other = new_producer();
   for (int i = 0; i < 5; ++i) {
     const auto answer = batch(other, i);

@@ -165,8 +165,8 @@ TEST(RetentionLog, FirstReportAnnouncesHourlySummaries) {
   };
   cut(0, 10);
   EXPECT_EQ(world.reports, std::vector<std::string>(
-                               {"retention deleted offsets 0 to 9 of app/2 so far: the stream was "
-                                "larger than allowed. Further deletions are reported in an hour"}));
+                               {"retention deleted offsets 0 to 9 of app/2 so far: stream size "
+                                "limit exceeded. Further deletions are reported in an hour"}));
   world.reports.clear();
   cut(10, 20);
   cut(20, 500);
@@ -175,7 +175,7 @@ TEST(RetentionLog, FirstReportAnnouncesHourlySummaries) {
   news.on_tick(world.now);
   EXPECT_EQ(world.reports,
             std::vector<std::string>({"retention deleted offsets 10 to 499 of app/2 since the last "
-                                      "report: the stream was larger than allowed"}));
+                                      "report: stream size limit exceeded"}));
 }
 
 }  // namespace

@@ -100,7 +100,7 @@ TEST_F(TruncatedLogTest, ACheckpointAboveTheEndOfTheLogHaltsTheGroup) {
 TEST_F(TruncatedLogTest, SnapshotFileBeyondEndOfLogHaltsGroup) {
   *cell.store = storage::MemoryStateStore();
   tear_the_last_entry();
-  expect_halted("the image");
+  expect_halted("the snapshot file");
 }
 
 // The file may be intact, and by the time it is readable again the tail would have been truncated.
@@ -112,7 +112,7 @@ TEST_F(TruncatedLogTest, NameOfUnreadableSnapshotFileHaltsGroup) {
       cell.disk->fail({.op = jepsen::DiskOp::kRead, .path_part = file.path});
     }
   }
-  expect_halted("the name of the image");
+  expect_halted("the name of the unreadable snapshot file");
 }
 
 // Without a checkpoint or snapshot file, the same bytes are a torn write.

@@ -1,4 +1,4 @@
-// What users of a whole node may do over HTTP.
+// Tests authentication and authorization of HTTP requests against a running node.
 
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -49,7 +49,7 @@ class HttpAccessTest : public HttpServiceTest {
     EXPECT_TRUE(connected) << connected.error().message();
     admin = std::move(*connected);
   }
-  // Returns the header of requests of a new user.
+  // Creates a user and returns its Authorization header.
   std::string add(const std::string& name, std::vector<AccessRule> rules) {
     const auto made = admin->add_user({.name = name, .rules = std::move(rules)});
     EXPECT_TRUE(made) << made.error().message();
@@ -59,7 +59,7 @@ class HttpAccessTest : public HttpServiceTest {
   std::unique_ptr<Client> admin;
 };
 
-TEST_F(HttpAccessTest, MetricsShowTheLagOfConsumerGroupsWithTheRight) {
+TEST_F(HttpAccessTest, MetricsShowLagOnlyForPermittedConsumerGroups) {
   const std::string ada = add("ada", {{.permission = "admin"}});
   const std::string shop = add("shop", {{.permission = "group", .names = "shop-*"}});
   EXPECT_THAT(call("GET", "/metrics", {}, ada).body, Not(HasSubstr("\nlignum_consumer")));
@@ -87,7 +87,7 @@ TEST_F(HttpAccessTest, MetricsShowTheLagOfConsumerGroupsWithTheRight) {
                     HasSubstr("\nlignum_consumer_lag_known 1"), Not(HasSubstr("\"odd"))));
 }
 
-// The address of a route, with the stream in place of "*", and parameters that it needs.
+// Returns the URL of a route, with `stream` in place of "*" and any required parameters.
 std::string address_of(const Route& route, std::string_view stream) {
   std::string path(route.path);
   if (const std::size_t star = path.find('*'); star != std::string::npos) {
@@ -109,15 +109,15 @@ std::string_view body_of(const Route& route) {
   return route.path.starts_with("/v1/streams") && route.method == "POST" ? "x\n" : "";
 }
 
-TEST_F(HttpAccessTest, NoAddressShowsOrChangesForeignStreams) {
+TEST_F(HttpAccessTest, NoRouteExposesOrChangesUnauthorizedStreams) {
   ASSERT_EQ(call("POST", kRecords, std::string(kSecret) + "\n").status, 200);
   const std::string owner = add("ada", {{.permission = "admin"}});
-  const std::string stranger = add("eve", {{.permission = "manage", .names = "web*"},
+  const std::string outsider = add("eve", {{.permission = "manage", .names = "web*"},
                                            {.permission = "read", .names = "web*"},
                                            {.permission = "write", .names = "web*"}});
-  ASSERT_EQ(call("POST", "/v1/streams/web/records", "hello\n", stranger).status, 200);
+  ASSERT_EQ(call("POST", "/v1/streams/web/records", "hello\n", outsider).status, 200);
   for (const Route& route : routes()) {
-    // It is a WebSocket, which is tested below.
+    // This route requires a WebSocket upgrade.
     if (route.path.ends_with("/tail")) continue;
     const std::string address = address_of(route, "app");
     SCOPED_TRACE(fmt::format("{} {}", route.method, address));
@@ -125,43 +125,44 @@ TEST_F(HttpAccessTest, NoAddressShowsOrChangesForeignStreams) {
         route.path.ends_with("/v1/logs") || route.path.ends_with("push") ? std::string(kJson) : "";
     const HttpReply nobody = call(route.method, address, body_of(route), head);
     EXPECT_EQ(nobody.status, route.permission == Permission::kNothing ? 200 : 401) << nobody.body;
-    const HttpReply foreign = call(route.method, address, body_of(route), head + stranger);
+    const HttpReply foreign = call(route.method, address, body_of(route), head + outsider);
     EXPECT_THAT(foreign.body, AllOf(Not(HasSubstr(kSecret)), Not(HasSubstr("\"app\""))));
     if (route.path.starts_with("/v1/streams/") || !body_of(route).empty()) {
       EXPECT_THAT(foreign.status, AnyOf(403, 404)) << foreign.body;
     }
     EXPECT_THAT(foreign.body, Not(HasSubstr("Internal"))) << foreign.status;
   }
-  // Only what is there before.
+  // The stream still holds only the original record.
   EXPECT_EQ(call("GET", "/v1/streams/app/counts", "", owner).body, "{\"records\":1}\n");
   EXPECT_THAT(call("GET", kRecords, "", owner).body, HasSubstr(kSecret));
-  // The refusal does not tell whether the stream exists.
+  // The error does not reveal whether the stream exists.
   const auto refusal = [&](const std::string& name) {
-    return call("GET", "/v1/streams/" + name + "/records", "", stranger);
+    return call("GET", "/v1/streams/" + name + "/records", "", outsider);
   };
   EXPECT_EQ(refusal("app").status, 403);
   EXPECT_EQ(refusal("nix").status, 403);
-  EXPECT_EQ(call("GET", "/v1/streams/app/hint?query=a%3Db", "", stranger).status, 403);
-  EXPECT_EQ(call("GET", "/v1/streams/nix/hint?query=a%3Db", "", stranger).status, 403);
-  EXPECT_EQ(call("GET", "/v1/streams/web2/hint?query=a%3Db", "", stranger).status, 404);
-  // Patterns choose among those that the user may see.
-  EXPECT_THAT(call("GET", "/v1/streams/*/records", "", stranger).body,
+  EXPECT_EQ(call("GET", "/v1/streams/app/hint?query=a%3Db", "", outsider).status, 403);
+  EXPECT_EQ(call("GET", "/v1/streams/nix/hint?query=a%3Db", "", outsider).status, 403);
+  EXPECT_EQ(call("GET", "/v1/streams/web2/hint?query=a%3Db", "", outsider).status, 404);
+  // A pattern matches only the streams that the user may see.
+  EXPECT_THAT(call("GET", "/v1/streams/*/records", "", outsider).body,
               AllOf(HasSubstr("hello"), Not(HasSubstr(kSecret))));
 }
 
-TEST_F(HttpAccessTest, ReadersReadAndWritersWrite) {
+TEST_F(HttpAccessTest, ReadAndWritePermissionsAreIndependent) {
   const std::string owner = add("ada", {{.permission = "admin"}});
   const std::string reader = add("reader", {{.permission = "read", .names = "app"}});
   const std::string writer = add("writer", {{.permission = "write", .names = "app"}});
   EXPECT_EQ(call("POST", kRecords, "a\n", reader).status, 403);
   EXPECT_EQ(call("POST", kRecords, "a\n", writer).status, 200);
-  // The node knows the stream now, for all users.
+  // The node has now cached the stream, and the cache is shared by all users.
   EXPECT_EQ(call("POST", kRecords, "b\n", reader).status, 403);
   const std::string once = fmt::format("{}?producer=77&sequence=0", kRecords);
   EXPECT_EQ(call("POST", once, "b\n", reader).status, 403);
   EXPECT_EQ(call("GET", kRecords, "", writer).status, 403);
   EXPECT_EQ(call("PUT", "/v1/streams/app", R"({"shards":2})", writer).status, 403);
-  // Who may read one stream and write to another sees the first one among all.
+  // A user that may read one stream and write another reads only the first through "*", but can
+  // list both.
   const std::string both = add(
       "both", {{.permission = "write", .names = "app"}, {.permission = "read", .names = "web"}});
   EXPECT_EQ(call("POST", "/v1/streams/web/records", "hello\n", owner).status, 200);
@@ -172,7 +173,7 @@ TEST_F(HttpAccessTest, ReadersReadAndWritersWrite) {
   EXPECT_EQ(count(read.body, "\n"), 1U);
 }
 
-TEST_F(HttpAccessTest, AReaderWhoseRightOrKeyIsTakenAwayGetsNothingMore) {
+TEST_F(HttpAccessTest, RevokingPermissionOrKeyEndsTail) {
   ASSERT_EQ(call("POST", kRecords, "a\n").status, 200);
   const std::string owner = add("ada", {{.permission = "admin"}});
   const std::string reader = add("reader", {{.permission = "read", .names = "app"}});
@@ -189,14 +190,14 @@ TEST_F(HttpAccessTest, AReaderWhoseRightOrKeyIsTakenAwayGetsNothingMore) {
   ASSERT_TRUE(admin->set_user({.name = "reader", .rules = {}}));
   ASSERT_TRUE(admin->remove_key("other", 1));
   EXPECT_THAT(first.receive_until("event: error", 1), HasSubstr("may not read"));
-  EXPECT_THAT(second.receive_until("event: error", 1), HasSubstr("login is wrong"));
+  EXPECT_THAT(second.receive_until("event: error", 1), HasSubstr("authentication failed"));
   ASSERT_EQ(call("POST", kRecords, "b\n", owner).status, 200);
 }
 
-// So that an operator knows when everybody logs in.
-TEST_F(HttpAccessTest, ClientsWithoutALoginAreCounted) {
+// The count tells an operator when all clients have switched to authenticated connections.
+TEST_F(HttpAccessTest, CountsUnauthenticatedClients) {
   const auto counted = [this](std::uint32_t wanted) {
-    // A tick closes the node's former client, and connections end a moment later.
+    // A tick closes the node's previous internal client; its connections end shortly afterwards.
     for (int tries = 0; tries < 20'000; ++tries) {
       app->watch_directory();
       const auto stat = admin->stat();
@@ -205,7 +206,7 @@ TEST_F(HttpAccessTest, ClientsWithoutALoginAreCounted) {
     return false;
   };
   EXPECT_EQ(call("GET", "/livez").status, 200);
-  // The node's own client.
+  // This is the node's internal client.
   EXPECT_TRUE(counted(1));
   EXPECT_EQ(call("GET", "/v1/streams").status, 200);
   EXPECT_TRUE(counted(2));
@@ -215,21 +216,21 @@ TEST_F(HttpAccessTest, ClientsWithoutALoginAreCounted) {
   EXPECT_TRUE(counted(1));
 }
 
-TEST_F(HttpAccessTest, NoBodyIsReadBeforeTheLogin) {
+TEST_F(HttpAccessTest, BodyIsNotReadBeforeAuthentication) {
   const std::string owner = add("ada", {{.permission = "admin"}});
-  HttpClient stranger(app->http_port());
-  // The body never comes.
-  stranger.send(
+  HttpClient outsider(app->http_port());
+  // The body is never sent.
+  outsider.send(
       fmt::format("POST {} HTTP/1.1\r\nHost: localhost\r\nContent-Length: 60000000\r\n"
                   "Expect: 100-continue\r\n\r\n",
                   kRecords));
-  const HttpReply refused = stranger.receive();
+  const HttpReply refused = outsider.receive();
   EXPECT_EQ(refused.status, 401);
   EXPECT_THAT(refused.head, HasSubstr("WWW-Authenticate: Basic"));
   EXPECT_EQ(call("POST", kRecords, "a\n", owner).status, 200);
 }
 
-TEST(RecentLines, AreOfOneStream) {
+TEST(RecentLines, LookupIsScopedToStream) {
   RecentLines lines;
   lines.add(7, {.stream = StreamId(1), .shard = ShardNumber(0), .offset = Offset(0)});
   EXPECT_TRUE(lines.find(StreamId(1), 7));

@@ -1,4 +1,4 @@
-// Who is let in over HTTP.
+// Tests which HTTP requests the Authenticator admits, and the readiness report.
 
 #include "server/http/authenticator.h"
 
@@ -30,7 +30,7 @@ namespace {
 
 using ::testing::HasSubstr;
 
-// ada:secret, eve:secret, ada:other
+// Base64 of ada:secret, eve:secret and ada:other.
 constexpr std::string_view kAda = "Basic YWRhOnNlY3JldA==";
 constexpr std::string_view kEve = "Basic ZXZlOnNlY3JldA==";
 constexpr std::string_view kOldKey = "basic YWRhOm90aGVy";
@@ -62,11 +62,11 @@ class AuthenticatorTest : public ::testing::Test {
   ServiceContext node{.router = router, .info = {}, .address_of = {}};
   const Authenticator authenticator{node};
   const std::atomic<bool> stopping = false;
-  // Of the last request.
+  // The user of the last request.
   std::string user;
 };
 
-TEST_F(AuthenticatorTest, WithUsersEveryAddressButThreeNeedsALogin) {
+TEST_F(AuthenticatorTest, WithUsersAllButThreeRoutesRequireLogin) {
   add_ada();
   int open = 0;
   for (const Route& route : routes()) {
@@ -78,7 +78,7 @@ TEST_F(AuthenticatorTest, WithUsersEveryAddressButThreeNeedsALogin) {
     if (admit(route, "")) {
       EXPECT_TRUE(route.path == "/" || route.path == "/livez" || route.path == "/readyz");
       ++open;
-      // Nor do strangers fill the memory there.
+      // An unauthenticated client cannot consume memory by sending a body to an open route.
       const auto body = admit(route, "", "content-length");
       ASSERT_FALSE(body);
       EXPECT_EQ(status_of(body.error()), 401U);
@@ -97,7 +97,7 @@ TEST_F(AuthenticatorTest, WithUsersEveryAddressButThreeNeedsALogin) {
   EXPECT_THAT(reply_to(admit(routes()[1], "").error()).headers.front().first, "WWW-Authenticate");
 }
 
-TEST_F(AuthenticatorTest, WithoutUsersAProxyIsRefused) {
+TEST_F(AuthenticatorTest, WithoutUsersRejectsProxiedRequests) {
   const Route& append = routes()[1];
   EXPECT_TRUE(admit(append, ""));
   for (const std::string_view header : {"via", "forwarded", "x-forwarded-for"}) {
@@ -105,14 +105,14 @@ TEST_F(AuthenticatorTest, WithoutUsersAProxyIsRefused) {
     ASSERT_FALSE(refused) << header;
     EXPECT_THAT(refused.error().message(), HasSubstr("Add a user first"));
   }
-  // Grafana, which a browser on this machine uses.
+  // A local browser that goes through Grafana is admitted.
   EXPECT_TRUE(admit(append, "", "x-forwarded-for", "127.0.0.1, ::1"));
   EXPECT_FALSE(admit(append, "", "x-forwarded-for", "127.0.0.1, 10.0.0.7"));
   add_ada();
   EXPECT_TRUE(admit(append, kAda, "via"));
 }
 
-TEST_F(AuthenticatorTest, WhereOtherMachinesConnectNobodyIsLetInWithoutUsers) {
+TEST_F(AuthenticatorTest, WithoutUsersReachableNodeRejectsUnlessInsecure) {
   node.access.reachable = true;
   EXPECT_FALSE(admit(routes()[1], ""));
   node.access.insecure = true;

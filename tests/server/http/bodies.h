@@ -1,6 +1,6 @@
 #pragma once
 
-// Makes bodies for the tests of the formats, and shows what became of them.
+// Helpers for the decoder tests: build protobuf request bodies and format the decoded records.
 
 #include <algorithm>
 #include <cstddef>
@@ -18,7 +18,7 @@ inline std::string varint(std::uint64_t number) {
   for (; number > 0x7FU; number >>= 7U) out += static_cast<char>(0x80U | (number & 0x7FU));
   return out + static_cast<char>(number);
 }
-// A string or message as the field `number` of a protobuf message.
+// Encodes a string or message as protobuf field `number`.
 inline std::string field(std::uint64_t number, std::string_view bytes) {
   return varint(number << 3U | 2U) + varint(bytes.size()) + std::string(bytes);
 }
@@ -45,7 +45,7 @@ inline std::string from_hexadecimal(std::string_view digits) {
 inline std::string value_of(const Record& record) {
   return {reinterpret_cast<const char*>(record.value.data()), record.value.size()};
 }
-// name=value name=value
+// Returns the fields as "name=value name=value".
 inline std::string fields_of(const Record& record) {
   std::string out;
   for (const Field& one : record.fields) {

@@ -1,4 +1,4 @@
-"""Chromium without a window, for pages that somebody uses (page_test.py)."""
+"""Drives headless Chromium for tests of the web UI (page_test.py)."""
 
 import json
 import os
@@ -8,7 +8,7 @@ import time
 
 
 class Browser:
-    """One page of a new browser. It is told what to do through a pipe, so no port is needed."""
+    """One page of a new browser. Commands go through a pipe, so no port is needed."""
 
     def __init__(self, program, address):
         self.profile = tempfile.TemporaryDirectory(ignore_cleanup_errors=True)

@@ -1,5 +1,5 @@
 #!/usr/bin/env -S python3 -B
-"""What the log, `cluster status` and the metrics say about the dates of tls.certificate.
+"""Tests how the log, `cluster status` and the metrics report the validity of tls.certificate.
 
 The node is set up with the recipe in docs/operating/access.md. Skipped without openssl.
 
@@ -23,7 +23,7 @@ AUTHORITY = "[ca]\ndefault_ca=d\n[d]\ndatabase=index\nserial=serial\nnew_certs_d
 class Certificate(HttpCase):
     @classmethod
     def openssl(cls, command):
-        return subprocess.run(["openssl", *command.split()], cwd=cls.folder, capture_output=True, text=True,
+        return subprocess.run(["openssl", *command.split()], cwd=cls.directory, capture_output=True, text=True,
                               check=True).stdout
 
     @classmethod
@@ -31,21 +31,21 @@ class Certificate(HttpCase):
         """Writes a chain. A period is its first and its last day, counted from now."""
         def date(days):
             return time.strftime("%Y%m%d%H%M%SZ", time.gmtime(time.time() + days * DAY))
-        (cls.folder / "new.pem").write_text("".join(
+        (cls.directory / "new.pem").write_text("".join(
             cls.openssl(f"ca -batch -config ca.cnf -selfsign -keyfile privkey.pem -in request -notext "
                         f"-startdate {date(first)} -enddate {date(last)}") for first, last in periods))
-        (cls.folder / "new.pem").rename(cls.folder / "fullchain.pem")
+        (cls.directory / "new.pem").rename(cls.directory / "fullchain.pem")
 
     @classmethod
     def flags(cls):
         recipe, = code_blocks("operating/access.md", "toml")
         for name, text in {"ca.cnf": AUTHORITY, "index": "", "serial": "01\n",
-                           "logd.toml": recipe.replace("/etc/lignum/tls", str(cls.folder))}.items():
-            (cls.folder / name).write_text(text)
+                           "logd.toml": recipe.replace("/etc/lignum/tls", str(cls.directory))}.items():
+            (cls.directory / name).write_text(text)
         cls.openssl("req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost "
                     "-keyout privkey.pem -out request")
         cls.install((-90, -2))
-        return ["--config", cls.folder / "logd.toml"]
+        return ["--config", cls.directory / "logd.toml"]
 
     def expect(self, days_left, warning, valid):
         wait_until(lambda: abs(self.metric("certificate_remaining_seconds") - days_left * DAY) < 600,
@@ -59,7 +59,7 @@ class Certificate(HttpCase):
         if warning is None:
             return self.assertNotIn("certificate", status.stdout)
         self.assertRegex(status.stdout, f"node 1: .*tls.certificate .* {warning} 2")
-        return self.assertEqual((self.folder / "log").read_text().count(node["certificate"]["error"]), 1)
+        return self.assertEqual((self.directory / "log").read_text().count(node["certificate"]["error"]), 1)
 
     def test_each_state_is_reported_and_renewal_clears_it(self):
         self.expect(-2, "expired at", valid=False)

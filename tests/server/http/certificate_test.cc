@@ -1,4 +1,4 @@
-// The certificate for foreign programs.
+// Tests loading, reloading and expiry of the TLS certificate for third-party clients.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -43,7 +43,7 @@ class CertificateManagerTest : public ::testing::Test {
   std::vector<std::string> reports;
 };
 
-TEST_F(CertificateManagerTest, ReadsFilesAgainAndKeepsTheOldOnesWhileTheNewAreWrong) {
+TEST_F(CertificateManagerTest, ReloadKeepsOldCertificateWhileNewFilesAreInvalid) {
   const auto old = keys->sign_certificate({"old.example"}, kNow).value();
   const auto fresh = keys->sign_certificate({"new.example"}, kNow).value();
   write("chain", old.chain);
@@ -55,13 +55,13 @@ TEST_F(CertificateManagerTest, ReadsFilesAgainAndKeepsTheOldOnesWhileTheNewAreWr
                              [this](const std::string& text) { reports.push_back(text); });
   ASSERT_TRUE(manager.start(nullptr, kNow));
   write("chain", fresh.chain);
-  // The key may be written a moment later.
+  // The first mismatch is not reported, because the key may be written shortly afterwards.
   manager.on_tick(nullptr, kNow);
   EXPECT_THAT(reports, IsEmpty());
   manager.on_tick(nullptr, kNow);
   manager.on_tick(nullptr, kNow);
-  EXPECT_THAT(reports, ElementsAre(HasSubstr("the key does not belong to the certificate")));
-  EXPECT_THAT(manager.status().value().error(), HasSubstr("the key does not belong"));
+  EXPECT_THAT(reports, ElementsAre(HasSubstr("the private key does not match the certificate")));
+  EXPECT_THAT(manager.status().value().error(), HasSubstr("the private key does not match"));
   write("key", fresh.key);
   manager.on_tick(nullptr, kNow);
   manager.on_tick(nullptr, kNow);
@@ -96,7 +96,7 @@ TEST_F(CertificateManagerTest, WarnsFourteenDaysBeforeExpiryAndThenDaily) {
   EXPECT_FALSE(manager.status().value().valid());
 }
 
-TEST_F(CertificateManagerTest, CertificateOfTheClusterStaysValidWhenTheClockJumps) {
+TEST_F(CertificateManagerTest, ClusterSignedCertificateSurvivesClockJumps) {
   constexpr TimeMs kYear = TimeMs{365} * 24 * 3600 * 1000;
   CertificateManager manager(Options(), server,
                              [this](const std::string& text) { reports.push_back(text); });
@@ -109,7 +109,7 @@ TEST_F(CertificateManagerTest, CertificateOfTheClusterStaysValidWhenTheClockJump
   EXPECT_THAT(reports, IsEmpty());
 }
 
-TEST_F(CertificateManagerTest, RefusesANameThatNoMachineHas) {
+TEST_F(CertificateManagerTest, RejectsInvalidHostName) {
   Options options;
   options.tls_names = "logs.example,two words";
   CertificateManager manager(options, server, {});

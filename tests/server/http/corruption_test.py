@@ -1,5 +1,5 @@
 #!/usr/bin/env -S python3 -B
-"""No way of reading passes over damaged records in silence.
+"""Every read path reports corrupt records instead of skipping them silently.
 
     tests/server/http/corruption_test.py build/dev/bin
 """
@@ -62,7 +62,7 @@ def check(node, stream, lost):
                   f'vector(0) unless sum(count_over_time({{stream="{stream}"}} |= "xx" [1m]))'):
         reply = node.request("/loki/api/v1/query_range?limit=1000&query=" + urllib.parse.quote(query))
         expect(query, json.loads(reply).get("warnings"), [sentence])
-    # Without an index, every one of these needs the damaged record.
+    # Without an index, every one of these needs the corrupt record.
     selector = f'{{stream="{stream}"}}'
     for path in ("labels", "label/host/values", "series", "index/stats", "index/volume", "index/volume_range",
                  "detected_labels", "detected_fields", "detected_field/host/values"):
@@ -75,7 +75,7 @@ def check(node, stream, lost):
     counts = f"/v1/streams/{stream}/counts?query=" + urllib.parse.quote('~"xx"')
     expect("chart", json.loads(node.request(counts + "&step=1s"))["complete"], False)
     try:
-        sys.exit("a count without the damaged record: " + node.request(counts))
+        sys.exit("a count without the corrupt record: " + node.request(counts))
     except urllib.error.HTTPError as error:
         expect("count", sentence in error.read().decode(), True)
     for words in (["read", "-r"], ["read", "-r", "-g", "nowhere"], ["tail", "-g", "nowhere"]):
@@ -83,23 +83,23 @@ def check(node, stream, lost):
 
 
 def main():
-    # In a packed segment hurt() would not find the records.
+    # In a compressed segment hurt() would not find the records.
     os.environ["LOGD_COMPRESS_SEGMENTS"] = "false"
     os.environ["LOGD_SEARCH_INDEX"] = "false"
     with tempfile.TemporaryDirectory() as root:
         node = Node(sys.argv[1], pathlib.Path(root))
         try:
             # Both shards are in one group. So the last record of the first one is not at the end of
-            # the log, where damage looks like a torn write.
+            # the log, where corruption looks like a torn write.
             for number, stream in enumerate(("last", "middle")):
-                for verb in (["streams", "create", stream, "--shards", "1"],
+                for subcommand in (["streams", "create", stream, "--shards", "1"],
                              ["shards", "move", f"{stream}/0", "--to", "1"]):
-                    subprocess.run([node.programs / "logctl", "-q", "-e", node.endpoint, *verb], check=True)
+                    subprocess.run([node.programs / "logctl", "-q", "-e", node.endpoint, *subcommand], check=True)
                 for offset in range(RECORDS):
                     node.request(f"/v1/streams/{stream}/records", value_of(1000 * number + offset))
             node.stop()
-            hurt(node.folder / "data", RECORDS - 1)
-            hurt(node.folder / "data", 1040)
+            hurt(node.directory / "data", RECORDS - 1)
+            hurt(node.directory / "data", 1040)
             node.start("0")
             check(node, "last", RECORDS - 1)
             check(node, "middle", 40)

@@ -23,18 +23,18 @@ def objects(text):
     return [json.loads(line) for line in text.splitlines()]
 
 
-def stamp(start, seconds):
+def timestamp(start, seconds):
     return (datetime.datetime.fromisoformat(start) + datetime.timedelta(seconds=seconds)).isoformat() + "Z"
 
 
 class Counts(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        folder = tempfile.TemporaryDirectory()
-        cls.addClassCleanup(folder.cleanup)
-        # No answer may depend on the zone of the node.
+        directory = tempfile.TemporaryDirectory()
+        cls.addClassCleanup(directory.cleanup)
+        # No result may depend on the time zone of the node.
         os.environ["TZ"] = "JST-9"
-        cls.node = Node(PROGRAMS, pathlib.Path(folder.name))
+        cls.node = Node(PROGRAMS, pathlib.Path(directory.name))
         cls.addClassCleanup(cls.node.stop)
 
     def logctl(self, *words, text=None, zone="UTC", fails=False):
@@ -53,14 +53,14 @@ class Counts(unittest.TestCase):
     def http(self, stream, parameters):
         return objects(self.node.request(f"/v1/streams/{stream}/counts?{parameters}"))
 
-    def test_counting_by_a_missing_field_says_what_to_write_instead(self):
+    def test_counting_by_a_missing_field_suggests_an_alternative(self):
         self.fill("hints", ['{"host":"web1","pid":7}', "user=ada"])
         for by, advice in [("day", "'day'; to count by time, give a duration: --by 1d"),
                            ("host,hours", "'hours'; to count by time, give a duration: --by 1h"),
                            ("stream", "'stream'; to compare streams, count each stream separately"),
                            ("severity", "'severity'; to count by level, use --by level"),
                            ("hots", "'hots'; did you mean 'host'?"),
-                           ("colour", "'colour'; they have: host, pid, user")]:
+                           ("colour", "'colour'; available fields: host, pid, user")]:
             self.assertIn(f"no record has a field {advice}\n", self.logctl("count", "hints", "--by", by).stderr)
         self.assertIn("none of the counted records has the field 'host'",
                       self.logctl("count", "hints", "user=ada", "--by", "host").stderr)
@@ -86,15 +86,15 @@ class Counts(unittest.TestCase):
         self.assertRegex(table[-1], "^approximate: .* up to 1 more")
 
     def test_a_chart_of_more_than_10000_rows_is_not_complete(self):
-        self.fill("long", [f"{stamp('2025-01-01', i)} tick" for i in range(10_001)])
+        self.fill("long", [f"{timestamp('2025-01-01', i)} tick" for i in range(10_001)])
         self.assertFalse(self.http("long", "step=1s")[0]["complete"])
         [chart] = self.http("long", "step=1s&since=2025-01-01T00:00:01Z")
         self.assertEqual((chart["complete"], len(chart["rows"])), (True, 10_000))
         self.assertEqual(len(self.http("long", "by=500ms")), 10_001)
         self.assertIn("none of the newest 1,000 records", self.logctl("count", "long", "host=a").stderr)
 
-    def test_days_are_those_of_the_zone(self):
-        self.fill("days", [f"{stamp('2025-10-24T22:30', 3600 * i)} tick" for i in range(73)])
+    def test_days_follow_the_time_zone(self):
+        self.fill("days", [f"{timestamp('2025-10-24T22:30', 3600 * i)} tick" for i in range(73)])
         berlin = [{"value": f"2025-10-{start}:00:00.000000Z", "records": records}
                   for start, records in [("24T22", 24), ("25T22", 25), ("26T23", 24)]]
         for zone in ["Europe/Berlin", "CET-1CEST,M3.5.0,M10.5.0/3"]:
@@ -111,8 +111,8 @@ class Counts(unittest.TestCase):
 
     def test_since_finds_records_whose_clock_was_far_ahead(self):
         now = datetime.datetime.now(datetime.timezone.utc).replace(tzinfo=None, microsecond=0).isoformat()
-        self.fill("ahead", [json.dumps({"time": stamp(now, hours * 3600), "n": hours}) for hours in (9, 0, 14, 4)])
-        since = stamp(now, 5 * 3600)
+        self.fill("ahead", [json.dumps({"time": timestamp(now, hours * 3600), "n": hours}) for hours in (9, 0, 14, 4)])
+        since = timestamp(now, 5 * 3600)
         for restart in (False, True):
             if restart:
                 self.node.stop()
@@ -147,9 +147,9 @@ class Counts(unittest.TestCase):
         for end in [4, 6]:
             self.logctl("streams", "trim", "trimmed/0", "--before", str(end), "--yes")
             for order in [[], ["-r"], ["-r", "-g", "z"], ["--order", "event-time"]]:
-                self.assertIn(f"2 to {end - 1} are gone",
+                self.assertIn(f"2 to {end - 1} have been trimmed",
                               self.logctl("read", "trimmed/0", "--from", "2", *order, fails=True).stderr)
-                self.assertIn("above its end", self.logctl("read", "trimmed/0", "--from", "7", *order, fails=True).stderr)
+                self.assertIn("beyond the end offset", self.logctl("read", "trimmed/0", "--from", "7", *order, fails=True).stderr)
             for order in ["", "&reverse=true", "&order=event-time"]:
                 lines = objects(self.node.request(f"/v1/streams/trimmed/records?shard=0&from=2{order}"))
                 self.assertEqual([line["gap"] for line in lines if "gap" in line],
@@ -174,7 +174,7 @@ class Counts(unittest.TestCase):
 
     def test_requests_beyond_a_limit_are_refused(self):
         self.fill("small", [" ".join(f"name{i}=1" for i in range(21))])
-        for words, message in [(["count", "small", "--by", "a,b,c"], "two fields at most"),
+        for words, message in [(["count", "small", "--by", "a,b,c"], "at most two fields"),
                                (["count", "small", "-g", r"\pL{1000}"], "pattern too large"),
                                (["tail", "small", "-n", "1000001"], "at most the last"),
                                (["read", "small", "-C", "10001"], "-C")]:

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Asks a Prometheus server for every expression of the Grafana dashboard.
+"""Queries a Prometheus server with every expression of the Grafana dashboard.
 
 Fails if an expression has an error or returns nothing. Prometheus must have scraped a cluster that
 took appends for a minute and has a consumer group (docs/operating/metrics.md):
@@ -46,13 +46,13 @@ def main():
             asked += 1
             try:
                 values = values_of(server, expression)
-                trouble = "" if values else "returned nothing"
+                failure = "" if values else "returned nothing"
             except ValueError as error:
-                values, trouble = [], str(error)
-            failed += bool(trouble)
-            shown = trouble or ", ".join(f"{value:g}" for value in values[:6])
-            print(f"{'FAILED' if trouble else 'ok    '} {panel['title']}: {shown}")
-            if trouble:
+                values, failure = [], str(error)
+            failed += bool(failure)
+            shown = failure or ", ".join(f"{value:g}" for value in values[:6])
+            print(f"{'FAILED' if failure else 'ok    '} {panel['title']}: {shown}")
+            if failure:
                 print(f"       {expression}")
     print(f"{asked - failed} passed, {failed} failed")
     return 1 if failed or not asked else 0

@@ -130,16 +130,16 @@ class HttpCase(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.folder = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
-        cls.node = Node(programs(), cls.folder, cls.flags())
+        cls.directory = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
+        cls.node = Node(programs(), cls.directory, cls.flags())
         cls.addClassCleanup(cls.node.stop)
         cls.admin = cls.add_user("ada", "--admin") if cls.has_users else None
 
     @classmethod
     def logctl(cls, *words, check=True, **more):
         done = subprocess.run(
-            [programs() / "logctl", "--token-file", cls.folder / "data/token", "--endpoints",
-             cls.node.endpoint, *words], env=os.environ | {"LOGCTL_CONFIG": str(cls.folder / "none")},
+            [programs() / "logctl", "--token-file", cls.directory / "data/token", "--endpoints",
+             cls.node.endpoint, *words], env=os.environ | {"LOGCTL_CONFIG": str(cls.directory / "none")},
             capture_output=True, text=True, timeout=60, check=False, **more)
         assert done.returncode == 0 or not check, f"logctl {words}: {done.stderr}"
         return done

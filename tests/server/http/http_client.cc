@@ -23,7 +23,7 @@ namespace {
 
 constexpr std::string_view kHeadEnd = "\r\n\r\n";
 
-// Takes the chunks of `framed`. False if the last one is missing.
+// Appends the chunks in `framed` to `body`. Returns false if the last chunk is missing.
 bool take_chunks(std::string_view framed, std::string& body) {
   while (true) {
     const std::size_t line = framed.find("\r\n");
@@ -97,14 +97,14 @@ HttpReply HttpClient::parse() const {
   std::from_chars(reply.head.data() + 9, reply.head.data() + 12, reply.status);
   constexpr std::string_view kLength = "Content-Length: ";
   if (reply.head.contains("Transfer-Encoding: chunked")) {
-    reply.whole = take_chunks(rest, reply.body);
+    reply.complete = take_chunks(rest, reply.body);
   } else if (const std::size_t at = reply.head.find(kLength); at != std::string::npos) {
     std::size_t length = 0;
     std::from_chars(reply.head.data() + at + kLength.size(), reply.head.data() + end, length);
     reply.body = rest.substr(0, length);
-    reply.whole = reply.body.size() == length;
+    reply.complete = reply.body.size() == length;
   } else {
-    reply.whole = true;
+    reply.complete = true;
   }
   return reply;
 }
@@ -112,7 +112,7 @@ HttpReply HttpClient::parse() const {
 HttpReply HttpClient::receive() {
   while (true) {
     HttpReply reply = parse();
-    if (!reply.whole && read_more()) continue;
+    if (!reply.complete && read_more()) continue;
     received_.clear();
     return reply;
   }

@@ -1,5 +1,7 @@
 #pragma once
 
+// A minimal blocking HTTP/1.1 client for tests.
+
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -10,13 +12,13 @@ namespace lignum::server::http {
 struct HttpReply {
   int status = 0;
   std::string head;
-  // Without the framing of chunks.
+  // The body, with chunked framing removed.
   std::string body;
-  // Its end has arrived.
-  bool whole = false;
+  // True if the entire response has arrived.
+  bool complete = false;
 };
 
-// A client made of one blocking socket to 127.0.0.1. Every wait ends after kDeadlineSeconds.
+// One blocking connection to 127.0.0.1. Every wait times out after kDeadlineSeconds.
 class HttpClient {
  public:
   static constexpr int kDeadlineSeconds = 20;
@@ -26,14 +28,14 @@ class HttpClient {
   HttpClient(const HttpClient&) = delete;
   HttpClient& operator=(const HttpClient&) = delete;
 
-  // `head`: lines of headers, each with its end.
+  // Sends a request and returns the response. `head` holds extra header lines, each ending in CRLF.
   [[nodiscard]] HttpReply call(std::string_view method, std::string_view target,
                                std::string_view body = {}, std::string_view head = {});
-  // Sends the text of a request as it is.
+  // Sends raw bytes.
   void send(std::string_view text) const;
   [[nodiscard]] HttpReply receive();
-  // Reads a reply that does not end until its body contains `text` so many times. Returns the body;
-  // an empty one if that does not happen.
+  // Reads a streaming response until its body contains `text` at least `times` times. Returns the
+  // body, or an empty string on timeout or end of connection.
   [[nodiscard]] std::string receive_until(std::string_view text, std::size_t times);
 
  private:

@@ -1,6 +1,6 @@
 #pragma once
 
-// A whole node in the test's process, asked over HTTP.
+// A fixture that runs a node in the test process and sends it HTTP requests.
 
 #include <gtest/gtest.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-// A whole node, asked over HTTP.
+// Tests the HTTP API against a node that runs in the test process.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -35,8 +35,8 @@ using ::testing::HasSubstr;
 using ::testing::Not;
 
 std::string gzip(std::string_view text) {
-  const auto packed = compress(Codec::kGzip, std::as_bytes(std::span(text)));
-  return {reinterpret_cast<const char*>(packed->data()), packed->size()};
+  const auto compressed = compress(Codec::kGzip, std::as_bytes(std::span(text)));
+  return {reinterpret_cast<const char*>(compressed->data()), compressed->size()};
 }
 
 TEST_F(HttpServiceTest, AppendsLinesAndReadsThemInOrder) {
@@ -44,7 +44,7 @@ TEST_F(HttpServiceTest, AppendsLinesAndReadsThemInOrder) {
   EXPECT_EQ(sent.status, 200);
   EXPECT_THAT(sent.body, HasSubstr("\"records\":2"));
   const HttpReply read = call("GET", kRecords);
-  EXPECT_TRUE(read.whole);
+  EXPECT_TRUE(read.complete);
   EXPECT_EQ(count(read.body, "\n"), 2U);
   EXPECT_LT(read.body.find("first"), read.body.find("second"));
   EXPECT_THAT(read.body,
@@ -54,7 +54,7 @@ TEST_F(HttpServiceTest, AppendsLinesAndReadsThemInOrder) {
               HasSubstr("second"));
 }
 
-TEST_F(HttpServiceTest, LogsWhoCreatesAStream) {
+TEST_F(HttpServiceTest, LogsClientThatCreatesStream) {
   ::testing::internal::CaptureStderr();
   start("info");
   EXPECT_EQ(call("PUT", "/v1/streams/one", "", "User-Agent: alice\r\n").status, 200);
@@ -65,14 +65,14 @@ TEST_F(HttpServiceTest, LogsWhoCreatesAStream) {
                          HasSubstr(" client=bob action=\"create stream\" name=two outcome=done")));
 }
 
-// It does not know at first whether there are users.
-TEST_F(HttpServiceTest, ShowsAllStreamsRightAfterAStart) {
+// Right after a restart, the node has not yet loaded the users.
+TEST_F(HttpServiceTest, WildcardReadWorksImmediatelyAfterRestart) {
   ASSERT_EQ(call("POST", kRecords, "a\n").status, 200);
   start("error");
   EXPECT_EQ(count(call("GET", "/v1/streams/*/records").body, "\n"), 1U);
 }
 
-TEST_F(HttpServiceTest, KeepsWhatIsNoJson) {
+TEST_F(HttpServiceTest, KeepsLinesThatAreNotValidJson) {
   const HttpReply sent =
       call("POST", kRecords, "{\"msg\":\"a\",\"level\":\"warn\"}\npanic: oops\n", kLines);
   EXPECT_EQ(sent.status, 200);
@@ -83,7 +83,7 @@ TEST_F(HttpServiceTest, KeepsWhatIsNoJson) {
               AllOf(HasSubstr("panic: oops"), HasSubstr("parse_error"), HasSubstr(R"("msg":"c")")));
 }
 
-TEST_F(HttpServiceTest, ARepeatedRequestOfAProducerIsAppendedOnce) {
+TEST_F(HttpServiceTest, RetriedProducerRequestIsAppendedOnce) {
   const std::string made = call("POST", "/v1/producers").body;
   const std::string id = made.substr(made.find(':') + 1, made.find('}') - made.find(':') - 1);
   const std::string target = fmt::format("{}?producer={}&sequence=", kRecords, id);
@@ -96,7 +96,7 @@ TEST_F(HttpServiceTest, ARepeatedRequestOfAProducerIsAppendedOnce) {
   EXPECT_EQ(count(call("GET", kRecords).body, "\n"), 3U);
 }
 
-TEST_F(HttpServiceTest, AnEventStreamResumesWithoutLossOrRepeat) {
+TEST_F(HttpServiceTest, EventStreamResumesWithoutLossOrDuplicates) {
   ASSERT_EQ(call("POST", kRecords, "a1\na2\na3\n").status, 200);
   std::string seen;
   {
@@ -104,7 +104,7 @@ TEST_F(HttpServiceTest, AnEventStreamResumesWithoutLossOrRepeat) {
     reader.send(
         fmt::format("GET {}?last=3 HTTP/1.1\r\nHost: localhost\r\n{}\r\n", kRecords, kEvents));
     seen = reader.receive_until("\ndata: ", 3);
-    // The end of the last event.
+    // Waits for the end of the last event.
     seen = reader.receive_until("\nid: ", 2);
   }
   ASSERT_EQ(count(seen, "data: {"), 3U);
@@ -119,7 +119,7 @@ TEST_F(HttpServiceTest, AnEventStreamResumesWithoutLossOrRepeat) {
   EXPECT_EQ(count(resumed, "data: {"), 2U);
 }
 
-TEST_F(HttpServiceTest, SaysWhatItDoesNotUnderstand) {
+TEST_F(HttpServiceTest, InvalidRequestsGetSpecificErrors) {
   struct Case {
     std::string_view method;
     std::string_view target;
@@ -134,7 +134,7 @@ TEST_F(HttpServiceTest, SaysWhatItDoesNotUnderstand) {
       Case{.method = "GET",
            .target = "/v1/streams/nix/records?limt=1",
            .status = 400,
-           .message = "no parameter 'limt'"},
+           .message = "unknown parameter 'limt'"},
       Case{.method = "GET",
            .target = "/v1/streams/nix/records?query=level:wran",
            .status = 400,
@@ -150,11 +150,11 @@ TEST_F(HttpServiceTest, SaysWhatItDoesNotUnderstand) {
       Case{.method = "GET",
            .target = "/v1/streams/nix/records?from=5",
            .status = 400,
-           .message = "give shard"},
+           .message = "requires shard"},
       Case{.method = "GET",
            .target = "/v1/streams/%zz/records",
            .status = 400,
-           .message = "no escape"},
+           .message = "invalid escape"},
       Case{.method = "GET", .target = "/v1/nothing", .status = 404, .message = "streams are at"},
       Case{.method = "DELETE",
            .target = "/v1/streams/app",
@@ -165,11 +165,11 @@ TEST_F(HttpServiceTest, SaysWhatItDoesNotUnderstand) {
       Case{.method = "POST",
            .target = "/v1/streams/app/records?level=wran",
            .status = 400,
-           .message = "'wran' is no level"},
+           .message = "'wran' is not a valid level"},
       Case{.method = "POST",
            .target = "/v1/streams/app/records?producer=5",
            .status = 400,
-           .message = "give both"},
+           .message = "must be specified together"},
       Case{.method = "POST",
            .target = "/v1/streams/app/records?create=false",
            .status = 404,
@@ -182,12 +182,12 @@ TEST_F(HttpServiceTest, SaysWhatItDoesNotUnderstand) {
   }
 }
 
-TEST_F(HttpServiceTest, PagesOfOtherSitesMayNotUseIt) {
+TEST_F(HttpServiceTest, RejectsCrossSiteRequests) {
   const std::string lines = "a\n";
   EXPECT_EQ(call("POST", kRecords, lines, "Origin: http://evil.example\r\n").status, 403);
   EXPECT_EQ(call("POST", kRecords, lines, "Origin: null\r\n").status, 403);
   EXPECT_EQ(call("POST", kRecords, lines, "Origin: http://localhost\r\n").status, 200);
-  // They may link to the page.
+  // Other sites may still link to the web UI.
   constexpr std::string_view kForeign = "Sec-Fetch-Site: cross-site\r\n";
   EXPECT_EQ(call("GET", "/v1/streams", "", kForeign).status, 403);
   EXPECT_EQ(call("GET", "/", "", kForeign).status, 200);
@@ -196,12 +196,12 @@ TEST_F(HttpServiceTest, PagesOfOtherSitesMayNotUseIt) {
   EXPECT_EQ(client.receive().status, 403);
 }
 
-TEST_F(HttpServiceTest, RefusesBodiesThatAreTooLarge) {
+TEST_F(HttpServiceTest, RejectsOversizedBodies) {
   HttpClient declared(app->http_port());
   declared.send(fmt::format(
       "POST {} HTTP/1.1\r\nHost: localhost\r\nContent-Length: 99999999999\r\n\r\n", kRecords));
   EXPECT_EQ(declared.receive().status, 413);
-  // 100 MB of one letter, in 100 kB.
+  // 100 MB of one letter, compressed to 100 kB.
   const std::string bomb = gzip(std::string(std::size_t{100} << 20, 'a'));
   const HttpReply unpacked = call("POST", kRecords, bomb, "Content-Encoding: gzip\r\n");
   EXPECT_EQ(unpacked.status, 413) << unpacked.body;
@@ -215,17 +215,17 @@ TEST_F(HttpServiceTest, IdleAndSlowConnectionsDoNotDisturbOthers) {
   std::vector<std::unique_ptr<HttpClient>> idle;
   for (std::size_t i = 0; i < kIdle; ++i) {
     idle.push_back(std::make_unique<HttpClient>(app->http_port()));
-    // Half of them have begun a request.
+    // Half of the connections have sent a partial request.
     if (i % 2 == 0) idle.back()->send("POST /v1/streams/app/records HTTP/1.1\r\nHost: loc");
   }
   EXPECT_EQ(call("POST", kRecords, "a\n").status, 200);
   idle.front()->send("alhost\r\nContent-Length: 2\r\n\r\nb\n");
   EXPECT_EQ(idle.front()->receive().status, 200);
-  // The connection serves another request.
+  // The connection can be reused for another request.
   EXPECT_EQ(idle.front()->call("GET", "/livez").body, "ok\n");
 }
 
-TEST_F(HttpServiceTest, FindsTextInFieldsAndSaysWhyNothingIsFound) {
+TEST_F(HttpServiceTest, SearchesFieldsAndHintsAtMisspelledNames) {
   ASSERT_EQ(
       call("POST", kRecords,
            "{\"msg\":\"failed\",\"id\":\"7f3a\"}\n{\"msg\":\"done\",\"id\":\"0b1c\"}\n", kLines)
@@ -240,7 +240,7 @@ TEST_F(HttpServiceTest, FindsTextInFieldsAndSaysWhyNothingIsFound) {
   EXPECT_EQ(call("GET", "/v1/streams/app/hint?query=level:x").status, 400);
 }
 
-TEST_F(HttpServiceTest, CountsRecordsAndDrawsThemOverTime) {
+TEST_F(HttpServiceTest, CountsRecordsByLevelAndOverTime) {
   ASSERT_EQ(
       call("POST", kRecords,
            "2026-12-01 10:00:01 ERROR a\n2026-12-01 10:00:02 INFO b\n2026-12-01 10:01:00 INFO c\n")
@@ -272,7 +272,7 @@ TEST_F(HttpServiceTest, CountsByFieldsOverTimeAndKeepsTheMostFrequentValues) {
   EXPECT_EQ(call("GET", "/v1/streams/app/counts?step=1m&by=host,ms").status, 400);
 }
 
-TEST_F(HttpServiceTest, TakesWhatOtherLogSystemsAreSent) {
+TEST_F(HttpServiceTest, AcceptsOtlpAndLokiPushes) {
   const HttpReply otlp = call("POST", "/v1/logs",
                               R"({"resourceLogs":[{"resource":{"attributes":[{"key":"service.name",
       "value":{"stringValue":"shop"}}]},"scopeLogs":[{"logRecords":[{"severityNumber":17,
@@ -289,8 +289,8 @@ TEST_F(HttpServiceTest, TakesWhatOtherLogSystemsAreSent) {
   EXPECT_THAT(call("GET", "/v1/streams/web/records?query=host:a1").body, HasSubstr("hello"));
 }
 
-// A success means that the records are on disk.
-TEST_F(HttpServiceTest, NeverAcknowledgesWhatItDoesNotStore) {
+// A success status means that the records are on disk.
+TEST_F(HttpServiceTest, NeverAcknowledgesUnstoredRecords) {
   struct Case {
     std::string_view target;
     std::string_view head;
@@ -328,14 +328,15 @@ TEST_F(HttpServiceTest, NeverAcknowledgesWhatItDoesNotStore) {
   EXPECT_EQ(call("GET", "/v1/streams/app/counts").body, "{\"records\":1}\n");
 }
 
-// As Grafana's live mode does it.
+// Tails a LogQL query over a WebSocket, as Grafana's live mode does.
 class LokiReader {
  public:
   LokiReader(std::uint16_t port, const std::string& query) : socket_(io_) {
     socket_.next_layer().connect({asio::ip::address_v4::loopback(), port});
     socket_.handshake("localhost", "/loki/api/v1/tail?query=" + query, error_);
   }
-  // Until one contains `text`. The last one is an error if the connection ends before.
+  // Returns the messages up to the first that contains `text`. If the connection ends earlier, the
+  // error message is appended.
   std::string read_until(std::string_view text) {
     std::string all;
     while (!error_ && !all.contains(text)) {
@@ -352,7 +353,7 @@ class LokiReader {
   boost::system::error_code error_;
 };
 
-TEST_F(HttpServiceTest, ALiveReaderOfLokiGetsOldAndNewLinesOnce) {
+TEST_F(HttpServiceTest, LokiTailDeliversOldAndNewLinesOnce) {
   ASSERT_EQ(call("POST", kRecords, "old one\nold two\n").status, 200);
   LokiReader reader(app->http_port(), "%7Bstream%3D%22app%22%7D%20%21%3D%20%22ERROR%22");
   const std::string old = reader.read_until("old two");
@@ -360,7 +361,7 @@ TEST_F(HttpServiceTest, ALiveReaderOfLokiGetsOldAndNewLinesOnce) {
   ASSERT_EQ(call("POST", kRecords, "ERROR this is left out\nnew one\n").status, 200);
   const std::string fresh = reader.read_until("new one");
   EXPECT_THAT(fresh, AllOf(Not(HasSubstr("old")), Not(HasSubstr("left out"))));
-  // A stream that is made later.
+  // The tail also picks up a stream that is created later.
   LokiReader later(app->http_port(), "%7Bstream%3D~%22la.%2B%22%7D");
   ASSERT_EQ(call("POST", "/v1/streams/later/records", "hello\n").status, 200);
   EXPECT_THAT(later.read_until("hello"), HasSubstr("later"));
@@ -368,17 +369,17 @@ TEST_F(HttpServiceTest, ALiveReaderOfLokiGetsOldAndNewLinesOnce) {
   EXPECT_THAT(reader.read_until("?"), Not(HasSubstr("values")));
 }
 
-TEST_F(HttpServiceTest, SaysThatALiveReaderNeedsAWebSocketAndLines) {
+TEST_F(HttpServiceTest, LokiTailRequiresWebSocketAndLogQuery) {
   ASSERT_EQ(call("POST", kRecords, "a\n").status, 200);
   const HttpReply plain = call("GET", "/loki/api/v1/tail?query=%7Bstream%3D%22app%22%7D");
   EXPECT_EQ(plain.status, 400);
   EXPECT_THAT(plain.body, HasSubstr("WebSocket"));
   const HttpReply numbers = call("GET", "/loki/api/v1/tail?query=vector(1)%2Bvector(1)");
   EXPECT_EQ(numbers.status, 400);
-  EXPECT_THAT(numbers.body, HasSubstr("only lines"));
+  EXPECT_THAT(numbers.body, HasSubstr("requires a log query"));
 }
 
-TEST_F(HttpServiceTest, StopsAtOnceAlthoughReadersFollow) {
+TEST_F(HttpServiceTest, StopsPromptlyWithActiveTails) {
   ASSERT_EQ(call("POST", kRecords, "a\n").status, 200);
   HttpClient reader(app->http_port());
   reader.send(
@@ -388,9 +389,9 @@ TEST_F(HttpServiceTest, StopsAtOnceAlthoughReadersFollow) {
   EXPECT_TRUE(reader.receive_until("data: {", 2).empty());
 }
 
-TEST_F(HttpServiceTest, ShowsItsStateAndThePage) {
+TEST_F(HttpServiceTest, ServesStatusStreamSettingsMetricsAndWebUi) {
   EXPECT_EQ(call("GET", "/readyz").status, 200);
-  // The catalogue learns the node's address a moment after the start.
+  // The node's address reaches the cluster metadata shortly after startup.
   std::string cluster;
   for (int tries = 0; tries < 20'000 && !cluster.contains("\"can_lose\":0"); ++tries) {
     cluster = call("GET", "/v1/cluster").body;

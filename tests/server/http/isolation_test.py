@@ -132,7 +132,7 @@ class WithUsers(IsolationCase):
                 self.assertTrue(more, received[:200])
                 received += more
 
-    def test_followers_need_a_right_and_stop_at_their_share(self):
+    def test_followers_need_a_permission_and_stop_at_their_share(self):
         self.assertEqual(status_of(self.connect(head("GET", "/v1/streams/*/records?follow", self.nobody))), 403)
         follow = RECORDS + "?follow"
         for _ in range(128):

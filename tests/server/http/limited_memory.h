@@ -1,6 +1,6 @@
 #pragma once
 
-// The memory of a request that has a pool to itself, for tests of the decoders and of LogQL.
+// A memory meter with a private pool, for tests of the decoders and of LogQL.
 
 #include <cstddef>
 

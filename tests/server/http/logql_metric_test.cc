@@ -1,4 +1,4 @@
-// The values of LogQL's metric queries, and the limits at which they are refused.
+// Tests the results of LogQL metric queries, and the limits at which they are rejected.
 
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -37,7 +37,7 @@ class LogqlMetric : public ::testing::Test {
     std::string text;
   };
 
-  // {host=a} 2 3; {host=b} 1: the values of each series, or the error.
+  // Returns the values of each series, as in "{host=a} 2 3; {host=b} 1", or the error message.
   [[nodiscard]] std::string answer(std::string_view logql) const {
     const auto query = read_logql(logql);
     if (!query) return query.error().message();
@@ -61,7 +61,7 @@ class LogqlMetric : public ::testing::Test {
     return out;
   }
 
-  // In a query, HOSTS stands for the lines of each host: 3 of a, 1 of b.
+  // In a query, HOSTS stands for the line count per host: 3 for a, 1 for b.
   void expect(const std::vector<std::pair<std::string, std::string_view>>& cases) const {
     for (auto [logql, wanted] : cases) {
       for (std::size_t at = logql.find("HOSTS"); at != std::string::npos;
@@ -72,7 +72,7 @@ class LogqlMetric : public ::testing::Test {
     }
   }
 
-  // Not in the order of their times.
+  // The lines are deliberately not in time order.
   std::vector<Sent> sent_ = {{.time = 40'000, .host = "a", .text = "n=4 path=/x"},
                              {.time = 10'000, .host = "a", .text = "n=1 path=/x"},
                              {.time = 30'000, .host = "b", .text = "n=9 path=/y"},
@@ -177,7 +177,7 @@ TEST_F(LogqlMetric, ComputesRangeAggregations) {
           {"absent_over_time({host=`c`, a=~`.*`, b=`1`, b=`2`}[1m])", "{host=c} 1"}});
 }
 
-TEST_F(LogqlMetric, ARangeExcludesItsStartAndIncludesItsEnd) {
+TEST_F(LogqlMetric, RangeExcludesStartAndIncludesEnd) {
   steps_ = {.start = 0, .end = 69 * kSecond, .step = 10 * kSecond};
   expect({{"sum(count_over_time({}[20s]))", "{} 1@10 2@20 2@30 2@40 1@50"},
           {"sum(count_over_time({}[20001ms]))", "{} 1@10 2@20 3@30 3@40 2@50 1@60"},
@@ -192,7 +192,7 @@ TEST_F(LogqlMetric, ARangeExcludesItsStartAndIncludesItsEnd) {
            "{} 0@0 0@10 0@20 1@30 0@40 0@50 0@60"}});
 }
 
-TEST_F(LogqlMetric, ALineWithAnErrorFailsTheQueryUnlessItIsHandled) {
+TEST_F(LogqlMetric, UnhandledPipelineErrorFailsQuery) {
   sent_.push_back({.time = 50'000, .host = "b", .text = "n=many"});
   EXPECT_THAT(
       answer("sum(sum_over_time({} | logfmt | unwrap n [1m]))"),
@@ -207,7 +207,7 @@ TEST_F(LogqlMetric, ALineWithAnErrorFailsTheQueryUnlessItIsHandled) {
           {"sum by (__error__) (count_over_time({} | json [1m]))", "{__error__=JSONParserErr} 5"}});
 }
 
-TEST_F(LogqlMetric, AQueryBeyondALimitIsRefusedNotTruncated) {
+TEST_F(LogqlMetric, QueryOverLimitIsRejectedNotTruncated) {
   steps_ = {.start = 0, .end = 10'999 * kSecond, .step = kSecond};
   EXPECT_THAT(answer("vector(1)"), HasSubstr(" 1@10999"));
   steps_.end += kSecond;
@@ -221,7 +221,7 @@ TEST_F(LogqlMetric, AQueryBeyondALimitIsRefusedNotTruncated) {
     EXPECT_THAT(answer(logql + "[30s]) by ()"), HasSubstr("more than 119 samples"));
   }
 
-  // Series, points and the numbers of a quantile each count as memory.
+  // Series, points and the samples of a quantile are all charged as memory.
   const auto limited_reply = [this](std::string_view logql) {
     LimitedMemory memory(std::size_t{1} << 20);
     limits_ = {.memory = &memory.meter};
@@ -240,7 +240,7 @@ TEST_F(LogqlMetric, AQueryBeyondALimitIsRefusedNotTruncated) {
   }
 }
 
-TEST_F(LogqlMetric, LabelReplaceCannotMultiplyALabelWithoutEnd) {
+TEST_F(LogqlMetric, LabelReplaceGrowthIsBounded) {
   std::string logql = R"(label_replace(vector(1), "a", "0123456789", "", ""))";
   for (int i = 0; i < 7; ++i) {
     logql = fmt::format(R"(label_replace({}, "a", "$0$0$0$0$0$0$0$0", "a", ".*"))", logql);
@@ -248,7 +248,7 @@ TEST_F(LogqlMetric, LabelReplaceCannotMultiplyALabelWithoutEnd) {
   EXPECT_THAT(answer(logql), HasSubstr("exceeds 4 MiB"));
 }
 
-TEST(LokiNumbers, HaveAllDigitsAndNoExponent) {
+TEST(LokiNumbers, UseFullPrecisionWithoutExponent) {
   constexpr double kInfinity = std::numeric_limits<double>::infinity();
   for (const auto& [value, text] : std::vector<std::pair<double, std::string>>{
            {1e16, "10000000000000000"},

@@ -1,4 +1,4 @@
-// What the LogQL of Grafana and logcli selects.
+// Tests LogQL log queries: selectors, filters, parsers, templates and syntax errors.
 
 #include "server/http/loki/logql/logql.h"
 
@@ -35,7 +35,7 @@ LokiQuery read(std::string_view logql) {
   return query ? *std::move(query) : LokiQuery();
 }
 
-// The row of a line as the query returns it. Nothing if it does not match.
+// Returns the row that the query produces for a line, or nullopt if the line does not match.
 std::optional<LokiRow> row_of(std::string_view logql, const Line& line) {
   const LokiQuery found = read(logql);
   const auto query = query::Query::parse(found.query);
@@ -54,7 +54,7 @@ std::optional<LokiRow> row_of(std::string_view logql, const Line& line) {
   return found.run_stages(row) ? std::optional(std::move(row)) : std::nullopt;
 }
 bool selects(std::string_view logql, const Line& line) { return row_of(logql, line).has_value(); }
-// The line, and the labels that were found in it: text | a=1 b=2
+// Returns the line and its extracted labels, as in "text | a=1 b=2".
 std::string result(std::string_view logql, std::string_view line) {
   const auto row = row_of(logql, {.text = line});
   if (!row) return "none";
@@ -75,7 +75,7 @@ const Line kError = {.text = "payment failed: 50% of [all]",
                                 {.name = "user", .value = "Ada*"}}};
 const Line kPlain = {.text = "Started"};
 
-// Each filter selects kError but not kPlain.
+// Expects each filter to select kError but not kPlain.
 void only_the_error(const std::vector<std::string_view>& filters) {
   for (const std::string_view filter : filters) {
     const std::string logql = "{stream=\"app\"} " + std::string(filter);
@@ -100,7 +100,8 @@ TEST(Logql, FiltersLines) {
 }
 
 TEST(Logql, LineFiltersSeeOnlyTheLine) {
-  // The nodes apply the first ones, and the pipeline those after `line_format`.
+  // Line filters are pushed down to the nodes, except after `line_format`, where the pipeline
+  // applies them.
   for (const std::string before : {"{} ", "{} | line_format `{{__line__}}` "}) {
     const Line json = {.text = R"({"msg":"a\u0062c"})",
                        .fields = {{.name = "msg", .value = "field"}}};
@@ -141,7 +142,7 @@ TEST(Logql, SelectorsSeeOnlyTheFields) {
   EXPECT_FALSE(selects(R"({user_id="7"})", line));
 }
 
-TEST(Logql, TheNodesApplyWhatPrecedesTheFirstStage) {
+TEST(Logql, FiltersBeforeFirstStageArePushedDown) {
   EXPECT_TRUE(
       read(R"({a="b", c!~"d"} |= "e" != "f" |~ "g" | h="i" | drop __error__)").stages.empty());
   EXPECT_TRUE(read(R"({} | json |= "e")").query.contains("_line"));
@@ -153,7 +154,7 @@ TEST(Logql, FiltersLabels) {
       {"| user=\"Ada*\"", "| user!=\"\"", "| user=~\"Ad.+\"", "| user=~\".+\"", "| status>=500",
        "| status=502", "| status == 502", "| status < 503 and user!=\"x\"",
        "| user=\"x\" or status>500", "| (user=\"x\" or status>500), status!=500",
-       // Labels have no dots.
+       // Dots in field names become underscores in labels.
        "| k8s_pod_name=\"web-1\"", "| k8s_pod_name=~\"web-.\"", "| k8s.pod.name=\"web-1\"",
        "| json | logfmt | drop __error__, __error_details__ | status=\"502\"", "| status!=500",
        "| status==502 or stream=\"x\"", "| line_format \"{{.user}}\" |= \"Ada\"",
@@ -162,7 +163,7 @@ TEST(Logql, FiltersLabels) {
         "| __error__=\"\"", "| drop a, b=\"c\" | keep d", "| decolorize"});
 }
 
-TEST(Logql, FindsFieldsInTheLine) {
+TEST(Logql, FiltersOnParsedLabels) {
   EXPECT_TRUE(selects("{} | json | user_id=\"7\"", {.text = R"({"user":{"id":7}})"}));
   EXPECT_TRUE(selects("{} | logfmt | user=\"ada\"", {.text = "level=info user=ada"}));
   EXPECT_TRUE(selects("{} | logfmt | msg=\"a b\"", {.text = "msg=\"a b\" n=1"}));
@@ -170,8 +171,8 @@ TEST(Logql, FindsFieldsInTheLine) {
   EXPECT_FALSE(selects("{} | user=\"ada\"", {.text = "user=ada"}));
 }
 
-// The cases of https://grafana.com/docs/loki/latest/query/log_queries/, one stage after the other.
-TEST(Logql, FindsLabelsInTheLine) {
+// Covers each stage in https://grafana.com/docs/loki/latest/query/log_queries/.
+TEST(Logql, ParsersExtractLabels) {
   constexpr std::string_view kJson =
       R"({"status":500,"user":{"id":"7","roles":["a","b"]},"path":"/pay","none":null})";
   EXPECT_EQ(result("{} | json", kJson), std::string(kJson) + " | status=500 user_id=7 path=/pay");
@@ -193,7 +194,7 @@ TEST(Logql, FindsLabelsInTheLine) {
   EXPECT_EQ(result("{} | unpack", R"({"_entry":"started","pod":"web-1"})"), "started | pod=web-1");
 }
 
-// Only the labels of result().
+// Returns only the labels of result().
 std::string labels(std::string_view pipeline, std::string_view line) {
   const std::string all = result("{} " + std::string(pipeline), line);
   return all == "none" ? all : all.substr(all.rfind(" |") + 2);
@@ -224,13 +225,13 @@ TEST(Logql, JsonBeyondTheDepthLimitIsAnError) {
   EXPECT_EQ(labels("| json", nested(101)), " __error__=JSONParserErr");
 }
 
-TEST(Logql, AValueThatIsNoNumberPassesWithAnError) {
+TEST(Logql, NonNumericValuePassesWithErrorLabel) {
   EXPECT_EQ(labels("| logfmt | a > 1", "a=x"), " a=x __error__=LabelFilterErr");
   EXPECT_EQ(labels("| logfmt | a > 1 | __error__=\"\"", "a=x"), "none");
   EXPECT_EQ(labels("| logfmt | a > 1s", "a=1d"), " a=1d __error__=LabelFilterErr");
   EXPECT_EQ(labels("| logfmt | a == 0.3s and b == 3K and c == 5e0", "a=300ms b=3,000 c=+5"),
             " a=300ms b=3,000 c=+5");
-  // The same for a field, which the nodes look at first.
+  // The same holds for a field, whose filter is first evaluated on the nodes.
   EXPECT_TRUE(selects("{} | user > 1", kError));
   EXPECT_FALSE(selects("{} | user > 1 | __error__=\"\"", kError));
   for (const std::string_view filter :
@@ -240,12 +241,12 @@ TEST(Logql, AValueThatIsNoNumberPassesWithAnError) {
   only_the_error({"| status > 501.9", "| status >= 502", "| status <= 502", "| status > -1e-3"});
 }
 
-TEST(Logql, ACommaJoinsATermWithAllThatFollows) {
+TEST(Logql, CommaBindsLooserThanOr) {
   EXPECT_FALSE(selects(R"({} | logfmt | a="1", b="1" or a="2")", {.text = "a=2"}));
   EXPECT_TRUE(selects(R"({} | logfmt | a="1" AND b="1" OR a="2")", {.text = "a=2"}));
 }
 
-TEST(Logql, FindsAddresses) {
+TEST(Logql, IpFilterMatchesAddressesAndRanges) {
   const Line line = {.text = "12:30:01 from=10.1.2.3:80 to=2001:db8::7"};
   for (const std::string_view range :
        {"10.1.2.3", "10.0.0.0/8", "10.1.2.3-10.1.2.4", "2001:db8::/32", "0.0.0.0/0"}) {
@@ -279,7 +280,7 @@ TEST(Logql, TemplatesHaveFunctionsAndConditions) {
             " a=x c=3 b=1");
 }
 
-TEST(Logql, ChangesLinesAndLabels) {
+TEST(Logql, StagesRewriteLinesAndLabels) {
   EXPECT_EQ(result("{} | logfmt | line_format \"{{.a}}-{{ .b }} {{__line__}}\"", "a=1 b=2"),
             "1-2 a=1 b=2 | a=1 b=2");
   EXPECT_EQ(result("{} | logfmt | label_format c=a, d=\"{{.b}}!\"", "a=1 b=2"),
@@ -287,18 +288,18 @@ TEST(Logql, ChangesLinesAndLabels) {
   EXPECT_EQ(result("{} | logfmt | keep b", "a=1 b=2"), "a=1 b=2 | b=2");
   EXPECT_EQ(result("{} | logfmt | drop a, b=\"3\"", "a=1 b=2"), "a=1 b=2 | b=2");
   EXPECT_EQ(result("{} | decolorize |= \"red\"", "\x1b[31mred\x1b[0m"), "red |");
-  // The label of the stream is never replaced.
+  // The stream label is never overwritten.
   EXPECT_EQ(result("{} | logfmt", "stream=stdout"), "stream=stdout | stream_extracted=stdout");
 }
 
-TEST(Logql, TemplatesCannotMultiplyALineWithoutEnd) {
+TEST(Logql, TemplateGrowthIsBounded) {
   std::string query = "{} | label_format a=\"0123456789\"";
   for (int i = 0; i < 23; ++i) query += " | label_format a=\"{{.a}}{{.a}}\"";
   EXPECT_EQ(result(query + " | drop a", "line"), "line | __error__=TemplateFormatErr");
 }
 
-// Labels that a client of Loki sent are fields of the record.
-TEST(Logql, WhatIsFoundInTheLineReplacesNoField) {
+// Labels sent by a Loki client are stored as fields of the record.
+TEST(Logql, ParsedLabelsDoNotOverwriteFields) {
   const std::vector<FieldView> fields = {{.name = "app", .value = "shop"}};
   const auto inner = [&](std::string_view text) {
     return Line{.text = text, .level = Level::kError, .fields = fields};
@@ -322,7 +323,7 @@ TEST(Logql, WhatIsFoundInTheLineReplacesNoField) {
   }
 }
 
-TEST(Logql, ComparesNumbersThatItFinds) {
+TEST(Logql, ComparesParsedNumbers) {
   for (const std::string_view line :
        {"status=500 took=1.5s size=2MB", R"({"status":500,"took":"1.5s","size":"2MB"})"}) {
     const std::string parsed = line.starts_with('{') ? "{} | json " : "{} | logfmt ";
@@ -340,7 +341,7 @@ TEST(Logql, ComparesNumbersThatItFinds) {
   }
 }
 
-TEST(Logql, KnowsTheLevel) {
+TEST(Logql, FiltersByLevel) {
   only_the_error({"| level=\"error\"", "| level=\"err\"", "| level=\"ERROR\"", "| level!=\"\"",
                   "| level=~\"error|critical\"", "| detected_level=\"error\"", "| level=~\".+\"",
                   "| detected_level!=\"unknown\"", "| level!~\"\"", "| json | level=\"ERROR\""});
@@ -351,7 +352,7 @@ TEST(Logql, KnowsTheLevel) {
   EXPECT_FALSE(selects("{level=\"gelb\"}", kPlain));
 }
 
-TEST(Logql, ChoosesStreams) {
+TEST(Logql, SelectorChoosesStreams) {
   using Names = std::vector<std::string>;
   EXPECT_EQ(read("{stream=\"app\"}").streams, Names{"app"});
   EXPECT_EQ(read("{stream=~\"(app|web-.*)\"}").streams, (Names{"app", "web-*"}));
@@ -367,10 +368,11 @@ TEST(Logql, ChoosesStreams) {
   EXPECT_FALSE(query.selects("web1"));
 }
 
-// Agents of Kubernetes and Docker send {namespace="shop",stream="stderr"}.
-TEST(Logql, AStreamThatDoesNotExistIsAField) {
+// Kubernetes and Docker agents send {namespace="shop",stream="stderr"}.
+TEST(Logql, UnknownStreamNameFallsBackToField) {
   const std::vector<std::string> existing = {"app", "web"};
-  // Whether a line is selected: one of stderr, one of stdout, one without the field.
+  // Returns one digit per line, 1 if it is selected: a line from stderr, one from stdout, and one
+  // without the field.
   const auto selected = [&](std::string_view logql) {
     LokiQuery query = read(logql);
     query.fall_back_to_fields(existing);
@@ -388,13 +390,13 @@ TEST(Logql, AStreamThatDoesNotExistIsAField) {
   EXPECT_EQ(selected(R"({stream!="stderr"})"), "011");
   EXPECT_EQ(selected(R"({stream!~"std.*"})"), "001");
   EXPECT_EQ(selected(R"({stream="app"} | stream="stderr")"), "100");
-  // What names a stream, or any, means the stream.
+  // A matcher that names an existing stream, or matches any value, refers to the stream.
   EXPECT_EQ(selected(R"({stream="app"})"), "111");
   EXPECT_EQ(selected(R"({stream="web"})"), "000");
   EXPECT_EQ(selected(R"({stream=~"app|stderr"})"), "111");
   EXPECT_EQ(selected(R"({stream!=""})"), "111");
   EXPECT_EQ(selected(R"({stream=~".+"})"), "111");
-  // The stream may be created while its records are followed.
+  // The stream may be created while a tail is running.
   LokiQuery query = read(R"({stream="new"})");
   query.fall_back_to_fields(existing);
   LokiRow row;
@@ -402,30 +404,30 @@ TEST(Logql, AStreamThatDoesNotExistIsAField) {
   EXPECT_TRUE(query.selects("new") && query.streams.empty() && query.run_stages(row));
 }
 
-TEST(Logql, RefusesTheRestByName) {
+TEST(Logql, RejectsInvalidQueriesWithSpecificErrors) {
   std::string many_filters = "{}";
   for (int i = 0; i < 65; ++i) many_filters += " != `a`";
   std::string many_operands = "vector(1)";
   for (int i = 0; i < 256; ++i) many_operands += "+1";
   for (const auto& [logql, reason] : std::vector<std::pair<std::string, std::string_view>>{
-           {"", "a function comes here"},
-           {"{", "a label comes here"},
+           {"", "expected a number or a function"},
+           {"{", "expected a label"},
            {"{a}", "a comparison"},
            {"{a>5}", "only =, !=, =~ or !~"},
            {"{a=`b`", "'}'"},
-           {"{} |= x", "a text in quotes"},
-           {"{} |= \"open", "a text in quotes"},
+           {"{} |= x", "expected a quoted string"},
+           {"{} |= \"open", "expected a quoted string"},
            {R"({} |~ "\d+")", "invalid escape"},
            {"{a=~`(`}", "regular expression"},
            {"{stream=~`(`}", "regular expression"},
            {"{} |~ `(`", "regular expression"},
            {"{} |> `<a> b`", "no named captures"},
-           {"{} |~ ip(`::1`)", "ip() follows"},
+           {"{} |~ ip(`::1`)", "ip() must follow"},
            {"{} | a = ip(`10.0.0.0/33`)", "ip() takes"},
            {"{} | distinct a", "'distinct' is not a stage"},
            {"{} | logfmt --fast", "only the flags"},
            {"{} | json a=`[`", "not a path"},
-           {"{} | json a,", "a label comes here"},
+           {"{} | json a,", "expected a label"},
            {"{} | pattern `no name`", "needs a name"},
            {"{} | pattern `<a><b>`", "text between"},
            {"{} | pattern `<a> <a>`", "twice"},
@@ -436,37 +438,37 @@ TEST(Logql, RefusesTheRestByName) {
            {"{} | line_format `{{printf \"%x\" 1}}`", "printf supports only"},
            {"{} | line_format `{{if .a}}`", "no 'end'"},
            {"{} | line_format `{{trunc 1}}`", "takes 2 arguments"},
-           {"{} | label_format a", "a label comes here"},
+           {"{} | label_format a", "expected a label"},
            {"{} | label_format a=b, a=c", "twice"},
            {"{} | unwrap a", "belong to a function"},
            {"{} | took > 10q", "a duration or a size"},
            {"{} | a > `b`", "only numbers"},
            {"{} x", "not supported here"},
-           {"count_over_time({})", "a range such as"},
+           {"count_over_time({})", "expected a range, such as"},
            {"count_over_time({}[0s])", "from 1ms to 100y"},
            {"count_over_time({}[101y])", "from 1ms to 100y"},
            {"count_over_time({}[1m][1m])", "')'"},
            {"count_over_time({}[1m] offset 5)", "offset 1h"},
-           {"sum(count_over_time({}[1h]) offset 1h)", "directly follows the range"},
-           {"rate({}[1h] |= `a` offset 1h)", "directly follows the range"},
-           {"rate({}[1h]) offset 1h", "directly follows the range"},
+           {"sum(count_over_time({}[1h]) offset 1h)", "must directly follow the range"},
+           {"rate({}[1h] |= `a` offset 1h)", "must directly follow the range"},
+           {"rate({}[1h]) offset 1h", "must directly follow the range"},
            {"count_over_time({} | unwrap a [1m])", "takes no '| unwrap"},
            {"sum_over_time({}[1m])", "needs '| unwrap"},
            {"sum_over_time({} | unwrap a | json [1m])", "only label filters"},
-           {"quantile_over_time({} | unwrap a [1m])", "a number comes first"},
+           {"quantile_over_time({} | unwrap a [1m])", "expected a number as the first argument"},
            {"absent_over_time({}[1m]) by (a)", "takes no grouping"},
-           {"topk(1.5, rate({}[1m]))", "a whole number"},
+           {"topk(1.5, rate({}[1m]))", "a positive integer"},
            {"sort by (a) (rate({}[1m]))", "takes no grouping"},
            {"sum(1)", "needs series"},
            {"vector(1) or 0", "series on both sides"},
            {"vector(x)", "a number"},
-           {"vector(1)+", "a function comes here"},
+           {"vector(1)+", "expected a number or a function"},
            {"abs(vector(1))", "'abs' is not supported"},
            {many_filters, "at most 64"},
            {many_operands, "at most 256 operands"},
            {std::string(1000, '('), "at most 64 deep"},
-           {"{} | " + std::string(1000, '('), "at most 64 nested"},
-           {"{} |= `" + std::string(16 << 10, 'a') + '`', "at most 16384 bytes"}}) {
+           {"{} | " + std::string(1000, '('), "nested at most 64 levels deep"},
+           {"{} |= `" + std::string(16 << 10, 'a') + '`', "limited to 16384 bytes"}}) {
     const auto query = read_logql(logql);
     ASSERT_FALSE(query) << logql;
     EXPECT_EQ(query.error().code(), Errc::kInvalidArgument);
@@ -475,9 +477,9 @@ TEST(Logql, RefusesTheRestByName) {
   }
 }
 
-TEST(Logql, SaysWhereAnErrorIs) {
+TEST(Logql, ErrorReportsPosition) {
   EXPECT_EQ(read_logql("{} | duration > 10q").error().message(),
-            "LogQL, at the end: a text in quotes, a number, a duration or a size comes here");
+            "LogQL, at the end: expected a quoted string, a number, a duration or a size");
 }
 
 }  // namespace

@@ -108,8 +108,8 @@ def check_order_of_logctl_and_http(node, loki):
     lines = [line for _, line in sorted(dict(shuffled_lines(loki, ["cli-a", "cli-b"])).items())]
     unique = set(lines)
 
-    def read(verb, *words):
-        done = logctl(node, verb, "cli-*", "--order", "event-time", "-o", "cat", *words)
+    def read(subcommand, *words):
+        done = logctl(node, subcommand, "cli-*", "--order", "event-time", "-o", "cat", *words)
         expect(f"exit code of {words}: {done.stderr}", done.returncode, 0)
         return done.stdout.splitlines()
 
@@ -134,7 +134,7 @@ def check_order_of_logctl_and_http(node, loki):
            between[:-10:-1])
     expect("the default order", logctl(node, "read", "cli-*", "-o", "cat").stdout.splitlines() != everything, True)
     expect("fields", sorted(json.loads(node.request(path + "&limit=1"))["fields"]), ["app", "pod", "set"])
-    for words, advice in [(("tail", "-f"), "leave out -f"), (("read", "--show-cursor"), "no cursor"),
+    for words, advice in [(("tail", "-f"), "omit -f"), (("read", "--show-cursor"), "no cursor"),
                           (("read", "-C", "1"), "-C"), (("read", "--to", "5"), "offset")]:
         done = logctl(node, *words, "cli-a/0", "--order", "event-time")
         expect(f"{words}: {done.stderr}", (done.returncode, advice in done.stderr), (2, True))
@@ -302,7 +302,7 @@ def check_tenants(node, loki):
                      {**header, "Content-Type": "application/json", "X-Lignum-Stream": "multi"})
         expect("tail", [line for _, line in live.lines(1)], ["otlp"])
     node.request("/v1/streams/multi/records", b"native", header)
-    # So many labels become part of the message.
+    # With this many labels, they become part of the message.
     tenant("c").push({"app": "multi", **{f"l{n}": "x" for n in range(2000)}}, [(at, "wide")])
     expect("records", [text.split()[0] for text in messages(node, "/v1/streams/multi/records", header)], ["otlp", "native", "wide"])
     expect("counts", json.loads(node.request("/v1/streams/multi*/counts", None, header))["records"], 3)
@@ -337,7 +337,7 @@ def warned(reply, text):
 
 
 def check_order_sends_only_what_is_needed(node, _):
-    """A node of its own advertises a relay, which counts the bytes that logctl receives."""
+    """A separate node advertises a relay, which counts the bytes that logctl receives."""
     sizes = []
 
     class Relay(socketserver.BaseRequestHandler):
@@ -354,8 +354,8 @@ def check_order_sends_only_what_is_needed(node, _):
         return sum(sizes)
 
     with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Relay) as relay:
-        (node.folder / "behind").mkdir()
-        behind = Node(node.programs, node.folder / "behind", ["--advertise", f"127.0.0.1:{relay.server_address[1]}"])
+        (node.directory / "behind").mkdir()
+        behind = Node(node.programs, node.directory / "behind", ["--advertise", f"127.0.0.1:{relay.server_address[1]}"])
         threading.Thread(target=relay.serve_forever, daemon=True).start()
         try:
             firsts = list(range(0, 20_000, 200))
@@ -418,8 +418,8 @@ def check_limits_of_memory(node, loki):
 
 def main():
     prefixes = tuple(f"check_{prefix}" for prefix in sys.argv[2:] or [""])
-    with tempfile.TemporaryDirectory() as folder:
-        node = Node(sys.argv[1], pathlib.Path(folder))
+    with tempfile.TemporaryDirectory() as directory:
+        node = Node(sys.argv[1], pathlib.Path(directory))
         try:
             for name, check in list(globals().items()):
                 if name.startswith(prefixes):

@@ -1,4 +1,4 @@
-"""A client of Loki's HTTP API, for the tests beside this file."""
+"""A client of Loki's HTTP API, for the tests in this directory."""
 
 import json
 import socket
@@ -81,7 +81,7 @@ class LiveTail:
                 return json.loads(text)
 
     def lines(self, count):
-        """At least so many (timestamp, line), in the order in which they are sent."""
+        """Returns at least `count` (timestamp, line) pairs, in the order in which they are sent."""
         lines = []
         while len(lines) < count:
             lines += [(int(value[0]), value[1]) for stream in self.message()["streams"] for value in stream["values"]]

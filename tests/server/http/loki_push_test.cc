@@ -1,3 +1,5 @@
+// Tests decoding of Loki push requests in protobuf and JSON.
+
 #include "server/http/loki/push_decoder.h"
 
 #include <fmt/format.h>
@@ -34,14 +36,14 @@ std::string snappy(std::string_view message) {
   return {reinterpret_cast<const char*>(block->data()), block->size()};
 }
 
-// The fields of a line that is pushed with these labels.
+// Returns the fields of a line that is pushed with these labels.
 std::string fields_with(std::string_view labels) {
   const std::string stream = field(1, labels) + field(2, field(2, "line"));
   const auto records = read(snappy(field(1, stream)), Encoding::kProtobuf);
   return records.size() == 1 ? fields_of(records[0].record) : "no record";
 }
 
-TEST(LokiPush, TakesProtobufFromAnotherLibrary) {
+TEST(LokiPush, DecodesProtobufFromIndependentEncoder) {
   const auto records = read(from_hexadecimal(kSnappyPush), Encoding::kProtobuf);
   ASSERT_EQ(records.size(), 3U);
   EXPECT_EQ(records[0].stream, "web-1");
@@ -49,7 +51,7 @@ TEST(LokiPush, TakesProtobufFromAnotherLibrary) {
   EXPECT_EQ(records[0].record.time, 1'797'825'600'123);
   EXPECT_EQ(records[0].record.level, Level::kWarn);
   EXPECT_EQ(fields_of(records[0].record), "trace_id=4bf92f35 container=web-1 env=a\"b");
-  // The label counts, not the line.
+  // The level label takes precedence over the level in the line.
   EXPECT_EQ(records[1].record.level, Level::kWarn);
   EXPECT_EQ(records[2].stream, "varlogs");
   EXPECT_EQ(records[2].record.level, Level::kInfo);
@@ -57,7 +59,7 @@ TEST(LokiPush, TakesProtobufFromAnotherLibrary) {
   EXPECT_EQ(fields_of(records[2].record), "job=varlogs filename=/var/log/syslog");
 }
 
-TEST(LokiPush, TakesJson) {
+TEST(LokiPush, DecodesJson) {
   const auto records = read(
       R"({"streams":[
         {"stream":{"job":"j","app":"shop api","detected_level":"ERROR"},"values":[
@@ -80,7 +82,7 @@ TEST(LokiPush, TakesJson) {
   EXPECT_EQ(fields_of(records[3].record), "level_=gelb");
 }
 
-TEST(LokiPush, DropsNothingThatALineHas) {
+TEST(LokiPush, PreservesUnknownPartsOfEntry) {
   const auto records = read(
       R"({"streams":[{"stream":{},"values":[
         ["0","a","b",null,{"c":"d"}],["one line"],
@@ -92,7 +94,7 @@ TEST(LokiPush, DropsNothingThatALineHas) {
   EXPECT_EQ(fields_of(records[2].record), "timestamp=1 more=[2]");
 }
 
-TEST(LokiPush, RefusesAMemberThatIsThereTwice) {
+TEST(LokiPush, RejectsDuplicateMember) {
   const std::string_view one = R"("streams":[{"stream":{"app":"a"},"values":[["1","x"]]}])";
   const auto records =
       read_loki_push(fmt::format("{{{0},{0}}}", one), Encoding::kJson, std::nullopt);
@@ -101,7 +103,7 @@ TEST(LokiPush, RefusesAMemberThatIsThereTwice) {
             "an object has the member 'streams' more than once; rename or remove one");
 }
 
-TEST(LokiPush, TakesTheFormOf2018) {
+TEST(LokiPush, DecodesLegacyJsonFormat) {
   const auto records = read(
       R"({"streams":[
         {"labels":"{app=\"shop\", env=\"a\\\"b\"}","entries":[
@@ -120,13 +122,13 @@ TEST(LokiPush, TakesTheFormOf2018) {
   EXPECT_EQ(records[2].record.time, 1'797'847'200'000);
 }
 
-// Nothing is stored, so the request fails, and the message names what is wrong.
-TEST(LokiPush, NamesWhatItDoesNotUnderstand) {
+// No record can be stored, so the request fails with a message that names the problem.
+TEST(LokiPush, ErrorNamesUnexpectedMember) {
   const std::vector<std::pair<std::string_view, std::string_view>> cases = {
       {R"({"stream":{"app":"shop"},"values":[["1","x"]]})",
        "'stream' is unknown; records are expected in 'streams'"},
       {R"({"streams":{"stream":{}}})", "'streams' is not a list"},
-      {R"({"streams":["x"]})", "a part of 'streams' is not an object"},
+      {R"({"streams":["x"]})", "an element of 'streams' is not an object"},
       {R"({"streams":[{"stream":{"app":"shop"},"lines":["x"]}]})",
        "'lines' in 'streams' is unknown; records are expected in 'values'"},
       {R"({"streams":[{"stream":{"app":"shop"},"values":"x"}]})", "'values' is not a list"}};
@@ -139,7 +141,7 @@ TEST(LokiPush, NamesWhatItDoesNotUnderstand) {
   EXPECT_TRUE(read(R"({"streams":[{"stream":{"app":"shop"}}]})", Encoding::kJson).empty());
 }
 
-TEST(LokiPush, TakesTheChosenStream) {
+TEST(LokiPush, ExplicitStreamOverridesLabels) {
   const auto records = read(R"({"streams":[{"stream":{"app":"a"},"values":[["1","x"]]}]})",
                             Encoding::kJson, "other");
   ASSERT_EQ(records.size(), 1U);
@@ -153,14 +155,14 @@ TEST(LokiPush, ReadsLabels) {
             "A");
   EXPECT_EQ(fields_with("{}"), "");
   EXPECT_EQ(fields_with(""), "");
-  // What is not understood is kept.
+  // Labels that cannot be parsed are kept verbatim.
   EXPECT_EQ(fields_with(R"({a="b", c=})"), R"(a=b labels={a="b", c=})");
   EXPECT_EQ(fields_with(R"({a="b)"), R"(labels={a="b)");
 }
 
-TEST(LokiPush, RefusesOtherBodies) {
-  const std::string whole = from_hexadecimal(kSnappyPush);
-  for (const std::string& body : {whole.substr(1), snappy("\x0A\x7F"), std::string("{}")}) {
+TEST(LokiPush, RejectsMalformedBodies) {
+  const std::string intact = from_hexadecimal(kSnappyPush);
+  for (const std::string& body : {intact.substr(1), snappy("\x0A\x7F"), std::string("{}")}) {
     const auto records = read_loki_push(body, Encoding::kProtobuf, std::nullopt);
     ASSERT_FALSE(records);
     EXPECT_EQ(records.error().code(), Errc::kInvalidArgument);

@@ -1,4 +1,4 @@
-// What Grafana and logcli read, from lines that were pushed as agents push them.
+// Tests the Loki read endpoints that Grafana and logcli use, on lines sent through the push API.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -51,7 +51,7 @@ class LokiReadTest : public HttpServiceTest {
     boost::system::error_code error;
     return json::parse(reply.body, error);
   }
-  // The texts of the lines, the oldest first.
+  // Returns the text of the matching lines, oldest first.
   [[nodiscard]] std::vector<std::string> lines(std::string_view query) const {
     const json::value reply =
         ask("query_range", fmt::format("direction=forward&query={}", escaped(query)));
@@ -63,7 +63,7 @@ class LokiReadTest : public HttpServiceTest {
     }
     return texts;
   }
-  // {"path":"/pay"} 2, one line for each series.
+  // Returns one line per series, as in {"path":"/pay"} 2.
   [[nodiscard]] std::string numbers(std::string_view query) const {
     const json::value reply = ask("query", fmt::format("query={}", escaped(query)));
     std::string out;
@@ -79,7 +79,7 @@ class LokiReadTest : public HttpServiceTest {
   }
 };
 
-TEST_F(LokiReadTest, NumbersInTheLineAreCompared) {
+TEST_F(LokiReadTest, FiltersOnParsedNumbers) {
   using ::testing::SizeIs;
   EXPECT_THAT(lines(R"({app="shop"} | logfmt | status>=500)"), SizeIs(2));
   EXPECT_THAT(lines(R"({app="shop"} | logfmt | status="500")"), SizeIs(1));
@@ -89,7 +89,7 @@ TEST_F(LokiReadTest, NumbersInTheLineAreCompared) {
               ::testing::ElementsAre("/pay", "/pay"));
 }
 
-TEST_F(LokiReadTest, LabelsInTheLineMakeSeries) {
+TEST_F(LokiReadTest, GroupsSeriesByParsedLabels) {
   EXPECT_EQ(numbers(R"(sum by (path) (count_over_time({app="shop"} | logfmt [10m])))"),
             "{\"path\":\"/cart\"} 1\n{\"path\":\"/pay\"} 2\n");
   EXPECT_EQ(numbers(R"(sum by (path) (count_over_time({app="json"} | json [10m])))"),
@@ -105,7 +105,7 @@ TEST_F(LokiReadTest, LabelsInTheLineMakeSeries) {
             "{\"app\":\"json\"} 57\n");
 }
 
-TEST_F(LokiReadTest, NumbersInTheLineAreAdded) {
+TEST_F(LokiReadTest, AggregatesUnwrappedValues) {
   constexpr std::string_view kTook = R"({app="shop"} | logfmt | unwrap duration(took) [10m])";
   const auto of = [&](std::string_view function) {
     return numbers(fmt::format("{}({}) by (path)", function, kTook));
@@ -127,7 +127,7 @@ TEST_F(LokiReadTest, ListsLabelsAndTheirValues) {
   EXPECT_EQ(list("label/host/values", R"({app="json"})"), "[]");
   EXPECT_EQ(list("label/level/values"), R"(["error","info"])");
   EXPECT_EQ(list("label/nothing/values"), "[]");
-  // Before the first line.
+  // This range ends before the first line.
   const HttpReply earlier = call("GET", "/loki/api/v1/label/app/values?start=1000&end=2000");
   EXPECT_EQ(json::serialize(json::parse(earlier.body).at("data")), "[]");
   EXPECT_EQ(json::serialize(ask("series", "match[]=" + escaped(R"({app="shop"})")).at("data")),
@@ -154,8 +154,8 @@ TEST_F(LokiReadTest, DetectsFieldsInTheLine) {
               ::testing::HasSubstr(R"("metric":{"host":"a"})"));
 }
 
-// The label that agents of Kubernetes send for stdout and stderr.
-TEST_F(LokiReadTest, TheLabelStreamMayBeAField) {
+// Kubernetes agents use the label "stream" for stdout and stderr.
+TEST_F(LokiReadTest, StreamLabelCanMatchField) {
   using ::testing::ElementsAre;
   ASSERT_EQ(call("POST", "/loki/api/v1/push", R"({"streams":[
       {"stream":{"app":"pod","stream":"stderr"},"values":[["1797912751000000000","bad"]]},
@@ -169,7 +169,7 @@ TEST_F(LokiReadTest, TheLabelStreamMayBeAField) {
   EXPECT_EQ(numbers(R"(sum(count_over_time({app="pod",stream="stderr"}[10m])))"), "{} 1\n");
 }
 
-TEST_F(LokiReadTest, RefusesWhatItCannotAnswer) {
+TEST_F(LokiReadTest, RejectsUnsupportedFunction) {
   const HttpReply reply = call("GET", "/loki/api/v1/query?query=" + escaped("abs(rate({}[1m]))"));
   EXPECT_EQ(reply.status, 400);
   EXPECT_THAT(reply.body, ::testing::HasSubstr("'abs' is not supported"));

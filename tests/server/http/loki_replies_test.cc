@@ -1,3 +1,5 @@
+// Tests the JSON encoding of Loki API responses.
+
 #include "server/http/loki/replies.h"
 
 #include <gtest/gtest.h>
@@ -20,7 +22,7 @@
 namespace lignum::server::http {
 namespace {
 
-// Compares JSON without regard to spaces.
+// Compares JSON, ignoring whitespace.
 void expect_json(const std::string& reply, std::string_view expected) {
   boost::system::error_code error;
   EXPECT_EQ(boost::json::parse(reply, error),
@@ -51,7 +53,7 @@ const std::array<LokiLine, 3> kLines = {
     {line("app", 1797825600123000000, "b", Level::kWarn, kFields), line("api", 2, "c"),
      line("app", 1, "a", Level::kWarn)}};
 
-TEST(LokiReplies, CategorizedLines) {
+TEST(LokiReplies, EncodesCategorizedLines) {
   const std::string reply = loki_lines(kLines, LabelStyle::kCategorized);
   expect_json(reply, R"({"status":"success","data":{
     "encodingFlags":["categorize-labels"],"resultType":"streams","stats":{},"result":[
@@ -62,12 +64,12 @@ TEST(LokiReplies, CategorizedLines) {
           "level":"warn","detected_level":"warn","k8s_pod":"web-1","stream_extracted":"stdout",
           "k8s_pod_extracted":"\uFFFD\"\n","_9":"x"}}],
         ["1","a",{"structuredMetadata":{"level":"warn","detected_level":"warn"}}]]}]}})");
-  // Grafana reads the members one after the other.
+  // Grafana parses the members in order.
   EXPECT_LT(reply.find("encodingFlags"), reply.find("\"result\""));
   EXPECT_LT(reply.find("resultType"), reply.find("\"result\""));
 }
 
-TEST(LokiReplies, MergedLines) {
+TEST(LokiReplies, EncodesMergedLines) {
   expect_json(loki_lines(std::span(kLines).subspan(1), LabelStyle::kMerged),
               R"({"status":"success","data":{"resultType":"streams","stats":{},"result":[
       {"stream":{"stream":"api","detected_level":"unknown"},"values":[["2","c"]]},
@@ -76,7 +78,7 @@ TEST(LokiReplies, MergedLines) {
               R"({"status":"success","data":{"resultType":"streams","stats":{},"result":[]}})");
 }
 
-TEST(LokiReplies, LabelsThatStagesFound) {
+TEST(LokiReplies, EncodesParsedLabels) {
   std::vector<LokiLine> lines = {line("app", 1, "a")};
   lines[0].row.labels.set("status", "500");
   expect_json(loki_live_lines(lines, LabelStyle::kMerged),
@@ -88,7 +90,7 @@ TEST(LokiReplies, LabelsThatStagesFound) {
                           "parsed":{"status":"500"}}]]}]})");
 }
 
-TEST(LokiReplies, LiveLines) {
+TEST(LokiReplies, EncodesTailLines) {
   expect_json(loki_live_lines(std::span(kLines).subspan(2), LabelStyle::kMerged),
               R"({"streams":[
       {"stream":{"stream":"app","level":"warn","detected_level":"warn"},"values":[["1","a"]]}]})");
@@ -97,7 +99,7 @@ TEST(LokiReplies, LiveLines) {
       "values":[["1","a",{"structuredMetadata":{"level":"warn","detected_level":"warn"}}]]}]})");
 }
 
-TEST(LokiReplies, Numbers) {
+TEST(LokiReplies, EncodesMatrixAndVector) {
   const std::vector<LokiSeries> series = {
       {.labels = {{.name = "level", .value = "error"}},
        .points = {{.time = 1797825600000, .value = 3}, {.time = 1797825600500, .value = 0.25}}},
@@ -111,7 +113,7 @@ TEST(LokiReplies, Numbers) {
                "value":[1797825600.5,"0.25"]}]}})");
 }
 
-TEST(LokiReplies, Names) {
+TEST(LokiReplies, EncodesLabelsSeriesAndDetectedFields) {
   const std::vector<std::string> names = {"app", "web"};
   expect_json(loki_names(names), R"({"status":"success","data":["app","web"]})");
   const std::vector<std::vector<Field>> series = {{{.name = "stream", .value = "app"}}, {}};
@@ -128,7 +130,7 @@ TEST(LokiReplies, Names) {
   expect_json(loki_detected_values(names), R"({"values":["app","web"]})");
 }
 
-TEST(LokiReplies, Facts) {
+TEST(LokiReplies, EncodesStatsBuildInfoAndErrors) {
   expect_json(loki_stats({.streams = 1, .chunks = 2, .bytes = 3, .entries = 4}),
               R"({"streams":1,"chunks":2,"bytes":3,"entries":4})");
   const auto info = boost::json::parse(loki_build_info("3.0.0"));

@@ -1,5 +1,5 @@
 #!/usr/bin/env -S python3 -B
-"""Compares the metrics of a node with what the documents, the alerts and the dashboard say of them.
+"""Compares the metrics of a node with those used in the docs, the alerts and the dashboard.
 
     tests/server/http/metrics_test.py build/dev/bin
 """
@@ -19,8 +19,8 @@ DEPLOY = ROOT / "server/deploy"
 
 def metrics_of(programs):
     """The name and type of each metric."""
-    with tempfile.TemporaryDirectory() as folder:
-        node = Node(programs, pathlib.Path(folder))
+    with tempfile.TemporaryDirectory() as directory:
+        node = Node(programs, pathlib.Path(directory))
         try:
             return dict(re.findall(r"^# TYPE lignum_(\w+) (\w+)$", node.request("/metrics"), re.M))
         finally:
@@ -38,7 +38,7 @@ def heading_link(heading):
 
 
 def wrong_pages(alerts):
-    """The links of alerts that lead nowhere."""
+    """Yields a finding for each broken link in the alerts."""
     for link in re.findall(r"^ +page: (\S+)$", alerts, re.M):
         path, _, wanted = link.partition("#")
         page = ROOT / path

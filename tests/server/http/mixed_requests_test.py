@@ -1,7 +1,7 @@
 #!/usr/bin/env -S python3 -B
 """Allowed and forbidden operations in one request, in every protocol and format.
 
-Each test judges by what an administrator finds afterwards. The user has its rights on the streams
+Each test checks what an administrator sees afterwards. The user has permissions on the streams
 "mine-*"; the forbidden stream comes first, last and between the allowed ones.
 
     tests/server/http/mixed_requests_test.py build/dev/bin
@@ -106,7 +106,7 @@ class Http(MixedCase):
                 rejected = (json.loads(reply.body)["partialSuccess"]["rejectedLogRecords"] if headers == JSON
                             else fields_of(fields_of(reply.body)[1])[1])
                 self.assertEqual((reply.status, int(rejected)), (200, order.count("f")))
-        self.assertRegex((self.folder / "log").read_text(), r"user=agent .*outcome=refused .*foreign-")
+        self.assertRegex((self.directory / "log").read_text(), r"user=agent .*outcome=refused .*foreign-")
 
     def test_push_without_an_allowed_stream_is_forbidden(self):
         for name, (path, headers, encode) in PUSH_FORMATS.items():

@@ -82,7 +82,7 @@ class NativePort(HttpCase):
 
 
 class Floods(HttpCase):
-    """Small requests that cost much, as many as the node takes."""
+    """Floods the node with small but expensive requests."""
 
     has_users = False
 
@@ -106,7 +106,7 @@ class Floods(HttpCase):
 
     def assert_within_memory(self):
         status = pathlib.Path(f"/proc/{self.node.process.pid}/status").read_text()
-        # A sanitizer takes much more.
+        # A sanitizer build uses much more memory.
         if b"__asan_init" not in (self.node.programs / "logd").read_bytes():
             self.assertLess(int(re.search(r"VmHWM:\s*(\d+)", status)[1]), 192 << 10)
 
@@ -127,7 +127,7 @@ class FailingChanges(HttpCase):
     def test_changes_that_certainly_failed_are_logged_once_a_minute(self):
         for _ in range(5):
             self.logctl("users", "key", "add", "missing", check=False)
-        lines = (self.folder / "log").read_text().splitlines()
+        lines = (self.directory / "log").read_text().splitlines()
         self.assertIn(sum('"add key" name=missing' in line and "count=" not in line for line in lines), (1, 2))
 
 

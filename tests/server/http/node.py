@@ -1,4 +1,4 @@
-"""A server for the tests beside this file."""
+"""Starts a logd process for the tests in this directory."""
 
 import pathlib
 import re
@@ -13,18 +13,18 @@ class Node:
 
     http_host = "127.0.0.1"
 
-    def __init__(self, programs, folder, flags=(), wrapper=()):
+    def __init__(self, programs, directory, flags=(), wrapper=()):
         self.wrapper = wrapper
         self.flags = flags
         self.programs = pathlib.Path(programs)
-        self.folder = folder
+        self.directory = directory
         self.start("0")
 
     def start(self, port):
-        log = self.folder / "log"
+        log = self.directory / "log"
         with log.open("wb") as output:
             self.process = subprocess.Popen(
-                [*self.wrapper, self.programs / "logd", "--data", self.folder / "data",
+                [*self.wrapper, self.programs / "logd", "--data", self.directory / "data",
                  "--listen", "127.0.0.1:0", "--http", f"{self.http_host}:{port}", *self.flags],
                 stdout=output, stderr=subprocess.STDOUT)
         deadline = time.monotonic() + 20

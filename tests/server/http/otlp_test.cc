@@ -1,3 +1,5 @@
+// Tests decoding of OTLP log requests in protobuf and JSON, and encoding of the responses.
+
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
@@ -34,7 +36,7 @@ std::string text_value(std::string_view text) { return field(1, text); }
 std::string pair(std::string_view name, std::string_view value) {
   return field(1, name) + field(2, value);
 }
-// A request with these LogRecords.
+// Returns a request with these LogRecords.
 std::string request(std::string_view resource, std::string_view scope,
                     const std::vector<std::string>& logs) {
   std::string scope_logs = field(1, scope);
@@ -47,7 +49,7 @@ Record only_record(const std::string& log) {
   return records.empty() ? Record() : records.front().record;
 }
 
-TEST(OtlpLogs, TakesWhatThePythonSdkSends) {
+TEST(OtlpLogs, DecodesPythonSdkRequest) {
   const auto records = read(from_hexadecimal(kPythonOtlp), Encoding::kProtobuf);
   ASSERT_EQ(records.size(), 2U);
   const Record& warning = records[0].record;
@@ -66,7 +68,7 @@ TEST(OtlpLogs, TakesWhatThePythonSdkSends) {
   EXPECT_EQ(error.level, Level::kError);
 }
 
-TEST(OtlpLogs, TheNumberOfASeverityWinsOverItsText) {
+TEST(OtlpLogs, SeverityNumberOverridesSeverityText) {
   const auto both = only_record(number_field(2, 14) + field(3, "Gelb"));
   EXPECT_EQ(both.level, static_cast<Level>(14));
   EXPECT_EQ(fields_of(both), "severity_text=Gelb");
@@ -76,10 +78,10 @@ TEST(OtlpLogs, TheNumberOfASeverityWinsOverItsText) {
   const auto unknown = only_record(number_field(2, 99) + field(3, "error"));
   EXPECT_EQ(unknown.level, Level::kError);
   EXPECT_EQ(fields_of(unknown), "severity_number=99");
-  // As the filelog receiver of a collector sends it.
+  // The OpenTelemetry Collector's filelog receiver sends only the line.
   const auto line = only_record(field(5, text_value("2026-12-21 04:00:00 ERROR payment failed")));
   EXPECT_EQ(line.level, Level::kError);
-  // As Fluent Bit sends a parsed record.
+  // Fluent Bit sends the level of a parsed record as an attribute.
   const auto attribute = only_record(field(6, pair("level", text_value("error"))));
   EXPECT_EQ(attribute.level, Level::kError);
   EXPECT_EQ(fields_of(attribute), "");
@@ -88,7 +90,7 @@ TEST(OtlpLogs, TheNumberOfASeverityWinsOverItsText) {
   EXPECT_EQ(fields_of(other), "level_=ground floor");
 }
 
-TEST(OtlpLogs, TakesTheObservedTimeIfThereIsNoOther) {
+TEST(OtlpLogs, FallsBackToObservedTime) {
   const std::uint64_t time = 1'797'825'600'123'456'789;
   const std::uint64_t observed = 1'797'825'601'000'000'000;
   EXPECT_EQ(only_record(fixed_field(1, time) + fixed_field(11, observed)).time, 1'797'825'600'123);
@@ -107,7 +109,7 @@ TEST(OtlpLogs, KeepsAttributesWithTheSameName) {
   EXPECT_EQ(fields_of(records[0].record), "host=c level_=3 event_name=started host=b host=a");
 }
 
-// Each record with its stream: shop: text; name=value ...
+// Formats each record as "stream: text; name=value ...".
 std::string shown(const std::vector<PushRecord>& records) {
   std::string out;
   for (const PushRecord& sent : records) {
@@ -160,7 +162,7 @@ TEST(OtlpLogs, KeepsResourcesAndScopesApart) {
             kWant);
 }
 
-TEST(OtlpLogs, ADamagedAttributeDoesNotCostTheRecord) {
+TEST(OtlpLogs, CorruptAttributeDoesNotDropRecord) {
   const std::string log = field(6, pair("size", "\x0A\x7F")) + field(5, text_value("still here")) +
                           field(6, "\x0A\x7F") + field(6, pair("user", text_value("ada")));
   const Record record = only_record(log);
@@ -168,7 +170,7 @@ TEST(OtlpLogs, ADamagedAttributeDoesNotCostTheRecord) {
   EXPECT_EQ(fields_of(record), "size=Cn8= =Cn8= user=ada");
 }
 
-TEST(OtlpLogs, MarksDamageInsideOfAnAttribute) {
+TEST(OtlpLogs, MarksCorruptionInsideAttribute) {
   const std::string list = field(5, field(1, text_value("a")) + "\x0A\x7F");
   const std::string map = field(6, field(1, pair("a", text_value("b"))) + "\x0A\x7F");
   const Record record = only_record(field(6, pair("list", list)) + field(6, pair("map", map)));
@@ -176,7 +178,7 @@ TEST(OtlpLogs, MarksDamageInsideOfAnAttribute) {
             R"(list=["a","CgMKAWEKfw=="] map={"a":"b","damaged":"CggKAWESAwoBYgp/"})");
 }
 
-TEST(OtlpLogs, StopsAtTheDepthOfAnAttribute) {
+TEST(OtlpLogs, LimitsAttributeNestingDepth) {
   std::string value = text_value("deep");
   for (int i = 0; i < 10'000; ++i) value = field(5, field(1, value));
   const Record record = only_record(field(6, pair("nested", value)) + field(5, text_value("x")));
@@ -185,9 +187,9 @@ TEST(OtlpLogs, StopsAtTheDepthOfAnAttribute) {
   EXPECT_EQ(record.fields[0].value.find('"'), 32U);
 }
 
-TEST(OtlpLogs, RefusesOtherBodies) {
-  const std::string whole = from_hexadecimal(kPythonOtlp);
-  for (const std::string& body : {whole.substr(0, whole.size() - 1), std::string("{\"a\":1}")}) {
+TEST(OtlpLogs, RejectsMalformedBodies) {
+  const std::string intact = from_hexadecimal(kPythonOtlp);
+  for (const std::string& body : {intact.substr(0, intact.size() - 1), std::string("{\"a\":1}")}) {
     const auto records = read_otlp_logs(body, Encoding::kProtobuf, std::nullopt);
     ASSERT_FALSE(records);
     EXPECT_EQ(records.error().code(), Errc::kInvalidArgument);
@@ -196,7 +198,7 @@ TEST(OtlpLogs, RefusesOtherBodies) {
   EXPECT_FALSE(read_otlp_logs(field(3, "x"), Encoding::kProtobuf, std::nullopt));
 }
 
-TEST(OtlpLogs, RefusesSpansWhichLookLikeLogs) {
+TEST(OtlpLogs, RejectsSpansSentAsLogs) {
   const std::string span = field(1, std::string(16, '\x07')) + field(5, "GET /cart");
   const auto records = read_otlp_logs(request("", "", {span}), Encoding::kProtobuf, std::nullopt);
   ASSERT_FALSE(records);
@@ -204,7 +206,7 @@ TEST(OtlpLogs, RefusesSpansWhichLookLikeLogs) {
             "the request has spans or metrics; only logs are stored here");
 }
 
-TEST(OtlpLogs, TakesTheNamesOf2021) {
+TEST(OtlpLogs, DecodesLegacyInstrumentationLibraryLogs) {
   const std::string logs = field(1, field(1, "lib")) + field(2, field(5, text_value("old")));
   const auto protobuf = read(field(1, field(1000, logs)), Encoding::kProtobuf);
   ASSERT_EQ(protobuf.size(), 1U);
@@ -217,7 +219,7 @@ TEST(OtlpLogs, TakesTheNamesOf2021) {
 }
 
 TEST(OtlpLogs, LimitsTheMemoryOfTheRecords) {
-  // Each of the small records has the large attribute of the resource.
+  // Each small record gets a copy of the large resource attribute.
   const std::string resource = field(1, pair("big", text_value(std::string(1 << 20, 'x'))));
   LimitedMemory memory(std::size_t{32} << 20U);
   const auto records = read_otlp_logs(request(resource, "", std::vector<std::string>(1000)),
@@ -228,7 +230,7 @@ TEST(OtlpLogs, LimitsTheMemoryOfTheRecords) {
 
 // ---------------------------------------------------------------- JSON
 
-// The example of the specification, shortened, with numbers written in all ways.
+// The example from the OTLP specification, shortened, with numbers in every notation.
 constexpr std::string_view kJson = R"({"resourceLogs":[{
   "resource":{"attributes":[{"key":"service.name","value":{"stringValue":"my.service"}}]},
   "scopeLogs":[{
@@ -254,7 +256,7 @@ constexpr std::string_view kJson = R"({"resourceLogs":[{
         {"key":"odd","value":{"newValue":1}}]
     }]}]}]})";
 
-TEST(OtlpLogs, TakesTheJsonOfTheSpecification) {
+TEST(OtlpLogs, DecodesSpecificationJsonExample) {
   const auto records = read(kJson, Encoding::kJson);
   ASSERT_EQ(records.size(), 1U);
   const Record& record = records[0].record;
@@ -272,7 +274,7 @@ TEST(OtlpLogs, TakesTheJsonOfTheSpecification) {
       R"(service.name=my.service)");
 }
 
-// The text, the level and the fields of a log record in JSON.
+// Decodes one JSON log record and returns its text, level and fields.
 std::string read_json_record(std::string_view log) {
   const auto records =
       read(fmt::format(R"({{"resourceLogs":[{{"scopeLogs":[{{"logRecords":[{}]}}]}}]}})", log),
@@ -283,9 +285,9 @@ std::string read_json_record(std::string_view log) {
                      record.level ? level_name(*record.level) : "-", fields_of(record));
 }
 
-TEST(OtlpLogs, DropsNothingThatALogRecordHas) {
+TEST(OtlpLogs, PreservesUnknownPartsOfLogRecord) {
   const std::vector<std::pair<std::string_view, std::string_view>> cases = {
-      // As people write them.
+      // Typical hand-written records.
       {R"({"message":"payment refused","level":"error"})", "payment refused | error | "},
       {R"({"Body":{"stringValue":"refused"}})", "refused | - | "},
       {R"({"body":"refused","message":"x"})", "refused | - | message=x"},
@@ -301,7 +303,7 @@ TEST(OtlpLogs, DropsNothingThatALogRecordHas) {
       {R"({"severityNumber":"high","severityText":{"a":1}})",
        R"( | - | severityNumber=high severity_text={"a":1})"},
       {R"({"traceId":"5b","trace_id":"6c"})", " | - | trace_id=6c trace_id=5b"},
-      // Lists and maps that are written like JSON.
+      // Lists and maps written as plain JSON.
       {R"({"body":{"arrayValue":["a"]}})", R"({"arrayValue":["a"]} | - | )"},
       {R"({"body":{"arrayValue":{"values":"a"}}})", R"({"arrayValue":{"values":"a"}} | - | )"},
       {R"({"body":{"kvlistValue":{"a":1}}})", R"({"kvlistValue":{"a":1}} | - | )"},
@@ -311,7 +313,7 @@ TEST(OtlpLogs, DropsNothingThatALogRecordHas) {
   for (const auto& [log, want] : cases) EXPECT_EQ(read_json_record(log), want) << log;
 }
 
-TEST(OtlpLogs, RefusesAMemberThatIsThereTwice) {
+TEST(OtlpLogs, RejectsDuplicateMember) {
   const std::string_view logs = R"("resourceLogs":[{"scopeLogs":[{"logRecords":[{}]}]}])";
   for (const std::string& body : {fmt::format("{{{0},{0}}}", logs),
                                   fmt::format(R"({{{},"a":[{{"x":1,"\u0078":2}}]}})", logs)}) {
@@ -321,7 +323,7 @@ TEST(OtlpLogs, RefusesAMemberThatIsThereTwice) {
   }
 }
 
-// OpenTelemetry's receivers ignore what newer clients add.
+// OTLP receivers must ignore members that newer clients add.
 TEST(OtlpLogs, IgnoresUnknownMembersOutsideOfLogRecords) {
   const auto batch = read_otlp_logs(R"({"new":1,"resourceLogs":[
       {"new":{"a":1},"resource":{"entityRefs":[{"type":"host"}]},"scopeLogs":[
@@ -332,7 +334,7 @@ TEST(OtlpLogs, IgnoresUnknownMembersOutsideOfLogRecords) {
   EXPECT_EQ(batch->error_message, "");
 }
 
-TEST(OtlpLogs, WarnsOfAResourceThatIsNone) {
+TEST(OtlpLogs, WarnsIfResourceIsNotAnObject) {
   const auto batch =
       read_otlp_logs(R"({"resourceLogs":[{"resource":"shop","scopeLogs":[{"logRecords":[{}]}]}]})",
                      Encoding::kJson, std::nullopt);
@@ -342,7 +344,7 @@ TEST(OtlpLogs, WarnsOfAResourceThatIsNone) {
   EXPECT_EQ(batch->error_message, "'resource' is not an object, and is left out");
 }
 
-TEST(OtlpLogs, TakesJsonWithTheNamesOfTheSchema) {
+TEST(OtlpLogs, AcceptsSnakeCaseJsonNames) {
   const auto records = read(
       R"({"resource_logs":[{"scope_logs":[{"log_records":[
         {"time_unix_nano":1544712660300000000,"severity_number":"SEVERITY_NUMBER_WARN2",
@@ -357,7 +359,7 @@ TEST(OtlpLogs, TakesJsonWithTheNamesOfTheSchema) {
   EXPECT_EQ(value_of(records[1].record), "");
 }
 
-TEST(OtlpLogs, RefusesJsonThatIsNone) {
+TEST(OtlpLogs, RejectsInvalidJson) {
   for (const std::string_view body : {"", "[]", "{\"resourceLogs\":[", "{} {}"}) {
     const auto records = read_otlp_logs(body, Encoding::kJson, std::nullopt);
     ASSERT_FALSE(records) << body;
@@ -366,15 +368,15 @@ TEST(OtlpLogs, RefusesJsonThatIsNone) {
   EXPECT_TRUE(read("{}", Encoding::kJson).empty());
 }
 
-// Nothing is stored, so the request fails, and the message names what is wrong.
-TEST(OtlpLogs, NamesWhatItDoesNotUnderstand) {
+// No record can be stored, so the request fails with a message that names the problem.
+TEST(OtlpLogs, ErrorNamesUnexpectedMember) {
   const std::vector<std::pair<std::string_view, std::string_view>> cases = {
       {R"({"level":"error","msg":"payment refused"})",
        "'level' is unknown; records are expected in 'resourceLogs'; plain JSON belongs to "
        "/v1/streams/NAME/records"},
       {R"({"resourceSpans":[{}]})", "'resourceSpans' is unknown"},
       {R"({"resourceLogs":{"scopeLogs":[]}})", "'resourceLogs' is not a list"},
-      {R"({"resourceLogs":["payment refused"]})", "a part of 'resourceLogs' is not an object"},
+      {R"({"resourceLogs":["payment refused"]})", "an element of 'resourceLogs' is not an object"},
       {R"({"resourceLogs":[{"resource":{},"logRecords":[{}]}]})",
        "'logRecords' in 'resourceLogs' is unknown; records are expected in 'scopeLogs'"},
       {R"({"resourceLogs":[{"scopeLogs":[{"records":[{}]}]}]})",
@@ -389,7 +391,7 @@ TEST(OtlpLogs, NamesWhatItDoesNotUnderstand) {
   }
 }
 
-TEST(OtlpLogs, TakesValidRequestsWithoutRecords) {
+TEST(OtlpLogs, AcceptsValidRequestsWithoutRecords) {
   for (const std::string_view body :
        {R"({"resourceLogs":[]})", R"({"resourceLogs":null})", R"({"resourceLogs":[{}]})",
         R"({"resourceLogs":[{"resource":{"attributes":[]},"schemaUrl":"x"}]})",
@@ -398,7 +400,7 @@ TEST(OtlpLogs, TakesValidRequestsWithoutRecords) {
   }
 }
 
-TEST(OtlpLogs, KeepsWhatItUnderstandsAndCountsTheRest) {
+TEST(OtlpLogs, KeepsValidRecordsAndCountsRejectedOnes) {
   const auto batch = read_otlp_logs(R"({"newMember":1,"resourceLogs":[
       {"scopeLogs":[{"logRecords":[{"body":{"stringValue":"a"}},"b",{"timeUnixNano":"soon"},
          {"timeUnixNano":"2026-12-21T10:00:00Z"},{"timeUnixNano":1797847200}]}]},
@@ -439,12 +441,12 @@ TEST(OtlpLogs, RepliesInTheEncodingOfTheRequest) {
   EXPECT_EQ(otlp_failure(Encoding::kJson, error), R"({"code":3,"message":"not \"OTLP\""})");
 }
 
-TEST(StreamNameFrom, MakesANameOfAnyText) {
+TEST(StreamNameFrom, SanitizesArbitraryText) {
   EXPECT_EQ(stream_name_from("shop/api v2"), "shop-api-v2");
   EXPECT_EQ(stream_name_from("unknown_service:java"), "unknown_service-java");
   EXPECT_EQ(stream_name_from("/var/log/syslog"), "var-log-syslog");
   EXPECT_EQ(stream_name_from("caf\xC3\xA9"), "caf-");
-  // Users cannot create streams whose names begin with two of them.
+  // Users cannot create streams whose names begin with two underscores.
   EXPECT_EQ(stream_name_from("__main__"), "__main__");
   EXPECT_EQ(stream_name_from("-___x"), "___x");
   EXPECT_EQ(stream_name_from(std::string(1000, 'a')), std::string(249, 'a'));

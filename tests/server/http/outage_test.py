@@ -34,7 +34,7 @@ except KeyError:
     logging.getLogger("shop").exception("checkout failed", extra=dict(
         request_id="7f3a91c2", amount=42, order=uuid.UUID(int=7), items=["tea"]))
 """
-# Of the exception.
+# The expected fields of the exception record.
 FIELDS = {"request_id": "7f3a91c2", "amount": "42", "order": "00000000-0000-0000-0000-000000000007",
           "items": '["tea"]', "exception.type": "KeyError", "exception.message": "'id'"}
 
@@ -50,7 +50,7 @@ def lines_in(node):
 
 
 def lost_fields(node):
-    """What is missing of the exception."""
+    """Returns what is missing from the exception record."""
     failed = [record["fields"] for record in records_in(node) if record["msg"] == "checkout failed"]
     if len(failed) != 1:
         return f"{len(failed)} exceptions"
@@ -76,13 +76,13 @@ def main():
     section = PAGE.read_text().split("\n## When a node is down\n")[1]
     example = re.search(r"^```python\n(.*?)^```$", section, flags=re.M | re.S)[1]
     with tempfile.TemporaryDirectory() as root:
-        folder = pathlib.Path(root)
-        node = Node(sys.argv[1], folder)
+        directory = pathlib.Path(root)
+        node = Node(sys.argv[1], directory)
         text = example.replace("http://localhost:7402", node.address)
         text += 'logging.getLogger().setLevel("INFO")\n' + WRITER.format(lines=lines)
-        (folder / "service.py").write_text(text)
-        with (folder / "output").open("w") as output:
-            service = subprocess.Popen([sys.executable, "service.py"], cwd=folder, stdout=output,
+        (directory / "service.py").write_text(text)
+        with (directory / "output").open("w") as output:
+            service = subprocess.Popen([sys.executable, "service.py"], cwd=directory, stdout=output,
                                        stderr=subprocess.STDOUT)
         try:
             wait_for("the first request", lambda: '"app"' in node.request("/v1/streams")
@@ -102,9 +102,9 @@ def main():
             node.stop()
         missing = lines - len(found)
         twice = sum(count > 1 for count in found.values())
-        print(f"{lines} lines, {missing} missing, {twice} twice", (folder / "output").read_text())
+        print(f"{lines} lines, {missing} missing, {twice} twice", (directory / "output").read_text())
         if lost:
-            print("of the exception is missing:", lost)
+            print("missing from the exception:", lost)
         return 1 if missing or twice or lost else 0
 
 

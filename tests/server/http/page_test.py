@@ -1,5 +1,5 @@
 #!/usr/bin/env -S python3 -B
-"""Uses the web page in a browser, with a mouse, a keyboard and a finger.
+"""Tests the web UI in a browser, with mouse, keyboard and touch input.
 
     tests/server/http/page_test.py build/dev/bin [NAME_OF_A_CHECK ...]
 
@@ -28,7 +28,7 @@ PAST = "&since=2026-12-01T09:00:00Z&until=2026-12-01T11:00:00Z"
 VIEWS = [
     ("a word in a field", f"#streams=shop&q=7f3a91c2{PAST}",
      ["request failed", "request_id=7f3a91c2"], ["request done"]),
-    ("a word far behind in a field", f"#streams=shop&q=KeyError{PAST}",
+    ("a word near the end of a long field", f"#streams=shop&q=KeyError{PAST}",
      [r"exception\.stacktrace=….*KeyError: 'id'"], ["request done"]),
     ("a stream", f"#streams=shop{PAST}", ["request failed"], ["Search all records"]),
     ("a field that no record has", f"#streams=shop&q=requestid%3D7{PAST}",
@@ -55,7 +55,7 @@ ODD = [{"time": "2026-12-01T10:00:00Z", "msg": "odd", "v": value, "my name:": va
 NESTED = ['{"msg":"paid","user":{"id":12345678901234567891},"tags":["a","b"]}',
           '{"msg":"left","user":{"id":7},"tags":["b"]}']
 
-# Runs before the page. It notes errors and the requests for values, and can hold these back.
+# Runs before the page. It records errors and requests for field values, and can delay those requests.
 SPY = """
   window.spy = {errors: [], asked: [], running: 0, most: 0, gate: null};
   addEventListener('error', event => spy.errors.push(event.message));
@@ -566,15 +566,15 @@ def main():
         print("skipped: Chromium is not installed")
         return 0
     names = sys.argv[2:] or [name for name in globals() if name.startswith("check_")]
-    with tempfile.TemporaryDirectory() as folder:
-        node = Node(sys.argv[1], pathlib.Path(folder))
+    with tempfile.TemporaryDirectory() as directory:
+        node = Node(sys.argv[1], pathlib.Path(directory))
         try:
             for stream, records in {"shop": [ERROR, DONE], "web": WEB, "odd": ODD}.items():
                 append(node, stream, records)
             node.request("/v1/streams/nested/records?key=one", "\n".join(NESTED).encode())
             node.request("/v1/streams/lines/records?key=one",
                          "".join(f"line {n}\n" for n in range(1, 2001)).encode())
-            page = Page(browser, node, pathlib.Path(folder) / "downloads")
+            page = Page(browser, node, pathlib.Path(directory) / "downloads")
             try:
                 findings = run_checks(page, names)
             finally:

@@ -43,13 +43,13 @@ class WithUsers(HttpCase):
             port = free.getsockname()[1]
         recipe, = code_blocks("http.md", "nginx")
         paths = "".join(f"{kind}_temp_path {kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
-        (self.folder / "nginx.conf").write_text(
+        (self.directory / "nginx.conf").write_text(
             f"daemon off; master_process off; pid pid; events {{}} http {{ access_log off; {paths} "
             f"server {{ listen 127.0.0.1:{port}; {recipe.replace(':7402', f':{self.node.port()}')} }} }}")
-        nginx = subprocess.Popen([NGINX, "-p", self.folder, "-c", "nginx.conf", "-e", "stderr"])
+        nginx = subprocess.Popen([NGINX, "-p", self.directory, "-c", "nginx.conf", "-e", "stderr"])
         self.addCleanup(nginx.wait)
         self.addCleanup(nginx.kill)
-        wait_until((self.folder / "pid").exists, "nginx")
+        wait_until((self.directory / "pid").exists, "nginx")
         browser = {"Host": f"logs.example.com:{port}", "Origin": f"http://logs.example.com:{port}"}
         path = "/v1/streams/nginx/records"
         self.assertEqual(self.call(path, (b"x" * 999 + b"\n") * 2000, browser, self.admin, port).status, 200)

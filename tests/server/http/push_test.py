@@ -1,5 +1,5 @@
 #!/usr/bin/env -S python3 -B
-"""Writes over HTTP: content encodings, the details of Loki's push format, and write rates.
+"""Writes over HTTP: content encodings, the details of Loki's push format, and write quotas.
 
     tests/server/http/push_test.py build/dev/bin
 """
@@ -51,33 +51,33 @@ class Push(HttpCase):
 
     def append_as(self, login, stream, text, *flags):
         subprocess.run([programs() / "logctl", "append", stream, "--create", *flags],
-                       env={"LOGCTL_LOGIN": login, "LOGCTL_CONFIG": str(self.folder / "none")},
+                       env={"LOGCTL_LOGIN": login, "LOGCTL_CONFIG": str(self.directory / "none")},
                        input=text, text=True, capture_output=True, timeout=60, check=True)
 
     def test_every_endpoint_reads_every_encoding_to_its_end(self):
         expected = []
-        for name, (path, headers, encode) in self.formats("packed").items():
+        for name, (path, headers, encode) in self.formats("compressed").items():
             for number, (encoding, compress) in enumerate(ENCODINGS[:1] if name == "producer" else ENCODINGS):
-                lines = [("packed", NOW, f"{name} {number} {part}") for part in ("first", "second")]
+                lines = [("compressed", NOW, f"{name} {number} {part}") for part in ("first", "second")]
                 reply = self.call(path, compress(encode(lines)), headers | {"Content-Encoding": encoding},
                                   self.admin)
                 self.assertIn(reply.status, (200, 204), (name, encoding, reply.body))
                 expected += [line for _, _, line in lines]
-        self.assertCountEqual([record["msg"] for record in self.records("packed")], expected)
+        self.assertCountEqual([record["msg"] for record in self.records("compressed")], expected)
 
-    def test_damaged_or_unknown_encoding_stores_nothing(self):
+    def test_corrupt_or_unknown_encoding_stores_nothing(self):
         path, text = "/v1/streams/damaged/records", b"yesterday\ntoday\n"
         for encoding, compress in ENCODINGS:
             for body in compress(text)[:-1], compress(text) + b"x", compress(text) + b"a line of text\n":
                 reply = self.call(path, body, {"Content-Encoding": encoding}, self.admin)
                 self.assertEqual(reply.status, 400, (encoding, body))
-        packed = gzip.compress(text)
-        for body, message in (packed[:-1], b"the end is missing"), (packed + b"xyz", b"3 unexpected bytes"):
+        compressed = gzip.compress(text)
+        for body, message in (compressed[:-1], b"the end is missing"), (compressed + b"xyz", b"3 unexpected bytes"):
             self.assertIn(message, self.call(path, body, {"Content-Encoding": "gzip"}, self.admin).body)
-        chunk = b"%x\r\n%b\r\n0\r\n\r\n" % (len(packed), packed)
-        for body, headers in [(packed, {"Content-Encoding": "br"}),
-                              (gzip.compress(packed), {"Content-Encoding": "gzip, gzip"}),
-                              (gzip.compress(packed), {"Content-Encoding": "gzip", "content-encoding": "gzip"}),
+        chunk = b"%x\r\n%b\r\n0\r\n\r\n" % (len(compressed), compressed)
+        for body, headers in [(compressed, {"Content-Encoding": "br"}),
+                              (gzip.compress(compressed), {"Content-Encoding": "gzip, gzip"}),
+                              (gzip.compress(compressed), {"Content-Encoding": "gzip", "content-encoding": "gzip"}),
                               (chunk, {"Transfer-Encoding": "gzip, chunked"})]:
             self.assertEqual(self.call(path, body, headers, self.admin).status, 415, headers)
         self.assertEqual(self.records("damaged"), [])
@@ -108,13 +108,13 @@ class Push(HttpCase):
         self.assertEqual({name: stored.get(name) for name in wanted}, wanted)
 
     def test_loki_timestamp_out_of_range_is_kept_as_a_field(self):
-        # Milliseconds in the place of seconds.
+        # Milliseconds instead of seconds.
         entry = field(1, field(1, 1796119200000)) + field(2, "line")
         body = snappy(field(1, field(1, '{app="far"}') + field(2, entry)))
         self.assertEqual(self.call(LOKI_PUSH, body, PROTOBUF, self.admin).status, 204)
         self.assertEqual(self.records("far")[0]["fields"]["ts"], "1796119200000")
 
-    def test_write_above_the_rate_passes_whole_and_the_next_stores_nothing(self):
+    def test_write_over_quota_is_stored_completely_and_the_next_stores_nothing(self):
         limited = self.metric("http_rate_limited_writes_total")
         # Records with and without a time take different paths in the node.
         cases = [(name, ns) for name in PUSH_FORMATS for ns in (NOW, 0)] + [("native", 0), ("producer", 0)]
@@ -135,7 +135,7 @@ class Push(HttpCase):
                                       [line for _, _, line in first])
         self.assertEqual(self.metric("http_rate_limited_writes_total") - limited, len(cases))
 
-    def test_write_slightly_above_the_rate_is_delayed_and_not_refused(self):
+    def test_write_slightly_over_quota_is_delayed_and_not_refused(self):
         key = self.add_user("steady", "--write", "steady", "--write-rate", "100KiB/s")
         body = gzip.compress((b"x" * 1023 + b"\n") * 50)
         begun = time.monotonic()
@@ -146,7 +146,7 @@ class Push(HttpCase):
         self.assertGreaterEqual(time.monotonic() - begun, 1)
         self.assertEqual(len(self.records("steady")), 250)
 
-    def test_concurrent_compressed_writes_do_not_evade_the_rate(self):
+    def test_concurrent_compressed_writes_do_not_evade_the_quota(self):
         key = self.add_user("hasty", "--write", "hasty", "--write-rate", "1KiB/s")
         body = gzip.compress(b"abc\n" * 50_000)
         with concurrent.futures.ThreadPoolExecutor(4) as pool:
@@ -154,7 +154,7 @@ class Push(HttpCase):
                                                    {"Content-Encoding": "gzip"}, key), range(4))
             self.assertCountEqual([reply.status for reply in replies], [200, 429, 429, 429])
 
-    def test_native_appends_above_the_rate_are_delayed_in_order(self):
+    def test_native_appends_over_quota_are_delayed_in_order(self):
         login = self.logctl("users", "add", "ordered", "--write", "ordered", "--write-rate", "400KiB/s").stdout.strip()
         lines = [f"{i} " + "x" * 1000 for i in range(1200)]
         begun = time.monotonic()
@@ -167,7 +167,7 @@ class Push(HttpCase):
         self.append_as(login, "packer", "x" * 400_000, "--compress", "zstd")
         self.assertEqual(self.call("/v1/streams/packer/records", b"more", key=key_in(login)).status, 429)
 
-    def test_compression_does_not_evade_the_rate(self):
+    def test_compression_does_not_evade_the_quota(self):
         for name in "native", "loki-json":
             key = self.add_user(name, "--write", "evade", "--read", "evade", "--write-rate", "2KiB/s")
             path, headers, encode = self.formats("evade")[name]

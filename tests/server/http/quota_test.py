@@ -17,14 +17,14 @@ COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR, OFFSETS_FULL, GROUP_FULL = 15, 16, 2
 
 
 def final_code(attempt):
-    """Repeats a request, as clients do, while its shard is opened or its log has no room."""
+    """Repeats a request, as clients do, while its shard is opened or its log is out of space."""
     retriable = COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR
     return wait_until(lambda: (code := attempt()) not in retriable and [code], "the coordinator")[0]
 
 
 class Quotas(HttpCase):
     def kafka(self, user, key):
-        authority = self.folder / "authority.pem"
+        authority = self.directory / "authority.pem"
         authority.write_text(self.logctl("cluster", "certificate").stdout)
         client = Admin(self.node.endpoint, user, key, authority)
         self.addCleanup(client.file.close)
@@ -75,7 +75,7 @@ class Quotas(HttpCase):
         request = text(group) + pack("i", 600_000) + text("") + text("consumer") + protocols
         return final_code(lambda: client.ask(11, 0, request).take("h")[0])
 
-    def test_offsets_of_one_user_leave_room_for_another(self):
+    def test_offsets_of_one_user_leave_capacity_for_another(self):
         greedy, other = self.consumers("team", "billing")
         names = iter(same_shard("g"))
         stored = 0
@@ -88,7 +88,7 @@ class Quotas(HttpCase):
         self.assertIn("(consumer groups)", self.logctl("stat").stdout)
         self.assertEqual(self.commit(other, next(names), 64, 4096), 0)
 
-    def test_members_of_one_user_leave_room_for_another(self):
+    def test_members_of_one_user_leave_capacity_for_another(self):
         greedy, other = self.consumers("crowd", "single")
         names = iter(same_shard("m"))
         size = 2**19 - 4096

@@ -33,16 +33,16 @@ IN_NAMESPACE = "LIGNUM_TEST_IN_NAMESPACE"
 class Rsyslog(HttpCase):
     def test_messages_of_both_syslog_formats_arrive_unchanged(self):
         recipe, = [block for block in code_blocks("clients.md", r"\w*") if "omprog" in block]
-        recipe = recipe.replace("/var/spool/rsyslog", str(self.folder))
-        login = self.folder / "login"
+        recipe = recipe.replace("/var/spool/rsyslog", str(self.directory))
+        login = self.directory / "login"
         login.write_text(self.logctl("users", "add", "rsyslog", "--write", "syslog").stdout)
         login.chmod(0o600)
         with socket.create_server(("127.0.0.1", 0)) as free:
             port = free.getsockname()[1]
-        (self.folder / "rsyslog.conf").write_text(
+        (self.directory / "rsyslog.conf").write_text(
             f'module(load="imtcp") input(type="imtcp" address="127.0.0.1" port="{port}")\n' +
             recipe.replace("/usr/bin/logctl", f"{programs()}/logctl --login-file {login}"))
-        rsyslogd = subprocess.Popen([RSYSLOGD, "-n", "-f", self.folder / "rsyslog.conf", "-i", self.folder / "pid"])
+        rsyslogd = subprocess.Popen([RSYSLOGD, "-n", "-f", self.directory / "rsyslog.conf", "-i", self.directory / "pid"])
         self.addCleanup(rsyslogd.wait)
         self.addCleanup(rsyslogd.terminate)
         texts = ["503 from upstream", "x", "  indented", 'a "quoted" \\ text', "über", '{"not":"parsed"', "007"]
@@ -62,22 +62,22 @@ class Rsyslog(HttpCase):
 
 class Access(unittest.TestCase):
     def setUp(self):
-        self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        self.environment = {"PATH": f"{programs()}:{PATH}", "HOME": str(self.folder)}
+        self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.environment = {"PATH": f"{programs()}:{PATH}", "HOME": str(self.directory)}
 
     def localized(self, command, machine=1):
-        return command.replace("sudo ", "").replace("/var/lib/lignum", f"{self.folder}/machine{machine}")
+        return command.replace("sudo ", "").replace("/var/lib/lignum", f"{self.directory}/machine{machine}")
 
     def run_command(self, command, answer=""):
-        done = subprocess.run(["sh", "-ec", self.localized(command)], cwd=self.folder, env=self.environment,
+        done = subprocess.run(["sh", "-ec", self.localized(command)], cwd=self.directory, env=self.environment,
                               input=answer, capture_output=True, text=True, timeout=60, check=False)
         self.assertEqual(done.returncode, 0, f"{command}\n{done.stderr}")
         return done.stdout
 
     def start_node(self, command, machine):
         self.run_command(f"ip address add 10.0.0.{machine}/32 dev lo")
-        log = self.folder / f"log{machine}"
-        node = subprocess.Popen(["sh", "-c", "exec " + self.localized(command, machine)], cwd=self.folder,
+        log = self.directory / f"log{machine}"
+        node = subprocess.Popen(["sh", "-c", "exec " + self.localized(command, machine)], cwd=self.directory,
                                 env=self.environment, stderr=self.enterContext(log.open("w")))
         self.addCleanup(node.wait)
         self.addCleanup(node.kill)
@@ -89,13 +89,13 @@ class Access(unittest.TestCase):
         self.run_command("ip link set lo up")
         for machine, command in enumerate(nodes, 1):
             self.start_node(command, machine)
-            shutil.copy(self.folder / "machine1/token", self.folder)
+            shutil.copy(self.directory / "machine1/token", self.directory)
         self.run_command(login, answer=self.run_command(first_user))
 
     def scrape(self, recipe, key):
         """Does what Prometheus does with these settings."""
         scheme, user = re.search(r"scheme: (\w+)", recipe)[1], re.search(r"username: (\w+)", recipe)[1]
-        context = ssl.create_default_context(cafile=self.folder / "ca.pem")
+        context = ssl.create_default_context(cafile=self.directory / "ca.pem")
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}),
                                              urllib.request.HTTPSHandler(context=context))
         opener.addheaders = [("Authorization", "Basic " + base64.b64encode(f"{user}:{key}".encode()).decode())]

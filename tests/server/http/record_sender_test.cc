@@ -1,4 +1,4 @@
-// An event stream that is cut after any of its events, and continued at the id that was seen last.
+// Tests that an event stream can be interrupted after any event and resumed from the last event ID.
 
 #include "server/http/api/read_records.h"
 
@@ -30,10 +30,11 @@ namespace {
 
 constexpr ShardKey kShard{.stream = StreamId(7), .shard = ShardNumber(0)};
 constexpr std::uint64_t kEnd = 12;
-// Offsets that are missing: from, to.
+// Missing offset ranges, as [from, to).
 constexpr std::array<std::pair<std::uint64_t, std::uint64_t>, 3> kGaps = {{{2, 5}, {7, 8}, {8, 9}}};
 
-// A shard with these gaps. After some records nothing arrives for a moment.
+// A tail of a shard with kGaps. It reports Idle once before each offset whose bit is set in
+// `pauses`.
 class TailWithGaps final : public Tail {
  public:
   TailWithGaps(std::uint64_t next, unsigned pauses) : next_(next), pauses_(pauses) {}
@@ -72,7 +73,7 @@ class TailWithGaps final : public Tail {
 };
 
 struct Event {
-  // What the client has got with it: "5" for a record, "2-5" for a gap.
+  // The items that the event delivers: "5" for a record, "2-5" for a gap.
   std::vector<std::string> items;
   std::string id;
 };
@@ -121,7 +122,7 @@ std::vector<std::string> items_of(const std::vector<Event>& events) {
   return items;
 }
 
-TEST(RecordSender, ContinuesAtEachIdWithoutLossOrRepeat) {
+TEST(RecordSender, ResumesAtEveryIdWithoutLossOrDuplicates) {
   const std::vector<std::string> all = {"0", "1", "2-5", "5", "6", "7-8", "8-9", "9", "10", "11"};
   for (unsigned pauses = 0; pauses < 1U << kEnd; pauses += 37) {
     const std::vector<Event> events = events_from(0, pauses);

@@ -43,7 +43,7 @@ class Record:
     note: str = ""  # The member "note" of a message in JSON or logfmt, without its escapes.
 
     def texts(self):
-        """What a word without a field name is looked for in."""
+        """The texts that a word without a field name is searched in."""
         return [*self.message_texts(), *self.fields.values()]
 
     def message_texts(self):

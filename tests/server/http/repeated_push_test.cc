@@ -1,4 +1,4 @@
-// Requests of other log systems that are sent again because their answer was lost.
+// Tests deduplication of Loki and OTLP pushes that are retried because the response was lost.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -42,27 +42,27 @@ std::string log(std::string_view time, std::string_view text) {
                      time, text);
 }
 
-TEST_F(RepeatedPushTest, LinesOfLokiAreStoredOnce) {
+TEST_F(RepeatedPushTest, RetriedLokiPushIsStoredOnce) {
   const std::string both = R"(["1797912751000000000","refused"],["1797912751000000000","refused"])";
   for (int i = 0; i < 3; ++i) push(lines(both));
   EXPECT_EQ(records("shop"), "{\"records\":2}\n") << "equal lines of one request are two";
-  // Another time, text or label.
+  // A line with a different time, text or label is not a duplicate.
   push(lines(R"(["1797912751000000001","refused"])"));
   push(lines(R"(["1797912751000000000","accepted"])"));
   push(R"({"streams":[{"stream":{"app":"shop","host":"a"},
                        "values":[["1797912751000000000","refused"]]}]})");
   EXPECT_EQ(records("shop"), "{\"records\":5}\n");
-  // The log remembers it, not the process.
+  // The deduplication state is in the log, so it survives a restart.
   start("error");
   push(lines(both));
   EXPECT_EQ(records("shop"), "{\"records\":5}\n");
-  // Without a time nobody can tell whether it is a new one.
+  // A line without a timestamp cannot be recognized as a duplicate.
   for (int i = 0; i < 2; ++i) push(lines(R"(["0","refused"])"));
   EXPECT_EQ(records("shop"), "{\"records\":7}\n");
 }
 
-// An agent that was killed reads the end of its file again.
-TEST_F(RepeatedPushTest, LinesThatComeAgainWithNewOnesAreStoredOnce) {
+// An agent that was killed rereads the end of its file.
+TEST_F(RepeatedPushTest, OverlappingPushesStoreEachLineOnce) {
   constexpr std::string_view kA = R"(["1797912751000000001","a"])";
   constexpr std::string_view kB = R"(["1797912751000000002","b"])";
   constexpr std::string_view kC = R"(["1797912751000000003","c"])";
@@ -74,7 +74,7 @@ TEST_F(RepeatedPushTest, LinesThatComeAgainWithNewOnesAreStoredOnce) {
   EXPECT_EQ(records("other"), "{\"records\":1}\n");
 }
 
-TEST_F(RepeatedPushTest, LinesThatWereDeletedCanBeImportedAgain) {
+TEST_F(RepeatedPushTest, DeletedLinesCanBePushedAgain) {
   const std::string both = lines(R"(["1797912751000000001","a"],["1797912751000000002","b"])");
   const std::string more = lines(R"(["1797912751000000002","b"],["1797912751000000003","c"])");
   push(both);
@@ -91,27 +91,27 @@ TEST_F(RepeatedPushTest, LinesThatWereDeletedCanBeImportedAgain) {
   push(both);
   EXPECT_EQ(records("shop"), "{\"records\":3}\n");
   ASSERT_TRUE((*client)->delete_stream("shop"));
-  // The node learns this from its first append, which the client repeats.
+  // The node learns of the deletion from its next append, which fails; the client then retries.
   EXPECT_EQ(call("POST", kPush, both, kJson).status, 503);
   push(both);
   EXPECT_EQ(records("shop"), "{\"records\":2}\n");
 }
 
-TEST_F(RepeatedPushTest, RecordsOfOpenTelemetryAreStoredOnce) {
+TEST_F(RepeatedPushTest, RetriedOtlpRecordsAreStoredOnce) {
   for (int i = 0; i < 3; ++i) send(log("1797912751000000001", "refused"));
   EXPECT_EQ(records("otel"), "{\"records\":1}\n");
-  // Two events in one second.
+  // With a timestamp in whole seconds, these may be two distinct events.
   for (int i = 0; i < 2; ++i) send(log("1797912751000000000", "refused"));
   EXPECT_EQ(records("otel"), "{\"records\":3}\n");
 }
 
-TEST_F(RepeatedPushTest, ARequestOverTheSizeOfABatchIsStoredOnce) {
+TEST_F(RepeatedPushTest, RequestLargerThanBatchIsStoredOnce) {
   std::string values;
   for (int i = 0; i < 40; ++i) {
     values += fmt::format(R"({}["17979127510000000{:02}","{}"])", i == 0 ? "" : ",", i,
                           std::string(100'000, 'x'));
   }
-  // Over the size of a record.
+  // This line exceeds the record size limit.
   values += fmt::format(R"(,["1797912751000000099","{}"])", std::string(3'000'000, 'y'));
   push(lines(values));
   const std::string once = records("shop");
@@ -121,7 +121,7 @@ TEST_F(RepeatedPushTest, ARequestOverTheSizeOfABatchIsStoredOnce) {
               ::testing::HasSubstr(":40}"));
 }
 
-TEST_F(RepeatedPushTest, AnAttemptThatIsStillInProgressIsRecognised) {
+TEST_F(RepeatedPushTest, ConcurrentRetriesAreStoredOnce) {
   push(lines(R"(["1797912751000000000","first"])"));
   std::vector<std::thread> clients;
   for (int i = 0; i < 8; ++i) {

@@ -1,6 +1,6 @@
 #pragma once
 
-// Bodies that other programs made, in hexadecimal.
+// Request bodies produced by third-party libraries, in hexadecimal.
 
 #include <string_view>
 
@@ -23,7 +23,7 @@ inline constexpr std::string_view kPythonOtlp =
     "240a0d636f64652e66696c657061746812130a112f7372762f73686f702f636172742e7079321b0a0d636f64"
     "652e66756e6374696f6e120a0a083c6d6f64756c653e32110a0b636f64652e6c696e656e6f1202180459f7d5"
     "a4e83c34f318";
-// What the first of its records says.
+// The time, trace ID and span ID of its first record.
 inline constexpr TimeMs kPythonOtlpTime = 1797838112456;
 inline constexpr std::string_view kPythonOtlpTrace = "38ab02c47637245f234f226d4ad7504f";
 inline constexpr std::string_view kPythonOtlpSpan = "58726b9826e05880";

@@ -158,7 +158,7 @@ class WithUsers(SearchCase):
         self.assert_stops_after(connection.close, "workers")
 
     def test_search_stops_when_its_connection_closes(self):
-        with subprocess.Popen([programs() / "logctl", "--token-file", self.folder / "data/token",
+        with subprocess.Popen([programs() / "logctl", "--token-file", self.directory / "data/token",
                                "--endpoints", self.node.endpoint, "count", "slow", "--query", SLOW]) as count:
             try:
                 self.assert_stops_after(count.kill)
@@ -244,9 +244,9 @@ class Forwarding(SearchCase):
     has_users = False
 
     def test_cancel_request_stops_a_forwarded_search(self):
-        (self.folder / "second").mkdir()
-        second = Node(programs(), self.folder / "second",
-                      ["--join", self.node.endpoint, "--token-file", self.folder / "data/token"])
+        (self.directory / "second").mkdir()
+        second = Node(programs(), self.directory / "second",
+                      ["--join", self.node.endpoint, "--token-file", self.directory / "data/token"])
         self.addCleanup(second.stop)
         stream = int(json.loads(self.logctl("streams", "describe", "slow", "-o", "json").stdout)["id"])
         search = field(5, self.node.endpoint) + field(15, field(1, stream) + field(10, SLOW))
@@ -272,7 +272,7 @@ class ShortQueryTime(SearchCase):
     def flags(cls):
         return ["--limits-query-time", "300ms"]
 
-    def test_query_that_collects_ends_with_the_name_of_the_limit(self):
+    def test_non_streaming_query_times_out_and_names_the_limit(self):
         for path in (path_of("/v1/streams/slow/counts", query=SLOW),
                      path_of("/loki/api/v1/query_range", query=SLOW_STAGES, limit=1000),
                      path_of("/loki/api/v1/query", query=f"count_over_time({SLOW_STAGES}[1h])")):

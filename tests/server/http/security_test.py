@@ -1,9 +1,9 @@
 #!/usr/bin/env -S python3 -B
-"""Users and encryption, as foreign programs meet them: curl, Python and a browser.
+"""Tests authentication and TLS with third-party clients: curl, Python and a browser.
 
     tests/server/http/security_test.py build/dev/bin
 
-Without curl or Chromium, its part is left out.
+The checks that need curl or Chromium are skipped if it is not installed.
 """
 
 import pathlib
@@ -43,21 +43,21 @@ def status_of(request, context=None):
 
 
 def check_python(address, authority, login):
-    # What Python 3.13 does by itself: it wants a certificate that says who has signed it.
+    # The default since Python 3.13: the certificate must identify its issuer's key.
     context = ssl.create_default_context(cafile=authority)
     context.verify_flags |= ssl.VERIFY_X509_STRICT
     request = urllib.request.Request(address + "/v1/streams")
-    expect(status_of(request, context) == 401, "Python without a login is let in")
+    expect(status_of(request, context) == 401, "Python is admitted without a login")
     request.add_header("Authorization", login)
     status = status_of(request, context)
     expect(status == 200, f"Python over HTTPS: {status}")
     unknown = ssl.create_default_context()
     expect("CERTIFICATE_VERIFY_FAILED" in str(status_of(request, unknown)),
-           "Python trusts a signer that it does not know")
+           "Python trusts an unknown CA")
     old = ssl.create_default_context(cafile=authority)
     old.set_ciphers("ALL:@SECLEVEL=0")
     old.minimum_version = old.maximum_version = ssl.TLSVersion.TLSv1_1
-    expect(not isinstance(status_of(request, old), int), "TLS 1.1 is spoken")
+    expect(not isinstance(status_of(request, old), int), "TLS 1.1 is accepted")
 
 
 def check_cipher_suites(port, authority):
@@ -101,7 +101,7 @@ def check_curl(address, authority, user, key):
 
 
 def check_page(browser, address, user, key):
-    """Someone logs in on the page, and sees only what is theirs."""
+    """A user logs in to the web UI and sees only the permitted streams."""
     page = Browser(browser, address)
     fill = """(name, key) => {
         document.getElementById('login-name').value = name;
@@ -111,7 +111,7 @@ def check_page(browser, address, user, key):
     try:
         expect(page.wait_for("Log in"), "the page does not ask for a login")
         page.run(f"({fill})('{user}', 'lgn_wrong')")
-        expect(page.wait_for("the login is wrong"), "the page takes a wrong key")
+        expect(page.wait_for("authentication failed"), "the page accepts a wrong key")
         page.run(f"({fill})('{user}', '{key}')")
         expect(page.wait_for("for everybody in the shop"), "the page shows nothing after the login")
         shown = page.run("document.body.innerText")
@@ -120,7 +120,7 @@ def check_page(browser, address, user, key):
         page.run("document.body.replaceChildren(); location.reload()")
         expect(page.wait_for("for everybody in the shop"), "the login is lost when the page is loaded again")
         page.run("go({streams: 'bank'})")
-        expect(page.wait_for(f"user '{user}' may not read bank"), "the page does not say which right is missing")
+        expect(page.wait_for(f"user '{user}' may not read bank"), "the page does not say which permission is missing")
         page.run("document.getElementById('logout').click()")
         expect(page.wait_for("Log in"), "one cannot log out")
     finally:
@@ -128,12 +128,12 @@ def check_page(browser, address, user, key):
 
 
 def main():
-    with tempfile.TemporaryDirectory() as folder:
-        folder = pathlib.Path(folder)
-        node = Node(sys.argv[1], folder)
+    with tempfile.TemporaryDirectory() as directory:
+        directory = pathlib.Path(directory)
+        node = Node(sys.argv[1], directory)
 
         def logctl(*words):
-            return subprocess.run([node.programs / "logctl", "--token-file", folder / "data/token",
+            return subprocess.run([node.programs / "logctl", "--token-file", directory / "data/token",
                                    "--endpoints", node.endpoint, *words],
                                   capture_output=True, text=True, timeout=60, check=True).stdout
         try:
@@ -142,7 +142,7 @@ def main():
             logctl("users", "add", "owner", "--admin")
             line = logctl("users", "add", "ada", "--read", "shop", "--write", "shop")
             key = re.search(r"lignum://ada:([^@]+)@", line)[1]
-            authority = str(folder / "ca.pem")
+            authority = str(directory / "ca.pem")
             pathlib.Path(authority).write_text(logctl("cluster", "certificate"))
             secure = node.address.replace("http://127.0.0.1", "https://localhost")
             check_python(secure, authority, f"Bearer {key}")

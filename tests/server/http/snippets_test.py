@@ -1,5 +1,5 @@
 #!/usr/bin/env -S python3 -B
-"""Runs the examples of docs/clients.md against a node of its own.
+"""Runs the examples of docs/clients.md against a temporary node.
 
 Each example runs as a reader would run it, on another port. Afterwards the stream must have exactly
 the records that are listed here. Examples whose language or package is not installed are skipped.
@@ -86,9 +86,9 @@ def records_of(node):
     return [(record["level"], record["msg"], record["fields"].get("amount")) for record in records]
 
 
-def run_appending(node, command, folder, expected):
+def run_appending(node, command, directory, expected):
     before = records_of(node)
-    done = subprocess.run(command, cwd=folder, capture_output=True, text=True, timeout=120,
+    done = subprocess.run(command, cwd=directory, capture_output=True, text=True, timeout=120,
                           check=False)
     if done.returncode != 0:
         return f"ended with {done.returncode}: {done.stderr or done.stdout}"
@@ -96,11 +96,11 @@ def run_appending(node, command, folder, expected):
     return None if appended == [expected] else f"appended {appended} instead of {expected}"
 
 
-def run_following(node, command, folder, name):
+def run_following(node, command, directory, name):
     """Appends until the example prints a record, then one more, which it must print, too."""
-    output = folder / "output"
+    output = directory / "output"
     with output.open("w") as out:
-        follower = subprocess.Popen(command, cwd=folder, stdout=out, stderr=subprocess.STDOUT,
+        follower = subprocess.Popen(command, cwd=directory, stdout=out, stderr=subprocess.STDOUT,
                                     start_new_session=True)
     try:
         deadline = time.monotonic() + 20
@@ -130,11 +130,11 @@ def main():
               for number in range(len(found)) if (heading, number) not in listed]
     passed = skipped = 0
     with tempfile.TemporaryDirectory() as root:
-        folder = pathlib.Path(root)
-        node = Node(sys.argv[1], folder)
+        directory = pathlib.Path(root)
+        node = Node(sys.argv[1], directory)
         try:
             node.request("/v1/streams/app/records", b"first")
-            (folder / "app.py").write_text(APP)
+            (directory / "app.py").write_text(APP)
             for heading, numbers, tool, command, expected in EXAMPLES:
                 name = f"{heading}, example {numbers[0] + 1}"
                 if reason := missing(tool):
@@ -145,14 +145,14 @@ def main():
                 text = re.sub("^pip install .*", "", text, flags=re.M)
                 text = text.replace("http://localhost:7402", node.address)
                 text = text.replace(" 7402\n", f" {node.address.rpartition(':')[2]}\n")
-                (folder / command[-1]).write_text(text)
+                (directory / command[-1]).write_text(text)
                 started = time.monotonic()
-                trouble = (run_following(node, command, folder, name) if expected is None
-                           else run_appending(node, command, folder, expected))
-                print(f"{'FAILED ' if trouble else 'ok     '}  {name}, {time.monotonic() - started:.1f} s")
-                passed += not trouble
-                if trouble:
-                    failed.append(f"{name}: {trouble}")
+                failure = (run_following(node, command, directory, name) if expected is None
+                           else run_appending(node, command, directory, expected))
+                print(f"{'FAILED ' if failure else 'ok     '}  {name}, {time.monotonic() - started:.1f} s")
+                passed += not failure
+                if failure:
+                    failed.append(f"{name}: {failure}")
         finally:
             node.stop()
     print(*failed, f"{passed} passed, {len(failed)} failed, {skipped} skipped", sep="\n")

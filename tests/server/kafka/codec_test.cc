@@ -1,5 +1,5 @@
-// The codec against bytes that an independent one has written (recorder/main.go). A field that is
-// wrong in both directions would pass a round trip.
+// Tests the Kafka codec against bytes written by an independent one (recorder/main.go). A round
+// trip alone would miss a field that is wrong in both directions.
 
 #include <fmt/format.h>
 #include <gtest/gtest.h>
@@ -24,7 +24,7 @@
 namespace lignum::server::kafka {
 namespace {
 
-// The values that the recorder gives to the field with this name.
+// These return the value that the recorder assigns to the field with this name.
 std::int64_t i64(std::string_view name) {
   std::uint64_t hash = 0xCBF29CE484222325ULL;
   for (const char each : name) hash = (hash ^ static_cast<unsigned char>(each)) * 0x100000001B3ULL;
@@ -41,7 +41,7 @@ std::vector<TopicOf<Partition>> topic_with(Partition partition) {
   return {{.name = "Topic", .partitions = {partition}}};
 }
 
-// Key, version, and "request" or "response".
+// Recorded bytes by API key, version, and "request" or "response".
 using Recorded = std::map<std::tuple<int, int, std::string>, std::string>;
 
 const Recorded& recorded() {
@@ -78,7 +78,7 @@ void expect_recorded(const Request& request, const typename Request::Response& r
   for (std::int16_t version = api.lowest; version <= api.highest; ++version) {
     SCOPED_TRACE(fmt::format("{} {}", api.name, version));
     expect_bytes(response, recorded().at({api.key, version, "response"}), version);
-    // Nothing is read of this request.
+    // The body of this request is never parsed.
     if (api.key == kApiVersionsKey) continue;
     expect_bytes(request, recorded().at({api.key, version, "request"}), version);
   }
@@ -197,7 +197,7 @@ TEST(KafkaCodec, Metadata) {
        .operations = i32("AuthorizedOperations")});
 }
 
-TEST(KafkaCodec, VersionsAndLogin) {
+TEST(KafkaCodec, ApiVersionsAndSasl) {
   expect_recorded<ApiVersions>(
       {},
       {.error = error_code(),
@@ -212,7 +212,7 @@ TEST(KafkaCodec, VersionsAndLogin) {
                                      .lifetime_ms = i64("SessionLifetimeMillis")});
 }
 
-TEST(KafkaCodec, Joining) {
+TEST(KafkaCodec, FindCoordinatorJoinGroupAndSyncGroup) {
   expect_recorded<FindCoordinator>({.group = "CoordinatorKey", .kind = i8("CoordinatorType")},
                                    {.throttle_ms = throttle(),
                                     .error = error_code(),
@@ -245,7 +245,7 @@ TEST(KafkaCodec, Joining) {
       {.throttle_ms = throttle(), .error = error_code(), .assignment = {"MemberAssignment"}});
 }
 
-TEST(KafkaCodec, StayingAndLeaving) {
+TEST(KafkaCodec, HeartbeatAndLeaveGroup) {
   expect_recorded<Heartbeat>({.group = "Group",
                               .generation = i32("Generation"),
                               .member = "MemberID",
@@ -260,7 +260,7 @@ TEST(KafkaCodec, StayingAndLeaving) {
        .members = {{.member = "MemberID", .instance = "InstanceID", .error = error_code()}}});
 }
 
-TEST(KafkaCodec, CommittedOffsets) {
+TEST(KafkaCodec, OffsetCommitAndOffsetFetch) {
   expect_recorded<OffsetCommit>(
       {.group = "Group",
        .generation = i32("Generation"),
@@ -286,7 +286,7 @@ TEST(KafkaCodec, CommittedOffsets) {
        .error = error_code()});
 }
 
-TEST(KafkaCodec, ManagingConsumerGroups) {
+TEST(KafkaCodec, ConsumerGroupAdminRequests) {
   expect_recorded<ListGroups>({.states = {"StatesFilter"}, .types = {"TypesFilter"}},
                               {.throttle_ms = throttle(),
                                .error = error_code(),
@@ -319,7 +319,7 @@ TEST(KafkaCodec, ManagingConsumerGroups) {
       {.throttle_ms = throttle(), .groups = {{.name = "Group", .error = error_code()}}});
 }
 
-TEST(KafkaCodec, ManagingTopics) {
+TEST(KafkaCodec, TopicAdminRequests) {
   expect_recorded<CreateTopics>(
       {.topics = {{.name = "Topic",
                    .partitions = i32("NumPartitions"),
@@ -344,7 +344,7 @@ TEST(KafkaCodec, ManagingTopics) {
        .topics = {{.name = "Topic", .error = error_code(), .message = "ErrorMessage"}}});
 }
 
-TEST(KafkaCodec, Settings) {
+TEST(KafkaCodec, ConfigRequests) {
   const DescribeConfigs::Response::Entry entry{
       .name = "Name",
       .value = "Value",
@@ -427,7 +427,7 @@ TEST(KafkaCodec, LengthsAreLimited) {
   EXPECT_FALSE(decoded<Metadata>("\x7F\xFF\xFF\xFF", 1));
   EXPECT_FALSE(decoded<SaslHandshake>("\xFF\xFE", 1));
   EXPECT_FALSE(decoded<SaslAuthenticate>("\x7F\xFF\xFF\xFF", 1));
-  // The limit is for all arrays together.
+  // The element limit applies to all arrays together.
   OffsetFetch request{.group = "g", .topics = topic_with(0)};
   request.topics->front().partitions.resize(Reader::kElementsMax - 1);
   EXPECT_TRUE(decoded<OffsetFetch>(encoded(request, 1), 1));

@@ -50,7 +50,7 @@ def check_metrics_of_shard_without_commit(node):
 
 def check_halted_group(node):
     node.stop()
-    (node.folder / "data/groups/3/manifest").write_bytes(b"damaged" * 100)
+    (node.directory / "data/groups/3/manifest").write_bytes(b"damaged" * 100)
     node.start("0")
     readable = [name for name in NAMES
                 if logctl(node, "consumers", "describe", name, check=False).stdout]
@@ -61,8 +61,8 @@ def check_halted_group(node):
 
 
 def main():
-    with tempfile.TemporaryDirectory() as folder:
-        node = Node(sys.argv[1], pathlib.Path(folder))
+    with tempfile.TemporaryDirectory() as directory:
+        node = Node(sys.argv[1], pathlib.Path(directory))
         try:
             check_shard_without_commit(node)
             check_metrics_of_shard_without_commit(node)

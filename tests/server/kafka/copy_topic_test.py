@@ -32,8 +32,8 @@ class CopyTopic(HttpCase):
 
     def test_the_recipe_keeps_partitions_nulls_and_settings(self):
         recipe, = [block for block in code_blocks("operating/backup.md", "sh") if "--records" in block]
-        (self.folder / "drill").mkdir()
-        drill = Node(programs(), self.folder / "drill")
+        (self.directory / "drill").mkdir()
+        drill = Node(programs(), self.directory / "drill")
         self.addCleanup(drill.stop)
         old, new = self.connect(drill), self.connect(self.node)
         settings = {"max.message.bytes": "500000", "retention.ms": str(30 * 86_400_000)}

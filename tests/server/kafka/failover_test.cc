@@ -1,4 +1,4 @@
-// Consumer groups and readers in a cluster of three nodes whose leader is lost or cut off.
+// Tests consumer groups and fetches in a three-node cluster whose leader is killed or partitioned.
 
 #include <gtest/gtest.h>
 
@@ -33,9 +33,9 @@ class KafkaFailover : public testing::ClusterTest {
     }
     ASSERT_EQ(call(*cluster.leader(kMetaGroup), FindCoordinator{.group = kGroup}).error,
               Code::kNone);
-    // The preferred leaders lead by then, and stay.
+    // By then leadership has settled on the preferred leaders.
     cluster.advance(60 * net::kSecond);
-    // A node serves nobody until it has heard once that there are no users.
+    // A node refuses all clients until it has learned that the cluster has no users.
     for (std::size_t i = 0; i < brokers.size(); ++i) {
       ASSERT_EQ(first_of(call(i, fetch_of({0}))).error, Code::kNone);
     }
@@ -63,7 +63,7 @@ class KafkaFailover : public testing::ClusterTest {
   JoinGroup::Response member;
 };
 
-TEST_F(KafkaFailover, MembersAndOffsetsSurviveTheirCoordinator) {
+TEST_F(KafkaFailover, MembersAndOffsetsSurviveCoordinatorFailure) {
   brokers.at(old).reset();
   cluster.kill(old);
   const std::size_t next = next_leader();
@@ -73,7 +73,7 @@ TEST_F(KafkaFailover, MembersAndOffsetsSurviveTheirCoordinator) {
   EXPECT_EQ(commit(next, 6), Code::kNone);
 }
 
-TEST_F(KafkaFailover, AFollowerServesOnlyReaders) {
+TEST_F(KafkaFailover, FollowerServesOnlyFetches) {
   const std::size_t follower = (old + 1) % 3;
   EXPECT_EQ(call(follower, heartbeat_of(member)).error, Code::kNotCoordinator);
   EXPECT_EQ(call(follower, committed_offset()).error, Code::kNotCoordinator);
@@ -84,19 +84,19 @@ TEST_F(KafkaFailover, AFollowerServesOnlyReaders) {
   EXPECT_EQ(first_of(call(follower, fetch_of({0}))).records.buffers.size(), 1U);
 }
 
-// In these tests the node still takes itself for the leader when it gets the request.
-TEST_F(KafkaFailover, ACoordinatorThatIsCutOffTellsNoOffsets) {
+// In these tests the node still considers itself the leader when the request arrives.
+TEST_F(KafkaFailover, IsolatedCoordinatorReturnsNoOffsets) {
   cluster.cut_off(old);
   EXPECT_EQ(call(old, committed_offset()).error, Code::kNotCoordinator);
 }
 
-TEST_F(KafkaFailover, ACoordinatorThatIsCutOffAcknowledgesNoCommit) {
+TEST_F(KafkaFailover, IsolatedCoordinatorAcknowledgesNoCommit) {
   cluster.cut_off(old);
   EXPECT_EQ(commit(old, 6), Code::kNotCoordinator);
   EXPECT_EQ(first_of(call(next_leader(), committed_offset())).offset, 5);
 }
 
-TEST_F(KafkaFailover, ACoordinatorThatIsCutOffTellsNoAssignment) {
+TEST_F(KafkaFailover, IsolatedCoordinatorReturnsNoAssignment) {
   cluster.cut_off(old);
   const auto again = call(old, join_of(member.member));
   ASSERT_EQ(again.generation, member.generation + 1);
@@ -104,7 +104,7 @@ TEST_F(KafkaFailover, ACoordinatorThatIsCutOffTellsNoAssignment) {
   EXPECT_EQ(call(next_leader(), heartbeat_of(again)).error, Code::kIllegalGeneration);
 }
 
-TEST_F(KafkaFailover, ALeaderThatIsCutOffTellsNoEnd) {
+TEST_F(KafkaFailover, IsolatedLeaderReturnsNoEndOffset) {
   cluster.cut_off(old);
   EXPECT_EQ(first_of(call(old, offset_at(ListOffsets::kLatest))).error, Code::kNotLeaderOrFollower);
 }
@@ -133,8 +133,8 @@ TEST_F(KafkaFailover, BatchWaitsForALeaderThatIsElectedButNotReady) {
   cluster.on_deliver([](net::PeerMessage& /*message*/) { return true; });
 }
 
-// After "out of range" a client would jump to the end.
-TEST_F(KafkaFailover, OnlyAConfirmedLeaderSaysOutOfRange) {
+// After OFFSET_OUT_OF_RANGE a client would reset its position to the end.
+TEST_F(KafkaFailover, OnlyConfirmedLeaderReturnsOutOfRange) {
   const std::size_t follower = (old + 1) % 3;
   cluster.cut_off(follower);
   ASSERT_TRUE(append(3));

@@ -2,7 +2,7 @@
 """Attacks a node with Kafka's protocol while a polite client writes and reads.
 
 Usage: hostile_clients.py BIN_DIR. Prints the node's memory and the polite client's times for each
-attack. Fails if that client meets an error, or the node exceeds its limit of memory.
+attack. Fails if that client meets an error, or the node exceeds its memory limit.
 """
 import gzip
 import resource
@@ -38,15 +38,15 @@ def varint(number):
     return out + bytes([number])
 
 
-def batch(values, packed=False, claimed=None):
-    """`claimed` is a wrong count, so that the node unpacks the batch and then refuses it."""
+def batch(values, compressed=False, claimed=None):
+    """`claimed` is a wrong count, so that the node decompresses the batch and then refuses it."""
     records = b''
     for number, value in enumerate(values):
         body = b'\0\0' + varint(number) + varint(-1) + varint(len(value)) + value + b'\0'
         records += varint(len(body)) + body
     count = claimed or len(values)
-    rest = struct.pack('>hiqqqhii', int(packed), count - 1, 1, 1, -1, -1, -1, count)
-    rest += gzip.compress(records) if packed else records
+    rest = struct.pack('>hiqqqhii', int(compressed), count - 1, 1, 1, -1, -1, -1, count)
+    rest += gzip.compress(records) if compressed else records
     return struct.pack('>qiibI', 0, len(rest) + 9, -1, 2, crc32c(rest)) + rest
 
 
@@ -117,7 +117,7 @@ def send_and_stall(port, count, request, receive_buffer=None):
 
 
 def bombs(port):
-    request = produce('big', *[batch([bytes(1_000_000)] * 8, packed=True, claimed=9)] * 2000)
+    request = produce('big', *[batch([bytes(1_000_000)] * 8, compressed=True, claimed=9)] * 2000)
     connections = [connect(port) for _ in range(2)]
     for connection in connections:
         threading.Thread(target=connection.sendall, args=(request,), daemon=True).start()
@@ -168,10 +168,10 @@ def run(process, port):
 def main():
     most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
-    with tempfile.TemporaryDirectory() as folder:
-        port_file = Path(folder) / 'port'
+    with tempfile.TemporaryDirectory() as directory:
+        port_file = Path(directory) / 'port'
         process = subprocess.Popen([
-            Path(sys.argv[1]) / 'logd', '--data', Path(folder) / 'data', '--listen', '127.0.0.1:0',
+            Path(sys.argv[1]) / 'logd', '--data', Path(directory) / 'data', '--listen', '127.0.0.1:0',
             '--http', 'off', '--groups', '2', '--port-file', port_file])
         try:
             while not port_file.exists():

@@ -1,6 +1,7 @@
 #pragma once
 
-// Kafka sessions on a node without threads, sockets or a clock (tests/server/sim_node.h).
+// Runs Kafka sessions on a simulated node, without threads, sockets or a real clock
+// (tests/server/sim_node.h).
 
 #include <algorithm>
 #include <array>
@@ -38,7 +39,7 @@
 
 namespace lignum::server::kafka {
 
-// For a node that is started once.
+// Returns a Cell with in-memory logs. They do not survive a restart of the node.
 inline testing::Cell cell_in_memory() {
   testing::Cell cell;
   cell.logs.make = [](storage::Directory&, const MakeLogRequest&) { return Result<void>(); };
@@ -50,10 +51,10 @@ inline testing::Cell cell_in_memory() {
   return cell;
 }
 
-// Requests for the cluster go to this node, once.
+// A Broker on a simulated node. Cluster requests go to the same node and are not retried.
 class MemoryBroker final : net::RequestHandler {
  public:
-  // `node` has started. `pass` lets time pass, for it and the rest of its cluster.
+  // `node` must have started. `pass` advances time for it and the rest of its cluster.
   MemoryBroker(testing::SimNode& node, std::function<void(std::int64_t)> pass,
                const net::ServerSession::Options& options = {})
       : pass_time(std::move(pass)),
@@ -94,8 +95,8 @@ class MemoryBroker final : net::RequestHandler {
               Payload /*payload*/, net::Reply /*reply*/) override {}
 };
 
-// A local, encrypted connection. It calls its session as a real one does. Waiting for a reply lets
-// up to a minute pass.
+// A local, encrypted connection that drives its session as a real one does. Waiting for a response
+// advances time by up to a minute.
 class MemoryClient final : public TestClient {
  public:
   explicit MemoryClient(MemoryBroker& node, std::string peer = "client:1")
@@ -112,7 +113,7 @@ class MemoryClient final : public TestClient {
     unread_ += bytes;
     run();
   }
-  // Until nothing can happen without time.
+  // Runs the session until it can make no progress without time passing.
   void run() {
     for (bool busy = true; busy && !ended_;) {
       if (!unread_.empty() && session_.wants_read()) feed();
@@ -125,15 +126,15 @@ class MemoryClient final : public TestClient {
     ended_ = ended_ || session_.on_tick(node_.context.router.now().monotonic_us);
     run();
   }
-  // Returns what the session has to send now, or a part of it.
+  // Returns the session's pending output, up to `bytes_max` bytes.
   std::string take(std::size_t bytes_max = std::size_t{1} << 20) {
     run();
     std::array<Bytes, 8> buffers;
     std::string bytes;
-    for (const Bytes piece : std::span(buffers).first(session_.output(buffers))) {
-      CHECK(!piece.empty());
-      bytes.append(reinterpret_cast<const char*>(piece.data()),
-                   std::min(piece.size(), bytes_max - bytes.size()));
+    for (const Bytes chunk : std::span(buffers).first(session_.output(buffers))) {
+      CHECK(!chunk.empty());
+      bytes.append(reinterpret_cast<const char*>(chunk.data()),
+                   std::min(chunk.size(), bytes_max - bytes.size()));
     }
     if (!bytes.empty()) session_.sent(bytes.size());
     return bytes;
@@ -147,9 +148,9 @@ class MemoryClient final : public TestClient {
 
  private:
   void feed() {
-    const std::span<std::byte> room = session_.prepare();
-    CHECK(!room.empty());
-    const std::size_t bytes = unread_.copy(reinterpret_cast<char*>(room.data()), room.size());
+    const std::span<std::byte> space = session_.prepare();
+    CHECK(!space.empty());
+    const std::size_t bytes = unread_.copy(reinterpret_cast<char*>(space.data()), space.size());
     unread_.erase(0, bytes);
     session_.commit(bytes);
     awake_ = true;

@@ -1,6 +1,6 @@
 #pragma once
 
-// A whole node in the test's process, with a Kafka client, a native one, and a topic.
+// A fixture that runs a node in the test process, with a Kafka client, a native client and a topic.
 
 #include <fmt/format.h>
 #include <gtest/gtest.h>

@@ -1,4 +1,4 @@
-// Versions, topics and consumer groups, over a socket to a whole node.
+// Tests API versions, topics and consumer groups over a socket to a running node.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -27,7 +27,7 @@ namespace {
 
 using ::testing::HasSubstr;
 
-TEST_F(KafkaNode, ANewerClientLearnsTheVersions) {
+TEST_F(KafkaNode, NewerClientReceivesSupportedVersions) {
   client->send(ApiVersions(), 99);
   const auto refusal = client->receive<ApiVersions>(0);
   EXPECT_EQ(refusal.error, Code::kUnsupportedVersion);
@@ -35,7 +35,7 @@ TEST_F(KafkaNode, ANewerClientLearnsTheVersions) {
   EXPECT_EQ(client->call(ApiVersions()).error, Code::kNone);
 }
 
-TEST_F(KafkaNode, AnUnknownRequestKeepsTheConnection) {
+TEST_F(KafkaNode, UnknownRequestKeepsConnectionOpen) {
   const std::string refusal = encoded(std::int32_t{7}, 0) + encoded(Code::kUnsupportedVersion, 0);
   client->write(framed({.key = 999, .correlation = 7, .client = {}}, "anything"));
   EXPECT_EQ(client->next_frame(), refusal);
@@ -44,7 +44,7 @@ TEST_F(KafkaNode, AnUnknownRequestKeepsTheConnection) {
   EXPECT_EQ(client->call(ApiVersions()).error, Code::kNone);
 }
 
-TEST_F(KafkaNode, MalformedBytesEndOnlyTheirConnection) {
+TEST_F(KafkaNode, MalformedRequestClosesOnlyItsConnection) {
   for (const std::string& bytes : {framed(header_of<Fetch>(), "short"), encoded(Blob{"x"}, 0),
                                    encoded(std::int32_t{-5}, 0), encoded(INT32_MAX, 0)}) {
     const auto hostile = connect();
@@ -55,20 +55,20 @@ TEST_F(KafkaNode, MalformedBytesEndOnlyTheirConnection) {
   EXPECT_EQ(client->call(ApiVersions()).error, Code::kNone);
 }
 
-TEST_F(KafkaNode, ALoginWithoutEncryptionStopsBeforeTheKey) {
+TEST_F(KafkaNode, PlaintextLoginFailsBeforeKeyIsSent) {
   EXPECT_EQ(client->call(SaslHandshake{.mechanism = "PLAIN"}).error,
             Code::kUnsupportedSaslMechanism);
   EXPECT_EQ(client->call(SaslAuthenticate()).error, Code::kIllegalSaslState);
 }
 
-TEST_F(KafkaNode, WithUsersAStrangerIsRefused) {
+TEST_F(KafkaNode, WithUsersRejectsUnauthenticatedClient) {
   ASSERT_TRUE(native->add_user(
       {.name = "ada", .rules = {{.permission = "admin", .names = {}}}, .keys = {}}));
   EXPECT_EQ(first_of(client->call(fetch_of({0}))).error, Code::kTopicAuthorizationFailed);
   EXPECT_EQ(client->call(join_of()).error, Code::kGroupAuthorizationFailed);
 }
 
-TEST_F(KafkaNode, MetadataCreatesATopicIfItMay) {
+TEST_F(KafkaNode, MetadataAutoCreatesTopicOnlyIfAllowed) {
   Metadata request{.topics = std::vector<std::string>{"new", "no name", "-mine"},
                    .may_create = false};
   EXPECT_EQ(client->call(request).topics.at(0).error, Code::kUnknownTopicOrPartition);
@@ -89,7 +89,7 @@ TEST_F(KafkaNode, MetadataCreatesATopicIfItMay) {
   EXPECT_EQ(client->call(request, 0).topics.size(), 2U);
 }
 
-TEST_F(KafkaNode, TopicsThatCannotBeAreRefused) {
+TEST_F(KafkaNode, RejectsInvalidTopics) {
   const auto create = [this](CreateTopics request) {
     return client->call(std::move(request)).topics.at(0);
   };
@@ -110,7 +110,7 @@ TEST_F(KafkaNode, TopicsThatCannotBeAreRefused) {
   EXPECT_EQ(client->call(more).topics.at(0).error, Code::kInvalidPartitions);
 }
 
-TEST_F(KafkaNode, SettingsAreTheRetentionOfTheStream) {
+TEST_F(KafkaNode, RetentionConfigsMapToStreamRetention) {
   const auto setting = [this](const std::string& name) {
     const DescribeConfigs request{
         .resources = {{.type = kTopicResource, .name = "b", .settings = std::vector{name}}}};
@@ -180,7 +180,7 @@ TEST_F(KafkaConsumers, TwoMembersShareAGroup) {
   EXPECT_EQ(described.at(1).state, "Dead");
 }
 
-TEST_F(KafkaConsumers, AGroupSurvivesARestartWithoutARebalance) {
+TEST_F(KafkaConsumers, GroupSurvivesRestartWithoutRebalance) {
   const auto joined = join_alone();
   ASSERT_EQ(commit(5, joined), Code::kNone);
   ASSERT_NO_FATAL_FAILURE(restart());
@@ -194,7 +194,7 @@ TEST_F(KafkaConsumers, AGroupSurvivesARestartWithoutARebalance) {
   EXPECT_EQ(commit(6, joined), Code::kNone);
 }
 
-TEST_F(KafkaConsumers, AnEmptyInstanceIdIsNone) {
+TEST_F(KafkaConsumers, EmptyInstanceIdIsTreatedAsNull) {
   JoinGroup join = join_of();
   join.instance = "";
   const auto joined = client->call(join);
@@ -206,7 +206,7 @@ TEST_F(KafkaConsumers, AnEmptyInstanceIdIsNone) {
   EXPECT_EQ(client->call(leave).members.at(0).error, Code::kNone);
 }
 
-TEST_F(KafkaConsumers, ANewStreamWithAnOldNameHasNoOffsets) {
+TEST_F(KafkaConsumers, RecreatedTopicHasNoCommittedOffsets) {
   ASSERT_EQ(commit(5), Code::kNone);
   ASSERT_EQ(client->call(DeleteTopics{.topics = {kTopic}}).topics.at(0).error, Code::kNone);
   EXPECT_EQ(commit(6), Code::kUnknownTopicOrPartition);
@@ -216,7 +216,7 @@ TEST_F(KafkaConsumers, ANewStreamWithAnOldNameHasNoOffsets) {
   EXPECT_TRUE(client->call(OffsetFetch{.group = kGroup, .topics = {}}).topics.empty());
 }
 
-TEST_F(KafkaConsumers, OnlyAGroupWithoutMembersIsDeleted) {
+TEST_F(KafkaConsumers, OnlyEmptyGroupCanBeDeleted) {
   const auto remove = [this] {
     return client->call(DeleteGroups{.groups = {kGroup}}).groups.at(0).error;
   };
@@ -233,7 +233,7 @@ TEST_F(KafkaConsumers, OnlyAGroupWithoutMembersIsDeleted) {
   EXPECT_TRUE(client->call(ListGroups()).groups.empty());
 }
 
-TEST_F(KafkaConsumers, TheirStreamIsOutOfReach) {
+TEST_F(KafkaConsumers, OffsetsTopicCannotBeWrittenOrDeleted) {
   const std::string name(kConsumersStream);
   Produce request = produce_of(testing::make_batch(1, std::nullopt));
   request.topics[0].name = name;
@@ -242,7 +242,7 @@ TEST_F(KafkaConsumers, TheirStreamIsOutOfReach) {
   EXPECT_TRUE(client->call(Metadata()).topics.at(0).internal);
 }
 
-TEST_F(KafkaConsumers, TheyBeginAgainIfAnAdministratorDeletesTheirStream) {
+TEST_F(KafkaConsumers, GroupsResetWhenOffsetsStreamIsDeleted) {
   const auto old = join_alone();
   ASSERT_EQ(commit(5, old), Code::kNone);
   ASSERT_TRUE(native->delete_stream(kConsumersStream));

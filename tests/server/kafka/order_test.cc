@@ -1,5 +1,5 @@
-// A node that is busy, opens a shard or moves one stores the batches of a connection in their
-// order. It must not refuse any, because a producer without idempotence would send it again later.
+// Tests that a node stores a connection's batches in order while it is busy, opens a shard or moves
+// one. It must not reject any, because a non-idempotent producer would retry it out of order.
 
 #include <gtest/gtest.h>
 
@@ -49,7 +49,7 @@ class KafkaOrder : public ::testing::Test {
     ASSERT_EQ(client->call(creation_of(kTopic, 1)).topics.at(0).error, Code::kNone);
   }
   std::unique_ptr<MemoryClient> connect() { return std::make_unique<MemoryClient>(*broker); }
-  // One record of about `bytes`.
+  // Returns a request with one record of about `bytes`.
   static Produce record_of(std::size_t bytes) {
     return produce_of(testing::make_batch(1, std::nullopt, std::string(bytes, 'x')));
   }
@@ -73,7 +73,7 @@ class KafkaOrder : public ::testing::Test {
     node->world.run();
     return appends;
   }
-  // The requests of the node to its own groups, and their replies, wait in `steps`.
+  // Queues the node's internal requests, and their replies, in `steps`.
   void delay_inner_requests() {
     node->host().router().set_internal_client([this](net::Call call, std::int64_t /*limit_us*/) {
       steps.emplace_back([this, call = std::move(call)] {
@@ -98,18 +98,18 @@ class KafkaOrder : public ::testing::Test {
 
 TEST_F(KafkaOrder, BatchesWaitWhileTooMuchIsUncommitted) {
   node->world.hold_flushes(true);
-  // The small ones would fit where a large one does not.
+  // The small batches would fit where a large one does not.
   for (int i = 0; i < 60; ++i) client->send(record_of(i % 2 == 0 ? 1'000'000 : 10));
   EXPECT_GT(queued(), 20U);
   node->world.hold_flushes(false);
   expect_stored_in_order(60);
 }
 
-TEST_F(KafkaOrder, CommandsPassQueuedBatches) {
+TEST_F(KafkaOrder, OffsetCommitsOvertakeQueuedBatches) {
   ASSERT_EQ(client->call(FindCoordinator{.group = kGroup}).error, Code::kNone);
   node->world.hold_flushes(true);
   for (int i = 0; i < 20; ++i) client->send(record_of(1'000'000));
-  // With 16 names, some consumer groups are in the group of the partition.
+  // With 16 names, some consumer groups share a Raft group with the partition.
   std::vector<std::unique_ptr<MemoryClient>> members;
   for (int i = 0; i < 16; ++i) {
     OffsetCommit commit = commit_of(5);
@@ -122,7 +122,7 @@ TEST_F(KafkaOrder, CommandsPassQueuedBatches) {
   }
 }
 
-TEST_F(KafkaOrder, ProducersThatWouldFillTheMemoryArePausedAndNotDropped) {
+TEST_F(KafkaOrder, MemoryPressurePausesProducersWithoutDropping) {
   node->world.hold_flushes(true);
   std::vector<std::unique_ptr<MemoryClient>> producers;
   for (int i = 0; i < 8; ++i) {
@@ -131,7 +131,7 @@ TEST_F(KafkaOrder, ProducersThatWouldFillTheMemoryArePausedAndNotDropped) {
   }
   EXPECT_LE(broker->held(), kMemoryBytes / 2);
   node->world.hold_flushes(false);
-  // They share an account, so each must go on for the others to get their turn.
+  // The producers share an account, so each must make progress to unblock the others.
   for (int round = 0; round < 12; ++round) {
     for (const auto& producer : producers) producer->run();
   }

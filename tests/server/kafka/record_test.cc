@@ -1,4 +1,4 @@
-// Kafka clients write and read, over a socket to a whole node.
+// Tests Produce, Fetch and ListOffsets over a socket to a running node.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -56,7 +56,7 @@ Batch batch_of_size(std::size_t bytes, Codec codec = Codec::kNone) {
       codec);
 }
 
-// Changes a field of the header, and sets the checksum right.
+// Overwrites a header field and recomputes the checksum.
 template <class Number>
 Batch patched(Batch batch, std::size_t at, Number value) {
   store_be<Number>(batch, at, value);
@@ -64,7 +64,7 @@ Batch patched(Batch batch, std::size_t at, Number value) {
   return batch;
 }
 
-// The first offsets of the batches in a reply.
+// Returns the base offsets of the batches in a response.
 std::vector<std::int64_t> bases_in(const Fetch::Response::Partition& fetched) {
   const std::string all = joined(fetched.records.buffers);
   std::vector<std::int64_t> bases;
@@ -92,7 +92,7 @@ class KafkaRecords : public KafkaNode {
     EXPECT_EQ(made.error, Code::kNone);
     return {.id = ProducerId(made.producer), .epoch = made.epoch};
   }
-  // Valid until the next call.
+  // Reads the next record with the native client. The result is valid until the next call.
   ReadRecord read_natively() {
     if (!tail) {
       TailOptions options;
@@ -150,7 +150,7 @@ TEST_F(KafkaRecords, KafkaClientsReadWhatNativeClientsWrite) {
   }
 }
 
-TEST_F(KafkaRecords, AMovedPartitionIsReadFromItsBeginning) {
+TEST_F(KafkaRecords, MovedPartitionIsReadableFromStart) {
   const Batch batch =
       batch_with({.timestamp = 77, .key = {}, .value = bytes_in("hot"), .headers = {}});
   std::uint32_t group = native->describe_stream(kTopic).value().shards.at(0).group.value();
@@ -170,13 +170,13 @@ TEST_F(KafkaRecords, AMovedPartitionIsReadFromItsBeginning) {
   }
   ASSERT_TRUE(native->trim(kTopic, ShardNumber(0), Offset(1)));
   EXPECT_EQ(first_of(client->call(fetch_of({0}))).error, Code::kOffsetOutOfRange);
-  // librdkafka continues at the start that a fetch has named, so that must never be too low.
+  // librdkafka resumes at the log start offset that a fetch reports, so it must never be too low.
   for (const std::int64_t offset : {0, 1, 2}) {
     EXPECT_EQ(first_of(client->call(fetch_of({offset}))).start_offset, -1);
   }
 }
 
-TEST_F(KafkaRecords, ARecordWithoutATimeGetsThatOfTheNode) {
+TEST_F(KafkaRecords, RecordWithoutTimestampGetsNodeTime) {
   const TimeMs before = wall_ms();
   ASSERT_EQ(produce(batch_with({.timestamp = -1, .key = {}, .value = {}, .headers = {}})).error,
             Code::kNone);
@@ -215,7 +215,7 @@ TEST_F(KafkaRecords, PipelinedRequestsKeepTheirOrder) {
   }
 }
 
-TEST_F(KafkaRecords, WithoutAcksACloseAtOnceLosesNothing) {
+TEST_F(KafkaRecords, AcksZeroLosesNothingOnImmediateClose) {
   std::int64_t sent = 0;
   for (const int batches : {1, 5, 63, 64, 65, 129, 1000}) {
     for (const Codec codec : {Codec::kNone, Codec::kLz4}) {
@@ -230,19 +230,19 @@ TEST_F(KafkaRecords, WithoutAcksACloseAtOnceLosesNothing) {
   }
 }
 
-TEST_F(KafkaRecords, WithoutAcksAnErrorEndsTheConnection) {
+TEST_F(KafkaRecords, AcksZeroErrorClosesConnection) {
   Produce request = produce_of(make_batch(1, std::nullopt), 2);
   request.acks = 0;
   client->send(request);
   EXPECT_EQ(client->next_frame(), std::nullopt);
 }
 
-TEST_F(KafkaRecords, ARepeatedBatchIsStoredOnce) {
-  ProducerInfo stamp = new_producer();
-  const Batch first = make_batch(3, stamp);
+TEST_F(KafkaRecords, RetriedBatchIsStoredOnce) {
+  ProducerInfo producer_info = new_producer();
+  const Batch first = make_batch(3, producer_info);
   ASSERT_EQ(produce(first).base_offset, 0);
-  stamp.base_sequence = 3;
-  ASSERT_EQ(produce(make_batch(2, stamp)).base_offset, 3);
+  producer_info.base_sequence = 3;
+  ASSERT_EQ(produce(make_batch(2, producer_info)).base_offset, 3);
   ASSERT_NO_FATAL_FAILURE(restart());
   Produce::Response::Partition again;
   ASSERT_TRUE(eventually([&] { return (again = produce(first)).error == Code::kNone; }));
@@ -250,7 +250,7 @@ TEST_F(KafkaRecords, ARepeatedBatchIsStoredOnce) {
   EXPECT_EQ(end(), 5);
 }
 
-TEST_F(KafkaRecords, ProducersLearnWhatIsWrongWithTheirSequence) {
+TEST_F(KafkaRecords, ReportsSequenceAndEpochErrors) {
   const ProducerId id = new_producer().id;
   const auto send = [&](std::int16_t epoch, std::int32_t sequence) {
     return produce(
@@ -265,10 +265,11 @@ TEST_F(KafkaRecords, ProducersLearnWhatIsWrongWithTheirSequence) {
   EXPECT_EQ(end(), 1);
 }
 
-TEST_F(KafkaRecords, BatchesAfterARefusedOneAreNotOutOfSequence) {
-  ProducerInfo stamp = new_producer();
+TEST_F(KafkaRecords, BatchesAfterRejectedOneAreNotOutOfSequence) {
+  ProducerInfo producer_info = new_producer();
   std::vector<Batch> batches;
-  for (; stamp.base_sequence < 6; ++stamp.base_sequence) batches.push_back(make_batch(1, stamp));
+  for (; producer_info.base_sequence < 6; ++producer_info.base_sequence)
+    batches.push_back(make_batch(1, producer_info));
   ASSERT_EQ(produce(batches[0]).error, Code::kNone);
   Batch corrupt = batches[1];
   corrupt.back() ^= std::byte{1};
@@ -279,7 +280,7 @@ TEST_F(KafkaRecords, BatchesAfterARefusedOneAreNotOutOfSequence) {
   EXPECT_EQ(produce(batches[5]).error, Code::kOutOfOrderSequenceNumber);
 }
 
-TEST_F(KafkaRecords, InvalidBatchesAreRefusedAndTheConnectionStays) {
+TEST_F(KafkaRecords, InvalidBatchesAreRejectedWithoutDisconnect) {
   const Batch good = make_batch(1, std::nullopt);
   EXPECT_EQ(produce(batch_of_size(kRecordBytesMax + 1)).error, Code::kMessageTooLarge);
   EXPECT_EQ(produce(patched(good, 21, kBatchTransactionalBit)).error, Code::kInvalidRecord);
@@ -295,9 +296,9 @@ TEST_F(KafkaRecords, InvalidBatchesAreRefusedAndTheConnectionStays) {
   EXPECT_EQ(produce(good).base_offset, 0);
 }
 
-TEST_F(KafkaRecords, AWaitingFetchEndsWithTheFirstRecord) {
+TEST_F(KafkaRecords, WaitingFetchReturnsOnFirstRecord) {
   Fetch request = fetch_of({0, 0});
-  // Longer than the client waits.
+  // This exceeds the test client's timeout.
   request.wait_ms = 60'000;
   const auto reader = connect();
   reader->send(request);
@@ -305,7 +306,7 @@ TEST_F(KafkaRecords, AWaitingFetchEndsWithTheFirstRecord) {
   EXPECT_THAT(bases_in(reader->receive<Fetch>().topics.at(0).partitions.at(1)), ElementsAre(0));
 }
 
-TEST_F(KafkaRecords, AFetchKeepsItsLimitsButReturnsOneBatch) {
+TEST_F(KafkaRecords, FetchHonorsByteLimitsButReturnsAtLeastOneBatch) {
   const Batch batch = batch_of_size(1000);
   const auto size = static_cast<std::int32_t>(batch.size());
   for (int i = 0; i < 6; ++i) ASSERT_EQ(produce(batch, i % 2).error, Code::kNone);
@@ -364,7 +365,7 @@ class KafkaTimes : public KafkaRecords {
     }
     ASSERT_EQ(produce(builder.build(std::nullopt, codec).value()).error, Code::kNone);
   }
-  // Compares the search with a scan of `times` from the offset `start` on, around each of them.
+  // Compares ListOffsets with a scan of `times` from offset `start`, at and around each timestamp.
   void expect_first_matches(std::ptrdiff_t start) {
     std::set<TimeMs> wanted = {0, INT64_MAX};
     for (const TimeMs time : times) wanted.insert({time - 1, time, time + 1});
@@ -379,7 +380,7 @@ class KafkaTimes : public KafkaRecords {
   }
 
   static constexpr TimeMs kThen = 1'700'000'000'000;
-  // By offset.
+  // Record timestamps, indexed by offset.
   std::vector<TimeMs> times;
 };
 
@@ -396,11 +397,11 @@ TEST_F(KafkaTimes, SearchUsesRecordTimestampsInEveryCodecAndSection) {
     group = 3 - group;
     ASSERT_TRUE(native->move_shard(kTopic, ShardNumber(0), GroupId(group)).value().moved);
   }
-  // Beyond the times that a query can name exactly.
+  // These are beyond the range of times that a query can represent exactly.
   add({kThen * 100});
   add({kThen * 100 + 1});
   expect_first_matches(0);
-  // Inside a batch of the first section, and then of the second.
+  // Trims inside a batch of the first section, and then of the second.
   for (const std::int64_t start : {3, 17}) {
     ASSERT_TRUE(native->trim(kTopic, ShardNumber(0), Offset(static_cast<std::uint64_t>(start))));
     expect_first_matches(start);

@@ -1,4 +1,5 @@
-// Kafka sessions on one node whose clock the test controls: waiting, rights, rates and age.
+// Tests Kafka sessions on one node with a simulated clock: waiting fetches, permissions, quotas and
+// expiry.
 
 #include <gtest/gtest.h>
 
@@ -51,8 +52,8 @@ class KafkaSessions : public ::testing::Test {
     ASSERT_EQ(client->call(FindCoordinator{.group = kGroup}).error, Code::kNone);
   }
   std::unique_ptr<MemoryClient> connect() { return std::make_unique<MemoryClient>(*broker); }
-  Code produce(std::uint32_t records, std::optional<ProducerInfo> stamp = std::nullopt) {
-    return first_of(client->call(produce_of(testing::make_batch(records, stamp)))).error;
+  Code produce(std::uint32_t records, std::optional<ProducerInfo> producer_info = std::nullopt) {
+    return first_of(client->call(produce_of(testing::make_batch(records, producer_info)))).error;
   }
   std::uint64_t parked() {
     std::uint64_t reads = 0;
@@ -63,7 +64,7 @@ class KafkaSessions : public ::testing::Test {
     node->world.run();
     return reads;
   }
-  // A fetch at the end of both empty partitions.
+  // Sends a fetch that waits at the end of both empty partitions.
   std::unique_ptr<MemoryClient> wait_for(std::int32_t bytes, std::unique_ptr<MemoryClient> reader) {
     Fetch request = fetch_of({0, 0});
     request.wait_ms = 10'000;
@@ -73,7 +74,7 @@ class KafkaSessions : public ::testing::Test {
     return reader;
   }
   [[nodiscard]] std::int64_t now() const { return node->world.now.monotonic_us; }
-  // Faster than tick by tick.
+  // Advances the clock in jumps of an hour, which is faster than tick by tick.
   void pass_hours(int hours) {
     for (int i = 0; i < hours; ++i) {
       node->world.now.monotonic_us += kHourUs;
@@ -89,7 +90,7 @@ class KafkaSessions : public ::testing::Test {
   std::unique_ptr<MemoryClient> client;
 };
 
-TEST_F(KafkaSessions, TheFirstRecordEndsAWaitAndFreesAllItsReads) {
+TEST_F(KafkaSessions, FirstRecordCompletesFetchAndReleasesReads) {
   const auto reader = wait_for(1, connect());
   const std::int64_t before = now();
   ASSERT_EQ(produce(1), Code::kNone);
@@ -98,13 +99,13 @@ TEST_F(KafkaSessions, TheFirstRecordEndsAWaitAndFreesAllItsReads) {
   EXPECT_EQ(parked(), 0U);
 }
 
-TEST_F(KafkaSessions, AClosedConnectionLeavesNothingBehind) {
+TEST_F(KafkaSessions, ClosedConnectionReleasesReadsAndMemory) {
   wait_for(1, connect()).reset();
   EXPECT_EQ(parked(), 0U);
   EXPECT_EQ(broker->held(), 0U);
 }
 
-TEST_F(KafkaSessions, AStoppingNodeEndsAWait) {
+TEST_F(KafkaSessions, ShutdownCompletesWaitingFetch) {
   const auto reader = wait_for(1, connect());
   const std::int64_t before = now();
   reader->drain();
@@ -113,7 +114,7 @@ TEST_F(KafkaSessions, AStoppingNodeEndsAWait) {
   EXPECT_TRUE(reader->ended());
 }
 
-TEST_F(KafkaSessions, ADeletedTopicEndsAWait) {
+TEST_F(KafkaSessions, TopicDeletionCompletesWaitingFetch) {
   const auto reader = wait_for(1, connect());
   const std::int64_t before = now();
   ASSERT_EQ(client->call(DeleteTopics{.topics = {kTopic}}).topics.at(0).error, Code::kNone);
@@ -121,7 +122,7 @@ TEST_F(KafkaSessions, ADeletedTopicEndsAWait) {
   EXPECT_LT(now(), before + 5 * net::kSecond);
 }
 
-TEST_F(KafkaSessions, AFetchWaitsForItsLeastBytes) {
+TEST_F(KafkaSessions, FetchWaitsForMinBytes) {
   const std::size_t size = testing::make_batch(1, std::nullopt).size();
   const auto two = wait_for(static_cast<std::int32_t>(2 * size), connect());
   const std::int64_t before = now();
@@ -139,7 +140,7 @@ TEST_F(KafkaSessions, AFetchWaitsForItsLeastBytes) {
   EXPECT_LE(now(), before + 1100 * net::kMillisecond);
 }
 
-TEST_F(KafkaSessions, AClientThatTakesNoRepliesHoldsLittleAndIsDropped) {
+TEST_F(KafkaSessions, StalledClientHoldsLittleMemoryAndIsDropped) {
   ASSERT_EQ(produce(5000), Code::kNone);
   const auto slow = connect();
   for (int i = 0; i < 500; ++i) slow->send(fetch_of({0}));
@@ -150,20 +151,20 @@ TEST_F(KafkaSessions, AClientThatTakesNoRepliesHoldsLittleAndIsDropped) {
   EXPECT_TRUE(slow->ended());
 }
 
-TEST_F(KafkaSessions, AForgottenProducerContinuesWithItsNextEpoch) {
-  std::vector<ProducerInfo> stamps;
+TEST_F(KafkaSessions, EvictedProducerContinuesWithNextEpoch) {
+  std::vector<ProducerInfo> producers;
   for (int i = 0; i < 3; ++i) {
-    stamps.push_back({.id = ProducerId(client->call(InitProducerId()).producer)});
-    ASSERT_EQ(produce(1, stamps.back()), Code::kNone);
+    producers.push_back({.id = ProducerId(client->call(InitProducerId()).producer)});
+    ASSERT_EQ(produce(1, producers.back()), Code::kNone);
   }
-  EXPECT_EQ(produce(1, stamps[0]), Code::kUnknownProducerId);
-  stamps[0].epoch = 1;
-  EXPECT_EQ(produce(1, stamps[0]), Code::kNone);
+  EXPECT_EQ(produce(1, producers[0]), Code::kUnknownProducerId);
+  producers[0].epoch = 1;
+  EXPECT_EQ(produce(1, producers[0]), Code::kNone);
 }
 
-TEST_F(KafkaSessions, MembersThatJoinAgainCannotGrowWithoutLimit) {
+TEST_F(KafkaSessions, RejoiningMembersCannotExceedMemoryLimit) {
   constexpr std::size_t kLarge = ConsumerMembership::kBytesMax - 4096;
-  // More than fit into the two data groups.
+  // More members than fit into the two data groups.
   std::vector<JoinGroup> joins(4 * ConsumerLimits().member_bytes / kLarge + 2, join_of());
   for (std::size_t i = 0; i < joins.size(); ++i) {
     joins[i].group = std::to_string(i);
@@ -176,7 +177,7 @@ TEST_F(KafkaSessions, MembersThatJoinAgainCannotGrowWithoutLimit) {
   ADD_FAILURE() << "all were accepted";
 }
 
-TEST_F(KafkaSessions, OffsetsAreForgottenAfterSevenIdleDays) {
+TEST_F(KafkaSessions, OffsetsExpireAfterSevenIdleDays) {
   ASSERT_EQ(first_of(client->call(commit_of(4))).error, Code::kNone);
   pass_hours(3 * 24);
   ASSERT_EQ(first_of(client->call(commit_of(5))).error, Code::kNone);
@@ -200,7 +201,7 @@ TEST_F(KafkaSessions, RetentionMsDeletesARecordInTheHourAfterItsLimit) {
   EXPECT_EQ(first_of(client->call(offset_at(ListOffsets::kEarliest))).offset, 1);
 }
 
-TEST_F(KafkaSessions, AWallClockThatJumpsForgetsNoOffsets) {
+TEST_F(KafkaSessions, WallClockJumpExpiresNoOffsets) {
   ASSERT_EQ(first_of(client->call(commit_of(5))).error, Code::kNone);
   pass_hours(1);
   node->world.now.wall_us += kHourUs * 24 * 3650;
@@ -208,7 +209,7 @@ TEST_F(KafkaSessions, AWallClockThatJumpsForgetsNoOffsets) {
   EXPECT_EQ(committed(), 5);
 }
 
-TEST_F(KafkaSessions, AGroupWithAMemberKeepsItsOffsets) {
+TEST_F(KafkaSessions, GroupWithMemberKeepsItsOffsets) {
   JoinGroup join = join_of();
   join.session_ms = 3'600'000;
   const auto member = client->call(join);
@@ -220,7 +221,7 @@ TEST_F(KafkaSessions, AGroupWithAMemberKeepsItsOffsets) {
     node->world.advance(100 * net::kMillisecond);
     ASSERT_EQ(client->call(heartbeat_of(member)).error, Code::kNone);
   }
-  // The seven days begin when its session ends.
+  // The seven days start when the member's session expires.
   pass_hours(6 * 24);
   EXPECT_EQ(committed(), 5);
 }
@@ -246,7 +247,7 @@ class KafkaGroups : public KafkaSessions {
     const LeaveGroup request{.group = kGroup, .member = member.member, .members = {}};
     EXPECT_EQ(client->call(request, 2).error, Code::kNone);
   }
-  // "state/protocol type", on which DescribeGroups and ListGroups must agree.
+  // Returns "state/protocol type", on which DescribeGroups and ListGroups must agree.
   std::string state() {
     const auto described = client->call(DescribeGroups{.groups = {kGroup}}).groups.at(0);
     const auto listed = client->call(ListGroups()).groups;
@@ -257,7 +258,7 @@ class KafkaGroups : public KafkaSessions {
   OffsetDelete::Response delete_offsets(std::vector<std::int32_t> partitions) {
     return client->call(OffsetDelete{.group = kGroup, .topics = in_topic(std::move(partitions))});
   }
-  // The shards that `logctl consumers` shows, with their offsets.
+  // Returns the shards that `logctl consumers` shows, with their offsets.
   std::string native_shards() {
     wire::Request request;
     request.mutable_consumers()->set_name(kGroup);
@@ -284,7 +285,7 @@ TEST_F(KafkaGroups, GroupWithoutOffsetsIsEmptyForTenMinutes) {
   EXPECT_EQ(state(), "Dead/");
 }
 
-TEST_F(KafkaGroups, GroupIsDeletedBeforeItsLastDepartureIsStored) {
+TEST_F(KafkaGroups, GroupCanBeDeletedBeforeLastLeaveIsStored) {
   const auto member = client->call(join_of());
   EXPECT_EQ(state(), "CompletingRebalance/consumer");
   node->world.hold_flushes(true);
@@ -344,7 +345,7 @@ TEST_F(KafkaGroups, ShardsWithoutACommitStayListedAfterTheLastMember) {
 class KafkaPermissions : public KafkaSessions {
  protected:
   using Rules = std::vector<std::pair<std::string, std::string>>;
-  // The error of a valid request of each kind, by key.
+  // The error code for a valid request of each type, by API key.
   using Errors = std::map<std::int16_t, Code>;
 
   void SetUp() override {
@@ -419,8 +420,8 @@ class KafkaPermissions : public KafkaSessions {
     ask(DeleteTopics{.topics = {kTopic}}, topic);
     return errors;
   }
-  // The names of the requests that are not refused. A new kind of request fails here until it is
-  // tried above.
+  // Returns the names of the requests that are authorized. A new request type fails here until it
+  // is added to try_everything().
   static std::string allowed(MemoryClient& user) {
     const Errors errors = try_everything(user);
     std::string names;
@@ -437,17 +438,17 @@ class KafkaPermissions : public KafkaSessions {
   }
 };
 
-TEST_F(KafkaPermissions, EveryRequestRefusesAStranger) {
-  const auto stranger = connect();
-  EXPECT_EQ(allowed(*stranger), "");
-  for (const auto& topic : stranger->call(Metadata()).topics) EXPECT_NE(topic.name, kTopic);
+TEST_F(KafkaPermissions, EveryRequestRejectsUnauthenticatedClient) {
+  const auto unauthenticated = connect();
+  EXPECT_EQ(allowed(*unauthenticated), "");
+  for (const auto& topic : unauthenticated->call(Metadata()).topics) EXPECT_NE(topic.name, kTopic);
   EXPECT_EQ(committed(), 5);
   EXPECT_EQ(first_of(client->call(offset_at(ListOffsets::kLatest))).offset, 0);
-  stranger->write(encoded(static_cast<std::int32_t>(net::kUnauthenticatedBytesMax + 1), 0));
-  EXPECT_TRUE(stranger->ended());
+  unauthenticated->write(encoded(static_cast<std::int32_t>(net::kUnauthenticatedBytesMax + 1), 0));
+  EXPECT_TRUE(unauthenticated->ended());
 }
 
-TEST_F(KafkaPermissions, RightsOnOtherNamesShowNothing) {
+TEST_F(KafkaPermissions, PermissionsOnOtherNamesRevealNothing) {
   const auto eve =
       log_in("eve", {{"read", "web*"}, {"write", "web*"}, {"manage", "web*"}, {"group", "web*"}});
   EXPECT_EQ(allowed(*eve), "ListGroups InitProducerId DescribeLogDirs");
@@ -459,7 +460,7 @@ TEST_F(KafkaPermissions, RightsOnOtherNamesShowNothing) {
   EXPECT_TRUE(member->call(OffsetFetch{.group = kGroup, .topics = {}}).topics.empty());
 }
 
-TEST_F(KafkaPermissions, EachRightAllowsItsRequests) {
+TEST_F(KafkaPermissions, EachPermissionAllowsItsRequests) {
   EXPECT_EQ(allowed(*log_in("w", {{"write", "app*"}})),
             "Produce Metadata ListGroups InitProducerId DescribeConfigs DescribeLogDirs");
   EXPECT_EQ(allowed(*log_in("r", {{"read", "app*"}})),
@@ -473,21 +474,21 @@ TEST_F(KafkaPermissions, EachRightAllowsItsRequests) {
       "DescribeConfigs AlterConfigs DescribeLogDirs CreatePartitions IncrementalAlterConfigs");
 }
 
-TEST_F(KafkaPermissions, OffsetDeleteNeedsTheRightToReadTheTopic) {
+TEST_F(KafkaPermissions, OffsetDeleteRequiresTopicReadPermission) {
   const OffsetDelete request{.group = kGroup, .topics = in_topic<std::int32_t>({0})};
   EXPECT_EQ(first_of(log_in("g", {{"group", kGroup}})->call(request)).error,
             Code::kTopicAuthorizationFailed);
   EXPECT_EQ(committed(), 5);
 }
 
-TEST_F(KafkaPermissions, OnlyAWriterCreatesAMissingTopic) {
+TEST_F(KafkaPermissions, OnlyWriterAutoCreatesTopic) {
   const Metadata request{.topics = std::vector<std::string>{"new"}};
   EXPECT_EQ(log_in("r", {{"read", "*"}})->call(request).topics.at(0).error,
             Code::kUnknownTopicOrPartition);
   EXPECT_EQ(log_in("w", {{"write", "*"}})->call(request).topics.at(0).error, Code::kNone);
 }
 
-TEST_F(KafkaPermissions, AWrongKeyEndsTheConnection) {
+TEST_F(KafkaPermissions, WrongKeyClosesConnection) {
   const std::string right = add_user("ben", {{"read", "*"}});
   for (const std::string& token :
        {token_of("ben", "wrong"), token_of("ben", ""), "ada" + right, std::string("ben")}) {
@@ -508,7 +509,7 @@ TEST_F(KafkaPermissions, OldClientsSendTheirTokenWithoutAHeader) {
   EXPECT_EQ(first_of(user->call(fetch_of({0}))).error, Code::kNone);
 }
 
-TEST_F(KafkaPermissions, AUserThatIsRemovedWhileItWaitsGetsNoRecords) {
+TEST_F(KafkaPermissions, UserRemovedDuringFetchGetsNoRecords) {
   const auto reader = wait_for(1, log_in("ben", {{"read", "*"}}));
   wire::Request removal;
   removal.mutable_users()->set_remove("ben");
@@ -519,7 +520,7 @@ TEST_F(KafkaPermissions, AUserThatIsRemovedWhileItWaitsGetsNoRecords) {
   EXPECT_TRUE(fetched.records.buffers.empty());
 }
 
-TEST_F(KafkaPermissions, AUserAboveItsRateIsDelayedAndNotRefused) {
+TEST_F(KafkaPermissions, UserOverQuotaIsThrottledNotRejected) {
   const std::size_t size = testing::make_batch(5000, std::nullopt).size();
   client = log_in("ben", {{"write", "*"}}, size);
   const std::int64_t before = now();

@@ -1,5 +1,7 @@
 #pragma once
 
+// A Kafka test client that uses a real TCP connection.
+
 #include <arpa/inet.h>
 #include <netinet/in.h>
 #include <sys/socket.h>
@@ -18,7 +20,7 @@
 
 namespace lignum::server::kafka {
 
-// A client made of one blocking socket to 127.0.0.1. Every wait throws after kDeadlineSeconds.
+// One blocking connection to 127.0.0.1. Every wait throws after kDeadlineSeconds.
 class SocketClient final : public TestClient {
  public:
   static constexpr int kDeadlineSeconds = 40;
@@ -38,7 +40,7 @@ class SocketClient final : public TestClient {
   void write(std::string_view bytes) override {
     while (!bytes.empty()) {
       const auto sent = ::send(socket_, bytes.data(), bytes.size(), MSG_NOSIGNAL);
-      if (sent <= 0) throw std::runtime_error("the node takes no more bytes");
+      if (sent <= 0) throw std::runtime_error("cannot send to the node");
       bytes.remove_prefix(static_cast<std::size_t>(sent));
     }
   }

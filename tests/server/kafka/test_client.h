@@ -1,6 +1,6 @@
 #pragma once
 
-// The least that plays a Kafka client, and the requests that most tests send.
+// A minimal Kafka client, and builders for the requests that most tests send.
 
 #include <cstddef>
 #include <cstdint>
@@ -20,7 +20,7 @@
 
 namespace lignum::server::kafka {
 
-// One connection. A reply that is missing, malformed or out of order throws, which ends the test.
+// One connection. A missing, malformed or out-of-order response throws, which ends the test.
 class TestClient {
  public:
   TestClient() = default;
@@ -30,7 +30,7 @@ class TestClient {
 
   virtual void write(std::string_view bytes) = 0;
 
-  // Returns the bytes of a request. The version is the highest one, unless it is given.
+  // Returns the encoded request. `version` defaults to the highest supported one.
   template <class Request>
   std::string frame(Request request, std::optional<std::int16_t> version = {}) {
     RequestHeader header = header_of<Request>();
@@ -56,7 +56,7 @@ class TestClient {
     send(std::move(request), version);
     return receive<Request>(version);
   }
-  // Without its length. Empty if the connection has ended.
+  // Returns the next frame without its length prefix, or nullopt if the connection has ended.
   std::optional<std::string> next_frame() {
     while (true) {
       Reader reader(payload_of(input_), 0);
@@ -73,7 +73,7 @@ class TestClient {
   }
 
  private:
-  // Returns nothing if the connection has ended.
+  // Returns an empty string if the connection has ended.
   virtual std::string read() = 0;
   static bool expects_reply(const Produce& request) { return request.acks != 0; }
   static bool expects_reply(const auto& /*request*/) { return true; }
@@ -83,7 +83,7 @@ class TestClient {
   std::int32_t received_ = 0;
 };
 
-// All of these are about this topic, and this consumer group.
+// The builders below use this topic and this consumer group.
 inline constexpr const char* kTopic = "app";
 inline constexpr const char* kGroup = "billing";
 
@@ -92,7 +92,7 @@ std::vector<TopicOf<Partition>> in_topic(std::vector<Partition> partitions) {
   return {{.name = kTopic, .partitions = std::move(partitions)}};
 }
 
-// The first partition of a reply.
+// Returns the first partition of a response.
 auto first_of(const auto& response) { return response.topics.at(0).partitions.at(0); }
 
 inline CreateTopics creation_of(std::string name, std::int32_t partitions,
@@ -110,7 +110,7 @@ inline Produce produce_of(std::vector<std::byte> batch, std::int32_t partition =
               {{.partition = partition, .records = {{Payload(std::move(batch))}}}})};
 }
 
-// From these offsets of the partitions 0, 1 ... It does not wait.
+// Fetches partitions 0, 1, ... from these offsets, without waiting.
 inline Fetch fetch_of(const std::vector<std::int64_t>& offsets) {
   std::vector<Fetch::Partition> partitions;
   partitions.reserve(offsets.size());
@@ -139,7 +139,7 @@ inline JoinGroup join_of(std::string member = {}) {
           .protocols = {{.name = "range", .data = {"wish"}}}};
 }
 
-// The leader assigns each member its id.
+// The leader gives each member its own ID as the assignment.
 inline SyncGroup sync_of(const JoinGroup::Response& joined) {
   SyncGroup sync{.group = kGroup,
                  .generation = joined.generation,
@@ -156,7 +156,7 @@ inline Heartbeat heartbeat_of(const JoinGroup::Response& joined) {
       .group = kGroup, .generation = joined.generation, .member = joined.member, .instance = {}};
 }
 
-// For partition 0.
+// Commits an offset for partition 0.
 inline OffsetCommit commit_of(std::int64_t offset, const JoinGroup::Response& joined = {}) {
   return {.group = kGroup,
           .generation = joined.generation,

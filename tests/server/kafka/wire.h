@@ -1,6 +1,6 @@
 #pragma once
 
-// Kafka's messages as strings of bytes, for tests that play the client.
+// Encodes and decodes Kafka messages as byte strings, for tests that act as the client.
 
 #include <cstdint>
 #include <optional>
@@ -27,7 +27,7 @@ struct Kind {
   static constexpr std::int16_t kHighest = Highest;
 };
 
-// All requests. A test compares the list with apis().
+// All request types. A test compares this list with apis().
 using Kinds =
     std::tuple<Kind<Produce, 0, 7>, Kind<Fetch, 1, 11>, Kind<ListOffsets, 2, 5>,
                Kind<Metadata, 3, 8>, Kind<OffsetCommit, 8, 7>, Kind<OffsetFetch, 9, 5>,
@@ -45,7 +45,7 @@ void each_kind(Visit visit) {
   std::apply([&visit](auto... kind) { (visit(kind), ...); }, Kinds());
 }
 
-// The header of a request in its highest version.
+// Returns the header of a request at its highest version.
 template <class Request>
 RequestHeader header_of() {
   RequestHeader header{.key = -1, .client = "test"};
@@ -63,13 +63,13 @@ inline Payload payload_of(std::string_view bytes) {
 
 inline std::string joined(const std::vector<Payload>& buffers) {
   std::string bytes;
-  for (const Payload& piece : buffers) {
-    bytes.append(reinterpret_cast<const char*>(piece.bytes().data()), piece.size());
+  for (const Payload& chunk : buffers) {
+    bytes.append(reinterpret_cast<const char*>(chunk.bytes().data()), chunk.size());
   }
   return bytes;
 }
 
-// Without the length in front.
+// Encodes a message without the length prefix.
 template <class Message>
 // NOLINTNEXTLINE(performance-unnecessary-value-param): fields() is not const.
 std::string encoded(Message message, std::int16_t version) {
@@ -78,7 +78,7 @@ std::string encoded(Message message, std::int16_t version) {
   return joined(writer.frame()).substr(sizeof(std::int32_t));
 }
 
-// Empty if the bytes are malformed, or some are left over.
+// Returns nullopt if the input is malformed or has trailing bytes.
 template <class Message>
 std::optional<Message> decoded(std::string_view bytes, std::int16_t version) {
   Message message;
@@ -88,7 +88,7 @@ std::optional<Message> decoded(std::string_view bytes, std::int16_t version) {
   return message;
 }
 
-// A request as it is sent.
+// Returns a complete request frame: length, header and body.
 inline std::string framed(RequestHeader header, std::string_view body) {
   return encoded(Blob{encoded(std::move(header), 0) + std::string(body)}, 0);
 }

@@ -68,7 +68,7 @@ TEST_F(Clocks, AllNodesIdentifyWrongClock) {
   EXPECT_EQ(lines(0).find("the clock of node 2 is 1h ahead of those of the other nodes"), 0U);
   EXPECT_EQ(lines(1).find("the clock of this node is 1h ahead of those of the other nodes"), 0U);
   EXPECT_EQ(lines(2).find("the clock of node 2 is 1h ahead of"), 0U);
-  EXPECT_EQ(lines(0), "") << "said once";
+  EXPECT_EQ(lines(0), "") << "reported only once";
   EXPECT_NEAR(static_cast<double>(own(1)), kHour, 50'000);
   EXPECT_LT(own(0), 50'000);
 
@@ -106,10 +106,11 @@ TEST_F(Clocks, TwoNodesCannotIdentifyWrongClock) {
   exchange();
   EXPECT_EQ(lines(0).find("the clock of node 2 is 1h ahead of that of this node, and no"), 0U);
   EXPECT_EQ(lines(1).find("the clock of node 1 is 1h behind that of this node, and no"), 0U);
-  EXPECT_EQ(lines(1), "") << "said once";
+  EXPECT_EQ(lines(1), "") << "reported only once";
   EXPECT_NEAR(static_cast<double>(own(0)), -kHour, 50'000);
   EXPECT_NEAR(static_cast<double>(own(1)), kHour, 50'000);
-  EXPECT_EQ(watches_[0]->own_error(now(0)), std::nullopt) << "nobody knows which one is wrong";
+  EXPECT_EQ(watches_[0]->own_error(now(0)), std::nullopt)
+      << "two nodes cannot determine which clock is wrong";
 }
 
 TEST_F(Clocks, IgnoresStaleReadings) {

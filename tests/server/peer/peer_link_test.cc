@@ -45,14 +45,14 @@ class SilentSession final : public net::Session {
  public:
   explicit SilentSession(std::vector<std::byte> reply) : reply_(std::move(reply)) {}
   [[nodiscard]] bool wants_read() const override { return true; }
-  [[nodiscard]] std::span<std::byte> prepare() override { return room_; }
+  [[nodiscard]] std::span<std::byte> prepare() override { return buffer_; }
   void commit(std::size_t /*bytes*/) override {}
   [[nodiscard]] bool holds_buffer() const override { return false; }
   void release_idle() override {}
   [[nodiscard]] bool advance() override { return false; }
-  [[nodiscard]] std::size_t output(std::span<Bytes> pieces) const override {
+  [[nodiscard]] std::size_t output(std::span<Bytes> buffers) const override {
     if (sent_ == reply_.size()) return 0;
-    pieces.front() = Bytes(reply_).subspan(sent_);
+    buffers.front() = Bytes(reply_).subspan(sent_);
     return 1;
   }
   void sent(std::size_t bytes) override { sent_ += bytes; }
@@ -63,7 +63,7 @@ class SilentSession final : public net::Session {
   void close() override {}
 
  private:
-  std::array<std::byte, 1024> room_{};
+  std::array<std::byte, 1024> buffer_{};
   const std::vector<std::byte> reply_;
   std::size_t sent_ = 0;
 };
@@ -71,7 +71,7 @@ class SilentSession final : public net::Session {
 std::vector<std::byte> refusal() {
   wire::Response response;
   response.mutable_failure()->set_code(static_cast<std::uint32_t>(Errc::kUnauthenticated));
-  response.mutable_failure()->set_message("it does not prove that it has the token");
+  response.mutable_failure()->set_message("the node did not authenticate with the token");
   return net::encode_message(response, {});
 }
 
@@ -157,7 +157,7 @@ TEST_F(PeerLinkTest, ANodeOfAnotherClusterGetsNoHello) {
   greet('b',
         [](const DialedNode&) { return std::make_shared<const net::TlsClient>(*keys_of('a')); });
   ASSERT_TRUE(eventually([this] { return !report().empty(); }));
-  EXPECT_THAT(report(), HasSubstr("another token"));
+  EXPECT_THAT(report(), HasSubstr("a different token"));
   EXPECT_FALSE(guest());
 }
 

@@ -70,18 +70,18 @@ net::PeerMessage entries(std::size_t bytes) {
 std::vector<net::PeerMessage> drain(PeerQueue& queue, std::size_t step = 1000) {
   net::MessageReader reader(net::kPeerLimits);
   std::vector<net::PeerMessage> all;
-  std::array<Bytes, 4> pieces;
-  while (queue.output(pieces) > 0) {
-    const Bytes piece = pieces[0].first(std::min(step, pieces[0].size()));
+  std::array<Bytes, 4> buffers;
+  while (queue.output(buffers) > 0) {
+    const Bytes chunk = buffers[0].first(std::min(step, buffers[0].size()));
     std::size_t copied = 0;
-    while (copied < piece.size()) {
-      const std::span<std::byte> room = reader.prepare();
-      const std::size_t count = std::min(room.size(), piece.size() - copied);
-      std::memcpy(room.data(), piece.data() + copied, count);
+    while (copied < chunk.size()) {
+      const std::span<std::byte> space = reader.prepare();
+      const std::size_t count = std::min(space.size(), chunk.size() - copied);
+      std::memcpy(space.data(), chunk.data() + copied, count);
       reader.commit(count);
       copied += count;
     }
-    queue.sent(piece.size());
+    queue.sent(chunk.size());
     while (true) {
       auto next = reader.next();
       EXPECT_TRUE(next);
@@ -241,14 +241,14 @@ TEST(AddressTable, TheHelloOfANodeReplacesAGuess) {
   EXPECT_TRUE(empty.observe(hello));
   EXPECT_EQ(empty.find(kThree), "new:1");
 
-  AddressTable told;
-  told.guess(kThree, "file:1");
-  static_cast<void>(told.learn(hello));
-  EXPECT_EQ(told.find(kThree), "file:1");
-  static_cast<void>(told.observe({.node = kThree, .address = "old:1", .start = 4}));
-  EXPECT_EQ(told.find(kThree), "file:1");
-  static_cast<void>(told.observe(hello));
-  EXPECT_EQ(told.candidates(kThree), std::vector<std::string>{"new:1"});
+  AddressTable reported;
+  reported.guess(kThree, "file:1");
+  static_cast<void>(reported.learn(hello));
+  EXPECT_EQ(reported.find(kThree), "file:1");
+  static_cast<void>(reported.observe({.node = kThree, .address = "old:1", .start = 4}));
+  EXPECT_EQ(reported.find(kThree), "file:1");
+  static_cast<void>(reported.observe(hello));
+  EXPECT_EQ(reported.candidates(kThree), std::vector<std::string>{"new:1"});
 }
 
 TEST(AddressTable, EqualAddressesHaveEqualHash) {
@@ -280,9 +280,9 @@ struct Listener {
   }
   static void feed(InboundSession& inbound, Bytes bytes) {
     while (!bytes.empty()) {
-      const std::span<std::byte> room = inbound.prepare();
-      const std::size_t count = std::min(room.size(), bytes.size());
-      std::memcpy(room.data(), bytes.data(), count);
+      const std::span<std::byte> space = inbound.prepare();
+      const std::size_t count = std::min(space.size(), bytes.size());
+      std::memcpy(space.data(), bytes.data(), count);
       inbound.commit(count);
       bytes = bytes.subspan(count);
     }
@@ -355,9 +355,9 @@ TEST(InboundSession, RejectsMessagesBeforeAcceptedHello) {
   EXPECT_EQ(here.greeted.size(), 1U);
   EXPECT_EQ(here.received, 1);
 
-  InboundSession stranger(shared, {.peer = "there:1", .local = false});
-  feed(stranger, hello);
-  EXPECT_TRUE(stranger.broken());
+  InboundSession unauthenticated(shared, {.peer = "there:1", .local = false});
+  feed(unauthenticated, hello);
+  EXPECT_TRUE(unauthenticated.broken());
   EXPECT_TRUE(here.report.contains("no token")) << here.report;
   EXPECT_EQ(here.greeted.size(), 1U);
 
@@ -373,9 +373,9 @@ TEST(InboundSession, RejectsMessagesBeforeAcceptedHello) {
 TEST(InboundSession, OnlyAuthenticatedPeerTriggersWrongCluster) {
   Listener here;
   here.shared.identity.cluster.bytes[0] = std::byte{1};
-  InboundSession stranger(here.shared, {.peer = "there:1", .local = false});
-  Listener::feed(stranger, hello_to(kThree));
-  EXPECT_TRUE(stranger.broken());
+  InboundSession unauthenticated(here.shared, {.peer = "there:1", .local = false});
+  Listener::feed(unauthenticated, hello_to(kThree));
+  EXPECT_TRUE(unauthenticated.broken());
   EXPECT_TRUE(here.wrong_cluster.empty());
   InboundSession member(here.shared, {.peer = "there:1", .local = false, .has_token = true});
   Listener::feed(member, hello_to(kThree));

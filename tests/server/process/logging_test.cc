@@ -57,17 +57,17 @@ TEST_F(LoggingTest, FullPipeDropsAndCountsLinesWithoutBlocking) {
   EXPECT_THAT(first, HasSubstr("line 0 "));
   EXPECT_THAT(first, Not(HasSubstr(fmt::format("line {} ", kLines - 1))));
   const auto written = std::count(first.begin(), first.end(), '\n');
-  logging.write(Severity::kInfo, "somebody reads again");
+  logging.write(Severity::kInfo, "the pipe has space");
   const std::string second = read_pipe();
   EXPECT_THAT(second, HasSubstr(fmt::format("level=warn message=\"{} lines of this log are lost",
                                             kLines - written)));
-  EXPECT_THAT(second, HasSubstr("somebody reads again"));
+  EXPECT_THAT(second, HasSubstr("the pipe has space"));
 }
 
 TEST_F(LoggingTest, NextLineStartsCleanlyAfterPartialWrite) {
   Logging logging({.format = LogFormat::kHuman, .fd = ends[1]});
-  const int room = ::fcntl(ends[1], F_SETPIPE_SZ, 8192);
-  if (room != 8192) GTEST_SKIP() << "the smallest pipe takes every line";
+  const int capacity = ::fcntl(ends[1], F_SETPIPE_SZ, 8192);
+  if (capacity != 8192) GTEST_SKIP() << "the smallest pipe takes every line";
   logging.write(Severity::kInfo, std::string(Logging::kTextBytesMax, 'x'));
   EXPECT_THAT(read_pipe(), Not(HasSubstr("\n")));
   logging.write(Severity::kInfo, "next");

@@ -105,11 +105,11 @@ TEST(SerialQueue, BusyQueueDoesNotStarveOthers) {
     WorkPool pool({.threads = 1});
     SerialQueue busy(pool);
     SerialQueue other(pool);
-    std::function<void()> piece = [&] {
+    std::function<void()> task = [&] {
       submitted.wait();
-      if (++ran < kChunks) submit(busy, piece);
+      if (++ran < kChunks) submit(busy, task);
     };
-    submit(busy, piece);
+    submit(busy, task);
     submit(other, [&] { ran_before_other = ran.load(); });
     submitted.count_down();
     // Keep the pool alive while the busy queue still submits work.

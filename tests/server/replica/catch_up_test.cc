@@ -1,3 +1,5 @@
+// Tests for the log reads with which a leader catches up a lagging follower.
+
 #include "server/replica/catch_up.h"
 
 #include <gtest/gtest.h>

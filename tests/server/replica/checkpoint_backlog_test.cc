@@ -85,7 +85,7 @@ TEST_F(BacklogTest, IsBoundedAndClearsAutomatically) {
   EXPECT_GE(taken, Replica::kCheckpointBacklogMax - kBatch);
   EXPECT_LE(taken, Replica::kCheckpointBacklogMax + kBatch);
   ASSERT_EQ(code_of(refusal), Errc::kUnavailable);
-  EXPECT_THAT(refusal->response.failure().message(), HasSubstr("wait for a checkpoint"));
+  EXPECT_THAT(refusal->response.failure().message(), HasSubstr("cannot write a checkpoint"));
   EXPECT_EQ(code_of(append()), Errc::kUnavailable);
 
   const auto read = node->call(read_request(stream, 0, 0));
@@ -110,7 +110,7 @@ TEST_F(BacklogTest, HangingCheckpointIsReportedAsStuckDisk) {
   fill(refusal);
   const auto stuck = [&] {
     return std::ranges::any_of(node->world.reports, [](const std::string& text) {
-      return text.contains("the disk has not answered");
+      return text.contains("the disk has not responded");
     });
   };
   for (int i = 0; i < 100; ++i) {

@@ -158,7 +158,7 @@ TEST_F(RepairTest, LeaderThatFindsCorruptionInSnapshotIsRepaired) {
   ASSERT_EQ(leader(), leads);
   corrupt_record(leads, 90);
   ASSERT_TRUE(cluster.start(victim));
-  ASSERT_TRUE(cluster.wait([&] { return reported(leads, "group 1 halts"); }));
+  ASSERT_TRUE(cluster.wait([&] { return reported(leads, "group 1 halted"); }));
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   for (std::size_t i = 0; i < 3; ++i) expect_all(i, 80);
 }

@@ -58,7 +58,7 @@ TEST_F(RepairTest, RepairsCorruptionFoundAtStartup) {
   ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
   EXPECT_EQ(cluster.node(victim).report.repairing, 1U);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
-  EXPECT_TRUE(reported(victim, "its log is whole"));
+  EXPECT_TRUE(reported(victim, "the log is intact"));
   fill(5);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   for (std::size_t i = 0; i < 3; ++i) expect_all(i);
@@ -159,8 +159,9 @@ TEST_F(RepairTest, ReplacementReplicaUsesFreshReadIds) {
   const std::size_t victim = (*leader() + 1) % 3;
   std::vector<std::uint64_t> ids;
   cluster.on_deliver([&](const net::PeerMessage& message) {
-    const auto* const told = std::get_if<raft::Message>(&message.body);
-    const auto* const read = told ? std::get_if<raft::ReadIndexRequest>(&told->body) : nullptr;
+    const auto* const received = std::get_if<raft::Message>(&message.body);
+    const auto* const read =
+        received ? std::get_if<raft::ReadIndexRequest>(&received->body) : nullptr;
     if (read != nullptr && message.from() == cluster.cell(victim).self) ids.push_back(read->id);
     return true;
   });
@@ -240,7 +241,7 @@ TEST_F(RepairTest, RepairsLeaderThatCannotReadItsLog) {
   corrupt_record(victim, 70);
   ASSERT_TRUE(cluster.start(away));
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
-  EXPECT_TRUE(reported(victim, "its log is whole") || !reported(victim, "halts"));
+  EXPECT_TRUE(reported(victim, "the log is intact") || !reported(victim, "group 1 halted"));
   for (std::size_t i = 0; i < 3; ++i) {
     if (i != victim) expect_all(i);
   }
@@ -267,7 +268,7 @@ TEST_F(RepairTest, LeaderRejoinsAfterTransientReadError) {
                                    .span = jepsen::FaultSpan::kUntilCleared,
                                    .path_part = segment(victim, "1", false)});
   ASSERT_TRUE(cluster.start(away));
-  ASSERT_TRUE(cluster.wait([&] { return reported(victim, "group 1 halts: "); }));
+  ASSERT_TRUE(cluster.wait([&] { return reported(victim, "group 1 halted: "); }));
   cluster.cell(victim).disk->clear_faults();
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   for (std::size_t i = 0; i < 3; ++i) expect_all(i);
@@ -293,7 +294,7 @@ TEST_F(RepairTest, RecoversFromTransientErrorWithoutLeader) {
              .path_part = path,
              .byte = static_cast<std::uint64_t>(newest.begin() - bytes.begin())});
   replica(victim)->halt_unreadable(Error(Errc::kIo, "a read failed"));
-  ASSERT_TRUE(cluster.wait([&] { return reported(victim, "not known how far its log reached"); }));
+  ASSERT_TRUE(cluster.wait([&] { return reported(victim, "the extent of the log from entry"); }));
   // The first retry happens while the fault persists.
   cluster.advance(10'000'000);
   EXPECT_EQ(replica(victim), nullptr);
@@ -377,7 +378,7 @@ TEST_F(RepairTest, RepairsMetadataBeforeServing) {
   cluster.cell(victim).disk->flip(path, 4096 + 20, 1);
   EXPECT_FALSE(cluster.start(victim));
   EXPECT_EQ(cluster.node(victim).error, "");
-  ASSERT_TRUE(cluster.wait([&] { return reported(victim, "group 0: its log is whole"); }));
+  ASSERT_TRUE(cluster.wait([&] { return reported(victim, "group 0: the log is intact"); }));
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   expect_all(victim);
 }
@@ -400,7 +401,7 @@ TEST_F(RepairTest, LogWithLostEndWaitsForLeader) {
   cluster.advance(20'000'000);
   EXPECT_EQ(replica(victim), nullptr);
   EXPECT_FALSE(leader().has_value());
-  EXPECT_TRUE(reported(victim, "stays halted: it is not known how far its log reached"));
+  EXPECT_TRUE(reported(victim, "stays halted: the extent of the log from entry"));
   // The old leader still has the entries.
   ASSERT_TRUE(cluster.start(leads));
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
@@ -424,8 +425,8 @@ TEST_F(RepairTest, ReplicaWithZeroedSegmentWaitsForLeader) {
   std::fill(bytes.begin() + 4096, bytes.end(), std::byte{0});
   cluster.cell(victim).disk->put(path, bytes);
   cluster.advance(20'000'000);
-  EXPECT_TRUE(reported(victim, "group 1 halts"));
-  EXPECT_TRUE(reported(victim, "it is not known how far its log reached"));
+  EXPECT_TRUE(reported(victim, "group 1 halted"));
+  EXPECT_TRUE(reported(victim, "the extent of the log from entry"));
   EXPECT_EQ(replica(victim), nullptr);
   ASSERT_TRUE(cluster.start((victim + 1) % 3));
   ASSERT_TRUE(cluster.start((victim + 2) % 3));
@@ -446,14 +447,14 @@ TEST_F(RepairTest, UnconfirmedLeaderDoesNotReportEndOfLog) {
   cluster.cut(leads, other);
   cluster.cut(other, leads);
   int asked = 0;
-  int told = 0;
+  int received = 0;
   cluster.on_deliver([&](const net::PeerMessage& message) {
     const auto* const request = std::get_if<net::RepairRequest>(&message.body);
     if (request != nullptr && !request->last &&
         request->to.node == NodeId(static_cast<std::uint32_t>(leads + 1)))
       ++asked;
     const auto* const reply = std::get_if<net::RepairReply>(&message.body);
-    if (reply != nullptr && reply->status != net::RepairReply::RepairStatus::kNothing) ++told;
+    if (reply != nullptr && reply->status != net::RepairReply::RepairStatus::kNothing) ++received;
     return true;
   });
   ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
@@ -461,10 +462,10 @@ TEST_F(RepairTest, UnconfirmedLeaderDoesNotReportEndOfLog) {
   cluster.advance(10'000);
   EXPECT_GT(asked, 0);
   EXPECT_EQ(cluster.status_of(leads, kGroup).role, raft::Role::kLeader);
-  EXPECT_EQ(told, 0);
+  EXPECT_EQ(received, 0);
   cluster.heal();
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
-  EXPECT_GT(told, 0);
+  EXPECT_GT(received, 0);
   for (std::size_t i = 0; i < 3; ++i) expect_all(i);
   cluster.on_deliver([](const net::PeerMessage&) { return true; });
 }
@@ -484,7 +485,7 @@ TEST_F(RepairTest, RebuildsFromSnapshotIfEntriesWereCleaned) {
   ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
   EXPECT_EQ(cluster.node(victim).report.repairing, 1U);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
-  EXPECT_TRUE(reported(victim, "made anew from the state of another one"));
+  EXPECT_TRUE(reported(victim, "is rebuilt from another member's snapshot file"));
   fill(5);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   const auto status = cluster.call(victim, read_request(stream, 0, 40));
@@ -512,7 +513,7 @@ TEST_F(RepairTest, RebuildsFromSnapshotIfLostEndWasCleaned) {
   ASSERT_TRUE(wait_until_cleaned(had));
   ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
-  EXPECT_TRUE(reported(victim, "the leader has no entry"));
+  EXPECT_TRUE(reported(victim, "the leader no longer has log entry"));
   fill(5);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   for (std::size_t i = 0; i < 3; ++i) expect_all(i, 100);
@@ -544,7 +545,7 @@ TEST_F(RepairTest, AStateThatIsLostIsFetchedFromAnotherMember) {
   ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
   EXPECT_EQ(cluster.node(victim).report.halted, 1U);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
-  EXPECT_TRUE(reported(victim, "its state does not reach its log"));
+  EXPECT_TRUE(reported(victim, "the local state does not reach the log"));
   fill(5);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   for (std::size_t i = 0; i < 3; ++i) expect_all(i, 100);
@@ -554,7 +555,7 @@ TEST_F(RepairTest, AStateThatIsLostIsFetchedFromAnotherMember) {
   ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
   cluster.advance(20'000'000);
   EXPECT_EQ(replica(victim), nullptr);
-  EXPECT_TRUE(reported(victim, "no other member gives its own"));
+  EXPECT_TRUE(reported(victim, "no other member has supplied a snapshot file"));
   cluster.heal();
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
   expect_all(victim, 100);
@@ -587,8 +588,8 @@ TEST_F(RepairTest, KeepsUnrenamedSnapshotFileDuringRepair) {
   ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
   EXPECT_EQ(cluster.node(victim).report.repairing, 1U);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
-  EXPECT_TRUE(reported(victim, "had arrived; it is kept"));
-  EXPECT_FALSE(reported(victim, "its state does not reach its log"));
+  EXPECT_TRUE(reported(victim, "kept the fully received snapshot file"));
+  EXPECT_FALSE(reported(victim, "the local state does not reach the log"));
   for (std::size_t i = 0; i < 3; ++i) expect_all(i, 100);
 }
 
@@ -655,7 +656,7 @@ TEST_F(RepairTest, RebuildsDivergedLogFromSnapshot) {
   ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
   EXPECT_EQ(cluster.node(victim).report.repairing, 1U);
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
-  EXPECT_TRUE(reported(victim, "made anew from the state of another one"));
+  EXPECT_TRUE(reported(victim, "is rebuilt from another member's snapshot file"));
   for (std::size_t i = 0; i < 3; ++i) expect_all(i);
 }
 
@@ -669,7 +670,7 @@ TEST_F(RepairTest, GroupStaysHaltedWithoutIntactCopy) {
   cluster.advance(20'000'000);
   for (std::size_t i = 0; i < 3; ++i) {
     EXPECT_EQ(replica(i), nullptr);
-    EXPECT_TRUE(reported(i, "stays halted: no other member has entries"));
+    EXPECT_TRUE(reported(i, "stays halted: no other member has log entries"));
   }
 }
 

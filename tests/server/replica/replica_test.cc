@@ -257,13 +257,13 @@ TEST_F(ReplicaTest, ReportsStuckDiskOnce) {
   world->advance(60'000'000);
   ASSERT_EQ(world->reports.size(), before + 1);
   EXPECT_THAT(world->reports.back(),
-              AllOf(HasSubstr("group 3"), HasSubstr("acknowledges no append"),
+              AllOf(HasSubstr("group 3"), HasSubstr("acknowledges no appends"),
                     HasSubstr("docs/operating/disk-failure.md")));
-  EXPECT_THAT(replica->status().error, HasSubstr("has not answered"));
+  EXPECT_THAT(replica->status().error, HasSubstr("has not responded"));
   EXPECT_EQ(replica->status().role, raft::Role::kLeader);
   world->hold_flushes(false);
   world->run();
-  EXPECT_THAT(world->reports.back(), HasSubstr("the disk answers again"));
+  EXPECT_THAT(world->reports.back(), HasSubstr("the disk is responding again"));
   EXPECT_EQ(replica->status().error, "");
   EXPECT_GE(replica->applied().index, id.index);
 }

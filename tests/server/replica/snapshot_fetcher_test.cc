@@ -105,7 +105,7 @@ TEST_F(SnapshotFetcherTest, FullDiskAbortsFetch) {
 
 TEST_F(SnapshotFetcherTest, CorruptSnapshotFileIsRequestedFromNextMember) {
   fetch.receive(answer(5, Index(20)));
-  worked(fail(Errc::kCorrupt, "it is not the image that was asked for"));
+  worked(fail(Errc::kCorrupt, "the received snapshot file is not the requested one"));
   EXPECT_EQ(failure, std::nullopt);
   ASSERT_EQ(asked.size(), 2U);
   EXPECT_EQ(asked.back().to, kSecond);

@@ -225,21 +225,21 @@ TEST(SnapshotTest, StuckDiskClearsAfterReceiverIsRemoved) {
   ASSERT_TRUE(trial.cluster.start(trial.away));
   const auto appended = trial.cluster.node(trial.leader)
                             .send(append_request(trial.stream, 0), make_batch(1, std::nullopt));
-  const auto told = [&](std::string_view text) {
+  const auto reported = [&](std::string_view text) {
     return std::ranges::any_of(world.reports, [&](const std::string& each) {
       return each.starts_with("group 1") && each.contains(text);
     });
   };
   trial.cluster.advance(3'000'000);
-  ASSERT_TRUE(told("the disk has not answered"));
+  ASSERT_TRUE(reported("the disk has not responded"));
   ASSERT_TRUE(change(trial.away, raft::MemberRole::kNone));
   world.hold_flushes(false);
   trial.cluster.advance(1'000'000);
   ASSERT_TRUE(appended->has_value() && replica.leads_alone());
-  EXPECT_FALSE(told("the disk answers again"));
+  EXPECT_FALSE(reported("the disk is responding again"));
   world.slow(Pool::kBackground, 0);
   trial.cluster.advance(1'000'000);
-  EXPECT_TRUE(told("the disk answers again"));
+  EXPECT_TRUE(reported("the disk is responding again"));
 }
 
 // At 50 KB/s the transfer takes seconds, but does not delay appends in a group of three.
@@ -263,18 +263,18 @@ TEST(SnapshotTest, TransferRespectsRateLimit) {
 struct SnapshotBytes {
   std::size_t log = 0;
   std::size_t snapshot_file = 0;
-  std::size_t pieces = 0;
+  std::size_t chunks = 0;
 
   // Returns false if `message` is not a snapshot chunk.
   bool count(const net::PeerMessage& message) {
-    if (const auto* const piece = std::get_if<net::SnapshotFileChunk>(&message.body)) {
-      snapshot_file += piece->bytes.size();
+    if (const auto* const chunk = std::get_if<net::SnapshotFileChunk>(&message.body)) {
+      snapshot_file += chunk->bytes.size();
     } else if (const auto* const part = std::get_if<net::SnapshotLogChunk>(&message.body)) {
       for (const storage::RetainedItem& item : part->items) log += item.entry.payload.size();
     } else {
       return false;
     }
-    ++pieces;
+    ++chunks;
     return true;
   }
 };
@@ -293,7 +293,7 @@ TEST(SnapshotTest, DiskStallsDoNotRestartTransfer) {
     testing::ManualWorld& world = trial.cluster.node(trial.away).world;
     SnapshotBytes sent;
     trial.cluster.on_deliver([&](const net::PeerMessage& message) {
-      if (sent.count(message)) world.slow(Pool::kBackground, sent.pieces % 5 == 0 ? stall : 0);
+      if (sent.count(message)) world.slow(Pool::kBackground, sent.chunks % 5 == 0 ? stall : 0);
       return true;
     });
     while (trial.sent() == 0) {
@@ -317,7 +317,7 @@ TEST(SnapshotTest, NewLeaderResumesTransfer) {
   // Half of the chunks arrive, then the sender stops.
   Index reached;
   std::optional<Index> resumed_at;
-  std::size_t pieces = 0;
+  std::size_t chunks = 0;
   trial.cluster.on_deliver([&](net::PeerMessage& message) {
     const auto* const log = std::get_if<net::SnapshotLogChunk>(&message.body);
     if (log == nullptr || log->items.empty()) return true;
@@ -326,13 +326,13 @@ TEST(SnapshotTest, NewLeaderResumesTransfer) {
       if (!resumed_at) resumed_at = log->after.id.index;
       return true;
     }
-    if (++pieces > 3) return false;
+    if (++chunks > 3) return false;
     const storage::RetainedItem& last = log->items.back();
     reached = last.skip_to ? last.skip_to->id.index : last.entry.header.index;
     return true;
   });
   ASSERT_TRUE(trial.cluster.start(trial.away));
-  ASSERT_TRUE(trial.cluster.wait([&] { return pieces > 3; }));
+  ASSERT_TRUE(trial.cluster.wait([&] { return chunks > 3; }));
   trial.cluster.kill(trial.leader);
   ASSERT_TRUE(trial.cluster.wait([&] { return trial.sent() > 0; }));
   EXPECT_GT(reached, Index(0));
@@ -344,8 +344,8 @@ TEST(SnapshotTest, NewLeaderResumesTransfer) {
 TEST(SnapshotTest, TransfersProducerState) {
   SnapshotScenario trial;
   ASSERT_NO_FATAL_FAILURE(trial.serve());
-  const ProducerInfo stamp{.id = ProducerId(0), .epoch = 0, .base_sequence = 0};
-  const auto first = trial.append(1, 10, stamp);
+  const ProducerInfo producer_info{.id = ProducerId(0), .epoch = 0, .base_sequence = 0};
+  const auto first = trial.append(1, 10, producer_info);
   ASSERT_TRUE(first);
   ASSERT_NO_FATAL_FAILURE(trial.fill(20));
   const Index had = trial.cluster.status_of(trial.away, kData).log_last;
@@ -412,7 +412,7 @@ TEST(SnapshotTest, DoesNotInstallInvalidSnapshot) {
     EXPECT_EQ(trial.sent(), 1U);
     std::uint64_t refused = 0;
     for (const std::string& each : trial.cluster.node(trial.away).world.reports) {
-      if (each.find("could not be taken") != std::string::npos) ++refused;
+      if (each.find("cannot receive a snapshot") != std::string::npos) ++refused;
     }
     EXPECT_EQ(refused, 1U);
   }
@@ -529,7 +529,8 @@ TEST(SnapshotTest, InstallIsAtomicUnderPowerFailure) {
     trial.cluster.kill(trial.away);
     ASSERT_TRUE(trial.cluster.start(trial.away)) << trial.cluster.node(trial.away).error;
     for (const std::string& each : trial.cluster.node(trial.away).world.reports) {
-      if (each.find("had arrived; it is kept") != std::string::npos) ++installed_at_boot;
+      if (each.find("kept the fully received snapshot file") != std::string::npos)
+        ++installed_at_boot;
     }
     ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
   }

@@ -15,19 +15,19 @@ constexpr std::int64_t kSecondUs = 1'000'000;
 
 // Returns how many chunks are admitted in the interval, polling every millisecond.
 std::int64_t chunks_in(TransferRateLimiter& pace, std::int64_t from_us, std::int64_t until_us) {
-  std::int64_t pieces = 0;
+  std::int64_t chunks = 0;
   for (std::int64_t now = from_us; now < until_us; now += 1000) {
-    while (pace.take(kThrottleChunk, now)) ++pieces;
+    while (pace.take(kThrottleChunk, now)) ++chunks;
   }
-  return pieces;
+  return chunks;
 }
 
 TEST(TransferRateLimiter, EnforcesRateOverTime) {
   TransferRateLimiter pace(50 * kThrottleChunk);
-  const std::int64_t pieces = chunks_in(pace, 0, 10 * kSecondUs);
-  EXPECT_GE(pieces, 500);
+  const std::int64_t chunks = chunks_in(pace, 0, 10 * kSecondUs);
+  EXPECT_GE(chunks, 500);
   // The burst is 100 ms worth of data, plus one chunk that began within it.
-  EXPECT_LE(pieces, 506);
+  EXPECT_LE(chunks, 506);
 }
 
 TEST(TransferRateLimiter, UnusedCapacityDoesNotAccumulate) {

@@ -56,8 +56,8 @@ TEST_F(ClusterTest, LeaderWithStuckDiskTransfersLeadership) {
   ASSERT_TRUE(append(2));
   EXPECT_FALSE(lost->has_value());
   EXPECT_THAT(cluster.node(old).world.reports,
-              Contains(AllOf(HasSubstr("group 1: the disk has not answered"),
-                             HasSubstr("leaves leading to the others"))));
+              Contains(AllOf(HasSubstr("group 1: the disk has not responded"),
+                             HasSubstr("leaves leadership to the other nodes"))));
   // It does not lead again while stuck, even on an explicit transfer.
   const ReplicaId stuck = cluster.cell(old).self;
   const std::size_t next = *cluster.leader(kData);
@@ -74,7 +74,7 @@ TEST_F(ClusterTest, LeaderWithStuckDiskTransfersLeadership) {
   expect_same_bytes();
   EXPECT_EQ(cluster.leader(kData), next);
   EXPECT_EQ(cluster.status_of(old, kData).role, raft::Role::kFollower);
-  EXPECT_THAT(cluster.node(old).world.reports, Contains(HasSubstr("the disk answers again")));
+  EXPECT_THAT(cluster.node(old).world.reports, Contains(HasSubstr("the disk is responding again")));
 }
 
 // The data group's log has no pending write, but the node no longer applies metadata.

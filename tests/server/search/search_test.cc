@@ -203,18 +203,18 @@ class Odd {
   std::string_view asked_name() { return random_.chance(1, 4) ? pick(kLokiNames) : pick(kNames); }
   std::string value() { return random_.chance(1, 2) ? std::string(pick(kChunks)) : text(); }
   std::string wanted() {
-    const std::string piece(pick(kChunks));
+    const std::string chunk(pick(kChunks));
     switch (random_.below(7)) {
       case 3:
-        return "*" + piece + std::string(pick(kChunks));
+        return "*" + chunk + std::string(pick(kChunks));
       case 0:
-        return piece + "*";
+        return chunk + "*";
       case 1:
-        return "*" + piece + "-" + std::string(pick(kChunks));
+        return "*" + chunk + "-" + std::string(pick(kChunks));
       case 2:
         return query::quoted(text());
       default:
-        return query::quoted(piece);
+        return query::quoted(chunk);
     }
   }
   std::string term() {
@@ -288,12 +288,12 @@ query::MatchExtent checked_share(const query::Query& query, storage::SearchIndex
                                  const Entry& one, const ReadRecord& record) {
   IndexFilter index_filter(query, search_index);
   const query::MatchExtent share =
-      index_filter.shares_of(search_index.batches().front(), 1).front();
+      index_filter.extents_of(search_index.batches().front(), 1).front();
   const bool may_match =
       query::Prefilter(query.root(), one.payload.bytes()).may_match(one.payload.bytes());
   if (share == query::MatchExtent::kUnknown && may_match) return share;
   TailOptions text;
-  query.apply_to(text);
+  apply_query(query, text);
   EXPECT_TRUE(query.matches(record) ? may_match && share != query::MatchExtent::kNone
                                     : share != query::MatchExtent::kAll)
       << text.query;
@@ -605,18 +605,18 @@ TEST_F(SearchedLog, ResultsAreSameWithAndWithoutSearchIndex) {
     }
     return looked;
   };
-  const std::size_t without = query_all_nodes("without finders");
+  const std::size_t without = query_all_nodes("without search indexes");
   run_idle_jobs();
-  const std::size_t with = query_all_nodes("with finders");
+  const std::size_t with = query_all_nodes("with search indexes");
   EXPECT_LT(with, without / 2);
   const std::string first = storage::search_index_file_name(SegmentId(1));
   disk.put(first, disk.contents(storage::search_index_file_name(SegmentId(2))));
   disk.erase(storage::search_index_file_name(SegmentId(3)));
-  EXPECT_GT(query_all_nodes("with the finder of another segment"), with);
+  EXPECT_GT(query_all_nodes("with the search index of another segment"), with);
   // Both were noticed, and are built again.
   EXPECT_EQ(world.log().usage().waiting_segments, 2U);
   run_idle_jobs();
-  EXPECT_EQ(query_all_nodes("with finders that were built again"), with);
+  EXPECT_EQ(query_all_nodes("with rebuilt search indexes"), with);
 }
 
 TEST_F(SearchedLog, FlippedSearchIndexByteDoesNotChangeResults) {
@@ -879,9 +879,9 @@ TEST_P(SearchAtALimit, ResultsAreSameWithAndWithoutSearchIndex) {
     }
     return looked;
   };
-  const std::size_t without = query_all_nodes("without finders");
+  const std::size_t without = query_all_nodes("without search indexes");
   run_idle_jobs();
-  EXPECT_LT(query_all_nodes("with finders"), without);
+  EXPECT_LT(query_all_nodes("with search indexes"), without);
 }
 
 std::string limit_name(const ::testing::TestParamInfo<SearchAtALimit::ParamType>& info) {

@@ -231,7 +231,7 @@ class Access : public testing::NodeTest {
     add_user("reader", {{.permission = Permission::kRead, .names = "app"}});
     add_user("writer", {{.permission = Permission::kWrite, .names = "a*"}});
     add_user("manager", {{.permission = Permission::kManage, .names = "app"}});
-    add_user("stranger", {{.permission = Permission::kRead, .names = "their-*"},
+    add_user("outsider", {{.permission = Permission::kRead, .names = "their-*"},
                           {.permission = Permission::kGroup, .names = "app"}});
   }
   void fill_disk(bool full) {
@@ -272,10 +272,10 @@ class Access : public testing::NodeTest {
     const TestCaller nobody{.name = "nobody", .caller = {.encrypted = true}};
     const std::vector<TestCaller> callers = {
         nobody,
-        {.name = "somebody on the same machine", .caller = {.local = true}},
+        {.name = "an anonymous local client", .caller = {.local = true}},
         {.name = "a wrong key", .caller = logged_in("reader", "guessed")},
         {.name = "an unknown user", .caller = logged_in("eve", "key of eve")},
-        user("stranger", {}),
+        user("outsider", {}),
         reader,
         user("writer", {RequiredPermission::kWrite}),
         user("manager", {RequiredPermission::kManage}),
@@ -294,17 +294,17 @@ class Access : public testing::NodeTest {
       ASSERT_NE(found, kinds().end())
           << "request " << body << " is new: write down here what it asks of its caller";
       for (const std::string& stream : streams) {
-        for (const TestCaller& somebody : callers) {
+        for (const TestCaller& test_caller : callers) {
           make_streams();
           wire::Request request;
           found->second.fill(request, stream, id_of(stream));
-          const auto answer = node->call_as(somebody.caller, request);
+          const auto answer = node->call_as(test_caller.caller, request);
           ASSERT_TRUE(answer);
           const std::string& said = answer->response.failure().message();
-          ASSERT_EQ(is_refused(answer), !somebody.may(found->second.asks, stream))
-              << somebody.name << ", request " << body << " on " << stream << ": " << said;
+          ASSERT_EQ(is_refused(answer), !test_caller.may(found->second.asks, stream))
+              << test_caller.name << ", request " << body << " on " << stream << ": " << said;
           if (found->second.by_id && stream != "app" &&
-              !somebody.rights.contains(RequiredPermission::kAdmin)) {
+              !test_caller.rights.contains(RequiredPermission::kAdmin)) {
             ASSERT_THAT(said, Not(HasSubstr(stream))) << "an id tells the name of a stream";
           }
         }
@@ -386,7 +386,7 @@ TEST_F(Access, ListsOmitUnauthorizedStreams) {
   for (const bool resolve : {false, true}) {
     EXPECT_THAT(listed(logged_in("ada", "key of ada"), resolve), ElementsAre("app", "foreign"));
     EXPECT_THAT(listed(logged_in("reader", "key of reader"), resolve), ElementsAre("app"));
-    EXPECT_THAT(listed(logged_in("stranger", "key of stranger"), resolve), ElementsAre());
+    EXPECT_THAT(listed(logged_in("outsider", "key of outsider"), resolve), ElementsAre());
   }
 }
 

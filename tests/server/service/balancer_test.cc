@@ -164,7 +164,7 @@ TEST_F(BalancerClusterTest, NoShardMovesWhileANodeIsSilent) {
   run(kMeasureSeconds);
   switch_balance(true);
   run(2 * kMeasureSeconds);
-  EXPECT_THAT(state().warnings(), Contains(HasSubstr("does not answer")));
+  EXPECT_THAT(state().warnings(), Contains(HasSubstr("does not respond")));
   EXPECT_TRUE(state().done().empty());
 }
 
@@ -180,11 +180,11 @@ TEST_F(BalancerClusterTest, ReplicasLeaveFullDiskOnlyForDisksWithSpace) {
   switch_balance(false);
   run(kMeasureSeconds);
   fill(0, 86);
-  EXPECT_TRUE(unchanged()) << "the balance is off";
+  EXPECT_TRUE(unchanged()) << "rebalancing is off";
   for (std::size_t node = 1; node < kNodes; ++node) fill(node, 75);
   run(kMeasureSeconds);
   switch_balance(true);
-  EXPECT_TRUE(unchanged()) << "no disk has room";
+  EXPECT_TRUE(unchanged()) << "no disk has enough free space";
   fill(2, 73);
   EXPECT_FALSE(unchanged());
   EXPECT_EQ(groups_on(0).size(), before[0].size() - 1);

@@ -208,11 +208,11 @@ TEST(GroupStatusTest, CorruptionTextTakesPrecedenceOverErrorText) {
   ReplicaStatus status;
   status.corruption = std::string(200, 'd');
   status.error = std::string(300'000, 't');
-  for (const std::size_t room : std::array<std::size_t, 8>{0, 1, 2, 3, 96, 197, 198, 199}) {
+  for (const std::size_t capacity : std::array<std::size_t, 8>{0, 1, 2, 3, 96, 197, 198, 199}) {
     wire::GroupStatus group;
-    encode_group(status, room, group);
-    EXPECT_EQ(group.corruption(), std::string(room, 'd') + "...");
-    EXPECT_EQ(group.error(), "...") << room;
+    encode_group(status, capacity, group);
+    EXPECT_EQ(group.corruption(), std::string(capacity, 'd') + "...");
+    EXPECT_EQ(group.error(), "...") << capacity;
   }
   wire::GroupStatus group;
   encode_group(status, 210, group);

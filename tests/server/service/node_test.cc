@@ -129,12 +129,13 @@ TEST_F(NodeTest, DuplicateWaitsForOriginalAndSurvivesRestart) {
   init.mutable_init_producer();
   const auto producer = node->call(init);
   ASSERT_TRUE(producer && producer->response.has_init_producer());
-  const ProducerInfo stamp{.id = ProducerId(producer->response.init_producer().producer_id()),
-                           .epoch = 0,
-                           .base_sequence = 0};
+  const ProducerInfo producer_info{
+      .id = ProducerId(producer->response.init_producer().producer_id()),
+      .epoch = 0,
+      .base_sequence = 0};
   node->world.hold_flushes(true);
-  const Pending original = node->send(append_request(stream, 1), make_batch(2, stamp));
-  const Pending again = node->send(append_request(stream, 1), make_batch(2, stamp));
+  const Pending original = node->send(append_request(stream, 1), make_batch(2, producer_info));
+  const Pending again = node->send(append_request(stream, 1), make_batch(2, producer_info));
   node->world.run();
   EXPECT_FALSE(original->has_value());
   EXPECT_FALSE(again->has_value());
@@ -146,13 +147,13 @@ TEST_F(NodeTest, DuplicateWaitsForOriginalAndSurvivesRestart) {
   EXPECT_EQ((*again)->response.append().shard_chain(),
             (*original)->response.append().shard_chain());
   restart_after_kill();
-  const auto third = append(stream, 1, 2, stamp);
+  const auto third = append(stream, 1, 2, producer_info);
   ASSERT_TRUE(third->response.has_append());
   EXPECT_TRUE(third->response.append().duplicate());
   EXPECT_EQ(third->response.append().append_time_us(),
             (*original)->response.append().append_time_us());
   // Another id than the first one, also after a restart.
-  EXPECT_GT(node->call(init)->response.init_producer().producer_id(), stamp.id.value());
+  EXPECT_GT(node->call(init)->response.init_producer().producer_id(), producer_info.id.value());
 }
 
 TEST_F(NodeTest, AReadWaitsAtTheWatermark) {
@@ -391,7 +392,7 @@ TEST_F(NodeTest, ParkedReadsCompleteInShardOrder) {
   constexpr std::uint32_t kShards = 20;
   request.mutable_create_stream()->set_shards(kShards);
   const auto stream = node->call(request)->response.create_stream().stream().id();
-  std::vector<std::uint32_t> told;
+  std::vector<std::uint32_t> reported;
   std::vector<std::uint32_t> shards;
   const std::int64_t deadline = node->world.now.monotonic_us + 1'000'000;
   const auto asked = node->host().router().on_group(GroupId(1), [&](DataGroup& group) {
@@ -399,14 +400,14 @@ TEST_F(NodeTest, ParkedReadsCompleteInShardOrder) {
       shards.push_back(i);
       const ShardKey shard{.stream = StreamId(stream), .shard = ShardNumber(i)};
       group.read({.shard = shard, .deadline_monotonic_us = deadline},
-                 [&told, i](const auto&) { told.push_back(i); });
+                 [&reported, i](const auto&) { reported.push_back(i); });
     }
   });
   ASSERT_TRUE(asked);
   node->world.run();
-  EXPECT_TRUE(told.empty());
+  EXPECT_TRUE(reported.empty());
   node->world.advance(2'000'000);
-  EXPECT_EQ(told, shards);
+  EXPECT_EQ(reported, shards);
 }
 
 TEST_F(NodeTest, ReconcilerCompletesInterruptedStreamCreation) {

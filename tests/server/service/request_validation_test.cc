@@ -251,7 +251,7 @@ TEST_F(RequestValidationTest, RetryOfEvictedProducerIsNotAppendedAgain) {
   ASSERT_TRUE(node->stop());
   *cell.store = storage::MemoryStateStore();
   restart_after_kill();
-  expect_unknown("from the image");
+  expect_unknown("from the snapshot file");
   EXPECT_EQ(first_batch(new_producer())->response.append().base_offset(), 3U);
 }
 

@@ -115,9 +115,9 @@ TEST_F(UserCluster, NodeWithStaleUserTableDeniesOpenAccess) {
 
 TEST_F(UserCluster, TheLastUseOfAKeyIsRecordedOnceAnHourFromAnyNode) {
   serve_users();
-  std::size_t told = 0;
-  cluster.on_deliver([&told](const net::PeerMessage& message) {
-    told += std::holds_alternative<net::KeyUse>(message.body) ? 1U : 0U;
+  std::size_t reported = 0;
+  cluster.on_deliver([&reported](const net::PeerMessage& message) {
+    reported += std::holds_alternative<net::KeyUse>(message.body) ? 1U : 0U;
     return true;
   });
   const auto used = [this](std::size_t node) {
@@ -134,11 +134,11 @@ TEST_F(UserCluster, TheLastUseOfAKeyIsRecordedOnceAnHourFromAnyNode) {
   const TimeUs first = used(follower);
   EXPECT_GT(first, 0);
   EXPECT_EQ(first % kKeyUseStepUs, 0);
-  EXPECT_EQ(told, 1U);
+  EXPECT_EQ(reported, 1U);
   cluster.advance(kKeyUseStepUs);
   ask_often();
   EXPECT_EQ(used(leader), first + kKeyUseStepUs);
-  EXPECT_EQ(told, 2U);
+  EXPECT_EQ(reported, 2U);
 }
 
 }  // namespace

@@ -104,9 +104,9 @@ TEST(Options, UnknownNamesAreRejectedWithSuggestion) {
 
 TEST(Options, InvalidValuesReportExpectedFormat) {
   EXPECT_EQ(World{}.error({"--groups", "0"}),
-            "--groups: groups: '0' is not a whole number from 1 to 1024");
+            "--groups: groups: '0' is not an integer from 1 to 1024");
   EXPECT_EQ(World{}.error({"--listen", "7400"}),
-            "--listen: listen: '7400' is not an address: write HOST:PORT, such as 127.0.0.1:7400, "
+            "--listen: listen: '7400' is not an address: use HOST:PORT, such as 127.0.0.1:7400, "
             "[::1]:7400 or localhost:7400");
   EXPECT_EQ(World{}.error({"--log-level", "loud"}),
             "--log-level: log.level: 'loud' is not one of trace, debug, info, warn, error");
@@ -117,7 +117,7 @@ TEST(Options, InvalidValuesReportExpectedFormat) {
   EXPECT_THAT(World{}.error({"--streams-retention", "0s"}), HasSubstr("would keep nothing"));
   EXPECT_THAT(World{}.error({"--streams-retention-bytes", "many"}), HasSubstr("is not a size"));
   EXPECT_THAT(World{}.error({"--streams-retention-bytes", "0"}), HasSubstr("would keep nothing"));
-  EXPECT_THAT(World{}.error({"--data", ""}), HasSubstr("data directory needs a name"));
+  EXPECT_THAT(World{}.error({"--data", ""}), HasSubstr("data: the path must not be empty"));
   EXPECT_THAT(World{}.error({"stray"}), HasSubstr("see logd --help"));
   EXPECT_THAT(World{}.error({"--config", "gone.toml"}), HasSubstr("gone.toml does not exist"));
   World world{.environment = {{"LOGD_INSECURE", "maybe"}}};
@@ -126,7 +126,7 @@ TEST(Options, InvalidValuesReportExpectedFormat) {
   EXPECT_THAT(world.error({"--config", "logd.toml"}), HasSubstr("logd.toml:1: "));
   world = {.file = "groups = [1]\n"};
   EXPECT_EQ(world.error({"--config", "logd.toml"}),
-            "logd.toml:1: groups needs one value: a text, a number, true or false");
+            "logd.toml:1: groups must be a single string, integer or boolean");
 }
 
 TEST(Options, ACertificateNeedsItsKey) {
@@ -151,7 +151,7 @@ TEST(Options, CheckConfigVersionAndHelp) {
   const auto checked = world.parse({"check-config", "--config", "logd.toml"});
   ASSERT_TRUE(checked) << checked.error().message();
   EXPECT_EQ(checked->action, Action::kPrint);
-  EXPECT_THAT(checked->text, HasSubstr("is fine"));
+  EXPECT_THAT(checked->text, HasSubstr("is valid"));
   const auto version = world.parse({"--version"});
   ASSERT_TRUE(version);
   EXPECT_EQ(version->text, fmt::format("logd 0.1.0 (data formats {} to {}; protocol {})\n",
@@ -234,8 +234,8 @@ TEST(Options, RetentionBytesMustFitInInt64) {
 }
 
 TEST(Options, RejectsEmptyConfigFlag) {
-  EXPECT_EQ(World{}.error({"--config", ""}), "--config needs the name of a file");
-  EXPECT_EQ(World{}.error({"check-config", "--config", ""}), "--config needs the name of a file");
+  EXPECT_EQ(World{}.error({"--config", ""}), "--config requires a file name");
+  EXPECT_EQ(World{}.error({"check-config", "--config", ""}), "--config requires a file name");
   World world{.environment = {{"LOGD_CONFIG", ""}}};
   EXPECT_EQ(world.error({}), "no error");
 }
@@ -244,13 +244,13 @@ TEST(Options, TextWithoutQuotesIsExplained) {
   const auto error_of = [](const char* file) {
     return World{.file = file}.error({"--config", "logd.toml"});
   };
-  constexpr const char* kHint = "; text needs quotes, such as listen = \"127.0.0.1:7400\"";
+  constexpr const char* kHint = "; strings must be quoted, as in listen = \"127.0.0.1:7400\"";
   for (const char* file : {"listen = 127.0.0.1:7711\n", "groups = 1\ndata = /srv/lignum\n",
                            "[log]\nlevel = info", "[streams]\nretention = 30d\n"}) {
     EXPECT_THAT(error_of(file), testing::EndsWith(kHint)) << file;
   }
   for (const char* file : {"data = \"/srv\n", "groups = \n", "groups = # none\n", "groups\n"}) {
-    EXPECT_THAT(error_of(file), testing::Not(HasSubstr("quotes, such"))) << file;
+    EXPECT_THAT(error_of(file), testing::Not(HasSubstr("must be quoted"))) << file;
   }
 }
 
@@ -277,7 +277,7 @@ TEST(ConfigFile, ReadErrorsNameFileAndCause) {
   refused(directory + "/gone.toml", "No such file or directory");
   // Reading at 0 is an EIO there.
   refused("/proc/self/mem", "Input/output error");
-  refused("/dev/zero", "it is larger than 1048576 bytes, so it is probably another file");
+  refused("/dev/zero", "it is larger than 1048576 bytes; check the file name");
   const std::string name = directory + "/options_tests.toml";
   std::ofstream(name) << "groups = 1\n";
   EXPECT_EQ(read_config_file(name), "groups = 1\n");

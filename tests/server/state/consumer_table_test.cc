@@ -47,7 +47,7 @@ class ConsumerTableTest : public ::testing::Test {
     EXPECT_TRUE(state.apply(testing::command_entry(testing::at(++index), std::move(command))));
     return state.consumers().last_fitted();
   }
-  [[nodiscard]] TimeUs stamp() const { return static_cast<TimeUs>(index) * 1000; }
+  [[nodiscard]] TimeUs append_time() const { return static_cast<TimeUs>(index) * 1000; }
   [[nodiscard]] const StoredConsumers* find(const ConsumerKey& key) const {
     return state.consumers().find(key);
   }
@@ -87,7 +87,7 @@ TEST_F(ConsumerTableTest, OffsetsAndMembersSurviveARestart) {
     EXPECT_EQ(find(named(name))->offsets, (CommittedOffsets{{shard_key(1, 0), {.offset = 4}},
                                                             {shard_key(2, 3), {.offset = -7}}}));
     EXPECT_EQ(find(named(name))->members, "members");
-    EXPECT_EQ(find(named(name))->active, stamp());
+    EXPECT_EQ(find(named(name))->active, append_time());
   }
 }
 
@@ -197,7 +197,7 @@ TEST_F(ConsumerTableTest, DroppingShardRemovesItsConsumerGroups) {
 
 TEST_F(ConsumerTableTest, AGroupThatWasActiveMeanwhileIsNotForgotten) {
   apply(encode_commit_offsets(named("g"), some));
-  const TimeUs active = stamp();
+  const TimeUs active = append_time();
   apply(encode_forget_consumers(named("g"), active - 1));
   restart();
   ASSERT_NE(find(named("g")), nullptr);
@@ -208,7 +208,7 @@ TEST_F(ConsumerTableTest, AGroupThatWasActiveMeanwhileIsNotForgotten) {
 
 TEST_F(ConsumerTableTest, OffsetsOfOneStreamAreForgotten) {
   apply(encode_commit_offsets(named("g"), some));
-  const TimeUs active = stamp();
+  const TimeUs active = append_time();
   apply(encode_forget_streams(named("g"), {StreamId(1)}));
   restart();
   ASSERT_NE(find(named("g")), nullptr);

@@ -315,7 +315,7 @@ TEST_F(MetaStateTest, InconsistentPairIsCorruption) {
   };
   Pairs headless = pairs;
   headless.erase("c");
-  EXPECT_EQ(judge(headless), Errc::kCorrupt) << "streams nobody created";
+  EXPECT_EQ(judge(headless), Errc::kCorrupt) << "streams without a cluster record";
   Pairs twins = pairs;
   twins.rbegin()->second = std::next(pairs.rbegin())->second;
   EXPECT_EQ(judge(twins), Errc::kCorrupt) << "one name for two streams";

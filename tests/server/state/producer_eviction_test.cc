@@ -69,12 +69,12 @@ class History {
 
  private:
   enum class AdmissionOutcome : std::uint8_t { kAdmitted, kKnown, kUnknownProducer, kElse };
-  using Stamp = std::pair<std::int64_t, std::int32_t>;
+  using ProducerSequence = std::pair<std::int64_t, std::int32_t>;
 
-  Stamp fresh() { return {next_producer_++, 0}; }
+  ProducerSequence fresh() { return {next_producer_++, 0}; }
 
   // Sends a client's next batch. Lost replies need no modeling, because any batch may be retried.
-  void append(Stamp& next) {
+  void append(ProducerSequence& next) {
     sent_.push_back(next);
     switch (decide(next)) {
       case AdmissionOutcome::kAdmitted:
@@ -90,16 +90,16 @@ class History {
     }
   }
 
-  AdmissionOutcome decide(const Stamp& stamp) {
+  AdmissionOutcome decide(const ProducerSequence& position) {
     const AdmissionRequest request{
         .shard = kShard,
         .record_count = 1,
-        .producer =
-            ProducerInfo{.id = ProducerId(stamp.first), .epoch = 0, .base_sequence = stamp.second}};
+        .producer = ProducerInfo{
+            .id = ProducerId(position.first), .epoch = 0, .base_sequence = position.second}};
     const AdmissionVerdict verdict = admission_->decide(request);
     if (const auto* admitted = std::get_if<Admitted>(&verdict)) {
-      EXPECT_TRUE(logged_.insert(stamp).second)
-          << "batch " << stamp.second << " of producer " << stamp.first << " is there twice";
+      EXPECT_TRUE(logged_.insert(position).second)
+          << "batch " << position.second << " of producer " << position.first << " is there twice";
       const LogId id = at(log_.size() + 1);
       admission_->accepted(request, admitted->base_offset, id);
       log_.push_back(batch_entry(
@@ -111,7 +111,7 @@ class History {
                                                              : AdmissionOutcome::kElse;
     }
     ++duplicates_;
-    EXPECT_TRUE(logged_.contains(stamp)) << "a duplicate of nothing";
+    EXPECT_TRUE(logged_.contains(position)) << "a duplicate of nothing";
     return AdmissionOutcome::kKnown;
   }
 
@@ -163,9 +163,9 @@ class History {
   std::size_t checkpoint_ = 0;
   std::int64_t next_producer_ = 1;
   // The next batch of each.
-  std::vector<Stamp> clients_;
-  std::vector<Stamp> sent_;
-  std::set<Stamp> logged_;
+  std::vector<ProducerSequence> clients_;
+  std::vector<ProducerSequence> sent_;
+  std::set<ProducerSequence> logged_;
   int forgotten_ = 0;
   int duplicates_ = 0;
 };

@@ -23,7 +23,7 @@ using ::testing::HasSubstr;
 constexpr ProducerId kProducer{77};
 constexpr std::int32_t kLast = std::numeric_limits<std::int32_t>::max();
 
-ProducerInfo stamp(std::int32_t sequence, std::int16_t epoch = 0) {
+ProducerInfo producer_info(std::int32_t sequence, std::int16_t epoch = 0) {
   return {.id = kProducer, .epoch = epoch, .base_sequence = sequence};
 }
 
@@ -46,9 +46,9 @@ bool accepts(const ProducerVerdict& verdict) {
 }
 
 TEST(Producer, NewProducerStartsAtSequenceZero) {
-  EXPECT_TRUE(accepts(check_producer_batch(nullptr, std::nullopt, stamp(0), 3)));
-  EXPECT_TRUE(accepts(check_producer_batch(nullptr, std::nullopt, stamp(0, 5), 3)));
-  EXPECT_EQ(refusal(check_producer_batch(nullptr, std::nullopt, stamp(1), 3)),
+  EXPECT_TRUE(accepts(check_producer_batch(nullptr, std::nullopt, producer_info(0), 3)));
+  EXPECT_TRUE(accepts(check_producer_batch(nullptr, std::nullopt, producer_info(0, 5), 3)));
+  EXPECT_EQ(refusal(check_producer_batch(nullptr, std::nullopt, producer_info(1), 3)),
             Errc::kUnknownProducer);
 }
 
@@ -56,27 +56,27 @@ TEST(Producer, NewProducerStartsAtSequenceZero) {
 TEST(Producer, PossiblyEvictedProducerIsNotTreatedAsNew) {
   const ProducerId younger(kProducer.value() + 1);
   const ProducerId older(kProducer.value() - 1);
-  EXPECT_TRUE(accepts(check_producer_batch(nullptr, older, stamp(0), 3)));
+  EXPECT_TRUE(accepts(check_producer_batch(nullptr, older, producer_info(0), 3)));
   for (const ProducerId evicted : {kProducer, younger}) {
-    const auto verdict = check_producer_batch(nullptr, evicted, stamp(0), 3);
+    const auto verdict = check_producer_batch(nullptr, evicted, producer_info(0), 3);
     ASSERT_EQ(refusal(verdict), Errc::kUnknownProducer);
     EXPECT_THAT(std::get<Error>(verdict).message(),
                 AllOf(HasSubstr("producer 77"), HasSubstr("request a new producer id")));
-    EXPECT_EQ(refusal(check_producer_batch(nullptr, evicted, stamp(0, 5), 3)),
+    EXPECT_EQ(refusal(check_producer_batch(nullptr, evicted, producer_info(0, 5), 3)),
               Errc::kUnknownProducer)
         << "whatever its epoch";
   }
   // A producer that still has state is unaffected.
   const auto session = session_of(0, batch(0, 9));
-  EXPECT_TRUE(accepts(check_producer_batch(&session, younger, stamp(10), 1)));
+  EXPECT_TRUE(accepts(check_producer_batch(&session, younger, producer_info(10), 1)));
 }
 
 TEST(Producer, RequiresNextSequence) {
   const auto session = session_of(2, batch(0, 9));
-  EXPECT_TRUE(accepts(check_producer_batch(&session, std::nullopt, stamp(10, 2), 1)));
-  EXPECT_EQ(refusal(check_producer_batch(&session, std::nullopt, stamp(11, 2), 1)),
+  EXPECT_TRUE(accepts(check_producer_batch(&session, std::nullopt, producer_info(10, 2), 1)));
+  EXPECT_EQ(refusal(check_producer_batch(&session, std::nullopt, producer_info(11, 2), 1)),
             Errc::kOutOfSequence);
-  EXPECT_EQ(refusal(check_producer_batch(&session, std::nullopt, stamp(9, 2), 1)),
+  EXPECT_EQ(refusal(check_producer_batch(&session, std::nullopt, producer_info(9, 2), 1)),
             Errc::kOutOfSequence);
 }
 
@@ -85,23 +85,23 @@ TEST(Producer, ABatchThatIsRememberedIsADuplicate) {
   for (const ProducedBatch& original : session.batches) {
     const auto records =
         static_cast<std::uint32_t>(original.last_sequence - original.first_sequence + 1);
-    const auto verdict =
-        check_producer_batch(&session, std::nullopt, stamp(original.first_sequence, 2), records);
+    const auto verdict = check_producer_batch(&session, std::nullopt,
+                                              producer_info(original.first_sequence, 2), records);
     const auto* duplicate = std::get_if<ProducerDuplicate>(&verdict);
     ASSERT_NE(duplicate, nullptr);
     EXPECT_EQ(duplicate->original, original);
   }
   // The same beginning with another length is another batch.
-  EXPECT_EQ(refusal(check_producer_batch(&session, std::nullopt, stamp(0, 2), 9)),
+  EXPECT_EQ(refusal(check_producer_batch(&session, std::nullopt, producer_info(0, 2), 9)),
             Errc::kOutOfSequence);
 }
 
 TEST(Producer, ANewerEpochFencesAndBeginsAtZero) {
   const auto session = session_of(2, batch(0, 9));
-  EXPECT_EQ(refusal(check_producer_batch(&session, std::nullopt, stamp(10, 1), 1)),
+  EXPECT_EQ(refusal(check_producer_batch(&session, std::nullopt, producer_info(10, 1), 1)),
             Errc::kProducerFenced);
-  EXPECT_TRUE(accepts(check_producer_batch(&session, std::nullopt, stamp(0, 3), 1)));
-  EXPECT_EQ(refusal(check_producer_batch(&session, std::nullopt, stamp(10, 3), 1)),
+  EXPECT_TRUE(accepts(check_producer_batch(&session, std::nullopt, producer_info(0, 3), 1)));
+  EXPECT_EQ(refusal(check_producer_batch(&session, std::nullopt, producer_info(10, 3), 1)),
             Errc::kOutOfSequence);
 }
 
@@ -111,20 +111,21 @@ TEST(Producer, SequencesWrapToZero) {
   EXPECT_EQ(sequence_after(0, 7), 7);
   // A batch across the wrap: kLast - 1, kLast, 0, 1.
   const auto before = session_of(0, batch(0, kLast - 2));
-  EXPECT_TRUE(accepts(check_producer_batch(&before, std::nullopt, stamp(kLast - 1), 4)));
+  EXPECT_TRUE(accepts(check_producer_batch(&before, std::nullopt, producer_info(kLast - 1), 4)));
   const auto after = session_of(0, batch(kLast - 1, 1, 55));
   EXPECT_TRUE(std::holds_alternative<ProducerDuplicate>(
-      check_producer_batch(&after, std::nullopt, stamp(kLast - 1), 4)));
-  EXPECT_TRUE(accepts(check_producer_batch(&after, std::nullopt, stamp(2), 1)));
+      check_producer_batch(&after, std::nullopt, producer_info(kLast - 1), 4)));
+  EXPECT_TRUE(accepts(check_producer_batch(&after, std::nullopt, producer_info(2), 1)));
   const auto exact = session_of(0, batch(5, kLast));
-  EXPECT_TRUE(accepts(check_producer_batch(&exact, std::nullopt, stamp(0), 1)));
+  EXPECT_TRUE(accepts(check_producer_batch(&exact, std::nullopt, producer_info(0), 1)));
 }
 
 TEST(ProducerTable, RemembersTheLastFive) {
   ProducerTable table;
   for (std::int32_t i = 0; i < 7; ++i) {
-    EXPECT_EQ(table.record(stamp(i), batch(i, i), Index(10 + static_cast<std::uint64_t>(i))),
-              std::nullopt);
+    EXPECT_EQ(
+        table.record(producer_info(i), batch(i, i), Index(10 + static_cast<std::uint64_t>(i))),
+        std::nullopt);
   }
   const ProducerState* session = table.find(kProducer);
   ASSERT_NE(session, nullptr);
@@ -136,8 +137,8 @@ TEST(ProducerTable, RemembersTheLastFive) {
 
 TEST(ProducerTable, ANewEpochForgetsTheBatchesOfTheOld) {
   ProducerTable table;
-  table.record(stamp(0, 1), batch(0, 4), Index(1));
-  table.record(stamp(0, 2), batch(0, 2), Index(2));
+  table.record(producer_info(0, 1), batch(0, 4), Index(1));
+  table.record(producer_info(0, 2), batch(0, 2), Index(2));
   ASSERT_EQ(table.find(kProducer)->batches.size(), 1U);
   EXPECT_EQ(table.find(kProducer)->epoch, 2);
 }

@@ -38,7 +38,7 @@ using testing::restore_all;
 
 constexpr ShardKey kShard{.stream = StreamId(1), .shard = ShardNumber(2)};
 
-ProducerInfo stamp(std::int64_t id, std::int32_t sequence) {
+ProducerInfo producer_info(std::int64_t id, std::int32_t sequence) {
   return {.id = ProducerId(id), .epoch = 0, .base_sequence = sequence};
 }
 
@@ -160,7 +160,7 @@ TEST_F(ShardStateTest, ATrimRaisesTheStartAndNothingElse) {
 }
 
 TEST_F(ShardStateTest, ADroppedShardLeavesNothingBehind) {
-  append(1, stamp(5, 0));
+  append(1, producer_info(5, 0));
   Pairs kept;
   const auto persist = [&] {
     for (const storage::StateWrite& write : state.take_changes()) {
@@ -173,7 +173,7 @@ TEST_F(ShardStateTest, ADroppedShardLeavesNothingBehind) {
   };
   persist();
   EXPECT_EQ(kept.size(), 2U);
-  append(1, stamp(6, 0));
+  append(1, producer_info(6, 0));
   take(command_entry(at(++last), encode_drop_shard(kShard)));
   EXPECT_EQ(state.find(kShard), nullptr);
   persist();
@@ -194,7 +194,7 @@ TEST_F(ShardStateTest, AnEvictedProducerIsDeletedFromTheCheckpointToo) {
     }
   };
   for (std::size_t id = 0; id < ProducerTable::kSessionsMax + 3; ++id) {
-    append(1, stamp(static_cast<std::int64_t>(id), 0));
+    append(1, producer_info(static_cast<std::int64_t>(id), 0));
     if (id % 1000 == 7) persist();
   }
   persist();
@@ -213,7 +213,7 @@ TEST_F(ShardStateTest, HighestEvictedIdIsPersisted) {
   for (std::uint64_t i = 0; i < 5; ++i) {
     ASSERT_TRUE(few.apply(batch_entry(
         at(2 + i),
-        {.shard = kShard, .base = Offset(i), .producer = stamp(7 + std::int64_t(i), 0)})));
+        {.shard = kShard, .base = Offset(i), .producer = producer_info(7 + std::int64_t(i), 0)})));
     for (const storage::StateWrite& write : few.take_changes()) {
       if (write.value) {
         checkpoint[write.key] = *write.value;
@@ -230,9 +230,9 @@ TEST_F(ShardStateTest, HighestEvictedIdIsPersisted) {
 }
 
 TEST_F(ShardStateTest, PairsRestoreToTheSameState) {
-  append(4, stamp(5, 0));
-  append(4, stamp(-1 + (std::int64_t{1} << 62), 0));
-  append(2, stamp(5, 4));
+  append(4, producer_info(5, 0));
+  append(4, producer_info(-1 + (std::int64_t{1} << 62), 0));
+  append(2, producer_info(5, 4));
   take(command_entry(at(++last), encode_trim_shard(kShard, Offset(12))));
   take(command_entry(
       at(++last), encode_open_shard({.key = {.stream = StreamId(300), .shard = ShardNumber(0)}})));
@@ -250,7 +250,7 @@ TEST_F(ShardStateTest, PairsRestoreToTheSameState) {
 }
 
 TEST_F(ShardStateTest, ProducerStateWithoutShardIsCorruption) {
-  append(1, stamp(5, 0));
+  append(1, producer_info(5, 0));
   Pairs pairs = pairs_of(state);
   pairs.erase(shard_key_text(kShard));
   ShardState other;
@@ -259,9 +259,9 @@ TEST_F(ShardStateTest, ProducerStateWithoutShardIsCorruption) {
 
 // Restoring a corrupt pair yields kCorrupt or a working state.
 TEST_F(ShardStateTest, CorruptPairsAreRejectedOrHarmless) {
-  append(4, stamp(5, 0));
-  append(4, stamp(6, 0));
-  append(2, stamp(5, 4));
+  append(4, producer_info(5, 0));
+  append(4, producer_info(6, 0));
+  append(2, producer_info(5, 4));
   const Pairs pairs = pairs_of(state);
   Random random(11, "damage");
   int refused = 0;
@@ -279,8 +279,8 @@ TEST_F(ShardStateTest, CorruptPairsAreRejectedOrHarmless) {
       continue;
     }
     const auto& [first, shard] = *other.shards().begin();
-    const auto applied = other.apply(
-        batch_entry(at(100), {.shard = first, .base = shard.next, .producer = stamp(5, 6)}));
+    const auto applied = other.apply(batch_entry(
+        at(100), {.shard = first, .base = shard.next, .producer = producer_info(5, 6)}));
     EXPECT_TRUE(applied);
     EXPECT_FALSE(pairs_of(other).empty());
   }

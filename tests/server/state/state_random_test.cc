@@ -301,13 +301,13 @@ class History {
       if (entry.header.kind != EntryKind::kBatch) continue;
       EXPECT_EQ(entry.header.base_offset, ends[entry.header.shard]);
       ends[entry.header.shard] = entry.header.base_offset + entry.header.record_count;
-      const auto stamp = parse_batch_header(entry.payload.bytes())->producer();
-      if (!stamp) continue;
-      const Client& client = clients_.at(static_cast<std::size_t>(stamp->id.value() - 100));
-      const std::size_t number = seen[stamp->id]++;
+      const auto producer_info = parse_batch_header(entry.payload.bytes())->producer();
+      if (!producer_info) continue;
+      const Client& client = clients_.at(static_cast<std::size_t>(producer_info->id.value() - 100));
+      const std::size_t number = seen[producer_info->id]++;
       ASSERT_LT(number, client.batches.size()) << "a batch is there twice";
       const Client::Batch& batch = client.batches[number];
-      EXPECT_EQ(stamp->base_sequence, batch.sequence);
+      EXPECT_EQ(producer_info->base_sequence, batch.sequence);
       EXPECT_EQ(entry.header.record_count, batch.records);
       EXPECT_EQ(batch.answer, entry.header.base_offset);
     }

@@ -145,7 +145,7 @@ TEST_F(UserTableTest, RejectsInvalidRules) {
   for (const Permission permission :
        {Permission::kNothing, Permission::kLogin, Permission::kAnyPermission,
         Permission::kChangeUsers, Permission::kToken, static_cast<Permission>(200)}) {
-    EXPECT_THAT(refusal(permission, "app"), HasSubstr("a right is read"));
+    EXPECT_THAT(refusal(permission, "app"), HasSubstr("a permission must be read"));
   }
   for (const char* bad : {"", "__node", "-x", "a:b", "a@b", ".."}) {
     EXPECT_FALSE(check_user({.name = bad, .rules = {}, .keys = {}})) << bad;
@@ -158,7 +158,7 @@ TEST_F(UserTableTest, UsersAndTheirRulesAreLimited) {
     rules.push_back(
         {.permission = Permission::kRead, .names = std::string(200, 'a') + std::to_string(i)});
   }
-  EXPECT_THAT(add("ada", rules).message, HasSubstr("at most 4096"));
+  EXPECT_THAT(add("ada", rules).message, HasSubstr("the limit is 4096"));
   add("ada", {kAdministrator});
   for (std::size_t i = 1; i < kUsersMax; ++i) {
     ASSERT_EQ(add("u" + std::to_string(i)).code, Errc{});

@@ -1,3 +1,5 @@
+// Tests CRC-32C, the byte order helpers and the hash chains.
+
 #include <gtest/gtest.h>
 
 #include <array>
@@ -84,7 +86,7 @@ TEST(ByteOrder, CursorsNeverPassTheEnd) {
   EXPECT_TRUE(cursor.read_bytes(0));
 }
 
-TEST(Chain, EveryPartCounts) {
+TEST(Chain, DependsOnEveryInput) {
   std::vector<std::byte> batch(100, std::byte{7});
   const Hash128 start{.low = 1, .high = 2};
   const ShardLink link{.base = Offset(5), .count = 3, .append_time = 9};
@@ -102,7 +104,7 @@ TEST(Chain, EveryPartCounts) {
   EXPECT_NE(group_chain(bytes_of("a")), group_chain(bytes_of("b")));
 }
 
-// The values are on disk: a change of library or layout must not change them.
+// These values are stored on disk, so a change of library or layout must not alter them.
 TEST(Chain, ValuesAreFixed) {
   EXPECT_EQ(group_chain({}),
             (Hash128{.low = 0x6001C324468D497FULL, .high = 0x99AA06D3014798D8ULL}));

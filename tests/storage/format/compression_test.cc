@@ -1,3 +1,5 @@
+// Tests the compression codecs: round trips, size limits and malformed input.
+
 #include <gtest/gtest.h>
 
 #include <cstddef>
@@ -16,7 +18,7 @@ namespace {
 
 constexpr Codec kAll[] = {Codec::kNone, Codec::kGzip, Codec::kSnappy, Codec::kLz4, Codec::kZstd};
 
-// Text-like bytes: they compress, but not to nothing.
+// Returns text-like, moderately compressible bytes.
 std::vector<std::byte> sample(std::mt19937_64& random, std::size_t count) {
   std::vector<std::byte> bytes(count);
   for (std::size_t i = 0; i < count; ++i) {
@@ -26,7 +28,7 @@ std::vector<std::byte> sample(std::mt19937_64& random, std::size_t count) {
   return bytes;
 }
 
-TEST(Compression, NamesGoBothWays) {
+TEST(Compression, CodecNamesRoundTrip) {
   for (const Codec codec : kAll) {
     EXPECT_EQ(codec_from_name(codec_name(codec)), codec);
   }
@@ -34,7 +36,7 @@ TEST(Compression, NamesGoBothWays) {
   EXPECT_FALSE(codec_from_name(""));
 }
 
-TEST(Compression, ThereAndBack) {
+TEST(Compression, DataRoundTrips) {
   std::mt19937_64 random(3);
   for (const Codec codec : kAll) {
     for (const std::size_t count : {0UL, 1UL, 100UL, 4096UL, 70000UL, 1048577UL}) {
@@ -48,7 +50,7 @@ TEST(Compression, ThereAndBack) {
   }
 }
 
-TEST(Compression, TheCapIsExactAndEarly) {
+TEST(Compression, EnforcesExactSizeLimit) {
   for (const Codec codec : kAll) {
     const std::vector<std::byte> zeros(std::size_t{4} << 20);
     const auto small = compress(codec, zeros);
@@ -62,7 +64,7 @@ TEST(Compression, TheCapIsExactAndEarly) {
   }
 }
 
-TEST(Compression, EveryCutIsNoticed) {
+TEST(Compression, RejectsTruncatedInput) {
   std::mt19937_64 random(4);
   const auto bytes = sample(random, 3000);
   for (const Codec codec : {Codec::kGzip, Codec::kSnappy, Codec::kLz4, Codec::kZstd}) {
@@ -109,7 +111,7 @@ TEST(Compression, ConcatenatedFramesAreReadOnlyOnRequest) {
   }
 }
 
-TEST(Compression, GarbageIsRefusedAndNeverOverruns) {
+TEST(Compression, MutatedInputNeverExceedsLimit) {
   std::mt19937_64 random(5);
   for (int round = 0; round < 2000; ++round) {
     auto bytes = sample(random, random() % 300);
@@ -126,7 +128,7 @@ TEST(Compression, GarbageIsRefusedAndNeverOverruns) {
   }
 }
 
-TEST(Compression, JavaFramedSnappyOfSeveralBlocks) {
+TEST(Compression, ReadsMultiBlockJavaSnappy) {
   const std::vector<std::byte> one(300, std::byte{'x'});
   const std::vector<std::byte> two(200, std::byte{'y'});
   std::vector<std::byte> framed;

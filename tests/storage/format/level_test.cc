@@ -1,3 +1,5 @@
+// Tests the parsing and naming of log levels and level filters.
+
 #include <gtest/gtest.h>
 
 #include <cstdint>
@@ -33,7 +35,7 @@ TEST(Level, NamesAndAliasesInAnyCase) {
   EXPECT_EQ(level_from_name("loud"), std::nullopt);
 }
 
-TEST(Level, SyslogSeveritiesFall) {
+TEST(Level, HigherSyslogSeverityIsLowerLevel) {
   EXPECT_EQ(level_from_syslog(0), Level::kFatal);
   EXPECT_EQ(level_from_syslog(3), Level::kError);
   EXPECT_EQ(level_from_syslog(7), Level::kDebug);
@@ -56,7 +58,7 @@ TEST(Level, HeadersAreDecimalOneToTwentyFourOrNames) {
   }
 }
 
-TEST(Level, FiltersAreThatLevelAndAboveOrARange) {
+TEST(Level, FilterIsMinimumLevelOrRange) {
   const auto mask = [](unsigned low, unsigned high) {
     std::uint32_t result = 0;
     for (unsigned number = low; number <= high; ++number) {

@@ -1,3 +1,5 @@
+// Tests building, validating and reading Kafka record batches.
+
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -53,15 +55,15 @@ Batch from_hex(std::string_view hex) {
   return bytes;
 }
 
-// A vector as it reaches the front door: producers of Kafka send a leader epoch of 0 or -1, and it
-// lies outside the checksum.
+// Returns a test vector as validation receives it. Kafka producers send a leader epoch of 0 or -1,
+// which the checksum does not cover.
 Batch vector_batch(std::string_view hex) {
   Batch batch = from_hex(hex);
   store_be<std::int32_t>(batch, 12, -1);
   return batch;
 }
 
-// One line a record, for comparing.
+// Returns one line per record, for comparisons.
 std::vector<std::string> lines_of(Bytes batch) {
   std::vector<std::string> lines;
   auto reader = BatchReader::open(batch);
@@ -94,7 +96,7 @@ Batch simple_batch(int records = 3) {
   return *builder.build(std::nullopt, Codec::kNone);
 }
 
-// ---- what others make
+// ---- Interoperability
 
 struct Vector {
   std::string_view name;
@@ -111,7 +113,7 @@ constexpr Vector kVectors[] = {
     {.name = "zstd", .hex = vectors::kZstd, .codec = Codec::kZstd},
 };
 
-TEST(RecordBatch, ReadsWhatKafkaPythonMakes) {
+TEST(RecordBatch, ReadsKafkaPythonBatches) {
   std::string lignum;
   for (int i = 0; i < 40; ++i) {
     lignum += "lignum ";
@@ -139,7 +141,7 @@ TEST(RecordBatch, ReadsWhatKafkaPythonMakes) {
   EXPECT_EQ(anonymous->producer, std::nullopt);
 }
 
-TEST(Payload, AChangeIsMadeInPlaceOnlyIfNobodyElseHasTheBytes) {
+TEST(Payload, UnshareCopiesOnlySharedBytes) {
   const auto buffer = std::make_shared<std::array<std::byte, 8>>();
   Payload part = Payload::from_exclusive_range(buffer, std::span(*buffer).last(4));
   EXPECT_EQ(part.unshare().data(), &buffer->at(4));
@@ -172,13 +174,13 @@ TEST(RecordBatch, BuildsTheSameBytesAsKafkaPython) {
   ASSERT_TRUE(builder.add({.timestamp = 1700000009999, .key = bytes_of(""), .headers = third}));
   EXPECT_EQ(BatchBuilder(builder).build(std::nullopt, Codec::kNone),
             vector_batch(vectors::kNoProducer));
-  const ProducerInfo stamp{.id = ProducerId(4711), .epoch = 3, .base_sequence = 17};
-  EXPECT_EQ(BatchBuilder(builder).build(stamp, Codec::kNone), vector_batch(vectors::kNone));
-  // For checking by hand that others read what is built here.
+  const ProducerInfo producer_info{.id = ProducerId(4711), .epoch = 3, .base_sequence = 17};
+  EXPECT_EQ(BatchBuilder(builder).build(producer_info, Codec::kNone), vector_batch(vectors::kNone));
+  // Writes the batches to files, to check manually that other clients can read them.
   if (const char* directory = std::getenv("LIGNUM_BATCH_OUT")) {
     for (const Codec codec :
          {Codec::kNone, Codec::kGzip, Codec::kSnappy, Codec::kLz4, Codec::kZstd}) {
-      const Batch batch = *BatchBuilder(builder).build(stamp, codec);
+      const Batch batch = *BatchBuilder(builder).build(producer_info, codec);
       std::ofstream file(std::string(directory) + "/" + std::string(codec_name(codec)) + ".bin");
       file.write(reinterpret_cast<const char*>(batch.data()),
                  static_cast<std::streamsize>(batch.size()));
@@ -282,14 +284,14 @@ TEST(RecordBatch, BuildValidateReadIsTheIdentity) {
     builder.clear();
     const Expected expected = fill(builder, random);
     const auto codec = static_cast<Codec>(round % 5);
-    const std::optional<ProducerInfo> stamp =
+    const std::optional<ProducerInfo> producer_info =
         round % 2 == 0 ? std::nullopt
                        : std::optional(ProducerInfo{
                              .id = ProducerId(static_cast<std::int64_t>(random() >> 1U)),
                              .epoch = 7,
                              .base_sequence = round});
     const std::size_t plain_bytes = builder.bytes();
-    auto batch = builder.build(stamp, codec);
+    auto batch = builder.build(producer_info, codec);
     ASSERT_TRUE(batch);
     ASSERT_TRUE(builder.empty());
     if (codec == Codec::kNone) {
@@ -301,7 +303,7 @@ TEST(RecordBatch, BuildValidateReadIsTheIdentity) {
     ASSERT_EQ(summary->level_mask, expected.mask);
     ASSERT_EQ(summary->event_time_min, expected.earliest);
     ASSERT_EQ(summary->event_time_max, expected.latest);
-    ASSERT_EQ(summary->producer, stamp);
+    ASSERT_EQ(summary->producer, producer_info);
     ASSERT_EQ(lines_of(*batch), expected.lines);
   }
 }
@@ -310,7 +312,7 @@ TEST(RecordBatch, PatchingTheOffsetKeepsTheChecksum) {
   Batch batch = simple_batch();
   patch_base_offset(batch, Offset(1'000'000'000'000));
   EXPECT_EQ(base_offset_of(batch), Offset(1'000'000'000'000));
-  // What a producer sends has no offsets yet.
+  // A batch from a producer must not have offsets yet.
   EXPECT_EQ(errc_of(validate_batch(batch)), Errc::kInvalidArgument);
   auto reader = BatchReader::open(batch);
   ASSERT_TRUE(reader);
@@ -319,9 +321,9 @@ TEST(RecordBatch, PatchingTheOffsetKeepsTheChecksum) {
   EXPECT_EQ((*reader->next())->level(), Level::kInfo);
 }
 
-// ---- damage
+// ---- Corruption
 
-TEST(RecordBatch, EveryFlippedByteIsNoticed) {
+TEST(RecordBatch, DetectsEveryFlippedByte) {
   for (const Vector& vector : kVectors) {
     const Batch good = vector_batch(vector.hex);
     for (std::size_t at = 0; at < good.size(); ++at) {
@@ -341,8 +343,9 @@ TEST(RecordBatch, EveryFlippedByteIsNoticed) {
   }
 }
 
-// With the checksum made good again: nothing crashes, and what passes can be read.
-TEST(RecordBatch, LyingBytesNeverCrash) {
+// The checksum is recomputed after mutation. Nothing may crash, and a batch that validates must be
+// readable.
+TEST(RecordBatch, MutatedBatchNeverCrashes) {
   std::mt19937_64 random(7);
   for (int round = 0; round < 30000; ++round) {
     Batch batch = vector_batch(kVectors[random() % std::size(kVectors)].hex);
@@ -373,7 +376,7 @@ TEST(RecordBatch, LyingBytesNeverCrash) {
   }
 }
 
-// ---- the front door
+// ---- Batch validation
 
 struct BatchMutation {
   std::string_view what;
@@ -382,7 +385,7 @@ struct BatchMutation {
   Errc code;
 };
 
-TEST(RecordBatch, TheFrontDoorRefusesLies) {
+TEST(RecordBatch, ValidationRejectsInvalidFields) {
   const BatchMutation lies[] = {
       {.what = "leader epoch", .at = 12, .bytes = {0, 0, 0, 0}, .code = Errc::kInvalidArgument},
       {.what = "magic 1", .at = 16, .bytes = {1}, .code = Errc::kUnsupported},
@@ -415,7 +418,7 @@ TEST(RecordBatch, TheFrontDoorRefusesLies) {
       {.what = "offset delta", .at = 64, .bytes = {2}, .code = Errc::kInvalidArgument},
       {.what = "key length -2", .at = 65, .bytes = {3}, .code = Errc::kInvalidArgument},
       {.what = "headers -1", .at = 72, .bytes = {1}, .code = Errc::kInvalidArgument},
-      {.what = "bytes behind the headers", .at = 72, .bytes = {0}, .code = Errc::kInvalidArgument},
+      {.what = "bytes after the headers", .at = 72, .bytes = {0}, .code = Errc::kInvalidArgument},
   };
   for (const BatchMutation& lie : lies) {
     SCOPED_TRACE(lie.what);
@@ -430,7 +433,7 @@ TEST(RecordBatch, TheFrontDoorRefusesLies) {
   }
 }
 
-TEST(RecordBatch, CountAndDeltaThatLieTogetherAreRefused) {
+TEST(RecordBatch, RejectsConsistentButWrongCountAndDelta) {
   for (const std::int32_t count : {2, 4}) {
     Batch batch = simple_batch();
     store_be<std::int32_t>(batch, 57, count);
@@ -447,7 +450,7 @@ TEST(RecordBatch, CountAndDeltaThatLieTogetherAreRefused) {
   EXPECT_EQ(errc_of(validate_batch(huge)), Errc::kInvalidArgument);
 }
 
-// The levels of a batch whose only record has headers "level" with these texts.
+// Returns the level mask of a batch whose only record has "level" headers with these values.
 std::uint32_t levels_with(std::initializer_list<std::string_view> texts) {
   std::vector<HeaderView> headers;
   for (const std::string_view text : texts)
@@ -460,7 +463,7 @@ std::uint32_t levels_with(std::initializer_list<std::string_view> texts) {
   return mask;
 }
 
-TEST(RecordBatch, TheFirstHeaderThatStatesALevelIsTheLevel) {
+TEST(RecordBatch, FirstValidLevelHeaderWins) {
   for (const std::string_view text : {"", "0", "25", "017", "loud"}) {
     EXPECT_EQ(levels_with({text}), level_bit(std::nullopt)) << text;
   }
@@ -470,7 +473,7 @@ TEST(RecordBatch, TheFirstHeaderThatStatesALevelIsTheLevel) {
   EXPECT_EQ(levels_with({"loud", "17"}), level_bit(Level::kError));
 }
 
-TEST(RecordBatch, Limits) {
+TEST(RecordBatch, EnforcesSizeLimits) {
   const std::string big(2000, 'x');
   BatchBuilder builder({.record_bytes_max = 2100, .batch_bytes_max = 5000});
   ASSERT_TRUE(builder.add({.value = bytes_of(big)}));
@@ -487,7 +490,7 @@ TEST(RecordBatch, Limits) {
   EXPECT_EQ(errc_of(builder.add({.headers = many})), Errc::kInvalidArgument);
 }
 
-TEST(RecordBatch, ABombIsRefusedAndWhatIsLegalIsNot) {
+TEST(RecordBatch, RejectsDecompressionBomb) {
   const std::string zeros(kRecordBytesMax - 100, '\0');
   for (const Codec codec : {Codec::kGzip, Codec::kSnappy, Codec::kLz4, Codec::kZstd}) {
     SCOPED_TRACE(codec_name(codec));
@@ -520,7 +523,7 @@ TEST(RecordBatch, IncompressibleRecordsAreStoredPlain) {
   EXPECT_EQ(validate_batch(batch)->codec, Codec::kNone);
 }
 
-TEST(RecordBatch, TimesFarApart) {
+TEST(RecordBatch, RejectsTimestampDeltaOverflow) {
   BatchBuilder builder;
   ASSERT_TRUE(builder.add({.timestamp = std::numeric_limits<TimeMs>::min()}));
   EXPECT_EQ(errc_of(builder.add({.timestamp = 1})), Errc::kInvalidArgument);

@@ -1,4 +1,4 @@
-// The reserve of a node on a disk that is full, beside a program that takes every free byte.
+// Tests a node's disk reserve on a full disk, while another program takes every free byte.
 
 #include "storage/io/disk_reserve.h"
 
@@ -22,7 +22,7 @@ constexpr std::uint64_t kReserve = std::uint64_t{1} << 20;
 
 class DiskReserveTest : public ::testing::Test {
  protected:
-  // Another program writes until nothing is left.
+  // Simulates another program filling the disk.
   void take_the_rest() { disk_.set_capacity(disk_.used_bytes()); }
   Result<void> write(const std::string& name, std::size_t bytes) {
     TRY_ASSIGN(file, root_->open(name, OpenMode::kCreate));
@@ -34,18 +34,18 @@ class DiskReserveTest : public ::testing::Test {
   std::unique_ptr<Directory> root_ = with_disk_reserve(disk_.root(), kReserve);
 };
 
-TEST_F(DiskReserveTest, SmallWritesFindRoomWhereThereIsNone) {
+TEST_F(DiskReserveTest, SmallWritesSucceedOnFullDisk) {
   EXPECT_EQ(disk_.used_bytes(), kReserve);
   int written = 0;
   do {
     take_the_rest();
   } while (write(std::to_string(written++), 4096));
-  // Each took what it needs and a little for others.
+  // Each write released the space that it needed, plus a margin.
   EXPECT_GE(written, 10);
   EXPECT_EQ(errc_of(write("last", 4096)), Errc::kNoSpace);
 }
 
-TEST_F(DiskReserveTest, IsWholeAgainAsSoonAsSomethingIsRemoved) {
+TEST_F(DiskReserveTest, RefillsAsSoonAsAFileIsRemoved) {
   for (int round = 0; round < 50; ++round) {
     disk_.set_capacity(disk_.used_bytes() + 4 * kReserve);
     ASSERT_TRUE(write("old", 4 * kReserve));
@@ -56,13 +56,13 @@ TEST_F(DiskReserveTest, IsWholeAgainAsSoonAsSomethingIsRemoved) {
     take_the_rest();
     EXPECT_LT(disk_.contents("reserve").size(), kReserve);
     ASSERT_TRUE(root_->remove("old"));
-    // Nobody was quicker.
+    // The reserve was refilled before another program could take the space.
     EXPECT_EQ(disk_.contents("reserve").size(), kReserve);
     for (const char* name : {"a", "b", "c"}) ASSERT_TRUE(root_->remove(name));
   }
 }
 
-TEST_F(DiskReserveTest, OutlivesTheProcessAndGrowsWhenThereIsRoom) {
+TEST_F(DiskReserveTest, SurvivesRestartAndRefillsWhenSpaceIsFree) {
   take_the_rest();
   ASSERT_TRUE(write("new", 4096));
   root_ = with_disk_reserve(disk_.root(), kReserve);
@@ -72,7 +72,7 @@ TEST_F(DiskReserveTest, OutlivesTheProcessAndGrowsWhenThereIsRoom) {
   EXPECT_EQ(disk_.contents("reserve").size(), kReserve);
 }
 
-TEST_F(DiskReserveTest, IsNotForWhatAppendsWillTake) {
+TEST_F(DiskReserveTest, IsNotUsedForSegments) {
   ASSERT_TRUE(write("segment", 0));
   take_the_rest();
   const auto file = root_->open("segment", OpenMode::kWriteDirect);

@@ -1,3 +1,5 @@
+// Tests the POSIX implementations of File and Directory, and WriteModeSelector.
+
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <sys/resource.h>
@@ -77,15 +79,15 @@ TEST_F(PosixFileTest, DirectHandlesWriteBlocksAndReadAnything) {
   EXPECT_EQ(text_at(*buffered, kBlockBytes, 2), "xx");
 }
 
-// Large writes take another way than small ones: all handles see both.
-TEST_F(PosixFileTest, LargeAndSmallWritesInTurn) {
+// Large and small writes use different I/O paths. Every handle must see both.
+TEST_F(PosixFileTest, AlternatesLargeAndSmallWrites) {
   constexpr std::size_t kLarge = std::size_t{1} << 20;
   ASSERT_TRUE((*directory_->open("a", OpenMode::kCreate))->resize(4 * kLarge));
   const auto file = *directory_->open("a", OpenMode::kWriteSynced);
   const auto buffered = *directory_->open("a", OpenMode::kRead);
   std::string expected;
   for (char letter = 'a'; letter < 'g'; ++letter) {
-    // Each begins with the last block of the one before it, as the flushes of a log do.
+    // Each write overlaps the last block of the previous one, as log flushes do.
     const std::size_t begin = expected.empty() ? 0 : expected.size() - kBlockBytes;
     AlignedBuffer bytes(letter % 2 == 0 ? 2 * kBlockBytes : kLarge);
     std::ranges::fill(bytes.span(), static_cast<std::byte>(letter));
@@ -98,7 +100,7 @@ TEST_F(PosixFileTest, LargeAndSmallWritesInTurn) {
   }
 }
 
-TEST_F(PosixFileTest, NamesComeAndGo) {
+TEST_F(PosixFileTest, CreatesRenamesAndRemovesEntries) {
   ASSERT_TRUE(directory_->open("b", OpenMode::kCreate));
   ASSERT_TRUE(directory_->open("a", OpenMode::kCreate));
   ASSERT_TRUE(directory_->open_directory("sub"));
@@ -112,7 +114,7 @@ TEST_F(PosixFileTest, NamesComeAndGo) {
   EXPECT_THAT(*directory_->list(), testing::IsEmpty());
 }
 
-TEST_F(PosixFileTest, TroubleIsTypedAndNamesTheFile) {
+TEST_F(PosixFileTest, ErrorsHaveCodesAndNameTheFile) {
   const auto missing = directory_->open("nothing", OpenMode::kReadWrite);
   EXPECT_EQ(errc_of(missing), Errc::kNotFound);
   EXPECT_THAT(missing.error().message(), testing::HasSubstr(temporary_.path() + "/nothing"));
@@ -145,7 +147,7 @@ TEST_F(PosixFileTest, AFullDeviceIsNoSpace) {
   EXPECT_THAT(written.error().message(), testing::HasSubstr("/dev/full: write at byte 0"));
 }
 
-TEST_F(PosixFileTest, OneLockADirectory) {
+TEST_F(PosixFileTest, DirectoryLockIsExclusive) {
   auto lock = directory_->lock();
   ASSERT_TRUE(lock) << lock.error().describe();
   const auto other = *open_posix_directory(temporary_.path());
@@ -169,16 +171,17 @@ TEST_F(PosixFileTest, MakesMissingDirectories) {
   EXPECT_GT(*directory_->free_bytes(), 0U);
 }
 
-TEST_F(PosixFileTest, AFileInTheWayIsNamedAsSuch) {
+TEST_F(PosixFileTest, ReportsPathThatIsNotADirectory) {
   ASSERT_TRUE(directory_->open("file", OpenMode::kCreate));
   for (const char* const path : {"/file", "/file/below"}) {
     const auto opened = open_posix_directory(temporary_.path() + path);
     EXPECT_EQ(errc_of(opened), Errc::kInvalidArgument);
-    EXPECT_THAT(opened.error().message(), testing::HasSubstr("a file is in the way"));
+    EXPECT_THAT(opened.error().message(),
+                testing::HasSubstr("the path or one of its parents is not a directory"));
   }
 }
 
-TEST_F(PosixFileTest, ARemovedFileIsNotSynced) {
+TEST_F(PosixFileTest, SyncOfRemovedFileFails) {
   auto file = directory_->open("a", OpenMode::kCreate);
   ASSERT_TRUE(file && (*file)->write_at(0, bytes_of("x")) && (*file)->sync());
   ASSERT_TRUE(directory_->rename("a", "b"));
@@ -189,7 +192,7 @@ TEST_F(PosixFileTest, ARemovedFileIsNotSynced) {
   EXPECT_THAT(synced.error().message(), testing::HasSubstr("removed"));
 }
 
-TEST_F(PosixFileTest, ADirectoryKnowsWhetherItIsStillAtItsPath) {
+TEST_F(PosixFileTest, DetectsMovedOrRemovedDirectory) {
   const std::string path = temporary_.path() + "/data";
   const auto data = *open_posix_directory(path);
   const auto below = *data->open_directory("groups");
@@ -210,7 +213,7 @@ TEST_F(PosixFileTest, ADirectoryKnowsWhetherItIsStillAtItsPath) {
   EXPECT_EQ(errc_of(data->check_path()), Errc::kNotFound);
 }
 
-TEST_F(PosixFileTest, TooManyOpenFilesAreCalledThat) {
+TEST_F(PosixFileTest, ReportsTooManyOpenFiles) {
   rlimit before{};
   ASSERT_EQ(::getrlimit(RLIMIT_NOFILE, &before), 0);
   const rlimit none{.rlim_cur = 1, .rlim_max = before.rlim_max};
@@ -221,7 +224,7 @@ TEST_F(PosixFileTest, TooManyOpenFilesAreCalledThat) {
   EXPECT_THAT(opened.error().message(), testing::HasSubstr("1 are allowed; raise LimitNOFILE="));
 }
 
-// Flushes of 1,000 bytes until the trial is over. Every fifth one is slow, whichever way it takes.
+// Reports 1,000-byte flushes until the trial ends. Every fifth flush is slow, in either mode.
 WriteMode winner_of(WriteModeSelector& trial, int cached_ns, int direct_ns) {
   for (int flush = 0; flush < 2 * WriteModeSelector::kTrialPairs; ++flush) {
     const WriteMode write_mode = trial.write_mode();
@@ -233,7 +236,7 @@ WriteMode winner_of(WriteModeSelector& trial, int cached_ns, int direct_ns) {
   return trial.write_mode();
 }
 
-TEST(WriteModeSelector, TheFasterWayIsUsedUntilTheNextTrial) {
+TEST(WriteModeSelector, UsesFasterModeUntilNextTrial) {
   WriteModeSelector trial;
   ASSERT_EQ(winner_of(trial, 900, 600), WriteMode::kDirect);
   for (int flush = 0; flush < WriteModeSelector::kSettledFlushes; ++flush) {

@@ -1,4 +1,4 @@
-// Packed segments: the same bytes whatever happens, or damage that is reported.
+// Tests compressed segments: reads return the original bytes or report corruption.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -57,13 +57,13 @@ Result<void> finish(Log& log, IdleJob& job, Result<void> outcome) {
   return outcome;
 }
 
-// Ends at the first failure.
+// Stops at the first failure.
 Result<void> run_idle_jobs(Log& log) {
   while (const auto job = log.take_idle(log.durable())) TRY(finish(log, *job, job->run()));
   return {};
 }
 
-// Returns the bytes of the segment, and whether they were packed.
+// Returns the uncompressed bytes of the segment, and whether it is stored compressed.
 std::pair<std::vector<std::byte>, bool> segment_on(SimDisk& disk, const std::string& name) {
   const auto file = open_segment(*disk.root(), name);
   if (!file) return {};
@@ -80,7 +80,7 @@ std::vector<std::string> files_ending(const SimDisk& disk, std::string_view suff
   return names;
 }
 
-// A log with one sealed segment that is worth packing.
+// A log with one sealed segment that is worth compressing.
 struct Sealed {
   explicit Sealed(std::uint64_t byte_values = 4, std::size_t segment_bytes = 128 << 10,
                   std::uint64_t payload_max = 3000) {
@@ -95,7 +95,7 @@ struct Sealed {
     EXPECT_TRUE(world.flush());
     plain = disk.contents(kFirst);
   }
-  // The log that `other` holds: empty if it has all entries, or what is wrong.
+  // Returns an empty string if the log on `other` has all entries, or else what is wrong.
   [[nodiscard]] std::string difference_on(SimDisk& other) const {
     LogFixture after(other.root(), 1);
     after.options = world.options;
@@ -108,7 +108,7 @@ struct Sealed {
   std::vector<std::byte> plain;
 };
 
-TEST(CompressedSegmentTest, APackedSegmentHasTheSameBytesAtTheSamePositions) {
+TEST(CompressedSegmentTest, PreservesBytesAndPositions) {
   // Several windows, with many small batches of three shards in each.
   Sealed log(4, (9 << 19) + 4096, 900);
   const Log::Usage before = log.world.log().usage();
@@ -124,7 +124,7 @@ TEST(CompressedSegmentTest, APackedSegmentHasTheSameBytesAtTheSamePositions) {
     ASSERT_TRUE(std::ranges::equal(some, std::span(log.plain).subspan(at, some.size()))) << at;
   }
   EXPECT_EQ(difference(log.world.log(), log.world.model), "");
-  // Retention must not depend on which replica has packed.
+  // Retention must not depend on whether a replica has compressed its segments.
   const Log::Usage after = log.world.log().usage();
   EXPECT_EQ(after.bytes, before.bytes);
   EXPECT_EQ(after.live_bytes, before.live_bytes);
@@ -135,19 +135,19 @@ TEST(CompressedSegmentTest, APackedSegmentHasTheSameBytesAtTheSamePositions) {
   EXPECT_EQ(log.world.log().take_idle(log.world.log().durable()), nullptr);
 }
 
-TEST(CompressedSegmentTest, WhatHardlyShrinksStaysAsItIs) {
+TEST(CompressedSegmentTest, IncompressibleSegmentIsLeftAlone) {
   Sealed log(256, 1 << 20, 30'000);
   ASSERT_TRUE(run_idle_jobs(log.world.log()));
   EXPECT_EQ(log.disk.contents(kFirst), log.plain);
   EXPECT_EQ(log.world.log().usage().waiting_segments, 0U);
 }
 
-TEST(CompressedSegmentTest, EntriesThatMayStillBeTruncatedWait) {
+TEST(CompressedSegmentTest, WaitsWhileEntriesMayBeTruncated) {
   Sealed log;
   EXPECT_EQ(log.world.log().take_idle(Index(3)), nullptr);
 }
 
-TEST(CompressedSegmentTest, NothingIsPackedBeforeTheFormatIsRaised) {
+TEST(CompressedSegmentTest, WaitsForFormatVersionUpgrade) {
   Sealed log;
   log.world.options.before_compression = []() -> Result<void> {
     return fail(Errc::kNoSpace, "full");
@@ -158,7 +158,7 @@ TEST(CompressedSegmentTest, NothingIsPackedBeforeTheFormatIsRaised) {
   EXPECT_THAT(files_ending(log.disk, kUnfinishedSuffix), IsEmpty());
 }
 
-TEST(CompressedSegmentTest, LeavesTheLastRoomToAppendsAndComesAgain) {
+TEST(CompressedSegmentTest, RetriesAfterLowDiskSpace) {
   Sealed log;
   log.disk.set_capacity(log.disk.used_bytes() + log.world.options.free_bytes_min + (1 << 20));
   EXPECT_EQ(run_idle_jobs(log.world.log()).error().code(), Errc::kNoSpace);
@@ -167,7 +167,7 @@ TEST(CompressedSegmentTest, LeavesTheLastRoomToAppendsAndComesAgain) {
   EXPECT_TRUE(segment_on(log.disk, kFirst).second);
 }
 
-TEST(CompressedSegmentTest, DamageIsNotPacked) {
+TEST(CompressedSegmentTest, CorruptSegmentIsNotCompressed) {
   Sealed log;
   log.world.options.describe = nullptr;
   ASSERT_TRUE(log.world.open());
@@ -178,7 +178,7 @@ TEST(CompressedSegmentTest, DamageIsNotPacked) {
 }
 
 TEST(CompressedSegmentTest, APowerFailureAtAnyCallLosesNothing) {
-  std::map<bool, int> packed;
+  std::map<bool, int> compressed;
   for (std::uint64_t call = 1;; ++call) {
     Sealed log;
     const std::uint64_t before = log.disk.operations();
@@ -186,18 +186,18 @@ TEST(CompressedSegmentTest, APowerFailureAtAnyCallLosesNothing) {
     const bool done = run_idle_jobs(log.world.log()).has_value();
     for_each_crash_image(log.disk, [&](const std::unique_ptr<SimDisk>& after) {
       const auto [bytes, segment_is_compressed] = segment_on(*after, kFirst);
-      ++packed[segment_is_compressed];
+      ++compressed[segment_is_compressed];
       EXPECT_EQ(bytes, log.plain) << "call " << call;
       EXPECT_EQ(log.difference_on(*after), "") << "call " << call;
       EXPECT_THAT(files_ending(*after, kUnfinishedSuffix), IsEmpty());
     });
     if (done || HasFailure()) break;
   }
-  EXPECT_GT(packed[true], 0);
-  EXPECT_GT(packed[false], 0);
+  EXPECT_GT(compressed[true], 0);
+  EXPECT_GT(compressed[false], 0);
 }
 
-TEST(CompressedSegmentTest, AnErrorAtAnyCallLeavesTheSegmentAndNothingElse) {
+TEST(CompressedSegmentTest, ErrorAtAnyCallKeepsSegmentAndNoTempFile) {
   for (const DiskOp op : {DiskOp::kAnyChange, DiskOp::kRead, DiskOp::kOpen}) {
     for (std::uint64_t nth = 1;; ++nth) {
       Sealed log;
@@ -220,7 +220,7 @@ TEST(CompressedSegmentTest, ACopyThatCannotBeReadBackDoesNotReplaceTheSegment) {
   EXPECT_EQ(log.disk.contents(kFirst), log.plain);
 }
 
-TEST(CompressedSegmentTest, EveryFlippedByteIsFoundAndChangesNoRecordUnnoticed) {
+TEST(CompressedSegmentTest, DetectsEveryFlippedByte) {
   Sealed log(1, 128 << 10, 6000);
   ASSERT_TRUE(run_idle_jobs(log.world.log()));
   const std::size_t size = log.disk.contents(kFirst).size();
@@ -245,7 +245,7 @@ TEST(CompressedSegmentTest, EveryFlippedByteIsFoundAndChangesNoRecordUnnoticed) 
   EXPECT_GT(harmless[false], 0);
 }
 
-TEST(CompressedSegmentTest, OneUnreadableCopyOfTheTableDoesNoHarm) {
+TEST(CompressedSegmentTest, ToleratesOneUnreadableTableCopy) {
   Sealed log;
   ASSERT_TRUE(run_idle_jobs(log.world.log()));
   log.disk.fail({.op = DiskOp::kRead,
@@ -255,8 +255,9 @@ TEST(CompressedSegmentTest, OneUnreadableCopyOfTheTableDoesNoHarm) {
   EXPECT_EQ(segment_on(log.disk, kFirst), std::pair(log.plain, true));
 }
 
-// Whether its job has only been taken, has run, or has published its file.
-TEST(CompressedSegmentTest, NothingStaysOfASegmentThatGoesWhileAJobWorksOnIt) {
+// The segment is removed after its job is taken, after it has run, or after it has published its
+// file.
+TEST(CompressedSegmentTest, SegmentRemovedDuringJobLeavesNoFiles) {
   for (int round = 0; round < 12; ++round) {
     SCOPED_TRACE(round);
     Sealed sealed;
@@ -276,7 +277,7 @@ TEST(CompressedSegmentTest, NothingStaysOfASegmentThatGoesWhileAJobWorksOnIt) {
         ASSERT_TRUE(clean->run());
         return log.complete_clean(std::move(clean), true);
       }
-      // A snapshot replaces all of the log.
+      // A snapshot replaces the entire log.
       auto stage = log.begin_stage({});
       log.extend(*stage);
       const RetainedItem hole{.skip_to = LogPosition{.id = {.term = Term(2), .index = Index(900)},
@@ -299,7 +300,7 @@ TEST(CompressedSegmentTest, NothingStaysOfASegmentThatGoesWhileAJobWorksOnIt) {
   }
 }
 
-TEST(CompressedSegmentTest, AStartRemovesFindersWithoutASegment) {
+TEST(CompressedSegmentTest, OpenRemovesOrphanSearchIndexes) {
   Sealed log;
   ASSERT_TRUE(run_idle_jobs(log.world.log()));
   log.disk.put(search_index_file_name(SegmentId(77)), log.plain);
@@ -308,7 +309,7 @@ TEST(CompressedSegmentTest, AStartRemovesFindersWithoutASegment) {
               ElementsAre(search_index_file_name(SegmentId(1))));
 }
 
-TEST(CompressedSegmentTest, TheCleanerCopiesFromAPackedSegment) {
+TEST(CompressedSegmentTest, CleanerCopiesFromCompressedSegment) {
   Sealed log;
   ASSERT_TRUE(run_idle_jobs(log.world.log()));
   for (int i = 0; i < 10 && !segment_on(log.disk, kFirst).first.empty(); ++i) {
@@ -319,7 +320,7 @@ TEST(CompressedSegmentTest, TheCleanerCopiesFromAPackedSegment) {
   EXPECT_EQ(difference(log.world.log(), log.world.model), "");
 }
 
-TEST(CompressedSegmentTest, VerifyLooksIntoPackedSegments) {
+TEST(CompressedSegmentTest, VerifyChecksCompressedSegments) {
   VerifyFixture world;
   enable_idle_jobs(world.log());
   world.log().byte_values = 4;
@@ -333,13 +334,13 @@ TEST(CompressedSegmentTest, VerifyLooksIntoPackedSegments) {
   Seen before;
   const std::uint64_t records = scrub(before).records;
   ASSERT_TRUE(run_idle_jobs(world.log().log()));
-  Seen packed;
-  const VerifyTotals totals = scrub(packed);
-  EXPECT_EQ(packed.findings.size(), before.findings.size());
+  Seen compressed;
+  const VerifyTotals totals = scrub(compressed);
+  EXPECT_EQ(compressed.findings.size(), before.findings.size());
   EXPECT_EQ(totals.records, records);
   EXPECT_GT(totals.bytes_of(ByteUse::kSearchIndex), 0U);
   const std::string path = std::string(kWorldLog) + "/" + kFirst;
-  EXPECT_EQ(packed.use_of(path, 5000), ByteUse::kCompressed);
+  EXPECT_EQ(compressed.use_of(path, 5000), ByteUse::kCompressed);
   world.disk().flip(path, 5000, 1);
   Seen corrupt;
   EXPECT_LT(scrub(corrupt).records, records);

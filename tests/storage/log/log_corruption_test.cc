@@ -1,6 +1,6 @@
-// The proof that no damage is served and none goes unnoticed: every byte of every file flipped,
-// every file cut and deleted; and that errors of the disk are neither acknowledged nor fatal where
-// they need not be.
+// Stress tests for corruption: flips bytes in every file, and truncates and deletes every file.
+// Corrupt data must be detected and never served. Also checks that failed writes are not
+// acknowledged and that recoverable disk errors are not fatal.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -36,7 +36,7 @@ struct Directories {
   LogModel model;
 };
 
-// At least two sealed segments, then an end as asked for.
+// Builds a log with at least two sealed segments, then shuts it down as `ending` says.
 Directories make_directory(Ending ending) {
   Directories made;
   LogFixture world(made.disk->root(), 5);
@@ -63,11 +63,11 @@ Directories make_directory(Ending ending) {
 enum class Finding : std::uint8_t { kHarmless, kRefused, kReadError, kCutNamed };
 
 struct Verdict {
-  std::string wrong;  // empty when the rules were kept
+  std::string wrong;  // empty if no invariant is violated
   Finding finding = Finding::kHarmless;
 };
 
-// The damage is harmless, or it is named: never wrong bytes, never silence.
+// Corruption must be harmless or reported. Wrong bytes and silent loss are failures.
 Verdict judge(SimDisk& disk, const LogModel& model) {
   LogFixture world(disk.root(), 1);
   if (auto opened = world.open(); !opened) {
@@ -81,7 +81,7 @@ Verdict judge(SimDisk& disk, const LogModel& model) {
   if (difference_found.empty()) return {};
   if (difference_found.starts_with("corrupt:")) return {.finding = Finding::kReadError};
   if (!world.report().torn) return {.wrong = difference_found};
-  // A tail was cut and the cut is named: everything before it must be there.
+  // Recovery truncated the tail and reported it. All earlier entries must be present.
   LogModel before = model;
   before.acked = Index(world.report().torn->index.value() - 1);
   return {.wrong = difference(world.log(), before), .finding = Finding::kCutNamed};
@@ -103,7 +103,7 @@ struct Tally {
 
 class LogCorruption : public ::testing::TestWithParam<Ending> {};
 
-TEST_P(LogCorruption, EveryByteFlipped) {
+TEST_P(LogCorruption, FlippedByteIsHarmlessOrReported) {
   const Directories made = make_directory(GetParam());
   const std::uint64_t step = full_stress() ? 1 : 211;
   Tally tally;
@@ -117,15 +117,15 @@ TEST_P(LogCorruption, EveryByteFlipped) {
       tally.add(verdict, file.path + " byte " + std::to_string(byte));
     }
   }
-  std::cout << tally.cases << " flips, " << zeros_and_unused << " in bytes nobody needs, "
-            << tally.cut << " cut and named\n";
+  std::cout << tally.cases << " flips, " << zeros_and_unused << " in unused bytes, " << tally.cut
+            << " cut and named\n";
   EXPECT_THAT(tally.wrong, ::testing::IsEmpty());
   EXPECT_GT(tally.cases, 1000U);
-  // Behind a marker nothing that was acknowledged can pass for a torn write.
+  // With a sync marker at the end, no acknowledged entry can be mistaken for a torn write.
   if (GetParam() != Ending::kKilled) EXPECT_EQ(tally.cut, 0U);
 }
 
-TEST_P(LogCorruption, EveryFileCutAndDeleted) {
+TEST_P(LogCorruption, TruncatedOrDeletedFileIsHarmlessOrReported) {
   const Directories made = make_directory(GetParam());
   Tally tally;
   for (const SimDisk::FileInfo& file : made.disk->files()) {
@@ -146,7 +146,7 @@ TEST_P(LogCorruption, EveryFileCutAndDeleted) {
 INSTANTIATE_TEST_SUITE_P(Endings, LogCorruption,
                          ::testing::Values(Ending::kClosed, Ending::kIdle, Ending::kKilled));
 
-// Appends and flushes under a fault; what was acknowledged must be there after a power cut.
+// Appends and flushes under a fault. Acknowledged entries must survive a power failure.
 std::string run_with_fault(const DiskFault& fault, std::uint64_t& struck) {
   SimDisk disk;
   LogFixture world(disk.root(), 8);
@@ -155,7 +155,7 @@ std::string run_with_fault(const DiskFault& fault, std::uint64_t& struck) {
   bool stopped = false;
   for (int i = 0; i < 60 && !stopped; ++i) {
     world.append(world.random().below(9000));
-    // A failed flush stops the process: nothing of it is acknowledged, nothing is tried again.
+    // A failed flush stops the process. It is neither acknowledged nor retried.
     if (i % 2 == 0) stopped = !world.flush();
     if (i % 20 == 19 && !stopped) (void)world.trim_and_clean();
   }
@@ -168,7 +168,7 @@ std::string run_with_fault(const DiskFault& fault, std::uint64_t& struck) {
   return difference(next.log(), world.model);
 }
 
-TEST(LogFaults, AnErrorAtEveryCallIsNeverAcknowledged) {
+TEST(LogFaults, ErrorAtAnyCallLosesNoAcknowledgedEntry) {
   for (const Errc error : {Errc::kIo, Errc::kNoSpace}) {
     std::uint64_t struck = 1;
     std::uint64_t points = 0;
@@ -184,7 +184,7 @@ TEST(LogFaults, AnErrorAtEveryCallIsNeverAcknowledged) {
   }
 }
 
-TEST(LogFaults, AFullDiskRefusesAppendsAndHeals) {
+TEST(LogFaults, FullDiskRejectsAppendsUntilSpaceIsFreed) {
   SimDisk disk;
   LogFixture world(disk.root(), 8);
   ASSERT_TRUE(world.create() && world.open());
@@ -192,7 +192,7 @@ TEST(LogFaults, AFullDiskRefusesAppendsAndHeals) {
   while (world.append(5000)) ASSERT_TRUE(world.flush().has_value());
   EXPECT_EQ(world.log().space(5000), SpaceStatus::kNoSpace);
   EXPECT_EQ(difference(world.log(), world.model), "");
-  // Entries of the node's own, trims among them, still find room.
+  // Appends succeed again once there is space.
   const Index before = world.log().last().index;
   disk.set_capacity(std::uint64_t{1} << 40);
   EXPECT_TRUE(world.append(5000) || world.append(5000));
@@ -201,7 +201,7 @@ TEST(LogFaults, AFullDiskRefusesAppendsAndHeals) {
   EXPECT_EQ(difference(world.log(), world.model), "");
 }
 
-TEST(LogCorruption, AManifestOpensWithTheCopyThatTheDiskReads) {
+TEST(LogCorruption, ManifestOpensWithOneReadableCopy) {
   const SampleLog log;
   const auto good = read_manifest(*log.disk->root())->good;
   ASSERT_EQ(good.size(), 2U);
@@ -226,11 +226,11 @@ TEST(LogCorruption, AManifestOpensWithTheCopyThatTheDiskReads) {
   EXPECT_EQ(difference_of(*corrupted, log), "");
 }
 
-TEST(LogCorruption, AManifestWithOneCopyOpensOnAFullDiskToo) {
+TEST(LogCorruption, ManifestWithOneCopyOpensOnFullDisk) {
   const SampleLog log;
   auto corrupted = log.disk->clone();
   corrupted->flip(kManifestName, 20, 1);
-  // Also without the room that debris gives back.
+  // Removing orphan files frees no usable space either.
   corrupted->set_capacity(0);
   EXPECT_EQ(difference_of(*corrupted, log), "");
   EXPECT_EQ(read_manifest(*corrupted->root())->good.size(), 1U);

@@ -1,5 +1,5 @@
-// The proof that a log survives a crash at every call that changes the disk, and the same again
-// during recovery; and that the proof sees a log that does not.
+// Stress tests for crash safety: crashes at every call that modifies the disk, including during
+// recovery. Injected bugs confirm that the tests detect a log that is not crash-safe.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -35,7 +35,7 @@ enum class InjectedBug : std::uint8_t {
   kNoDirectorySync,
 };
 
-// Swallows the syncs that a broken log would forget.
+// Drops the syncs that a buggy log would omit.
 class SyncDroppingFile final : public File {
  public:
   SyncDroppingFile(std::unique_ptr<File> file, bool lax) : file_(std::move(file)), lax_(lax) {}
@@ -108,12 +108,13 @@ Result<void> append_and_flush(LogFixture& world, SimDisk& disk) {
   return world.flush_two(world.random().below(6000));
 }
 
-// Appends, rolls, seals, marks, trims, cleans, truncates, reopens; ends at the first failure.
+// Appends, rolls, seals, writes sync markers, trims, cleans, truncates and reopens. Stops at the
+// first failure.
 Result<void> run_script(LogFixture& world, SimDisk& disk) {
   for (int round = 0; round < 12; ++round) {
     for (int i = 0; i < 4; ++i) TRY(append_and_flush(world, disk));
     if (world.random().below(3) == 0 && world.log().stage_sync_marker()) TRY(world.flush());
-    // Once within the active segment, once over the end of a sealed one.
+    // Truncate within the active segment, and once into a sealed segment.
     if (round % 4 == 2) TRY(world.truncate(round == 6 ? 30 : 2));
     if (round % 4 == 3) TRY(world.trim_and_clean());
     if (round % 5 == 4) {
@@ -128,7 +129,7 @@ struct ScriptRun {
   std::unique_ptr<SimDisk> disk = std::make_unique<SimDisk>();
   LogModel model;
   std::uint64_t term = 1;
-  std::uint64_t made_at = 0;  // operations until the log existed
+  std::uint64_t made_at = 0;  // disk operations used to create the log
 };
 
 ScriptRun run_until(std::uint64_t crash_at, InjectedBug sabotage) {
@@ -137,14 +138,14 @@ ScriptRun run_until(std::uint64_t crash_at, InjectedBug sabotage) {
   EXPECT_TRUE(world.create().has_value());
   run.made_at = run.disk->operations();
   if (crash_at != 0) run.disk->crash_at(run.made_at + crash_at);
-  // The outcome of a crash is an error; what counts is what was acknowledged before.
+  // A crash surfaces as an error. Only the entries acknowledged before it matter.
   if (world.open()) (void)run_script(world, *run.disk);
   run.model = world.model;
   run.term = world.term();
   return run;
 }
 
-// Empty when the log on `disk` opens, holds what it must, and goes on.
+// Returns an empty string if the log on `disk` opens, matches the model and accepts appends.
 std::string verdict(SimDisk& disk, const ScriptRun& run) {
   LogFixture world(directory_of(disk, InjectedBug::kNone), 7);
   world.model.starts = run.model.starts;
@@ -188,8 +189,8 @@ void check_crash_images(const SimDisk& disk, const ScriptRun& run, Tally& tally,
 }
 
 Tally crash_everywhere(InjectedBug sabotage, std::uint64_t step) {
-  const ScriptRun whole = run_until(0, sabotage);
-  const std::uint64_t calls = whole.disk->operations() - whole.made_at;
+  const ScriptRun intact = run_until(0, sabotage);
+  const std::uint64_t calls = intact.disk->operations() - intact.made_at;
   Tally tally;
   for (std::uint64_t at = 1; at <= calls; at += step) {
     const ScriptRun run = run_until(at, sabotage);
@@ -199,7 +200,7 @@ Tally crash_everywhere(InjectedBug sabotage, std::uint64_t step) {
   return tally;
 }
 
-TEST(LogCrash, EveryCallOfTheScript) {
+TEST(LogCrash, SurvivesCrashAtEveryCall) {
   const Tally tally = crash_everywhere(InjectedBug::kNone, full_stress() ? 1 : 3);
   EXPECT_THAT(tally.wrong, ::testing::IsEmpty());
   EXPECT_GT(tally.points, full_stress() ? 200U : 60U);
@@ -208,17 +209,17 @@ TEST(LogCrash, EveryCallOfTheScript) {
   std::cout << tally.points << " crash points, " << tally.restarts << " restarts\n";
 }
 
-TEST(LogCrash, AgainDuringRecovery) {
-  const ScriptRun whole = run_until(0, InjectedBug::kNone);
-  const std::uint64_t calls = whole.disk->operations() - whole.made_at;
+TEST(LogCrash, SurvivesCrashDuringRecovery) {
+  const ScriptRun intact = run_until(0, InjectedBug::kNone);
+  const std::uint64_t calls = intact.disk->operations() - intact.made_at;
   Tally tally;
   for (std::uint64_t at = 1; at <= calls; at += full_stress() ? 3 : 17) {
     const ScriptRun run = run_until(at, InjectedBug::kNone);
-    // The first recovery dies at each of its own calls.
+    // Crash the first recovery at each of its calls.
     for (std::uint64_t inner = 1; inner <= 8; ++inner) {
       auto after = run.disk->crash(at, {});
       after->crash_at(inner);
-      // Only the recovery: what it would append later is not in the model.
+      // Run only the recovery, because later appends would not be in the model.
       LogFixture dying(directory_of(*after, InjectedBug::kNone), 7);
       (void)dying.open();
       if (!after->crashed()) break;
@@ -230,11 +231,11 @@ TEST(LogCrash, AgainDuringRecovery) {
   EXPECT_GT(tally.points, 10U);
 }
 
-// kill -9 leaves the page cache; the next process builds on what it reads there, then the power
-// goes.
+// kill -9 leaves the page cache intact. The next process builds on unsynced data, and then the
+// power fails.
 TEST(LogCrash, PowerLossAfterAKilledProcess) {
-  const ScriptRun whole = run_until(0, InjectedBug::kNone);
-  const std::uint64_t calls = whole.disk->operations() - whole.made_at;
+  const ScriptRun intact = run_until(0, InjectedBug::kNone);
+  const std::uint64_t calls = intact.disk->operations() - intact.made_at;
   Tally tally;
   for (std::uint64_t at = 1; at <= calls; at += full_stress() ? 1 : 5) {
     ScriptRun run = run_until(at, InjectedBug::kNone);
@@ -243,7 +244,7 @@ TEST(LogCrash, PowerLossAfterAKilledProcess) {
     next.model = run.model;
     ASSERT_TRUE(next.open().has_value());
     ASSERT_EQ(difference(next.log(), run.model), "");
-    // Everything found is committed by the next leader's first entry.
+    // The next leader's first entry commits all recovered entries.
     next.set_term(run.term + 1);
     ASSERT_TRUE(next.adopt_found().has_value());
     ASSERT_TRUE(next.append(300));
@@ -256,8 +257,8 @@ TEST(LogCrash, PowerLossAfterAKilledProcess) {
   EXPECT_THAT(tally.wrong, ::testing::IsEmpty());
 }
 
-// A sync fails and the process dies of it. The kernel has marked what it was for as clean, so the
-// next process reads there what no later sync will save; it builds on that, and the power goes.
+// A sync fails and the process exits. The kernel has marked the pages clean, so the next process
+// reads data that no later sync will persist. It builds on that data, and then the power fails.
 Tally power_loss_after_failed_syncs(const jepsen::DiskFault& kind) {
   Tally tally;
   for (std::uint64_t nth = 1; nth <= 60; ++nth) {
@@ -285,31 +286,31 @@ Tally power_loss_after_failed_syncs(const jepsen::DiskFault& kind) {
   return tally;
 }
 
-TEST(LogCrash, PowerLossAfterAProcessThatDiedOfAFailedSync) {
+TEST(LogCrash, SurvivesPowerLossAfterFailedSync) {
   const Tally tally =
       power_loss_after_failed_syncs({.op = jepsen::DiskOp::kSync, .path_part = ".seg"});
   EXPECT_THAT(tally.wrong, ::testing::IsEmpty());
   EXPECT_GT(tally.points, 20U);
 }
 
-// Here it is the name of the newest manifest that no later sync saves.
-TEST(LogCrash, PowerLossAfterAProcessThatDiedOfAFailedSyncOfItsDirectory) {
+// Here it is the directory entry of the newest manifest that no later sync persists.
+TEST(LogCrash, SurvivesPowerLossAfterFailedDirectorySync) {
   const Tally tally = power_loss_after_failed_syncs({.op = jepsen::DiskOp::kSyncDirectory});
   EXPECT_THAT(tally.wrong, ::testing::IsEmpty());
   EXPECT_GT(tally.points, 20U);
 }
 
-TEST(LogCrash, TheProofSeesAnAckBeforeTheFlush) {
+TEST(LogCrash, DetectsInjectedAckBeforeFlush) {
   EXPECT_THAT(crash_everywhere(InjectedBug::kAckBeforeFlush, 9).wrong,
               ::testing::Not(::testing::IsEmpty()));
 }
 
-TEST(LogCrash, TheProofSeesAManifestThatIsNotSynced) {
+TEST(LogCrash, DetectsInjectedMissingManifestSync) {
   EXPECT_THAT(crash_everywhere(InjectedBug::kNoManifestSync, 5).wrong,
               ::testing::Not(::testing::IsEmpty()));
 }
 
-TEST(LogCrash, TheProofSeesADirectoryThatIsNotSynced) {
+TEST(LogCrash, DetectsInjectedMissingDirectorySync) {
   EXPECT_THAT(crash_everywhere(InjectedBug::kNoDirectorySync, 5).wrong,
               ::testing::Not(::testing::IsEmpty()));
 }

@@ -1,4 +1,4 @@
-// How many files a log holds open, and what becomes of reads when none can be opened.
+// Tests how many files a log keeps open, and how reads behave when no file can be opened.
 
 #include <gtest/gtest.h>
 
@@ -17,7 +17,7 @@
 namespace lignum::storage {
 namespace {
 
-// The active segment (read and written), the next one, and the next list of segments.
+// The active segment (for reading and writing), the next segment, and the next manifest.
 constexpr std::size_t kFilesMax = 5;
 
 class LogFiles : public ::testing::Test {
@@ -40,7 +40,7 @@ class LogFiles : public ::testing::Test {
   LogFixture world_{disk_.root(), 1};
 };
 
-TEST_F(LogFiles, AreFewHoweverLongTheLogIs) {
+TEST_F(LogFiles, OpenFileCountIsBounded) {
   ASSERT_NO_FATAL_FAILURE(fill(100));
   EXPECT_LE(disk_.open_files(), kFilesMax);
   EXPECT_EQ(difference(world_.log(), world_.model), "");
@@ -50,7 +50,7 @@ TEST_F(LogFiles, AreFewHoweverLongTheLogIs) {
   EXPECT_EQ(difference(world_.log(), world_.model), "");
 }
 
-TEST_F(LogFiles, AReaderKeepsWhatIsCleanedAway) {
+TEST_F(LogFiles, ReaderKeepsCleanedSegmentsReadable) {
   ASSERT_NO_FATAL_FAILURE(fill(4));
   const Index last = world_.log().last().index;
   const auto plan = read_all();
@@ -66,14 +66,14 @@ TEST_F(LogFiles, AReaderKeepsWhatIsCleanedAway) {
   EXPECT_EQ(entries->back().header.index, last);
 }
 
-TEST_F(LogFiles, WithoutDescriptorsReadsFailForAMoment) {
+TEST_F(LogFiles, ReadsFailTemporarilyWithoutDescriptors) {
   ASSERT_NO_FATAL_FAILURE(fill(4));
   disk_.set_files_max(disk_.open_files());
   EXPECT_EQ(errc_of(read_all()->run()), Errc::kTooManyFiles);
   const auto plan =
       world_.log().read_shard(shard_key(0), {.from = Offset(0), .below = Offset(UINT64_MAX)});
   EXPECT_EQ(errc_of(plan->run()), Errc::kTooManyFiles);
-  // Nothing says that these offsets could be passed over.
+  // The error must not suggest that these offsets can be skipped.
   ASSERT_TRUE(plan->error().has_value());
   EXPECT_FALSE(plan->error()->offsets.has_value());
   disk_.set_files_max(1000);

@@ -1,4 +1,4 @@
-// What a flush takes and when, and how segments are prepared for the next ones.
+// Tests flush scheduling, segment preallocation and directory sync failures.
 
 #include <gtest/gtest.h>
 
@@ -36,7 +36,7 @@ struct LogFlush : testing::Test {
   LogFixture world{disk.root(), 11};
 };
 
-TEST_F(LogFlush, TwoAreOutAtMostAndEachMakesItsOwnEntriesDurable) {
+TEST_F(LogFlush, AllowsAtMostTwoFlushesInProgress) {
   world.append(1000);
   auto first = world.log().take_flush();
   ASSERT_NE(first, nullptr);
@@ -58,7 +58,7 @@ TEST_F(LogFlush, TwoAreOutAtMostAndEachMakesItsOwnEntriesDurable) {
   EXPECT_EQ(world.log().durable(), Index(3));
 }
 
-// Small records gain more from sharing a flush than from an early one.
+// Small records gain more from group commit than from an early flush.
 TEST_F(LogFlush, ASecondFlushWaitsUntilItIsLarge) {
   world.options.early_flush_bytes = 4000;
   ASSERT_TRUE(world.open());
@@ -71,13 +71,13 @@ TEST_F(LogFlush, ASecondFlushWaitsUntilItIsLarge) {
   EXPECT_NE(world.log().take_flush(), nullptr);
 }
 
-TEST_F(LogFlush, WhatWasPreparedIsGivenBackAndPreparedAgain) {
+TEST_F(LogFlush, SpareSegmentIsReleasedAndPreparedAgain) {
   const std::size_t before = files();
   while (files() == before) {
     ASSERT_TRUE(world.append(5000));
     ASSERT_TRUE(world.flush());
   }
-  // The manifest's next file is made with the spare and stays.
+  // The next manifest file is created together with the spare segment, and is kept.
   const std::size_t prepared = files();
   world.log().release_spare();
   EXPECT_EQ(files(), prepared - 1);
@@ -94,8 +94,8 @@ TEST_F(LogFlush, WhatWasPreparedIsGivenBackAndPreparedAgain) {
   EXPECT_EQ(world.log().last().index, Index(world.model.entries.size()));
 }
 
-// Large flushes reserve blocks, small ones have zeros written.
-TEST_F(LogFlush, TheWayOfPreparingFollowsTheSizeOfFlushes) {
+// Segments are allocated without writing if flushes are large, and zero-filled if they are small.
+TEST_F(LogFlush, PreallocationModeFollowsFlushSize) {
   world.options.reserve_from_bytes = 20'000;
   ASSERT_TRUE(world.open());
   const auto roll = [this](int batch) {
@@ -111,8 +111,8 @@ TEST_F(LogFlush, TheWayOfPreparingFollowsTheSizeOfFlushes) {
   EXPECT_GE(resizes(), 1);
 }
 
-// Whoever comes after it would be told that its names are durable, and the first one's are not.
-TEST(DirectorySync, OnceItFailedItFailsForEver) {
+// A later successful sync would wrongly imply that the earlier directory entries are durable.
+TEST(DirectorySync, FailureIsSticky) {
   jepsen::SimDisk disk;
   const auto directory = disk.root();
   ASSERT_TRUE(directory->sync());
@@ -128,7 +128,7 @@ TEST(DirectorySync, OnceItFailedItFailsForEver) {
   EXPECT_EQ(disk.faults_injected(), 1U);
 }
 
-TEST(DirectorySync, ThatOfANewDirectoryCounts) {
+TEST(DirectorySync, FailureWhileCreatingSubdirectoryIsRecorded) {
   jepsen::SimDisk disk;
   const auto directory = disk.root();
   disk.fail({.op = jepsen::DiskOp::kSyncDirectory, .nth = 1});
@@ -136,9 +136,8 @@ TEST(DirectorySync, ThatOfANewDirectoryCounts) {
   EXPECT_TRUE(directory->sync_error());
 }
 
-// A failed sync of anybody's (here of the copies that the cleaner writes) fails what syncs the same
-// directory later.
-TEST(DirectorySync, OneUserFailsForAll) {
+// One failed sync (here, the cleaner's) fails every later sync of the same directory.
+TEST(DirectorySync, FailureAffectsAllUsers) {
   jepsen::SimDisk disk;
   LogFixture world(disk.root(), 1);
   ASSERT_TRUE(world.create() && world.open());
@@ -157,8 +156,9 @@ TEST(DirectorySync, OneUserFailsForAll) {
   EXPECT_TRUE(world.log().prepare_error());
 }
 
-// What others have made in the directory would seem durable after the next sync, and not be.
-TEST(LogPreallocationTest, ADirectoryThatCannotBeSyncedIsNotGoneOnWith) {
+// Otherwise files that others created in the directory would wrongly appear durable after the next
+// sync.
+TEST(LogPreallocationTest, DirectorySyncFailureIsReported) {
   for (const auto op : {jepsen::DiskOp::kSyncDirectory, jepsen::DiskOp::kCreate}) {
     jepsen::SimDisk disk;
     LogFixture world(disk.root(), 1);

@@ -1,4 +1,4 @@
-// Random lives of a log against a model: whatever comes after whatever, the log holds what it must.
+// Runs random sequences of log operations and crashes, and compares the log with a model.
 
 #include <gtest/gtest.h>
 
@@ -24,7 +24,7 @@ namespace {
 using jepsen::SimDisk;
 using jepsen::Survival;
 
-// Of the entry at every index that the log holds, and of the one before them.
+// Compares the ID of every entry in the log, and of the base entry, with the model.
 std::string difference_of_ids(SegmentedLog& log, const LogModel& model) {
   for (Index at(log.first_index().value() - 1); at <= log.last().index; at = at.next()) {
     if (at == Index(0)) continue;
@@ -36,7 +36,7 @@ std::string difference_of_ids(SegmentedLog& log, const LogModel& model) {
   return "";
 }
 
-// A seek never lands behind the first live batch stamped at or after `time`.
+// A seek must never land after the first live batch whose append time is at least `time`.
 std::string difference_of_seek(const SegmentedLog& log, const LogModel& model, ShardKey shard,
                                TimeUs time) {
   const auto start = model.starts.find(shard);
@@ -63,15 +63,15 @@ class Life {
  public:
   explicit Life(std::uint64_t seed) : seed_(seed), choices_(seed) {}
 
-  // Empty, or what went wrong and when.
+  // Returns an empty string, or a description of the first failure.
   std::string run(int steps) {
     disk_ = std::make_unique<SimDisk>();
     world_ = std::make_unique<LogFixture>(disk_->root(), seed_);
     if (!world_->create() || !world_->open()) return "an empty disk does not do";
     for (int step = 0; step < steps; ++step) {
       const char* what = "";
-      if (auto done = act(what); !done) return told(step, what, done.error().describe());
-      if (std::string wrong = check(); !wrong.empty()) return told(step, what, wrong);
+      if (auto done = act(what); !done) return reported(step, what, done.error().describe());
+      if (std::string wrong = check(); !wrong.empty()) return reported(step, what, wrong);
     }
     return "";
   }
@@ -79,7 +79,7 @@ class Life {
   [[nodiscard]] std::uint64_t crashes() const { return crashes_; }
 
  private:
-  [[nodiscard]] std::string told(int step, const char* what, const std::string& wrong) const {
+  [[nodiscard]] std::string reported(int step, const char* what, const std::string& wrong) const {
     return "seed " + std::to_string(seed_) + ", step " + std::to_string(step) + " (" + what +
            "): " + wrong;
   }
@@ -101,7 +101,7 @@ class Life {
   Result<void> append() {
     for (std::uint64_t n = 1 + choices_.below(6); n > 0; --n) {
       const std::uint64_t bytes = choices_.below(choices_.below(10) == 0 ? 60'000 : 6000);
-      if (!world_->append(bytes)) return fail(Errc::kNoSpace, "no room");
+      if (!world_->append(bytes)) return fail(Errc::kNoSpace, "no space");
     }
     return {};
   }
@@ -160,7 +160,7 @@ class Life {
         !wrong.empty()) {
       return wrong;
     }
-    // Reading everything takes longest.
+    // Reading the whole log is slow, so do it only occasionally.
     if (choices_.below(8) != 0 || world_->log().durable() != world_->log().last().index) return "";
     return difference(world_->log(), world_->model);
   }
@@ -173,7 +173,7 @@ class Life {
   std::uint64_t crashes_ = 0;
 };
 
-TEST(LogRandom, AnyOrderOfEverything) {
+TEST(LogRandom, MatchesModelUnderRandomOperations) {
   std::uint64_t deep_cuts = 0;
   std::uint64_t crashes = 0;
   const std::uint64_t lives = full_stress() ? 500 : 12;
@@ -185,7 +185,7 @@ TEST(LogRandom, AnyOrderOfEverything) {
   }
   EXPECT_GT(deep_cuts, lives);
   EXPECT_GT(crashes, lives);
-  std::cout << lives << " lives of 300 steps: " << crashes << " crashes, " << deep_cuts
+  std::cout << lives << " runs of 300 steps: " << crashes << " crashes, " << deep_cuts
             << " truncations into sealed segments\n";
 }
 

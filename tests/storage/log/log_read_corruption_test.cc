@@ -1,5 +1,5 @@
-// A read that meets what cannot be read: what lies before it comes, it is named with its offsets,
-// and what lies behind it can be had.
+// Tests reads that reach corrupt or unreadable data. Earlier batches are returned, the affected
+// offsets are reported, and later batches remain readable.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -33,7 +33,7 @@ class LogReadCorruption : public ::testing::Test {
   LogReadCorruption() : world(disk.root(), 11) {
     world.options.tail_cache_bytes = 0;
     EXPECT_TRUE(world.create() && world.open());
-    // Two sealed segments of 128 KiB, and some in the active one.
+    // Two sealed segments of 128 KiB, and a few entries in the active one.
     for (int i = 0; i < 34; ++i) {
       EXPECT_TRUE(world.append_to(kShard, 9000));
       EXPECT_TRUE(world.flush().has_value());
@@ -46,7 +46,7 @@ class LogReadCorruption : public ::testing::Test {
     std::string file;
     std::uint64_t byte = 0;
   };
-  // Where the payload of a batch lies.
+  // Returns the file and position of a batch's payload.
   Place find(std::size_t number) {
     const Bytes payload = batches.at(number).payload.bytes();
     for (const SimDisk::FileInfo& file : disk.files()) {
@@ -80,7 +80,8 @@ class LogReadCorruption : public ::testing::Test {
     outcome.error = plan->error();
     return outcome;
   }
-  // Batches [first, last] cannot be read, for a reason that says `why`; everything else can.
+  // Expects batches [first, last] to fail with a message containing `why`, and all others to be
+  // readable.
   void expect_all_but(std::size_t first, std::size_t last, Errc code, const std::string& why) {
     const Outcome before = read(base(0));
     if (first > 0) {
@@ -113,7 +114,7 @@ class LogReadCorruption : public ::testing::Test {
   std::vector<Entry> batches;
 };
 
-TEST_F(LogReadCorruption, EveryBatchOfEverySegment) {
+TEST_F(LogReadCorruption, CorruptBatchAffectsOnlyItself) {
   for (std::size_t number = 0; number < batches.size(); ++number) {
     SCOPED_TRACE(number);
     const Place place = find(number);
@@ -124,15 +125,15 @@ TEST_F(LogReadCorruption, EveryBatchOfEverySegment) {
   }
 }
 
-TEST_F(LogReadCorruption, NeighboursAreOneHole) {
+TEST_F(LogReadCorruption, AdjacentCorruptBatchesFormOneRange) {
   for (std::size_t number = 3; number <= 6; ++number) corrupt_record(number);
   expect_all_but(3, 6, Errc::kCorrupt, ".seg: byte ");
 }
 
-TEST_F(LogReadCorruption, TheEndOfASegmentIsGone) {
+TEST_F(LogReadCorruption, TruncatedSegmentIsReported) {
   const Place last = find(batches.size() - 2);
   disk.truncate(last.file, last.byte);
-  expect_all_but(batches.size() - 2, batches.size() - 1, Errc::kCorrupt, "the file ends here");
+  expect_all_but(batches.size() - 2, batches.size() - 1, Errc::kCorrupt, "unexpected end of file");
 }
 
 // In a sealed segment and in the active one.
@@ -160,8 +161,8 @@ TEST_F(LogReadCorruption, ATruncationThatCannotReadChangesNothing) {
   }
 }
 
-// Sectors that the disk cannot read any more.
-TEST_F(LogReadCorruption, ReadErrorsAreNamedToo) {
+// Simulates bad sectors.
+TEST_F(LogReadCorruption, ReadErrorIsReportedWithOffsets) {
   const Place place = find(0);
   disk.fail({.op = DiskOp::kRead,
              .error = Errc::kIo,
@@ -172,15 +173,15 @@ TEST_F(LogReadCorruption, ReadErrorsAreNamedToo) {
   expect_all_but(0, inside, Errc::kIo, place.file);
 }
 
-// Without its footer nothing of a sealed segment is found.
-TEST_F(LogReadCorruption, ALostFooterHidesItsSegment) {
+// A sealed segment cannot be searched without its footer.
+TEST_F(LogReadCorruption, CorruptFooterAffectsWholeSegment) {
   const Place place = find(0);
   std::size_t inside = 0;
   while (find(inside + 1).file == place.file) ++inside;
   const Place end = find(inside);
   const std::uint64_t footer = (end.byte + batches.at(inside).payload.size() + 4095) / 4096 * 4096;
   disk.flip(place.file, footer + 20, 1);
-  // Not from memory.
+  // Evict the footer from memory.
   ASSERT_TRUE(read(base(inside + 1)).entries);
   const Outcome at = read(base(2));
   EXPECT_EQ(errc_of(at.entries), Errc::kCorrupt);
@@ -189,9 +190,8 @@ TEST_F(LogReadCorruption, ALostFooterHidesItsSegment) {
   EXPECT_EQ(at.error->offsets->to, base(inside + 1));
 }
 
-// The segments of two groups have the same numbers, and entries of the same length stand at the
-// same places in them.
-TEST_F(LogReadCorruption, SegmentsOfAnotherGroupAreNotTakenForOurs) {
+// Two groups use the same segment numbers, and entries of equal length have the same positions.
+TEST_F(LogReadCorruption, RejectsSegmentsOfAnotherGroup) {
   SimDisk other_disk;
   LogFixture other(other_disk.root(), 11);
   other.options.tail_cache_bytes = 0;
@@ -220,8 +220,8 @@ TEST_F(LogReadCorruption, SegmentsOfAnotherGroupAreNotTakenForOurs) {
   }
 }
 
-// Its footer would say that nothing of the shard is there, and a read would pass over all of it.
-TEST_F(LogReadCorruption, AFooterOfAnotherGroupHidesNothing) {
+// The foreign footer does not list the shard, so a read that trusted it would skip the segment.
+TEST_F(LogReadCorruption, RejectsFooterOfAnotherGroup) {
   SimDisk other_disk;
   LogFixture other(other_disk.root(), 11);
   other.options.incarnation = GroupIncarnation(kLogIncarnation.value() + 1);
@@ -239,13 +239,13 @@ TEST_F(LogReadCorruption, AFooterOfAnotherGroupHidesNothing) {
   ASSERT_TRUE(ours);
   const std::vector<std::byte> theirs = other_disk.contents(place.file);
   ASSERT_TRUE((*ours)->write_at(footer, Bytes(theirs).subspan(footer)));
-  // Not from memory.
+  // Evict the footer from memory.
   ASSERT_TRUE(read(base(inside + 1)).entries);
   EXPECT_EQ(errc_of(read(base(0)).entries), Errc::kCorrupt);
 }
 
-// By index the entries before it come, too.
-TEST_F(LogReadCorruption, ByIndex) {
+// A read by index also returns the entries before the corruption.
+TEST_F(LogReadCorruption, ReadByIndexStopsAtCorruption) {
   corrupt_record(5);
   const Index first = batches.front().header.index;
   const Index last = batches.back().header.index;

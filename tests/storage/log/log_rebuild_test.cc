@@ -1,5 +1,6 @@
-// A log that nobody can repair, for what it lost was cleaned everywhere or never committed, is made
-// anew up to a state of the group. What is here behind that state stays, if it continues it.
+// Tests rebuilding a log that cannot be repaired because the lost entries were cleaned on every
+// replica or never committed. The log is rebuilt up to a given state of the group. Local entries
+// after that state are kept if they continue it.
 
 #include <gtest/gtest.h>
 
@@ -32,12 +33,12 @@ using jepsen::SimDisk;
 
 constexpr std::uint64_t kCorruptByte = 40'000;
 
-// Where `log` stands after the entry.
+// Returns the position of `log` after the entry at `index`.
 LogPosition position_at(const SampleLog& log, Index index) {
   return position_after(log.model.entries.at(index).header);
 }
 
-// The log of a member whose cleaner was at work.
+// The log of a replica whose cleaner has run.
 struct CleanedLog {
   explicit CleanedLog(const SampleLog& log) : disk(log.disk->clone()), model(log.model) {
     LogFixture world(disk->root(), 3);
@@ -52,8 +53,8 @@ struct CleanedLog {
   LogModel model;
 };
 
-// As repair(); where the source has nothing of use the log is made anew up to `state`. Says whether
-// it was.
+// Like repair(), but rebuilds the log up to `state` if the source has no usable entries. Returns
+// true if it rebuilt the log.
 Result<bool> repair_by_rebuild(SimDisk& disk, const LogEvidence& evidence, const LogPosition& state,
                                const Source& source) {
   const auto root = disk.root();
@@ -68,7 +69,7 @@ Result<bool> repair_by_rebuild(SimDisk& disk, const LogEvidence& evidence, const
       added = outcome;
     }
     if (added != LogRepair::Added::kTaken) {
-      if (rebuilt) return fail(Errc::kTrimmed, "nobody has it");
+      if (rebuilt) return fail(Errc::kTrimmed, "no source has the range");
       TRY(repair->begin_rebuild(state));
       rebuilt = true;
     }
@@ -78,7 +79,7 @@ Result<bool> repair_by_rebuild(SimDisk& disk, const LogEvidence& evidence, const
   return rebuilt;
 }
 
-TEST(LogRebuildTest, WhatWasCleanedEverywhereIsMadeUpForByAState) {
+TEST(LogRebuildTest, RebuildsWhenLostEntriesWereCleaned) {
   const SampleLog log;
   const CleanedLog cleaned(log);
   const std::vector<std::string> paths = segments_of(*log.disk);
@@ -100,7 +101,7 @@ TEST(LogRebuildTest, WhatWasCleanedEverywhereIsMadeUpForByAState) {
   }
 }
 
-TEST(LogRebuildTest, ALogThatEndsBeforeTheStateReachesIt) {
+TEST(LogRebuildTest, ShortLogIsExtendedToState) {
   const SampleLog log;
   auto corrupted = log.disk->clone();
   {
@@ -118,9 +119,9 @@ TEST(LogRebuildTest, ALogThatEndsBeforeTheStateReachesIt) {
   EXPECT_EQ(difference_of(*corrupted, log, {}, cleaned.model), "");
 }
 
-// Entries that were never committed, and are gone wherever they were: shorter and longer than the
-// history that was.
-TEST(LogRebuildTest, AnotherHistoryGoes) {
+// The log has uncommitted entries that no other replica kept. Test a divergent tail that is
+// shorter, and one that is longer, than the committed history.
+TEST(LogRebuildTest, DivergentHistoryIsDiscarded) {
   const SampleLog log;
   for (const int others : {5, 60}) {
     auto corrupted = log.disk->clone();
@@ -158,7 +159,7 @@ TEST(LogRebuildTest, AnotherHistoryGoes) {
     }
     ASSERT_TRUE(struck);
     IntactSource intact(*log.disk);
-    // What it is answered at first is what replaced its entries.
+    // The first reply contains the entries that replaced the divergent ones.
     const auto made = repair_by_rebuild(*corrupted, {}, log.last, std::ref(intact));
     ASSERT_TRUE(made) << made.error().describe();
     EXPECT_TRUE(*made);
@@ -180,7 +181,7 @@ TEST(LogRebuildTest, EntriesThatDoNotLeadToTheStateAreRefused) {
   ASSERT_TRUE(missing && *missing);
   EXPECT_EQ((*missing)->after, LogPosition{});
   IntactSource source(*log.disk);
-  source.piece = std::size_t{1} << 20;
+  source.chunk_bytes = std::size_t{1} << 20;
   const auto items = source(**missing);
   ASSERT_TRUE(items);
   EXPECT_EQ((*begun)->add(*items).value(), LogRepair::Added::kForeign);
@@ -194,7 +195,7 @@ TEST(LogRebuildTest, APowerCutAtAnyCallLosesNothing) {
   corrupt->flip(segments_of(*log.disk).front(), kCorruptByte, 1);
   IntactSource source(*cleaned.disk);
   const Source others = std::ref(source);
-  // Behind the state nobody has anything: it has to come from here.
+  // No other replica has entries after the state, so they must come from the local log.
   const Source until_state = [&](const MissingRange& range) -> Result<std::vector<RetainedItem>> {
     if (range.after.id.index >= state.id.index) return std::vector<RetainedItem>{};
     return others(range);

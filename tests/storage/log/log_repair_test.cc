@@ -1,6 +1,6 @@
-// A damaged log is made good from others: wherever it was hurt it becomes the very log it was, from
-// replicas that are hurt elsewhere, too; a power cut at any call loses nothing that was sound; and
-// what is not of this log is refused.
+// Tests repairing a corrupt log from other replicas. The repaired log equals the original, even if
+// the sources are corrupt elsewhere. A power failure at any call loses no intact entry, and entries
+// of another history are rejected.
 
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -39,7 +39,7 @@ namespace {
 
 using jepsen::SimDisk;
 
-TEST(LogRepair, AnyByteIsPutBack) {
+TEST(LogRepair, RepairsAnyFlippedByte) {
   const SampleLog log;
   IntactSource source(*log.disk);
   std::set<std::string> wrong;
@@ -50,20 +50,20 @@ TEST(LogRepair, AnyByteIsPutBack) {
     for (std::uint64_t byte = 0; byte < bytes; byte += step) {
       auto corrupted = log.disk->clone();
       corrupted->flip(path, byte, 0x10);
-      repaired += is_whole(*corrupted) ? 0 : 1;
+      repaired += is_intact(*corrupted) ? 0 : 1;
       const auto outcome = repair(*corrupted, evidence_of(log), std::ref(source));
       const std::string found =
           outcome ? difference_of(*corrupted, log, evidence_of(log)) : outcome.error().describe();
       if (!found.empty()) wrong.insert(fmt::format("{} byte {}: {}", path, byte, found));
-      if (!is_whole(*corrupted)) wrong.insert(path + ": still damaged");
+      if (!is_intact(*corrupted)) wrong.insert(path + ": still corrupt");
     }
   }
   EXPECT_THAT(wrong, ::testing::IsEmpty());
   EXPECT_GT(repaired, 100U);
 }
 
-// Sectors that a write never reached, or that went elsewhere; files cut or gone.
-TEST(LogRepair, LargerDamageToo) {
+// Covers lost and misdirected writes, and truncated or deleted files.
+TEST(LogRepair, RepairsLargeCorruption) {
   const SampleLog log;
   IntactSource source(*log.disk);
   const std::vector<std::string> paths = segments_of(*log.disk);
@@ -93,8 +93,8 @@ TEST(LogRepair, LargerDamageToo) {
   }
 }
 
-// Of each segment the disk refuses a sector, while another segment is damaged: both are put back.
-TEST(LogRepair, ABadSectorIsMissingAndHoldsUpNothingElse) {
+// One segment has a bad sector while another is corrupt. Both are repaired.
+TEST(LogRepair, RepairsBadSectorAndOtherCorruption) {
   const SampleLog log;
   IntactSource source(*log.disk);
   const std::vector<std::string> paths = segments_of(*log.disk);
@@ -110,14 +110,14 @@ TEST(LogRepair, ABadSectorIsMissingAndHoldsUpNothingElse) {
                        .byte = byte});
       const auto outcome = repair(*corrupted, evidence_of(log), std::ref(source));
       ASSERT_TRUE(outcome) << outcome.error().describe();
-      // The file with the bad sector is no longer of the log.
+      // The file with the bad sector is no longer part of the log.
       EXPECT_EQ(difference_of(*corrupted, log, evidence_of(log)), "");
     }
   }
 }
 
-// Where the end of the log may have stood nothing else tells it.
-TEST(LogRepair, ABadSectorOfTheActiveSegmentLeavesItsEndOpen) {
+// The bad sector may have held the end of the log, which is recorded nowhere else.
+TEST(LogRepair, BadSectorInActiveSegmentMakesEndUnknown) {
   const SampleLog log;
   const std::string path = segments_of(*log.disk).back();
   const auto corruption_map = [&](jepsen::FaultSpan span) {
@@ -134,12 +134,12 @@ TEST(LogRepair, ABadSectorOfTheActiveSegmentLeavesItsEndOpen) {
   EXPECT_TRUE(stays.segments().back().open_ended);
   EXPECT_THAT(stays.segments().back().error, ::testing::HasSubstr(path + ": byte 4096: "));
   EXPECT_TRUE(stays.refused());
-  // An error that passes costs nothing.
+  // A transient error has no effect.
   EXPECT_TRUE(corruption_map(jepsen::FaultSpan::kOnce).intact());
 }
 
-// Each block that is refused may take seconds, and other groups wait meanwhile.
-TEST(LogRepair, ABadRegionIsPassedInLargeSteps) {
+// Each failed read may take seconds, and delays other groups.
+TEST(LogRepair, SkipsBadRegionInLargeSteps) {
   SimDisk disk;
   LogFixture world(disk.root(), 1);
   world.options.segment_bytes_min = world.options.segment_bytes_max = std::size_t{8} << 20;
@@ -150,7 +150,7 @@ TEST(LogRepair, ABadRegionIsPassedInLargeSteps) {
                           .error = Errc::kIo,
                           .span = jepsen::FaultSpan::kUntilCleared,
                           .path_part = path};
-  // 40 blocks: what lies a megabyte behind them is found.
+  // With 40 bad blocks, the frames one megabyte after them are still found.
   for (std::uint64_t block = 1; block <= 40; ++block) {
     fault.byte = block * kBlockBytes;
     disk.fail(fault);
@@ -166,12 +166,12 @@ TEST(LogRepair, ABadRegionIsPassedInLargeSteps) {
   fault.byte.reset();
   disk.fail(fault);
   ASSERT_TRUE(CorruptionMap::make(*disk.root(), world.options, {}));
-  // Of 2048 blocks.
+  // The segment has 2048 blocks.
   EXPECT_LT(disk.faults_injected() - before, 50U);
 }
 
-// Whoever had the log open knows how much was flushed, and all of that is there.
-TEST(LogRepair, ABadSectorBeforeTheLastFlushedEntryLeavesNoEndOpen) {
+// The process that had the log open knows the last flushed entry, and that entry is present.
+TEST(LogRepair, BadSectorBeforeLastFlushedEntryKeepsEndKnown) {
   const SampleLog log;
   LogEvidence evidence;
   evidence.flushed = log.last.id.index;
@@ -193,8 +193,8 @@ TEST(LogRepair, ABadSectorBeforeTheLastFlushedEntryLeavesNoEndOpen) {
   EXPECT_TRUE(more->segments().back().open_ended);
 }
 
-// Nothing tells how far the log reached, so it is no torn tail: others have to say.
-TEST(LogRepair, AnActiveSegmentThatIsAnothersHasNoKnownEnd) {
+// The length of the log is unknown, so this is not a torn tail. Other replicas must supply the end.
+TEST(LogRepair, ReplacedActiveSegmentMakesEndUnknown) {
   const SampleLog log;
   IntactSource source(*log.disk);
   const std::vector<std::string> paths = segments_of(*log.disk);
@@ -210,8 +210,8 @@ TEST(LogRepair, AnActiveSegmentThatIsAnothersHasNoKnownEnd) {
   EXPECT_EQ(difference_of(*corrupted, log), "");
 }
 
-// A checkpoint proves a part of what is gone; entries behind it may have been acknowledged, too.
-TEST(LogRepair, WhereOnlyACheckpointProvesTheDamageTheEndIsNotKnown) {
+// A checkpoint proves only part of the loss. Later entries may also have been acknowledged.
+TEST(LogRepair, LossProvenByCheckpointMakesEndUnknown) {
   const SampleLog log;
   auto corrupted = log.disk->clone();
   const std::string path = segments_of(*log.disk).back();
@@ -222,12 +222,13 @@ TEST(LogRepair, WhereOnlyACheckpointProvesTheDamageTheEndIsNotKnown) {
   const auto corruption_map = CorruptionMap::make(*root, log_options(), evidence_of(log));
   ASSERT_TRUE(corruption_map);
   EXPECT_TRUE(corruption_map->segments().back().open_ended);
-  // Without it this is the log before its first flush into that segment.
-  EXPECT_TRUE(is_whole(*corrupted));
+  // Without the checkpoint, the log looks as it did before the first flush into that segment.
+  EXPECT_TRUE(is_intact(*corrupted));
 }
 
-// The bytes may be those of an empty segment: who had the log open knows better.
-TEST(LogRepair, WhereMoreWasFlushedThanIsThereTheEndIsNotKnown) {
+// The file looks like an empty segment, but the process that had the log open knows what it
+// flushed.
+TEST(LogRepair, MissingFlushedEntriesMakeEndUnknown) {
   const SampleLog log;
   auto corrupted = log.disk->clone();
   const std::string path = segments_of(*log.disk).back();
@@ -242,14 +243,14 @@ TEST(LogRepair, WhereMoreWasFlushedThanIsThereTheEndIsNotKnown) {
   ASSERT_TRUE(corruption_map);
   EXPECT_TRUE(corruption_map->segments().back().open_ended);
   EXPECT_FALSE(corruption_map->intact());
-  // What is there is all that there was.
-  const auto whole = CorruptionMap::make(*log.disk->root(), log_options(), evidence);
-  ASSERT_TRUE(whole);
-  EXPECT_TRUE(whole->intact());
+  // The same evidence is consistent with the intact log.
+  const auto intact_map = CorruptionMap::make(*log.disk->root(), log_options(), evidence);
+  ASSERT_TRUE(intact_map);
+  EXPECT_TRUE(intact_map->intact());
 }
 
-// It would say where this log stood.
-TEST(LogRepair, AMarkerOrASkipOfAnotherGroupSaysNothing) {
+// Trusting such a frame would give a wrong position for this log.
+TEST(LogRepair, IgnoresSyncMarkerAndSkipOfAnotherGroup) {
   const SampleLog log;
   const std::string path = segments_of(*log.disk).back();
   const SegmentId id(std::stoull(path, nullptr, 16));
@@ -285,7 +286,7 @@ TEST(LogRepair, AMarkerOrASkipOfAnotherGroupSaysNothing) {
   }
 }
 
-TEST(LogRepair, AnActiveSegmentThatAnotherNodeWroteHasNoKnownEnd) {
+TEST(LogRepair, ActiveSegmentOfAnotherNodeMakesEndUnknown) {
   const SampleLog log;
   auto corrupted = log.disk->clone();
   auto options = log_options();
@@ -297,11 +298,11 @@ TEST(LogRepair, AnActiveSegmentThatAnotherNodeWroteHasNoKnownEnd) {
   EXPECT_FALSE(corruption_map->intact());
 }
 
-TEST(LogRepair, ReplicasThatAreAllDamagedElsewhereHealOneAnother) {
+TEST(LogRepair, CorruptReplicasRepairEachOther) {
   const SampleLog log;
   const std::vector<std::string> paths = segments_of(*log.disk);
   std::vector<std::unique_ptr<SimDisk>> disks;
-  // Each has lost the middle third of another segment, and a frame of the next.
+  // Each replica loses the middle of a different segment, and one frame of the next segment.
   for (std::size_t i = 0; i < 3; ++i) {
     disks.push_back(log.disk->clone());
     const std::string& path = paths.at(i % paths.size());
@@ -336,14 +337,14 @@ TEST(LogRepair, ReplicasThatAreAllDamagedElsewhereHealOneAnother) {
   }
 }
 
-TEST(LogRepair, APowerCutAtAnyCallLosesNothingThatWasSound) {
+TEST(LogRepair, PowerCutAtAnyCallLosesNoIntactEntry) {
   const SampleLog log;
   IntactSource source(*log.disk);
   const std::vector<std::string> paths = segments_of(*log.disk);
   auto corrupt = log.disk->clone();
   corrupt->flip(paths.front(), 40'000, 1);
   corrupt->flip(paths.back(), 5000, 1);
-  // Others have what was damaged, and nothing else: what was sound has to come from here.
+  // The sources have only the corrupt ranges, so intact entries must come from the local log.
   std::vector<std::pair<Index, Index>> lost;
   const Source noted = [&](const MissingRange& range) {
     lost.emplace_back(range.after.id.index, range.end ? range.end->index : Index());
@@ -367,8 +368,8 @@ TEST(LogRepair, APowerCutAtAnyCallLosesNothingThatWasSound) {
     done = repair(*disk, evidence_of(log), only_lost).has_value();
     for_each_crash_image(*disk, [&](std::unique_ptr<SimDisk> after) {
       SCOPED_TRACE("cut in call " + std::to_string(at));
-      unfinished += is_whole(*after) ? 0 : 1;
-      // Whatever was left, the repair goes on from there.
+      unfinished += is_intact(*after) ? 0 : 1;
+      // The repair resumes from any state that the crash left.
       const auto outcome = repair(*after, evidence_of(log), only_lost);
       ASSERT_TRUE(outcome) << outcome.error().describe();
       EXPECT_EQ(difference_of(*after, log, evidence_of(log)), "");
@@ -378,7 +379,7 @@ TEST(LogRepair, APowerCutAtAnyCallLosesNothingThatWasSound) {
   EXPECT_GT(unfinished, 0U);
 }
 
-TEST(LogRepair, ATornTailIsNoDamage) {
+TEST(LogRepair, TornTailIsNotCorruption) {
   const SampleLog log;
   auto disk = log.disk->clone();
   LogFixture world(disk->root(), 1);
@@ -393,11 +394,12 @@ TEST(LogRepair, ATornTailIsNoDamage) {
   std::size_t end = bytes.size();
   while (bytes[end - 1] == std::byte{0}) --end;
   torn->flip(path, end - 100, 1);
-  EXPECT_TRUE(is_whole(*torn));
+  EXPECT_TRUE(is_intact(*torn));
 }
 
-// The header of the last entry proves that the one before it was flushed; both payloads are bad.
-TEST(LogRepair, WhereOnlyAHeaderProvesTheDamageTheEndIsNotKnown) {
+// The header of the last entry proves that the previous entry was flushed. Both payloads are
+// corrupt.
+TEST(LogRepair, CorruptionProvenByHeaderMakesEndUnknown) {
   SimDisk disk;
   LogFixture world(disk.root(), 1);
   ASSERT_TRUE(world.create() && world.open());
@@ -412,9 +414,9 @@ TEST(LogRepair, WhereOnlyAHeaderProvesTheDamageTheEndIsNotKnown) {
   const auto flip_payload = [&](const IntactFrame& frame) {
     corrupted->flip(path, frame.location.position + frame.location.bytes - 100, 1);
   };
-  // Alone it is a torn tail, and nobody is asked.
+  // On its own this is a torn tail, which needs no repair.
   flip_payload(frames[2]);
-  EXPECT_TRUE(is_whole(*corrupted));
+  EXPECT_TRUE(is_intact(*corrupted));
   flip_payload(frames[1]);
   const auto root = corrupted->clone()->root();
   auto begun = LogRepair::begin(*root, log_options(), {});
@@ -430,7 +432,7 @@ TEST(LogRepair, WhereOnlyAHeaderProvesTheDamageTheEndIsNotKnown) {
   EXPECT_EQ(mended.log().last(), world.log().last());
 }
 
-// A log that went another way from somewhere on.
+// The source's log diverges from this one.
 TEST(LogRepair, EntriesOfAnotherHistoryAreRefused) {
   const SampleLog log;
   auto corrupted = log.disk->clone();
@@ -457,7 +459,7 @@ TEST(LogRepair, EntriesOfAnotherHistoryAreRefused) {
   EXPECT_EQ(corrupt.add(*items).value(), LogRepair::Added::kTaken);
 }
 
-TEST(LogRepair, AHoleIsTakenOverOnlyWhereTheStateHasWhatWasThere) {
+TEST(LogRepair, AcceptsHoleOnlyIfStateCoversIt) {
   const SampleLog log;
   const std::string path = segments_of(*log.disk).front();
   for (const bool covered : {false, true}) {
@@ -468,7 +470,7 @@ TEST(LogRepair, AHoleIsTakenOverOnlyWhereTheStateHasWhatWasThere) {
     ASSERT_TRUE(begun);
     const auto missing = (*begun)->advance();
     ASSERT_TRUE(missing && *missing && (*missing)->end);
-    // To the end of the segment and far beyond.
+    // The hole extends far beyond the end of the segment.
     const std::vector<RetainedItem> hole = {{.skip_to = log.last, .entry = {}}};
     const auto added = (*begun)->add(hole);
     ASSERT_TRUE(added) << added.error().describe();
@@ -485,9 +487,9 @@ TEST(LogRepair, AHoleIsTakenOverOnlyWhereTheStateHasWhatWasThere) {
   }
 }
 
-// A hole that ends where the state does, in the middle of a segment: what comes behind it is
-// replayed, and so has to be readable.
-TEST(LogRepair, WhatTheStateDoesNotContainIsReadableBehindAHole) {
+// The hole ends at the state's index, in the middle of a segment. Later entries are replayed, so
+// they must be readable.
+TEST(LogRepair, EntriesAfterStateStayReadableAfterHole) {
   const SampleLog log;
   const std::string path = segments_of(*log.disk).front();
   auto corrupted = log.disk->clone();
@@ -520,8 +522,8 @@ TEST(LogRepair, WhatTheStateDoesNotContainIsReadableBehindAHole) {
   EXPECT_EQ(world.log().id_at(state.id.index), state.id);
 }
 
-// Nothing says how far the log reached in a file that is gone.
-TEST(LogRepair, WithoutTheActiveSegmentTheEndIsAskedFor) {
+// The length of the log in a missing file is unknown.
+TEST(LogRepair, MissingActiveSegmentMakesEndUnknown) {
   const SampleLog log;
   auto corrupted = log.disk->clone();
   corrupted->erase(segments_of(*corrupted).back());
@@ -531,7 +533,7 @@ TEST(LogRepair, WithoutTheActiveSegmentTheEndIsAskedFor) {
   const auto missing = (*begun)->advance();
   ASSERT_TRUE(missing && *missing);
   EXPECT_FALSE((*missing)->end.has_value());
-  // It stays missing until somebody has decided.
+  // The range stays missing until the caller calls end_here().
   const auto again = (*begun)->advance();
   ASSERT_TRUE(again && *again);
   (*begun)->end_here();

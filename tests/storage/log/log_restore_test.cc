@@ -1,5 +1,5 @@
-// A log takes the place of another one's end: what is kept goes over, is checked on its way, and a
-// power cut at any call leaves the old log or the new one.
+// Tests restoring a log from a snapshot: the retained entries are transferred and verified, and a
+// power failure at any call leaves either the old log or the new one.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -31,7 +31,7 @@ namespace {
 
 using jepsen::SimDisk;
 
-// A log with holes, and one that ends on the way there with entries that were never committed.
+// A source log with holes, and a shorter target log that ends with uncommitted entries.
 class Restored {
  public:
   Restored() {
@@ -43,7 +43,7 @@ class Restored {
     }
     EXPECT_GT(source.log().first_index(), shared.next());
   }
-  // Makes the follower's log; its disk has no more than that.
+  // Creates the follower's log on an otherwise empty disk.
   void make_target() {
     EXPECT_TRUE(target.create() && target.open());
     for (const auto& [index, entry] : source.model.entries) {
@@ -68,20 +68,20 @@ class Restored {
     TRY_ASSIGN(found, source.log().find_position(target.log().boundaries(64))());
     return found.value_or(LogPosition{});
   }
-  Result<std::unique_ptr<StagedLog>> stage(std::size_t piece) {
+  Result<std::unique_ptr<StagedLog>> stage(std::size_t chunk_size) {
     TRY_ASSIGN(after, place());
     auto made = target.log().begin_stage(after);
     const Index to = source.log().last().index;
     while (made->position().id.index < to) {
-      TRY_ASSIGN(items, source.log().read_retained(made->position().id.index, to, piece)());
+      TRY_ASSIGN(items, source.log().read_retained(made->position().id.index, to, chunk_size)());
       target.log().extend(*made);
       TRY(made->add(items));
     }
     TRY(made->finish());
     return made;
   }
-  Result<void> restore(std::size_t piece) {
-    TRY_ASSIGN(staged, stage(piece));
+  Result<void> restore(std::size_t chunk_size) {
+    TRY_ASSIGN(staged, stage(chunk_size));
     auto job = target.log().take_restore(std::move(staged));
     TRY(job->run());
     target.log().complete_restore(std::move(job));
@@ -95,13 +95,13 @@ class Restored {
   LogFixture target{target_disk.root(), 8};
 };
 
-TEST(LogRestore, WhatIsKeptGoesOverWhateverThePieces) {
-  for (const std::size_t piece : {std::size_t{1}, std::size_t{9000}, std::size_t{1} << 20}) {
+TEST(LogRestore, TransfersRetainedEntriesAtAnyChunkSize) {
+  for (const std::size_t chunk_size : {std::size_t{1}, std::size_t{9000}, std::size_t{1} << 20}) {
     Restored logs;
     logs.make_target();
     const auto after = logs.place();
     ASSERT_TRUE(after);
-    const auto restored = logs.restore(piece);
+    const auto restored = logs.restore(chunk_size);
     ASSERT_TRUE(restored) << restored.error().describe();
     SegmentedLog& log = logs.target.log();
     EXPECT_EQ(log.last(), logs.source.log().last());
@@ -110,7 +110,7 @@ TEST(LogRestore, WhatIsKeptGoesOverWhateverThePieces) {
     EXPECT_EQ(log.durable(), log.last().index);
     EXPECT_EQ(log.id_at(log.last().index), log.last());
     EXPECT_EQ(difference(log, logs.source.model), "");
-    // It goes on, and is opened again.
+    // The restored log accepts appends and can be reopened.
     logs.target.model = logs.source.model;
     Restored::fill(logs.target, 40);
     EXPECT_EQ(difference(log, logs.target.model), "");
@@ -120,10 +120,10 @@ TEST(LogRestore, WhatIsKeptGoesOverWhateverThePieces) {
   }
 }
 
-TEST(LogRestore, WhatTheReceiverHasIsNotSentAgain) {
+TEST(LogRestore, FindsCommonPositionWithReceiver) {
   Restored logs;
   logs.make_target();
-  // A place inside of a segment of the leader's.
+  // A position inside one of the leader's segments.
   const auto after = logs.place();
   ASSERT_TRUE(after);
   const auto known = logs.target.log().boundaries(64);
@@ -155,7 +155,7 @@ TEST(LogRestore, ItemsThatDoNotContinueTheChainAreRefused) {
     std::vector<RetainedItem> bad = *items;
     if (bad[i].skip_to) {
       bad[i].skip_to->chain.high ^= 1;
-      // A hole at the end is judged by the image.
+      // A hole at the end is verified against the snapshot file instead.
       if (i + 1 == bad.size()) continue;
     } else {
       std::vector<std::byte> bytes(bad[i].entry.payload.bytes().begin(),
@@ -181,7 +181,7 @@ TEST(LogRestore, APowerCutAtAnyCallLeavesTheOldLogOrTheNew) {
     logs.make_target();
     logs.target_disk.crash_at(logs.target_disk.operations() + at);
     done = logs.restore(9000).has_value();
-    // What was promised with the switch is there from then on.
+    // Once the restore has succeeded, the new log must survive any crash.
     for_each_crash_image(logs.target_disk, [&](std::unique_ptr<SimDisk> disk) {
       SCOPED_TRACE("cut in call " + std::to_string(at));
       LogFixture next(disk->root(), 1);
@@ -191,7 +191,7 @@ TEST(LogRestore, APowerCutAtAnyCallLeavesTheOldLogOrTheNew) {
       (is_new ? news : olds) += 1;
       EXPECT_TRUE(is_new || !done);
       EXPECT_EQ(difference(next.log(), is_new ? logs.source.model : logs.target.model), "");
-      // Nothing is left that the manifest does not list.
+      // No orphan files remain.
       for (const SimDisk::FileInfo& file : disk->files()) {
         EXPECT_TRUE(file.path == "manifest" || file.path.ends_with(".seg")) << file.path;
       }

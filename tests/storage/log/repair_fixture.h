@@ -1,6 +1,7 @@
 #pragma once
 
-// A log of several segments, disks on which it is damaged, and its repair from what others have.
+// Fixtures for the repair tests: a log with several segments, and helpers that repair corrupt
+// copies of it.
 
 #include <gtest/gtest.h>
 
@@ -24,7 +25,7 @@ namespace lignum::storage {
 
 using jepsen::SimDisk;
 
-// The same log on as many disks as are asked for: several sealed segments, an active one, a marker.
+// A log with several sealed segments, an active segment and a sync marker. Tests clone its disk.
 struct SampleLog {
   SampleLog() {
     LogFixture world(disk->root(), 5);
@@ -50,25 +51,25 @@ struct SampleLog {
 
 using Source = std::function<Result<std::vector<RetainedItem>>(const MissingRange&)>;
 
-// A sound log as a source, in small pieces.
+// Serves repair requests from an intact log, in small chunks.
 class IntactSource {
  public:
   explicit IntactSource(SimDisk& disk) : world_(disk.root(), 1) { EXPECT_TRUE(world_.open()); }
   Result<std::vector<RetainedItem>> operator()(const MissingRange& range) {
     const Index to = range.end ? range.end->index : world_.log().last().index;
     if (range.after.id.index >= to) return std::vector<RetainedItem>{};
-    TRY_ASSIGN(items, world_.log().read_retained(range.after.id.index, to, piece)());
+    TRY_ASSIGN(items, world_.log().read_retained(range.after.id.index, to, chunk_bytes)());
     if (!items.empty()) return items;
-    // The range ends inside of a hole.
+    // The range ends inside a hole.
     return world_.log().read_retained(range.after.id.index, world_.log().last().index, 1)();
   }
-  std::size_t piece = 6000;
+  std::size_t chunk_bytes = 6000;
 
  private:
   LogFixture world_;
 };
 
-// Runs the repair to its end; a range without an end is filled with what the source has.
+// Runs a repair to completion. An open-ended range is filled with whatever the source has.
 inline Result<void> repair(SimDisk& disk, const LogEvidence& evidence, const Source& source) {
   const auto root = disk.root();
   TRY_ASSIGN(repair, LogRepair::begin(*root, log_options(), evidence));
@@ -77,16 +78,16 @@ inline Result<void> repair(SimDisk& disk, const LogEvidence& evidence, const Sou
     if (!missing) return {};
     TRY_ASSIGN(items, source(*missing));
     if (items.empty()) {
-      if (missing->end) return fail(Errc::kNotFound, "nobody has it");
+      if (missing->end) return fail(Errc::kNotFound, "no source has the range");
       repair->end_here();
       continue;
     }
     TRY_ASSIGN(added, repair->add(items));
-    if (added != LogRepair::Added::kTaken) return fail(Errc::kCorrupt, "it is of no use");
+    if (added != LogRepair::Added::kTaken) return fail(Errc::kCorrupt, "the items were rejected");
   }
 }
 
-// `model`: what the log has to hold, of which some may be trimmed.
+// Compares the log on `disk` with `model`, some of whose entries may be trimmed.
 inline std::string difference_of(SimDisk& disk, const SampleLog& log, const LogEvidence& evidence,
                                  const LogModel& model) {
   LogFixture world(disk.root(), 1);
@@ -107,7 +108,7 @@ inline std::string difference_of(SimDisk& disk, const SampleLog& log,
   return difference_of(disk, log, evidence, log.model);
 }
 
-inline bool is_whole(SimDisk& disk) {
+inline bool is_intact(SimDisk& disk) {
   const auto root = disk.root();
   const auto corruption_map = CorruptionMap::make(*root, log_options(), {});
   return corruption_map && corruption_map->intact();

@@ -1,3 +1,5 @@
+// Tests how SegmentPreallocator paces its writes and handles errors.
+
 #include "storage/log/segment_preallocator.h"
 
 #include <gtest/gtest.h>
@@ -22,7 +24,7 @@ namespace {
 constexpr std::size_t kBytes = std::size_t{16} << 20;
 constexpr std::size_t kFlush = std::size_t{32} << 10;
 
-// A preparation whose pieces run when the test says so.
+// A preallocator whose background jobs run only when the test runs them.
 class Bench {
  public:
   Bench() {
@@ -42,7 +44,7 @@ class Bench {
         [this](Result<void> outcome) { ended = std::move(outcome); });
   }
 
-  // False: nothing waits for the disk.
+  // Runs the next job. Returns false if there is none.
   bool run_one() {
     if (jobs_.empty()) return false;
     auto job = std::move(jobs_.front());
@@ -82,7 +84,7 @@ class Bench {
   };
 };
 
-TEST(SegmentPreallocator, AnIdleLogGetsItInSmallPieces) {
+TEST(SegmentPreallocator, IdleLogPreallocatesInSmallChunks) {
   Bench bench;
   bench.preparation->start(false);
   bench.run_all();
@@ -93,7 +95,7 @@ TEST(SegmentPreallocator, AnIdleLogGetsItInSmallPieces) {
   EXPECT_NE(bench.preparation->take_reader(), nullptr);
 }
 
-TEST(SegmentPreallocator, WhileFlushesAreOutEachLetsOnePieceFollow) {
+TEST(SegmentPreallocator, BusyLogWritesOneChunkPerFlush) {
   Bench bench;
   bench.preparation->start(true);
   bench.run_all();
@@ -101,13 +103,13 @@ TEST(SegmentPreallocator, WhileFlushesAreOutEachLetsOnePieceFollow) {
   for (int flushes = 0; flushes < 3; ++flushes) {
     bench.preparation->on_flushed(kFlush, kBytes, true);
     ASSERT_TRUE(bench.run_one());
-    EXPECT_FALSE(bench.run_one()) << "a second piece beside a flush";
+    EXPECT_FALSE(bench.run_one()) << "a second chunk during one flush";
   }
   EXPECT_GT(bench.size(), 0U);
   EXPECT_LE(bench.largest_chunk, SegmentPreallocator::kChunkMin);
 }
 
-TEST(SegmentPreallocator, ItIsReadyBeforeTheRoomIsUsed) {
+TEST(SegmentPreallocator, FinishesBeforeActiveSegmentIsFull) {
   for (const std::size_t space : {kBytes / 4, kBytes / 2, kBytes}) {
     Bench bench;
     bench.preparation->start(true);
@@ -118,12 +120,12 @@ TEST(SegmentPreallocator, ItIsReadyBeforeTheRoomIsUsed) {
       bench.preparation->on_flushed(kFlush, left, true);
       bench.run_all();
     }
-    EXPECT_TRUE(bench.ended && bench.ended->has_value()) << "room of " << space;
-    EXPECT_LT(bench.largest_chunk, kBytes / 16) << "room of " << space;
+    EXPECT_TRUE(bench.ended && bench.ended->has_value()) << "space of " << space;
+    EXPECT_LT(bench.largest_chunk, kBytes / 16) << "space of " << space;
   }
 }
 
-TEST(SegmentPreallocator, WhoWaitsForItGetsItWithoutPause) {
+TEST(SegmentPreallocator, ExpediteFinishesWithoutPausing) {
   Bench bench;
   bench.preparation->start(true);
   bench.run_all();
@@ -133,7 +135,7 @@ TEST(SegmentPreallocator, WhoWaitsForItGetsItWithoutPause) {
   EXPECT_EQ(bench.largest_chunk, SegmentPreallocator::kChunkMax);
 }
 
-TEST(SegmentPreallocator, AFullDiskEndsItAndTakesBackWhatWasWritten) {
+TEST(SegmentPreallocator, FullDiskFailsAndRemovesPartialFile) {
   Bench bench;
   bench.preparation->start(false);
   ASSERT_TRUE(bench.run_one());
@@ -148,14 +150,14 @@ TEST(SegmentPreallocator, AFullDiskEndsItAndTakesBackWhatWasWritten) {
   EXPECT_FALSE(bench.run_one()) << "it goes on after its end";
 }
 
-TEST(SegmentPreallocator, OneThatIsAbandonedWritesNoMore) {
+TEST(SegmentPreallocator, AbandonStopsFurtherWrites) {
   Bench bench;
   bench.preparation->start(false);
   ASSERT_TRUE(bench.run_one());
   ASSERT_TRUE(bench.run_one());
   const auto before = bench.size();
   bench.preparation->abandon();
-  // The piece that was on its way.
+  // The chunk that was already queued still runs.
   EXPECT_TRUE(bench.run_one());
   EXPECT_FALSE(bench.run_one());
   EXPECT_GT(bench.size(), before);

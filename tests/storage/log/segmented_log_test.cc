@@ -1,4 +1,4 @@
-// What a SegmentedLog does between crashes: rolls, reads, frees and rewrites.
+// Tests SegmentedLog: rolling, reading, cleaning, and the checks made when it is opened.
 
 #include "storage/log/segmented_log.h"
 
@@ -60,7 +60,7 @@ class Segmented : public ::testing::Test {
     world_.log().complete_clean(std::move(job), ok);
     return ok;
   }
-  // Refused as damage that names `file`; the disk is as it was.
+  // Expects open() to fail with a corruption error that names `file`, without modifying the disk.
   void expect_refused(const std::string& file) {
     const auto before = disk_.contents(file);
     const std::uint64_t calls = disk_.operations();
@@ -78,7 +78,7 @@ class Segmented : public ::testing::Test {
     EXPECT_EQ(skip.chain_after, chain_after(last));
     EXPECT_EQ(skip.chain_before, world_.model.entries.at(skip.first).header.previous_chain);
   }
-  // Empty when a power cut now loses nothing that was acknowledged.
+  // Returns an empty string if a power failure now would lose no acknowledged entry.
   std::string after_power_cut() {
     auto after = disk_.crash(1, {.data = Survival::kNone, .names = Survival::kNone});
     LogFixture next(after->root(), 1);
@@ -91,7 +91,7 @@ class Segmented : public ::testing::Test {
   LogFixture world_{disk_.root(), 3};
 };
 
-TEST_F(Segmented, ASegmentWhoseSealIsNotOnTheDiskIsNotCleaned) {
+TEST_F(Segmented, SegmentIsNotCleanedBeforeItsSealIsDurable) {
   const std::uint64_t before = world_.log().usage().segments;
   Index flushed;
   while (true) {
@@ -121,7 +121,7 @@ TEST_F(Segmented, TheEntryBeforeAGapKeepsItsOwnTerm) {
   const LogId id = {.term = world_.model.entries.at(before).header.term, .index = before};
   ASSERT_EQ(id.term, Term(2));
   ASSERT_EQ(world_.log().id_at(before), id);
-  // The middle segment goes, the one before it stays.
+  // The middle segment is removed, and the one before it is kept.
   trim(shard_key(1), kEverything);
   ASSERT_TRUE(clean());
   EXPECT_EQ(world_.log().first_index(), before.next());
@@ -138,7 +138,7 @@ TEST_F(Segmented, ADroppedShardIsForgottenWithItsLastEntry) {
   trim(shard_key(1), kEverything);
   ASSERT_TRUE(clean());
   EXPECT_EQ(world_.log().starts_known(), 2U) << "of the second one alone";
-  // Told again.
+  // Set the start offset of the forgotten shard again.
   world_.log().set_shard_start(shard_key(0), kEverything, Index(0));
   EXPECT_EQ(difference(world_.log(), world_.model), "");
   EXPECT_EQ(after_power_cut(), "");
@@ -175,15 +175,15 @@ std::vector<Skip> skips_on(const SimDisk& disk) {
   return skips;
 }
 
-TEST_F(Segmented, ASkipSaysExactlyWhereTheLogStoodAfterIt) {
+TEST_F(Segmented, SkipFrameRecordsExactLogPosition) {
   for (int i = 0; world_.log().usage().segments < 2; ++i) {
     world_.set_term(1 + static_cast<std::uint64_t>(i / 3));
-    // Few of two shards stay, between many of another that go.
+    // A few entries of two shards are kept, among many trimmed entries of a third.
     const std::uint32_t shard = i % 7 == 3 ? 0 : i % 7 == 5 ? 1 : 2;
     ASSERT_TRUE(world_.append_to(shard_key(shard), 4000));
     flush();
   }
-  // The second time, skips of the first stand in the source.
+  // In the second round, the source segment contains skip frames from the first.
   for (const std::uint32_t shard : {2U, 1U}) {
     trim(shard_key(shard), kEverything);
     ASSERT_TRUE(clean());
@@ -199,7 +199,7 @@ class Cleaning : public Segmented {
  protected:
   void SetUp() override {
     Segmented::SetUp();
-    // A segment that dies as a whole, two of which a third stays, one that is not sealed.
+    // One segment is entirely trimmed, two keep a third of their entries, and one is active.
     fill_segment(shard_key(0));
     for (int i = 0; world_.log().usage().segments < 4; ++i) {
       ASSERT_TRUE(world_.append_to(shard_key(i % 3 == 0 ? 1 : 0), 5000));
@@ -217,11 +217,11 @@ class Cleaning : public Segmented {
 };
 
 TEST_F(Cleaning, OnAFullDiskFreesWhatNeedsNoCopy) {
-  // Enough for the list of segments.
+  // Leave just enough space for the manifest.
   disk_.set_capacity(disk_.used_bytes() + 4 * kBlockBytes);
   EXPECT_TRUE(clean());
   EXPECT_EQ(world_.log().usage().segments, 3U);
-  // What that gave back is not for copies: there is less than the node itself may need.
+  // The freed space is below the node's minimum, so it is not used for rewriting segments.
   EXPECT_FALSE(clean());
   disk_.set_capacity(disk_.used_bytes() + log_options().free_bytes_min);
   const std::uint64_t before = world_.log().usage().bytes;
@@ -230,9 +230,9 @@ TEST_F(Cleaning, OnAFullDiskFreesWhatNeedsNoCopy) {
   EXPECT_EQ(after_power_cut(), "");
 }
 
-// The cleaner used up the file that the next list of segments was to be written to.
-TEST_F(Cleaning, WithoutAFileForTheNextListTheLogFillsUpAndFailsNoFlush) {
-  // So that the next segment is prepared.
+// The cleaner has used the spare file that was prepared for the next manifest.
+TEST_F(Cleaning, MissingSpareManifestBlocksAppendsNotFlushes) {
+  // Append enough for the next segment to be preallocated.
   for (int i = 0; i < 8; ++i) {
     ASSERT_TRUE(world_.append_to(shard_key(1), 5000));
     flush();
@@ -253,7 +253,7 @@ TEST_F(Cleaning, WithoutAFileForTheNextListTheLogFillsUpAndFailsNoFlush) {
   EXPECT_EQ(after_power_cut(), "");
 }
 
-TEST_F(Cleaning, OneSegmentThatCannotBeReadHoldsUpNoOther) {
+TEST_F(Cleaning, UnreadableSegmentDoesNotBlockOthers) {
   const std::string bad = segment_file_name(SegmentId(2));
   disk_.fail({.op = jepsen::DiskOp::kRead,
               .error = Errc::kIo,
@@ -264,7 +264,7 @@ TEST_F(Cleaning, OneSegmentThatCannotBeReadHoldsUpNoOther) {
   EXPECT_EQ(world_.log().usage().segments, 3U);
   const std::uint64_t left = world_.log().usage().bytes;
   EXPECT_LT(left + log_options().segment_bytes_min, before);
-  // It alone is tried again, and that leaves nothing behind.
+  // Only that segment is retried, and the failed attempt leaves no files.
   const std::vector<std::string> listed = files();
   EXPECT_THAT(listed, ::testing::Contains(bad));
   EXPECT_FALSE(clean());
@@ -275,7 +275,7 @@ TEST_F(Cleaning, OneSegmentThatCannotBeReadHoldsUpNoOther) {
   EXPECT_EQ(after_power_cut(), "");
 }
 
-TEST_F(Cleaning, AListThatCannotBeWrittenLeavesNoCopies) {
+TEST_F(Cleaning, FailedManifestWriteLeavesNoCopies) {
   const std::vector<std::string> before = files();
   disk_.fail({.op = jepsen::DiskOp::kRename, .error = Errc::kIo});
   EXPECT_FALSE(clean());
@@ -285,13 +285,13 @@ TEST_F(Cleaning, AListThatCannotBeWrittenLeavesNoCopies) {
   EXPECT_EQ(after_power_cut(), "");
 }
 
-// The sync of the new list's name fails: the disk may have that list or the one before, and what
-// either names must be there until a recovery has settled which it is.
-TEST_F(Cleaning, AListWhoseNameMayBeLostTakesNothingFromTheOther) {
+// The directory sync for the new manifest fails, so the disk may hold either manifest. The segments
+// of both must be kept until recovery decides between them.
+TEST_F(Cleaning, FailedManifestSyncKeepsBothSegmentSets) {
   // Each of the two copies takes one sync of the directory.
   disk_.fail({.op = jepsen::DiskOp::kSyncDirectory, .nth = 3, .error = Errc::kIo});
   EXPECT_FALSE(clean());
-  const auto expect_whole = [this] {
+  const auto expect_intact = [this] {
     for (std::uint64_t seed = 1; seed <= 20; ++seed) {
       auto after = disk_.crash(seed, {});
       LogFixture next(after->root(), 1);
@@ -301,19 +301,19 @@ TEST_F(Cleaning, AListWhoseNameMayBeLostTakesNothingFromTheOther) {
       ASSERT_EQ(difference(next.log(), world_.model), "");
     }
   };
-  expect_whole();
-  // A recovery reads the new list, and dies in each of its calls.
+  expect_intact();
+  // Recovery reads the new manifest and crashes at each of its calls.
   for (std::uint64_t call = 1;; ++call) {
     disk_.restart();
     disk_.crash_at(disk_.operations() + call);
     LogFixture dying(disk_.root(), 1);
     (void)dying.open();
     if (!disk_.crashed()) break;
-    expect_whole();
+    expect_intact();
   }
 }
 
-// The history of `world` on another disk: same sizes, same segment numbers.
+// Writes the entries of `world` to another disk, with the same sizes and segment numbers.
 void copy_history(LogFixture& world, SimDisk& disk, const SegmentedLogOptions& options) {
   auto root = disk.root();
   ASSERT_TRUE(SegmentedLog::create(*root, options).has_value());
@@ -331,7 +331,7 @@ void copy_history(LogFixture& world, SimDisk& disk, const SegmentedLogOptions& o
   }
 }
 
-TEST_F(Segmented, ASegmentOfAnotherGroupIsNotTakenForOurs) {
+TEST_F(Segmented, RejectsSegmentOfAnotherGroup) {
   fill_segment(shard_key(0));
   SimDisk other;
   SegmentedLogOptions options = log_options();
@@ -349,7 +349,7 @@ TEST_F(Segmented, ASegmentOfAnotherGroupIsNotTakenForOurs) {
 }
 
 // The same group on another node, as when disks of two replicas are mixed up.
-TEST_F(Segmented, ASegmentOfAnotherNodeIsNotTakenForOurs) {
+TEST_F(Segmented, RejectsSegmentOfAnotherNode) {
   fill_segment(shard_key(0));
   SimDisk other;
   SegmentedLogOptions options = log_options();
@@ -365,14 +365,14 @@ TEST_F(Segmented, ASegmentOfAnotherNodeIsNotTakenForOurs) {
   }
 }
 
-TEST_F(Segmented, ASegmentUnderAnothersNameIsNotTakenForIt) {
+TEST_F(Segmented, RejectsSegmentWithWrongFileName) {
   fill_segment(shard_key(0));
   fill_segment(shard_key(0));
   disk_.put(segment_file_name(SegmentId(2)), disk_.contents(segment_file_name(SegmentId(1))));
   expect_refused(segment_file_name(SegmentId(2)));
 }
 
-// A power cut in the middle of the last of some writes; what it left bears no later claim.
+// The last of several writes is torn, and no later frame proves that it was flushed.
 class TornEnd : public Segmented {
  protected:
   void SetUp() override {
@@ -391,7 +391,7 @@ class TornEnd : public Segmented {
   std::uint64_t last_at_ = 0;
 };
 
-TEST_F(TornEnd, IsCutAboveWhatIsProvenDurable) {
+TEST_F(TornEnd, IsTruncatedAboveProvenDurableIndex) {
   world_.evidence = {.index = Index(3), .source = "the checkpoint"};
   ASSERT_TRUE(world_.open().has_value());
   EXPECT_EQ(world_.log().last().index, Index(3));
@@ -399,7 +399,7 @@ TEST_F(TornEnd, IsCutAboveWhatIsProvenDurable) {
   EXPECT_EQ(world_.report().torn->position, last_at_);
 }
 
-TEST_F(TornEnd, IsDamageWhereAnEntryIsProvenDurable) {
+TEST_F(TornEnd, IsCorruptionIfEntryIsProvenDurable) {
   world_.evidence = {.index = Index(4), .source = "the checkpoint"};
   expect_refused(active_);
   const auto opened = world_.open();
@@ -408,20 +408,22 @@ TEST_F(TornEnd, IsDamageWhereAnEntryIsProvenDurable) {
                                    ": entry 4 fails its checksum, but the checkpoint proves"));
 }
 
-TEST_F(TornEnd, MissingEntriesAreDamageWhereTheyAreProvenDurable) {
+TEST_F(TornEnd, MissingDurableEntriesAreCorruption) {
   std::vector<std::byte> bytes = disk_.contents(active_);
   std::fill(bytes.begin() + static_cast<std::ptrdiff_t>(last_at_), bytes.end(), std::byte{0});
   disk_.put(active_, bytes);
-  world_.evidence = {.index = Index(7), .source = "the image 5"};
+  world_.evidence = {.index = Index(7), .source = "the snapshot file 5"};
   expect_refused(active_);
-  EXPECT_THAT(world_.open().error().message(),
-              ::testing::HasSubstr("entry 4 is missing, but the image 5 proves that entry 7"));
-  world_.evidence = {.index = Index(3), .source = "the image 5"};
+  EXPECT_THAT(
+      world_.open().error().message(),
+      ::testing::HasSubstr("entry 4 is missing, but the snapshot file 5 proves that entry 7"));
+  world_.evidence = {.index = Index(3), .source = "the snapshot file 5"};
   EXPECT_TRUE(world_.open().has_value());
 }
 
-// Another object takes over the directory once the work that is out is over: none may follow it.
-TEST(SegmentedPreallocation, NothingFollowsWhatIsOutWhenItIsStopped) {
+// Another object takes over the directory once the job in progress ends, so no further job may
+// start.
+TEST(SegmentedPreallocation, StartsNoJobAfterStop) {
   for (const bool stopped : {false, true}) {
     SimDisk disk;
     struct Job {

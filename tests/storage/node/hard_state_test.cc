@@ -1,3 +1,5 @@
+// Tests HardStateFile under crashes, corruption, unreadable blocks and a full disk.
+
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -40,7 +42,7 @@ raft::HardState state_of(std::uint64_t term) {
   return state;
 }
 
-// What the outside world was told, and what was under way when the crash came.
+// The acknowledged states, and the store that was in progress at the crash.
 struct History {
   bool created = false;
   std::map<GroupId, std::uint64_t> acked;  // terms
@@ -55,7 +57,7 @@ Result<void> store(HardStateFile& file, History& history, GroupId group, std::ui
   return {};
 }
 
-// Stores to several groups, to a new one beyond the first size, and after a restart.
+// Stores states for several groups, for a group that makes the file grow, and after a restart.
 Result<void> workload(Directory& directory, History& history) {
   {
     TRY_ASSIGN(file, HardStateFile::create(directory));
@@ -134,8 +136,8 @@ TEST(HardStateFile, NoCrashLosesAnAcknowledgedState) {
   }
 }
 
-// A sync that failed leaves bytes in the page cache that no later sync saves.
-TEST(HardStateFile, WhatARestartReadAfterAFailedSyncSurvivesTheNextPowerCut) {
+// A failed sync leaves data in the page cache that no later sync persists.
+TEST(HardStateFile, StateLoadedAfterFailedSyncSurvivesPowerCut) {
   SimDisk disk;
   {
     const auto root = disk.root();
@@ -153,8 +155,8 @@ TEST(HardStateFile, WhatARestartReadAfterAFailedSyncSurvivesTheNextPowerCut) {
   });
 }
 
-// kill -9 leaves bytes that no disk has yet. Whoever reads them builds on them.
-TEST(HardStateFile, WhatARestartReadSurvivesTheNextPowerCut) {
+// kill -9 leaves unsynced data in the page cache, and the next process relies on it.
+TEST(HardStateFile, StateLoadedAfterKillSurvivesPowerCut) {
   for (std::uint64_t calls = 1; calls <= 3; ++calls) {
     SimDisk disk;
     {
@@ -188,10 +190,10 @@ std::unique_ptr<SimDisk> sample() {
   return disk->clone();
 }
 
-TEST(HardStateFile, NoSingleFlipLosesAStateAndAllAreHealed) {
+TEST(HardStateFile, AnyFlippedBitIsRepairedWithoutLoss) {
   const auto disk = sample();
   const auto good = disk->contents(kHardStateFileName);
-  // Three groups with states and one without; the others are like the latter.
+  // Cover three groups with states and one without. The remaining groups are also empty.
   const std::size_t used = hard_state_position(GroupId(4), 0, 0);
   const std::size_t stride = full_stress() ? 1 : kSanitized ? 101 : 13;
   for (std::size_t at = 0; at < good.size(); at += at < used ? stride : 317 * stride) {
@@ -219,7 +221,7 @@ void spoil(SimDisk& disk, GroupId group, std::size_t slot, std::size_t copy) {
 }
 
 TEST(HardStateFile, OnlyBothCopiesOfOneSlotCountAsTorn) {
-  // The newest state of group 0 has the number 6 (the first one has 3): slot 0.
+  // The newest state of GroupId(0) has sequence number 6 (the first has 3), so it is in slot 0.
   {
     const auto disk = sample();
     spoil(*disk, GroupId(0), 0, 0);
@@ -250,7 +252,7 @@ TEST(HardStateFile, OnlyBothCopiesOfOneSlotCountAsTorn) {
   }
 }
 
-// A lasting bad sector: reads that touch the block fail.
+// Simulates a permanent bad sector: reads that touch the block fail.
 void refuse(SimDisk& disk, std::uint64_t position) {
   disk.fail({.op = jepsen::DiskOp::kRead,
              .span = jepsen::FaultSpan::kUntilCleared,
@@ -258,12 +260,12 @@ void refuse(SimDisk& disk, std::uint64_t position) {
              .byte = position + 100});
 }
 
-TEST(HardStateFile, NoSingleRefusedBlockLosesAStateAndAllAreHealed) {
+TEST(HardStateFile, AnyUnreadableBlockIsRepairedWithoutLoss) {
   const auto disk = sample();
   const auto good = disk->contents(kHardStateFileName);
   for (std::uint64_t at = 0; at < hard_state_position(GroupId(4), 0, 0); at += kBlockBytes) {
     const auto failing = disk->clone();
-    // Only a copy that is written anew is as it was.
+    // Corrupt the block too, so that it matches the original only if it is rewritten.
     failing->flip(kHardStateFileName, at + 24, 0xFF);
     refuse(*failing, at);
     const auto file = HardStateFile::open(*failing->root());
@@ -279,13 +281,13 @@ TEST(HardStateFile, NoSingleRefusedBlockLosesAStateAndAllAreHealed) {
   }
 }
 
-// Blocks of group 0, by slot.
+// Block counts for GroupId(0), by slot.
 struct SlotContents {
   std::array<unsigned, 2> refused{};
-  std::array<unsigned, 2> useless{};  // refused or bad
+  std::array<unsigned, 2> useless{};  // unreadable or corrupt
 };
 
-// Each of the four is good, bad or refused: `number` says which.
+// Makes each of the four blocks intact, corrupt or unreadable, by the base-3 digits of `number`.
 SlotContents mix(SimDisk& disk, unsigned number) {
   SlotContents made;
   for (unsigned block = 0; block < 4; ++block, number /= 3) {
@@ -301,7 +303,7 @@ SlotContents mix(SimDisk& disk, unsigned number) {
   return made;
 }
 
-TEST(HardStateFile, NoMixtureOfRefusedAndBadBlocksBringsAnOlderStateBack) {
+TEST(HardStateFile, UnreadableAndCorruptBlocksNeverRevertState) {
   std::size_t hidden = 0;
   for (unsigned mixture = 0; mixture < 81; ++mixture) {
     const auto disk = sample();
@@ -327,7 +329,7 @@ TEST(HardStateFile, NoMixtureOfRefusedAndBadBlocksBringsAnOlderStateBack) {
     ASSERT_TRUE(std::equal(before.begin() + begin, before.begin() + begin + kHardStateGroupBytes,
                            after.begin() + begin))
         << "written over: " << mixture;
-    // The disk gives them after all.
+    // The blocks become readable again.
     disk->clear_faults();
     if (useless == refused) {
       ASSERT_TRUE(file->reread_unreadable_group(GroupId(0)));
@@ -339,9 +341,9 @@ TEST(HardStateFile, NoMixtureOfRefusedAndBadBlocksBringsAnOlderStateBack) {
   EXPECT_GT(hidden, 20U);
 }
 
-// What stands in a refused copy after a crash in the middle of store() was never acknowledged. It
-// must not come back either when others were told of what was loaded without it.
-TEST(HardStateFile, ARefusedBlockAfterACrashForgetsNothingAcknowledged) {
+// After a crash during store(), an unreadable copy may hold a state that was never acknowledged.
+// That state must not reappear once an older one has been loaded and used.
+TEST(HardStateFile, UnreadableBlockAfterCrashLosesNoAckedState) {
   std::size_t served = 0;
   for (std::uint64_t calls = 1; calls <= 3; ++calls) {
     SimDisk disk;
@@ -371,12 +373,12 @@ TEST(HardStateFile, ARefusedBlockAfterACrashForgetsNothingAcknowledged) {
   EXPECT_GT(served, 100U);
 }
 
-TEST(HardStateFile, ARefusedHeaderThatMayCountMoreGroupsIsNotGuessed) {
+TEST(HardStateFile, OpenFailsIfUnreadableHeaderMayBeNewer) {
   const auto disk = sample();
   const auto small = disk->contents(kHardStateFileName);
   const GroupId late(kHardStateGroupStep + 6);
   ASSERT_TRUE((*HardStateFile::open(*disk->root()))->store(late, state_of(9)));
-  // One header was left as it was when there were fewer groups.
+  // One header still has the older, smaller group count.
   auto bytes = disk->contents(kHardStateFileName);
   std::copy_n(small.begin() + kBlockBytes, kBlockBytes, bytes.begin() + kBlockBytes);
   disk->put(kHardStateFileName, bytes);
@@ -389,7 +391,7 @@ TEST(HardStateFile, ARefusedHeaderThatMayCountMoreGroupsIsNotGuessed) {
   EXPECT_EQ((*HardStateFile::open(*disk->root()))->load(late)->state, state_of(9));
 }
 
-TEST(HardStateFile, APeekSaysWhatTheOpenedFileWouldAndChangesNothing) {
+TEST(HardStateFile, PeekMatchesLoadAndWritesNothing) {
   for (unsigned mutated = 0; mutated < 16; ++mutated) {
     const auto disk = sample();
     for (unsigned block = 0; block < 4; ++block) {
@@ -418,7 +420,7 @@ TEST(HardStateFile, APeekSaysWhatTheOpenedFileWouldAndChangesNothing) {
   }
 }
 
-TEST(HardStateFile, ACutOrMissingFileIsNamed) {
+TEST(HardStateFile, ReportsTruncatedOrMissingFile) {
   const auto disk = sample();
   const auto size = disk->contents(kHardStateFileName).size();
   for (std::size_t length = 0; length < size; length += 1021) {
@@ -442,7 +444,7 @@ TEST(HardStateFile, ACutOrMissingFileIsNamed) {
   EXPECT_EQ(errc_of(HardStateFile::open(*disk->root())), Errc::kNotFound);
 }
 
-TEST(HardStateFile, RefusesWhatItCannotHold) {
+TEST(HardStateFile, RejectsInvalidGroupAndWritesAfterFailure) {
   const auto disk = sample();
   const auto root = disk->root();
   EXPECT_EQ(errc_of(HardStateFile::create(*root)), Errc::kAlreadyExists);
@@ -456,7 +458,7 @@ TEST(HardStateFile, RefusesWhatItCannotHold) {
       << "never retried after a failed flush";
 }
 
-TEST(HardStateFile, AFullDiskRefusesRoomAndNoVote) {
+TEST(HardStateFile, FullDiskFailsGrowthButNotStores) {
   SimDisk disk;
   const auto root = disk.root();
   const auto file = *HardStateFile::create(*root);
@@ -471,7 +473,7 @@ TEST(HardStateFile, AFullDiskRefusesRoomAndNoVote) {
   EXPECT_EQ((*HardStateFile::open(*root))->load(late)->state, state_of(2));
 }
 
-TEST(HardStateFile, GroupsStoreSideBySide) {
+TEST(HardStateFile, GroupsStoreConcurrently) {
   const TemporaryDirectory temporary;
   const auto directory = *open_posix_directory(temporary.path());
   constexpr std::uint32_t kThreads = 6;

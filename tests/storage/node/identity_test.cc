@@ -1,3 +1,5 @@
+// Tests the node identity file under crashes, corruption and format version changes.
+
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -40,7 +42,7 @@ TEST(Identity, IsWrittenOnce) {
   EXPECT_EQ(sample().cluster.text(), "00112233445566778899aabbccddeeff");
 }
 
-TEST(Identity, IsWholeOrAbsentAfterEveryCrash) {
+TEST(Identity, IsIntactOrAbsentAfterEveryCrash) {
   for (std::uint64_t at = 1;; ++at) {
     SimDisk disk;
     disk.crash_at(at);
@@ -63,7 +65,7 @@ TEST(Identity, IsWholeOrAbsentAfterEveryCrash) {
   }
 }
 
-TEST(Identity, EverySingleFlipAndCutIsHealedOrNamed) {
+TEST(Identity, FlipsAndTruncationsAreRepairedOrReported) {
   SimDisk disk;
   ASSERT_TRUE(store_identity(*disk.root(), sample()));
   const auto good = disk.contents(kIdentityFileName);
@@ -85,12 +87,12 @@ TEST(Identity, EverySingleFlipAndCutIsHealedOrNamed) {
       ASSERT_EQ(cut->contents(kIdentityFileName), good);
     } else {
       ASSERT_EQ(errc_of(loaded), Errc::kCorrupt);
-      ASSERT_THAT(loaded.error().message(), testing::HasSubstr("both copies are damaged"));
+      ASSERT_THAT(loaded.error().message(), testing::HasSubstr("both copies are corrupt"));
     }
   }
 }
 
-TEST(Identity, ACopyThatTheDiskRefusesIsHealedByTheOther) {
+TEST(Identity, UnreadableCopyIsRepairedFromTheOther) {
   SimDisk disk;
   ASSERT_TRUE(store_identity(*disk.root(), sample()));
   const auto good = disk.contents(kIdentityFileName);
@@ -102,7 +104,7 @@ TEST(Identity, ACopyThatTheDiskRefusesIsHealedByTheOther) {
   };
   for (const std::uint64_t byte : {std::uint64_t{50}, kBlockBytes + std::uint64_t{50}}) {
     const auto failing = disk.clone();
-    // Only a copy that is written anew is as it was.
+    // Corrupt the copy too, so that it matches the original only if it is rewritten.
     failing->flip(kIdentityFileName, byte, 1);
     refuse(*failing, byte);
     const auto loaded = load_identity(*failing->root());
@@ -110,7 +112,7 @@ TEST(Identity, ACopyThatTheDiskRefusesIsHealedByTheOther) {
     EXPECT_EQ(*loaded, sample());
     EXPECT_EQ(failing->contents(kIdentityFileName), good);
 
-    // The other one is no good either: nothing is lost while the disk may give this one.
+    // The other copy is corrupt. The file is left alone, because this copy may become readable.
     const auto hopeless = disk.clone();
     hopeless->flip(kIdentityFileName, kBlockBytes + 50 - (byte - 50), 1);
     const auto before = hopeless->contents(kIdentityFileName);
@@ -122,7 +124,7 @@ TEST(Identity, ACopyThatTheDiskRefusesIsHealedByTheOther) {
   }
 }
 
-TEST(Identity, AHealingThatCrashesLosesNothing) {
+TEST(Identity, CrashDuringRepairLosesNothing) {
   SimDisk disk;
   ASSERT_TRUE(store_identity(*disk.root(), sample()));
   disk.flip(kIdentityFileName, 9, 0x01);
@@ -137,7 +139,7 @@ TEST(Identity, AHealingThatCrashesLosesNothing) {
   }
 }
 
-TEST(Identity, AFullDiskPutsItsHealingOff) {
+TEST(Identity, FullDiskDefersRepair) {
   SimDisk disk;
   ASSERT_TRUE(store_identity(*disk.root(), sample()));
   disk.flip(kIdentityFileName, 9, 0x01);
@@ -157,13 +159,13 @@ TEST(Identity, ARaisedVersionStaysAndOlderBuildsRefuseIt) {
   NodeIdentity raised = sample();
   raised.format_version = kDataFormatVersionMembers;
   EXPECT_EQ(load_identity(*root).value(), raised);
-  // Neither repairs nor a lower version take it back.
+  // Neither a repair nor a request for a lower version reverts it.
   disk.flip(kIdentityFileName, 9, 0x01);
   EXPECT_EQ(load_identity(*root).value(), raised);
   ASSERT_TRUE(raise_identity(*root, kDataFormatVersion));
   EXPECT_EQ(load_identity(*root).value(), raised);
 
-  // To the next version this build is an older one.
+  // This build must reject the next format version.
   ASSERT_TRUE(raise_identity(*root, kDataFormatVersionNewest + 1));
   const auto refused = load_identity(*root);
   ASSERT_EQ(errc_of(refused), Errc::kUnsupported);
@@ -194,7 +196,8 @@ TEST(Identity, RaisingItsVersionLosesNothingInACrash) {
 TEST(Identity, RefusesOtherVersionsAndContradictions) {
   SimDisk disk;
   ASSERT_TRUE(store_identity(*disk.root(), sample()));
-  // 2 does not say which producers were forgotten; to write it back would lose more of them.
+  // Version 2 does not record which producers were forgotten, and writing it back would lose more
+  // of them.
   for (const std::uint32_t version : {2U, 77U}) {
     auto other = disk.contents(kIdentityFileName);
     for (const std::size_t copy : {std::size_t{0}, kBlockBytes}) {

@@ -1,3 +1,5 @@
+// Tests storing and loading the list of a node's replicas.
+
 #include <gtest/gtest.h>
 
 #include <cstddef>
@@ -32,7 +34,7 @@ void flip_a_bit(Directory& root, const std::string& name) {
   ASSERT_TRUE(file->write_at(5, byte));
 }
 
-TEST(ReplicaList, ComesBackAsItWasStored) {
+TEST(ReplicaList, RoundTrips) {
   SimDisk disk;
   const auto root = disk.root();
   EXPECT_EQ(load_replica_list(*root).value(), std::nullopt);
@@ -40,7 +42,7 @@ TEST(ReplicaList, ComesBackAsItWasStored) {
   EXPECT_EQ(load_replica_list(*root).value(), kReplicas);
 }
 
-TEST(ReplicaList, SurvivesTheDamageOfOneFileAndTheLossOfOne) {
+TEST(ReplicaList, SurvivesCorruptionOrLossOfOneCopy) {
   SimDisk disk;
   const auto root = disk.root();
   ASSERT_TRUE(store_replica_list(*root, kReplicas));

@@ -1,3 +1,5 @@
+// Tests writing and reading snapshot files, including crashes, corruption and a full disk.
+
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -49,7 +51,7 @@ Result<void> write(Directory& directory, std::uint64_t index, const Pairs& pairs
   return writer->finish();
 }
 
-// The pairs, or the error.
+// Returns the key/value pairs of a snapshot file.
 Result<Pairs> read(Directory& directory, std::string_view name) {
   Pairs pairs;
   TRY_ASSIGN(info,
@@ -63,7 +65,7 @@ Result<Pairs> read(Directory& directory, std::string_view name) {
   return pairs;
 }
 
-TEST(SnapshotFileChunk, TheNewestTwoStay) {
+TEST(SnapshotFile, KeepsNewestTwoFiles) {
   SimDisk disk;
   const auto root = disk.root();
   for (const std::uint64_t index : {4U, 9U, 10U, 100U}) {
@@ -77,7 +79,7 @@ TEST(SnapshotFileChunk, TheNewestTwoStay) {
   EXPECT_EQ(disk.files().size(), 2U);
 }
 
-TEST(SnapshotFileChunk, EmptyAndLarge) {
+TEST(SnapshotFile, HandlesEmptyAndLargeState) {
   SimDisk disk;
   const auto root = disk.root();
   ASSERT_TRUE(write(*root, 1, {}));
@@ -95,7 +97,7 @@ TEST(SnapshotFileChunk, EmptyAndLarge) {
   EXPECT_DEATH(EXPECT_TRUE(writer->add("j", "v")), "CHECK");
 }
 
-TEST(SnapshotFileChunk, NoCrashLosesAnAcknowledgedImageOrShowsHalfOfOne) {
+TEST(SnapshotFile, WriteIsAtomicAndDurableAcrossCrashes) {
   for (std::uint64_t at = 1;; ++at) {
     SimDisk disk;
     disk.crash_at(at);
@@ -128,7 +130,7 @@ TEST(SnapshotFileChunk, NoCrashLosesAnAcknowledgedImageOrShowsHalfOfOne) {
   }
 }
 
-TEST(SnapshotFileChunk, EveryFlipCutAndExtensionIsDamage) {
+TEST(SnapshotFile, DetectsEveryFlipTruncationAndExtension) {
   SimDisk disk;
   ASSERT_TRUE(write(*disk.root(), 6, pairs_of(6)));
   const std::string name = list_snapshot_files(*disk.root())->front();
@@ -153,7 +155,7 @@ TEST(SnapshotFileChunk, EveryFlipCutAndExtensionIsDamage) {
   }
 }
 
-TEST(SnapshotFileChunk, AFullDiskLeavesTheOlderImage) {
+TEST(SnapshotFile, FullDiskKeepsOlderFile) {
   SimDisk disk({.capacity_bytes = 2000});
   const auto root = disk.root();
   ASSERT_TRUE(write(*root, 1, pairs_of(1)));
@@ -165,7 +167,7 @@ TEST(SnapshotFileChunk, AFullDiskLeavesTheOlderImage) {
   EXPECT_EQ(read(*root, list_snapshot_files(*root)->front()), pairs_of(3));
 }
 
-TEST(SnapshotFileChunk, TheVisitorsErrorIsPassedOn) {
+TEST(SnapshotFile, PropagatesVisitorError) {
   SimDisk disk;
   const auto root = disk.root();
   ASSERT_TRUE(write(*root, 1, pairs_of(1)));

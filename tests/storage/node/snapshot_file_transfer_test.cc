@@ -1,3 +1,5 @@
+// Tests how a received snapshot file is installed or discarded at startup.
+
 #include <gtest/gtest.h>
 
 #include <cstddef>
@@ -28,13 +30,13 @@ constexpr std::string_view kValue = "what the state holds";
 
 Result<void> ignore(std::string_view /*key*/, std::string_view /*value*/) { return {}; }
 
-// The bytes of an image that another node has.
+// Returns the bytes of a snapshot file from another node.
 std::vector<std::byte> sent() {
   SimDisk disk;
   const auto root = disk.root();
   auto writer = *SnapshotFileWriter::create(
       *root, {.group = GroupId(5), .incarnation = kIncarnation, .applied = kApplied});
-  // Of more than one piece of the copy.
+  // Make the file span more than one chunk.
   for (const std::string key : {"a", "b", "c"}) {
     EXPECT_TRUE(writer->add(key, std::string(kSnapshotFileChunkBytes / 2, 'x')));
   }
@@ -45,7 +47,7 @@ std::vector<std::byte> sent() {
 
 enum class Ended : std::uint8_t { kBeforeSync, kSyncFailed, kSynced };
 
-// The disk of a node that has received all of it. Its process ends there.
+// Returns the disk of a node whose process exited after receiving the entire file.
 std::unique_ptr<SimDisk> received(Ended ended) {
   auto disk = std::make_unique<SimDisk>();
   const auto root = disk->root();
@@ -65,7 +67,7 @@ Result<std::optional<Index>> settle(SimDisk& disk, LogId last = kApplied) {
   });
 }
 
-bool is_whole(SimDisk& disk) {
+bool is_intact(SimDisk& disk) {
   std::string seen;
   const auto info =
       read_snapshot_file(*disk.root(), snapshot_file_name(kApplied.index),
@@ -76,21 +78,21 @@ bool is_whole(SimDisk& disk) {
   return info && info->applied == kApplied && seen == kValue;
 }
 
-// Its log came to the image's entry by itself; then the image was installed at the next start, and
-// the power went.
-TEST(SnapshotFileTransfer, WhatWasNeverSyncedIsDurableOnceItIsAnImage) {
+// The log reached the snapshot's entry through normal replication. The file is installed at the
+// next start, and then the power fails.
+TEST(SnapshotFileTransfer, UnsyncedFileIsDurableOnceInstalled) {
   for (const Ended ended : {Ended::kBeforeSync, Ended::kSyncFailed, Ended::kSynced}) {
     const auto disk = received(ended);
     ASSERT_EQ(settle(*disk), kApplied.index);
     EXPECT_FALSE(*disk->root()->exists(kSnapshotFilePartName));
     for_each_crash_image(*disk, [](std::unique_ptr<SimDisk> after) {
-      EXPECT_TRUE(is_whole(*after));
+      EXPECT_TRUE(is_intact(*after));
       EXPECT_EQ(after->files().size(), 1U);
     });
   }
 }
 
-TEST(SnapshotFileTransfer, AProcessThatEndsWhileItSettlesIsMadeUpForByTheNext) {
+TEST(SnapshotFileTransfer, InterruptedInstallCompletesAtNextStart) {
   for (const Ended ended : {Ended::kBeforeSync, Ended::kSyncFailed, Ended::kSynced}) {
     for (std::uint64_t at = 1;; ++at) {
       const auto disk = received(ended);
@@ -98,12 +100,12 @@ TEST(SnapshotFileTransfer, AProcessThatEndsWhileItSettlesIsMadeUpForByTheNext) {
       const bool settled = settle(*disk).has_value();
       disk->restart();
       ASSERT_TRUE(settle(*disk)) << "ended at call " << at;
-      ASSERT_TRUE(is_whole(*disk)) << "ended at call " << at;
+      ASSERT_TRUE(is_intact(*disk)) << "ended at call " << at;
       for_each_crash_image(*disk, [&](std::unique_ptr<SimDisk> after) {
         ASSERT_TRUE(settle(*after));
-        // Its very name may be lost that was never synced; what is left of it is whole.
+        // A file that was never synced may disappear, but if it exists it is intact.
         const bool gone = ended != Ended::kSynced && after->files().empty();
-        ASSERT_TRUE(gone || is_whole(*after)) << "ended at call " << at;
+        ASSERT_TRUE(gone || is_intact(*after)) << "ended at call " << at;
       });
       if (settled) {
         ASSERT_GT(at, 4U);
@@ -113,15 +115,16 @@ TEST(SnapshotFileTransfer, AProcessThatEndsWhileItSettlesIsMadeUpForByTheNext) {
   }
 }
 
-// After the switch the log begins behind the image's entry: it is the only state.
-TEST(SnapshotFileTransfer, NoCrashOfASettlementLosesASyncedImage) {
+// After the switch the log starts after the snapshot's entry, so this file is the only copy of the
+// state.
+TEST(SnapshotFileTransfer, CrashDuringInstallKeepsSyncedFile) {
   for (std::uint64_t at = 1;; ++at) {
     const auto disk = received(Ended::kSynced);
     disk->crash_at(disk->operations() + at);
     const auto settled = settle(*disk);
     for_each_crash_image(*disk, [&](std::unique_ptr<SimDisk> after) {
       ASSERT_TRUE(settle(*after));
-      ASSERT_TRUE(is_whole(*after)) << "crash at call " << at;
+      ASSERT_TRUE(is_intact(*after)) << "crash at call " << at;
     });
     if (settled) {
       ASSERT_GT(at, 4U);
@@ -130,19 +133,19 @@ TEST(SnapshotFileTransfer, NoCrashOfASettlementLosesASyncedImage) {
   }
 }
 
-TEST(SnapshotFileTransfer, AnErrorLeavesItForTheNextStart) {
+TEST(SnapshotFileTransfer, FailedInstallIsRetriedAtNextStart) {
   for (std::uint64_t nth = 1;; ++nth) {
     const auto disk = received(Ended::kSynced);
     disk->fail({.nth = nth});
     const bool settled = settle(*disk).has_value();
     disk->clear_faults();
     ASSERT_TRUE(settle(*disk)) << "the error in call " << nth;
-    EXPECT_TRUE(is_whole(*disk)) << "the error in call " << nth;
+    EXPECT_TRUE(is_intact(*disk)) << "the error in call " << nth;
     if (settled) return;
   }
 }
 
-TEST(SnapshotFileTransfer, WhatIsNotWholeIsRemoved) {
+TEST(SnapshotFileTransfer, CorruptFileIsRemoved) {
   for (const std::uint64_t byte : {std::uint64_t{0}, std::uint64_t{70'000}}) {
     const auto disk = received(Ended::kSynced);
     disk->flip(kSnapshotFilePartName, byte, 1);
@@ -151,17 +154,17 @@ TEST(SnapshotFileTransfer, WhatIsNotWholeIsRemoved) {
   }
 }
 
-TEST(SnapshotFileTransfer, WhatTheLogDoesNotHaveIsRemoved) {
+TEST(SnapshotFileTransfer, FileThatDoesNotMatchLogIsRemoved) {
   const auto disk = received(Ended::kSynced);
   EXPECT_EQ(settle(*disk, {.term = Term(4), .index = kApplied.index}), std::nullopt);
   EXPECT_TRUE(disk->files().empty());
 }
 
-TEST(SnapshotFileTransfer, AFullDiskIsNoReasonNotTo) {
+TEST(SnapshotFileTransfer, InstallsOnFullDisk) {
   const auto disk = received(Ended::kBeforeSync);
   disk->set_capacity(disk->used_bytes());
   EXPECT_EQ(settle(*disk), kApplied.index);
-  EXPECT_TRUE(is_whole(*disk));
+  EXPECT_TRUE(is_intact(*disk));
 }
 
 }  // namespace

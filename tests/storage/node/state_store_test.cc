@@ -1,3 +1,5 @@
+// Tests the in-memory and LevelDB state stores, including corruption and a full disk.
+
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <leveldb/db.h>
@@ -71,7 +73,7 @@ TEST(StateStore, MemoryKeepsTheContract) {
   check_contract(store);
 }
 
-TEST(StateStore, LevelDbKeepsTheContractAndItsPairs) {
+TEST(StateStore, LevelDbKeepsTheContractAndPersists) {
   const TemporaryDirectory temporary;
   const std::string path = temporary.path() + "/state";
   {
@@ -90,7 +92,7 @@ TEST(StateStore, LevelDbKeepsTheContractAndItsPairs) {
   EXPECT_EQ(all(**LevelDbStateStore::open(path)), Pairs());
 }
 
-// Changes a database behind the adapter's back, with good checksums.
+// Modifies a database directly, bypassing the adapter, so that its checksums stay valid.
 void tamper(const std::string& path, const leveldb::Slice& key, const char* value) {
   leveldb::DB* raw = nullptr;
   ASSERT_TRUE(leveldb::DB::Open({}, path, &raw).ok());
@@ -99,7 +101,7 @@ void tamper(const std::string& path, const leveldb::Slice& key, const char* valu
                                : database->Delete({}, key).ok());
 }
 
-TEST(StateStore, PairsThatNoWriteLeftAreRefused) {
+TEST(StateStore, RejectsExternallyModifiedDatabase) {
   const std::pair<const char*, const char*> changes[] = {{"a", "other"},
                                                          {"a", nullptr},
                                                          {"c", "new"},
@@ -116,7 +118,8 @@ TEST(StateStore, PairsThatNoWriteLeftAreRefused) {
   }
 }
 
-// A database with two sessions: a table, a log, and what every write() left behind it.
+// A database written in two sessions, so that it has a table and a log, with its contents after
+// each write().
 struct Sample {
   TemporaryDirectory directory;
   std::string path = directory.path() + "/state";
@@ -163,7 +166,8 @@ struct Outcomes {
   std::size_t refused = 0;
 };
 
-// Opens a copy with one file changed: the state is one that some write() left, or it is refused.
+// Opens a copy with one file modified. It must either hold the result of some write() or be
+// rejected.
 void judge(const Sample& sample, const std::string& name, const std::optional<std::string>& bytes,
            Outcomes& outcomes) {
   const TemporaryDirectory scratch;
@@ -180,8 +184,8 @@ void judge(const Sample& sample, const std::string& name, const std::optional<st
     EXPECT_EQ(errc_of(pairs), Errc::kCorrupt) << pairs.error().describe();
     ++outcomes.refused;
     store = fail(Errc::kCorrupt, "closed");
-    ASSERT_TRUE(LevelDbStateStore::destroy(path)) << "a damaged database can be dropped";
-    ASSERT_TRUE(LevelDbStateStore::open(path)) << "and made anew";
+    ASSERT_TRUE(LevelDbStateStore::destroy(path)) << "a corrupt database can be dropped";
+    ASSERT_TRUE(LevelDbStateStore::open(path)) << "and recreated";
   } else if (*pairs == sample.history.back()) {
     ++outcomes.right;
   } else {
@@ -194,7 +198,7 @@ std::vector<std::string> database_files(const Sample& sample) {
   std::vector<std::string> names;
   for (const auto& entry : std::filesystem::directory_iterator(sample.path)) {
     const std::string name = entry.path().filename();
-    // LevelDB's own protocol of what it did, and its empty lock file.
+    // Skip LevelDB's info log and its empty lock file.
     if (!name.starts_with("LOG") && name != "LOCK") {
       names.push_back(name);
     }
@@ -225,7 +229,7 @@ TEST(StateStore, NoFlippedByteServesWrongValues) {
               outcomes.older, outcomes.refused);
 }
 
-TEST(StateStore, NoCutOrMissingFileServesWrongValues) {
+TEST(StateStore, NoTruncatedOrMissingFileServesWrongValues) {
   Sample sample;
   fill(sample);
   Outcomes outcomes;
@@ -240,7 +244,7 @@ TEST(StateStore, NoCutOrMissingFileServesWrongValues) {
   }
 }
 
-// A disk on which no table can be made while it is full.
+// An environment in which creating a table fails while `full` is set.
 class FullEnvironment final : public leveldb::EnvWrapper {
  public:
   FullEnvironment() : EnvWrapper(leveldb::Env::Default()) {}
@@ -260,7 +264,7 @@ class FullDisk : public ::testing::Test {
     ASSERT_TRUE(opened);
     store_ = std::move(*opened);
   }
-  // Enough for several tables, until a write fails.
+  // Writes enough data for several tables, stopping at the first failure.
   Result<void> fill() {
     for (int i = 0; i < 100; ++i) {
       const std::string key = "k" + std::to_string(i % 7);
@@ -278,7 +282,7 @@ class FullDisk : public ::testing::Test {
   Pairs written_;
 };
 
-TEST_F(FullDisk, WritesGoOnOnceThereIsSpaceAgain) {
+TEST_F(FullDisk, WritesResumeWhenSpaceIsFreed) {
   environment_.full = true;
   EXPECT_EQ(errc_of(fill()), Errc::kNoSpace);
   EXPECT_EQ(errc_of(store_->write({{.key = "a", .value = "x"}})), Errc::kNoSpace);
@@ -288,8 +292,8 @@ TEST_F(FullDisk, WritesGoOnOnceThereIsSpaceAgain) {
   EXPECT_EQ(all(*store_), written_);
 }
 
-// Who writes only what has changed would build on it.
-TEST_F(FullDisk, ADatabaseThatLostWritesMeanwhileIsDamaged) {
+// Callers write only deltas, so they would build on the incomplete state.
+TEST_F(FullDisk, LostWritesAreReportedAsCorruption) {
   ASSERT_TRUE(store_->write({{.key = "a", .value = "x"}}));
   environment_.full = true;
   EXPECT_EQ(errc_of(fill()), Errc::kNoSpace);
@@ -299,7 +303,7 @@ TEST_F(FullDisk, ADatabaseThatLostWritesMeanwhileIsDamaged) {
   EXPECT_EQ(errc_of(all(*store_)), Errc::kCorrupt);
 }
 
-// Every file and its bytes.
+// Returns the contents of every file, by name.
 std::map<std::string, std::string> files_in(const std::string& path) {
   std::map<std::string, std::string> files;
   for (const auto& file : std::filesystem::directory_iterator(path)) {
@@ -309,7 +313,7 @@ std::map<std::string, std::string> files_in(const std::string& path) {
   return files;
 }
 
-TEST(DatabaseCheck, JudgesAsOpeningDoesAndChangesNothing) {
+TEST(DatabaseCheck, DetectsCorruptionWithoutWriting) {
   const TemporaryDirectory temporary;
   const std::string path = temporary.path() + "/state";
   {
@@ -319,12 +323,12 @@ TEST(DatabaseCheck, JudgesAsOpeningDoesAndChangesNothing) {
   }
   const auto directory = open_posix_directory(path);
   ASSERT_TRUE(directory);
-  const auto whole = files_in(path);
+  const auto intact = files_in(path);
   EXPECT_TRUE(check_leveldb(**directory));
   EXPECT_EQ(errc_of(check_leveldb(**directory, 10)), Errc::kTooLarge);
-  EXPECT_EQ(files_in(path), whole);
-  // A byte of the first record, of which LevelDB has a checksum.
-  for (const auto& [name, bytes] : whole) {
+  EXPECT_EQ(files_in(path), intact);
+  // Flip a byte in the first record, which LevelDB checksums.
+  for (const auto& [name, bytes] : intact) {
     if (!name.ends_with(".log")) continue;
     std::string corrupted = bytes;
     corrupted.at(20) = static_cast<char>(corrupted.at(20) ^ 1);

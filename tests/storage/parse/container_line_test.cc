@@ -1,4 +1,4 @@
-// The log files of container runtimes.
+// Tests parsing the log lines and log file paths of container runtimes.
 
 #include <gtest/gtest.h>
 
@@ -14,7 +14,7 @@ namespace {
 
 constexpr TimeUs kTime = 1'797'674'400'123'456;  // 2026-12-19T10:00:00.123456Z
 
-// "stderr+ text": + if the line is cut.
+// Formats a parsed line as "stderr+ text", where + marks a partial line.
 std::string shown(std::string_view line) {
   const auto read = read_container_line(line);
   if (!read) return "none";
@@ -23,7 +23,7 @@ std::string shown(std::string_view line) {
          read->text + read->prefix.attributes;
 }
 
-TEST(ContainerLine, OfContainerdAndCriO) {
+TEST(ContainerLine, ParsesContainerdAndCriO) {
   EXPECT_EQ(shown("2026-12-19T10:00:00.123456789Z stdout F text  F"), "stdout text  F");
   EXPECT_EQ(shown("2026-12-19T12:00:00.123456789+02:00 stderr P  a "), "stderr+  a ");
   EXPECT_EQ(shown("2026-12-19T10:00:00.123456789Z stdout F "), "stdout ");
@@ -31,7 +31,7 @@ TEST(ContainerLine, OfContainerdAndCriO) {
   EXPECT_EQ(shown("2026-12-19T10:00:00.123456789Z stdout P:tag:more x"), "stdout+ x");
 }
 
-TEST(ContainerLine, OfDocker) {
+TEST(ContainerLine, ParsesDocker) {
   EXPECT_EQ(
       shown(R"({"log":"a \"b\"\n","stream":"stdout","time":"2026-12-19T10:00:00.123456789Z"})"),
       "stdout a \"b\"");
@@ -42,13 +42,13 @@ TEST(ContainerLine, OfDocker) {
             "stderr {\"tag\":\"web\"}");
 }
 
-TEST(ContainerLine, OtherLinesAreNone) {
+TEST(ContainerLine, RejectsOtherLines) {
   for (const std::string_view line :
        {"", "2026-12-19T10:00:00Z", "2026-12-19T10:00:00Z stdout",
         "2026-12-19T10:00:00Z stdout X a", "2026-12-19T10:00:00Z INFO F a",
         "2026-12-19 10:00:00 stdout F a", "2026-12-19Tx stdout F a",
         R"({"log":"a\n","stream":"stdout"})", R"({"log":{"a":1},"stream":"stdout","time":"x"})",
-        // The record of a program, whose other members matter.
+        // An application record, whose other members must not be dropped.
         R"({"log":"a\n","stream":"stdout","time":"2026-12-19T10:00:00Z","user":"ada"})",
         R"({"log":"a\n","stream":"stdout","time":"2026-12-19T10:00:00Z")"}) {
     EXPECT_EQ(shown(line), "none") << line;
@@ -62,7 +62,7 @@ std::string place_in(std::string_view path) {
          std::string(place->container);
 }
 
-TEST(ContainerLocation, IsInThePathsOfKubernetes) {
+TEST(ContainerLocation, IsParsedFromKubernetesPaths) {
   const std::string id(64, 'a');
   EXPECT_EQ(place_in("/var/log/pods/shop_cart-7d9_0f3c-11/web/0.log"), "shop cart-7d9 web");
   EXPECT_EQ(place_in("/host/log/pods/shop_cart-7d9_0f3c-11/web/12.log.20261219-100000"),

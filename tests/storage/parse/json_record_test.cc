@@ -1,4 +1,4 @@
-// JSON objects as the loggers of others write them, and what becomes of them.
+// Tests mapping the JSON output of common logging libraries to records.
 
 #include "storage/parse/json_record.h"
 
@@ -42,7 +42,7 @@ std::vector<std::string> fields_of(const JsonRecord& record) {
   return fields;
 }
 
-// The object, its message, level and time; empty: none.
+// The object and its expected message, level and time. An empty string means none.
 using Row = std::tuple<std::string_view, std::string_view, std::string_view, std::string_view>;
 
 void check(const std::vector<Row>& rows) {
@@ -145,11 +145,11 @@ TEST(JsonRecord, NumbersOfAnUnknownScaleAreNoLevel) {
   EXPECT_EQ(read(twenty, {.scale = LevelScale::kSyslog}).level, std::nullopt);
 }
 
-TEST(JsonRecord, WhatIsNoLevelOrTimeStaysAField) {
+TEST(JsonRecord, UnrecognizedLevelOrTimeStaysAField) {
   const JsonRecord odd = read(R"({"level":"success","time":"soon","message":"m"})");
   EXPECT_THAT(fields_of(odd), ElementsAre("level_=success", "time=soon"));
   EXPECT_EQ(odd.mapping_warning->written, R"("success")");
-  // A duration is no time since 1970; nothing is odd about members that often mean other things.
+  // A duration is not a Unix time. Members that often have other meanings cause no warning.
   EXPECT_EQ(read(R"({"time":0.35,"message":"m"})").time, std::nullopt);
   const JsonRecord bill = read(R"({"date":"2025-12-20","level":null,"message":"m"})");
   EXPECT_THAT(fields_of(bill), ElementsAre("date=2025-12-20", "level_=null"));
@@ -157,7 +157,7 @@ TEST(JsonRecord, WhatIsNoLevelOrTimeStaysAField) {
   EXPECT_EQ(bill.mapping_warning, std::nullopt);
 }
 
-TEST(JsonRecord, TheCallersNamesComeFirst) {
+TEST(JsonRecord, ConfiguredNamesTakePrecedence) {
   const FieldMappingOptions options{.message = "text", .level = "sev", .time = "when"};
   const JsonRecord record =
       read(R"({"message":"a","level":"info","time":"2025-12-20T03:06:40Z","text":"b","sev":"warn",)"
@@ -183,7 +183,7 @@ TEST(JsonRecord, JournaldWritesBytesAsLists) {
   EXPECT_EQ(read(R"({"__CURSOR":"x","MESSAGE":null})").message, std::nullopt);
 }
 
-TEST(LevelParserTest, AreThoseOfEverybody) {
+TEST(LevelParserTest, RecognizesCommonLevelNames) {
   for (const auto& [words, level] : std::vector<std::pair<std::vector<std::string_view>, Level>>{
            {{"trace", "TRC", "Verbose", "FINEST", "T", "trce"}, Level::kTrace},
            {{"debug", "DBG", "dbug", "FINE", "CONFIG", "D", "D2", "DEBUG1"}, Level::kDebug},
@@ -201,7 +201,7 @@ TEST(LevelParserTest, AreThoseOfEverybody) {
   }
 }
 
-TEST(ReadTime, TakesWhatLogsHave) {
+TEST(ReadTime, AcceptsCommonLogFormats) {
   const TimeUs time = 1'766'200'000'000'000;
   for (const std::string_view text : {"2025-12-20T03:06:40Z",
                                       "2025-12-20t03:06:40z",
@@ -235,7 +235,7 @@ TEST(ReadTime, TakesWhatLogsHave) {
   }
 }
 
-TEST(ReadTime, WithoutAYearIsTheLastSuchDay) {
+TEST(ReadTime, MissingYearMeansMostRecentDate) {
   const TimeUs new_year = *read_time("2026-01-01T00:30:00Z", 0);
   EXPECT_EQ(read_time("Dec 31 23:59:59 UTC", new_year), read_time("2025-12-31T23:59:59Z", 0));
   EXPECT_EQ(read_time("Jan 1 12:00:00 UTC", new_year), read_time("2026-01-01T12:00:00Z", 0));

@@ -1,4 +1,4 @@
-// Lines as real programs write them, with the level and the time that a reader sees in them.
+// Tests extracting the level and time from the log lines of real programs.
 
 #include <gtest/gtest.h>
 #include <stdlib.h>
@@ -22,7 +22,7 @@ namespace {
 // 2026-12-21T04:00:00Z
 constexpr TimeUs kNow = 1'797'825'600'000'000;
 
-// The line, its level and its time; empty: none.
+// The line and its expected level and time. An empty string means none.
 using Row = std::tuple<std::string_view, std::string_view, std::string_view>;
 
 class LineParserTest : public testing::Test {
@@ -217,7 +217,7 @@ TEST_F(LineParserTest, GoRustAndOthers) {
   });
 }
 
-TEST_F(LineParserTest, TheSystem) {
+TEST_F(LineParserTest, SystemLogs) {
   check({
       {"Dec 19 10:00:01 web1 sshd[42]: Failed password for root from 10.0.0.7 port 5 ssh2", "",
        "2026-12-19T10:00:01Z"},
@@ -280,7 +280,7 @@ TEST_F(LineParserTest, ProseHasNoLevel) {
   });
 }
 
-TEST_F(LineParserTest, ColoursHideNothing) {
+TEST_F(LineParserTest, IgnoresColorCodes) {
   check({
       {"\x1b[32mINFO\x1b[0m server up", "info", ""},
       {"\x1b[1;31mERR\x1b[31mOR\x1b[0m disk hot", "error", ""},

@@ -1,4 +1,4 @@
-// A MatchGuard interrupts slow queries, and changes no result otherwise.
+// Tests that a MatchGuard interrupts slow queries and does not affect other results.
 
 #include "storage/query/match_guard.h"
 

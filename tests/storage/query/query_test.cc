@@ -1,3 +1,5 @@
+// Tests the query language: parsing, errors, matching, batch filtering and highlighting.
+
 #include "storage/query/query.h"
 
 #include <fmt/format.h>
@@ -138,7 +140,7 @@ TEST_F(QueryTest, ComparesFields) {
   }
 }
 
-TEST_F(QueryTest, LooksForTextInTheMessageAndInFields) {
+TEST_F(QueryTest, SearchesMessageAndFields) {
   set("request failed",
       {{.name = "exception.type", .value = "KeyError"},
        {.name = "exception.stacktrace", .value = "Traceback:\n  File \"a.py\"\nKeyError: 'id'"},
@@ -178,7 +180,7 @@ TEST_F(QueryTest, BackslashesOfPathsAreNotEscapes) {
   check(R"({"path":"C:\\new\\table"})", {"new", R"(C:\new\table)"}, {"ew", "able", "path:ew"});
 }
 
-// People paste what they see, and type what other tools take.
+// Users paste text from their logs, and type the syntax of other tools.
 TEST_F(QueryTest, FindsPastedText) {
   const auto finds = [&](std::string_view message, const std::vector<std::string_view>& texts) {
     for (const std::string_view text : texts) {
@@ -225,7 +227,7 @@ TEST_F(QueryTest, FindsAPastedLineOfLogfmt) {
   EXPECT_FALSE(matches("level=error")) << "the level of the record wins";
 }
 
-// Text such as status=500 in a message says nothing of a record that has the field itself.
+// Text such as status=500 in the message is ignored if the record has that field.
 TEST_F(QueryTest, AFieldWinsOverTextThatLooksLikeIt) {
   set("upstream: status=500", {{.name = "status", .value = "200"}});
   EXPECT_FALSE(matches("status=500"));
@@ -242,7 +244,7 @@ TEST_F(QueryTest, AFieldWinsOverTextThatLooksLikeIt) {
   EXPECT_TRUE(matches("host:web1"));
 }
 
-TEST_F(QueryTest, TakesTheSelectorsOfLokiAndJson) {
+TEST_F(QueryTest, AcceptsLokiAndJsonSelectors) {
   set("refused", {{.name = "region", .value = "uk"},
                   {.name = "status", .value = "500"},
                   {.name = "user", .value = R"({"id":7,"tags":["a"]})"}});
@@ -277,13 +279,13 @@ TEST_F(QueryTest, ComparesEveryDigitOfANumber) {
   }
 }
 
-TEST_F(QueryTest, FindsAWordInWhichAColourBegins) {
+TEST_F(QueryTest, FindsWordSplitByColorCode) {
   set("\x1b[1;31mERR\x1b[31mOR\x1b[0m disk hot", {});
   EXPECT_TRUE(matches("error"));
   EXPECT_FALSE(matches("-error"));
 }
 
-TEST_F(QueryTest, LooksIntoJson) {
+TEST_F(QueryTest, MatchesNestedJsonMembers) {
   set("x",
       {{.name = "user", .value = R"({"id":7,"name":"Ada L","tags":["a","b"],"x.y":{"z":1.5}})"}});
   for (const std::string_view text : {"user.id:7", "user.id=7", "user.id>6", "user.name:ada",
@@ -304,13 +306,13 @@ TEST_F(QueryTest, ComparesTheEventTime) {
   EXPECT_FALSE(matches("_time:<@1700000000.5"));
 }
 
-TEST(Query, RefusesWhatItDoesNotUnderstand) {
+TEST(Query, RejectsInvalidSyntax) {
   EXPECT_THAT(refusal("host:web1 level:wran"), HasSubstr("character 17 ('wran'): a level is"));
   EXPECT_THAT(refusal("level:3"), HasSubstr("level:>=warn"));
   EXPECT_THAT(refusal("a OR"), HasSubstr("at the end: a word is missing"));
   EXPECT_THAT(refusal("OR a"), HasSubstr("a word is missing"));
   EXPECT_THAT(refusal("(a"), HasSubstr("not closed"));
-  EXPECT_THAT(refusal("a)"), HasSubstr("closes nothing"));
+  EXPECT_THAT(refusal("a)"), HasSubstr("unmatched ')'"));
   EXPECT_THAT(refusal("()"), HasSubstr("a word is missing"));
   EXPECT_THAT(refusal("\"a"), HasSubstr("not closed"));
   EXPECT_THAT(refusal("file not found"), HasSubstr("character 6 ('not'): write NOT"));
@@ -333,7 +335,7 @@ TEST(Query, RefusesWhatItDoesNotUnderstand) {
   EXPECT_THAT(refusal("ä ü level:x"), HasSubstr("character 11 ("));
 }
 
-TEST(Query, IsBounded) {
+TEST(Query, EnforcesSizeLimits) {
   EXPECT_THAT(refusal(std::string(Query::kBytesMax + 1, 'a')), HasSubstr("bytes"));
   EXPECT_THAT(refusal(std::string(Query::kDepthMax + 1, '(') + "a"), HasSubstr("parentheses"));
   std::string words;
@@ -356,7 +358,7 @@ TEST(Query, KnowsWhichLevelsCanMatch) {
   EXPECT_FALSE(Query::parse("level:error x")->filters_only_levels());
 }
 
-TEST(Query, JudgesABatchByItsTimesAndLevels) {
+TEST(Query, ClassifiesBatchByTimesAndLevels) {
   const BatchTraits batch{.earliest = 10'000,
                           .latest = 20'000,
                           .levels = level_bit(Level::kInfo) | level_bit(Level::kWarn)};
@@ -377,8 +379,8 @@ TEST(Query, JudgesABatchByItsTimesAndLevels) {
   }
 }
 
-// What is decided for a batch is right for each of its records, also if times are equal to bounds.
-TEST(Query, JudgesABatchLikeItsRecords) {
+// The result for a batch must hold for each of its records, even if a time equals a bound.
+TEST(Query, BatchResultAgreesWithRecords) {
   Random random(29);
   const auto time = [&] { return static_cast<TimeMs>(1'700'000'000'000 + random.below(5)); };
   const auto bound = [&] {
@@ -414,7 +416,7 @@ TEST(Query, JudgesABatchLikeItsRecords) {
   EXPECT_THAT(seen, Each(Gt(1'000)));
 }
 
-TEST(Query, HighlightsWhatWasLookedFor) {
+TEST(Query, HighlightsSearchTerms) {
   const auto marked = [](std::string_view query, std::string_view text) {
     std::vector<std::string_view> parts;
     for (const Condition& condition : Query::parse(query)->highlights()) {
@@ -454,7 +456,7 @@ TEST_F(QueryTest, CaseIsFoldedInEveryScriptUnlessThereIsACapital) {
         {"Error", "50"});
 }
 
-TEST_F(QueryTest, MarksBelongToTheirLetterAndPunctuationSeparates) {
+TEST_F(QueryTest, CombiningMarksJoinAndPunctuationSeparates) {
   check("cafe\u0301 vie\u0302\u0323t", {"café", "cafe\u0301", "vi\u1EC7t"}, {"cafe", "vie", "t"});
   check("किताब", {"किताब"}, {"क", "ताब"});
   check("«a»“b”—c…d،e।f×g№5 h™ ⚠\uFE0Fi 🔥j", {"a b c d e f g 5 h i j"}, {"no5", "htm"});
@@ -471,7 +473,7 @@ TEST_F(QueryTest, InvalidBytesSeparateWordsAndMatchWildcards) {
 }
 
 // Otherwise the prefilter would skip records that match.
-TEST(Unicode, EveryCharacterThatChangesAPieceIsKnownToHideIt) {
+TEST(Unicode, MayHideLiteralsCoversEveryCharacter) {
   for (std::int32_t code = 0x80; code < 0x30000; ++code) {
     std::string text = "i";
     append_character(code, text);
@@ -510,7 +512,7 @@ TEST_F(QueryTest, LogfmtPairsAreFieldsLikeMembersOfJson) {
         {"user=bob", "id=7", "n=2", "id:7"}, {"\"id\"=7", "path=/a", "path=/", "v=1"});
 }
 
-TEST(Query, TheFirstValueOfANameIsCounted) {
+TEST(Query, ValueOfReturnsFirstOccurrence) {
   const std::string_view text = R"(a=1 a=2 b=3 c="\ud83d\udd25\q\ud83d" d==4)";
   const std::array<FieldView, 1> fields = {{{.name = "b", .value = "own"}}};
   const ReadRecord record{.value = std::as_bytes(std::span(text)), .fields = fields};
@@ -536,7 +538,7 @@ TEST_F(QueryTest, JsonBeyondTheDepthLimitIsTextAndHidesNoOtherMember) {
   }
 }
 
-TEST_F(QueryTest, QuotedTextStandsForItself) {
+TEST_F(QueryTest, QuotedTextMatchesLiterally) {
   for (const std::string_view text : {R"(a "b" \ c)", R"(\")", "a\nb", "\\\\"}) {
     set("x", {{.name = "f", .value = text}});
     EXPECT_TRUE(matches("f=" + quoted(text))) << text;

@@ -1,5 +1,5 @@
-// The proof that no flipped byte goes unnoticed: the offline checker names it, or it lies where
-// nobody reads; and what the checker says of a log is what recovery does with it.
+// Stress tests for the offline verifier. Every flipped byte must be reported or lie in an unused
+// range, and the findings for a log must agree with what recovery does.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -32,7 +32,7 @@ std::unique_ptr<SimDisk> make_directory(Ending ending) {
   VerifyFixture world;
   world.fill();
   if (ending != Ending::kKilled) {
-    // Frames that are no longer of the log, and a footer behind them.
+    // Leave truncated frames in the file, followed by a footer.
     EXPECT_TRUE(world.log().truncate(2).has_value());
     world.log().append(700);
     EXPECT_TRUE(world.log().flush().has_value());
@@ -47,23 +47,22 @@ std::unique_ptr<SimDisk> make_directory(Ending ending) {
   return world.disk().clone();
 }
 
-// Empty where recovery does what the checker foretold.
+// Returns an empty string if recovery does what the verifier predicted.
 std::string disagreement(SimDisk& disk, const Seen& seen, const std::string& path) {
   auto directory = (*disk.root()->open_directory("groups"))->open_directory("3");
   LogFixture world(std::move(*directory), 1);
   const auto opened = world.open();
   const Finding* finding = seen.naming(path);
   if (!opened) {
-    const bool told = finding != nullptr && finding->kind == FindingKind::kCorruption;
-    return told ? "" : "recovery refuses, the checker does not: " + opened.error().describe();
+    const bool reported = finding != nullptr && finding->kind == FindingKind::kCorruption;
+    return reported ? "" : "recovery refuses, the checker does not: " + opened.error().describe();
   }
   if (!world.report().torn) return "";
-  const bool told = finding != nullptr && finding->byte == world.report().torn->position;
-  return told ? "" : "recovery cuts a tail of which the checker does not tell";
+  const bool reported = finding != nullptr && finding->byte == world.report().torn->position;
+  return reported ? "" : "recovery cuts a tail of which the checker does not tell";
 }
 
-// As verify_data_directory(), of the file's group alone where it is one of the log: that is the
-// most.
+// Like verify_data_directory(), but for a log file, the common case, it verifies only that group.
 void verify_around(SimDisk& disk, const std::string& path, Seen& seen) {
   if (!path.starts_with(kWorldLog)) {
     VerifyFixture::scrub(disk, seen);
@@ -81,7 +80,7 @@ struct Tally {
   std::uint64_t unread = 0;
 };
 
-void flip_and_check(const SimDisk& disk, const Seen& whole, const std::string& path,
+void flip_and_check(const SimDisk& disk, const Seen& intact, const std::string& path,
                     std::uint64_t byte, Tally& tally) {
   ++tally.flips;
   const std::string name = path + " byte " + std::to_string(byte) + ": ";
@@ -91,7 +90,7 @@ void flip_and_check(const SimDisk& disk, const Seen& whole, const std::string& p
   verify_around(*corrupted, path, seen);
   if (seen.naming(path, byte) == nullptr) {
     ++tally.unread;
-    if (!is_never_read(whole.use_of(path, byte))) tally.wrong.insert(name + "not found");
+    if (!is_never_read(intact.use_of(path, byte))) tally.wrong.insert(name + "not found");
   }
   if (!path.starts_with(kWorldLog)) return;
   const std::string difference = disagreement(*corrupted, seen, path);
@@ -100,28 +99,28 @@ void flip_and_check(const SimDisk& disk, const Seen& whole, const std::string& p
 
 class VerifyCorruptionTest : public ::testing::TestWithParam<Ending> {};
 
-TEST_P(VerifyCorruptionTest, EveryFlippedByteIsNamedOrUnread) {
+TEST_P(VerifyCorruptionTest, EveryFlippedByteIsReportedOrUnused) {
   const auto disk = make_directory(GetParam());
-  Seen whole;
-  const VerifyTotals totals = VerifyFixture::scrub(*disk, whole);
+  Seen intact;
+  const VerifyTotals totals = VerifyFixture::scrub(*disk, intact);
   EXPECT_EQ(totals.count(FindingKind::kCorruption), 0U);
   EXPECT_LE(totals.unread_bytes() * 100, totals.bytes - totals.bytes_of(ByteUse::kZeroTail));
   Tally tally;
   for (const SimDisk::FileInfo& file : disk->files()) {
-    // The others are mostly the votes of 64 groups, all alike.
+    // The other files consist mostly of the identical vote blocks of 64 groups.
     const bool of_log = file.path.starts_with(kWorldLog);
     const std::uint64_t log_step = full_stress() ? 1 : 197;
     const std::uint64_t step = of_log ? log_step : 7 * log_step;
     for (std::uint64_t byte = 0; byte < file.bytes; byte += step) {
-      flip_and_check(*disk, whole, file.path, byte, tally);
+      flip_and_check(*disk, intact, file.path, byte, tally);
     }
   }
-  std::cout << tally.flips << " flips, " << tally.unread << " in bytes that nobody reads\n";
+  std::cout << tally.flips << " flips, " << tally.unread << " in unused bytes\n";
   EXPECT_THAT(tally.wrong, ::testing::IsEmpty());
   EXPECT_GT(tally.flips, 500U);
 }
 
-TEST_P(VerifyCorruptionTest, EveryCutFileIsNamed) {
+TEST_P(VerifyCorruptionTest, EveryTruncatedFileIsReported) {
   const auto disk = make_directory(GetParam());
   std::set<std::string> wrong;
   for (const SimDisk::FileInfo& file : disk->files()) {

@@ -1,6 +1,7 @@
 #pragma once
 
-// A whole data directory on a simulated disk, and what the offline checker says of it.
+// A complete data directory on a simulated disk, and a visitor that records the verifier's
+// findings.
 
 #include <gtest/gtest.h>
 
@@ -31,7 +32,7 @@ namespace lignum::storage {
 inline constexpr std::uint32_t kWorldGroup = 3;
 inline constexpr const char* kWorldLog = "groups/3";
 
-// A cluster id for which the group of LogFixture has the incarnation that LogFixture gives it.
+// Returns a cluster ID from which LogFixture's group derives kLogIncarnation.
 inline ClusterId world_cluster() {
   ClusterId cluster;
   cluster.bytes[0] = std::byte{77 ^ (kWorldGroup + 1)};
@@ -75,7 +76,8 @@ inline void ignore_database(VerifierOptions& options) {
   options.check_database = [](Directory&) { return Result<void>(); };
 }
 
-// Identity, votes, four groups, of which the last is a LogFixture with two images.
+// A data directory with an identity, a hard state file and four groups. The last group's log is a
+// LogFixture.
 class VerifyFixture {
  public:
   VerifyFixture() {
@@ -88,7 +90,7 @@ class VerifyFixture {
   [[nodiscard]] jepsen::SimDisk& disk() { return *disk_; }
   [[nodiscard]] LogFixture& log() { return *log_; }
 
-  // At least two sealed segments.
+  // Appends enough entries for at least two sealed segments.
   void fill() {
     for (int i = 0; i < 70; ++i) {
       log_->append(log_->random().below(9000));

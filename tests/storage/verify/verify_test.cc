@@ -1,4 +1,5 @@
-// The offline checker: silent on what is whole, precise on what is not, and never writing.
+// Tests the offline verifier: it reports nothing for intact data, locates corruption precisely, and
+// never writes.
 
 #include "storage/verify/verify.h"
 #include "raft/entry.h"
@@ -52,7 +53,7 @@ std::vector<std::string> texts(const Seen& seen) {
   return lines;
 }
 
-// Every byte of every file in exactly one range.
+// Expects every byte of every file to be in exactly one range.
 void expect_covered(const SimDisk& disk, const Seen& seen) {
   std::uint64_t files = 0;
   for (const SimDisk::FileInfo& file : disk.files()) {
@@ -77,7 +78,7 @@ std::set<ByteUse> uses(const Seen& seen) {
   return found;
 }
 
-// The first one of this use.
+// Returns the first range with the given use.
 ByteRange range_of(const Seen& seen, const std::string& path, ByteUse use) {
   for (const ByteRange& range : seen.maps.at(path)) {
     if (range.use == use) return range;
@@ -86,7 +87,7 @@ ByteRange range_of(const Seen& seen, const std::string& path, ByteUse use) {
   return {};
 }
 
-TEST(VerifyTest, AWholeDirectoryHasNoFindingsAndEveryByteHasOneUse) {
+TEST(VerifyTest, IntactDirectoryHasNoFindings) {
   VerifyFixture world;
   world.fill();
   world.mark();
@@ -111,7 +112,7 @@ TEST(VerifyTest, NothingIsWritten) {
   VerifyFixture world;
   world.fill();
   world.write_snapshot_file(Index(20));
-  // Damage and a torn tail: what a start would mend, cut or remove.
+  // Add corruption and orphan files that startup would repair or remove.
   world.disk().flip("identity", 5, 1);
   world.disk().flip("hard-state", 8200, 1);
   world.disk().flip("groups/3/manifest", 20, 1);
@@ -131,7 +132,7 @@ TEST(VerifyTest, NothingIsWritten) {
   EXPECT_EQ(world.disk().files().size(), before.size());
 }
 
-TEST(VerifyTest, CutOffEntriesAndSkipsAreKnown) {
+TEST(VerifyTest, RecognizesTruncatedEntriesAndSkips) {
   VerifyFixture world;
   world.fill();
   for (int i = 0; i < 4; ++i) world.log().append(300);
@@ -146,7 +147,7 @@ TEST(VerifyTest, CutOffEntriesAndSkipsAreKnown) {
     EXPECT_THAT(texts(seen), IsEmpty());
     expect_covered(world.disk(), seen);
     EXPECT_TRUE(uses(seen).contains(use)) << byte_use_name(use);
-    // Two of three shards go: segments are rewritten without them.
+    // Trim two of the three shards, so that the segments are rewritten without them.
     SegmentedLog& log = world.log().log();
     for (std::uint32_t shard = 0; shard < 2; ++shard) {
       log.set_shard_start(shard_key(shard), Offset(UINT64_MAX), Index(0));
@@ -158,14 +159,14 @@ TEST(VerifyTest, CutOffEntriesAndSkipsAreKnown) {
   }
 }
 
-TEST(VerifyTest, AFlippedByteOfEveryUseIsNamedWithFileAndByte) {
+TEST(VerifyTest, ReportsFileAndPositionOfFlippedByte) {
   VerifyFixture world;
   world.fill();
   world.mark();
   world.write_snapshot_file(Index(20));
-  Seen whole;
-  world.scrub(whole);
-  for (const auto& [path, map] : whole.maps) {
+  Seen intact;
+  world.scrub(intact);
+  for (const auto& [path, map] : intact.maps) {
     std::set<ByteUse> done;
     for (const ByteRange& range : map) {
       if (is_never_read(range.use) || !done.insert(range.use).second) continue;
@@ -179,8 +180,7 @@ TEST(VerifyTest, AFlippedByteOfEveryUseIsNamedWithFileAndByte) {
             << path << " byte " << byte << ": " << ::testing::PrintToString(texts(seen));
         EXPECT_FALSE(finding->meaning.empty());
         expect_covered(*corrupted, seen);
-        // The last marker, what lies behind it, and files that are no part of the log may be what a
-        // crash left.
+        // Changes in the last sync marker or after it may be the result of a crash.
         if (range.use == ByteUse::kZeroTail || range.use == ByteUse::kSyncMarkers) continue;
         EXPECT_EQ(finding->kind, FindingKind::kCorruption) << path << " byte " << byte;
         EXPECT_GT(totals.count(FindingKind::kCorruption), 0U);
@@ -189,15 +189,15 @@ TEST(VerifyTest, AFlippedByteOfEveryUseIsNamedWithFileAndByte) {
   }
 }
 
-TEST(VerifyTest, ATornTailIsToldAndIsNoDamage) {
+TEST(VerifyTest, TornTailIsNotCorruption) {
   VerifyFixture world;
   world.fill();
-  Seen whole;
-  world.scrub(whole);
-  // The last frame, with no marker behind it.
+  Seen intact;
+  world.scrub(intact);
+  // The last frame, with no sync marker after it.
   const std::string active = std::string(kWorldLog) + "/" +
                              segment_file_name(SegmentId(world.log().log().usage().segments));
-  const std::uint64_t byte = range_of(whole, active, ByteUse::kEntries).end - 20;
+  const std::uint64_t byte = range_of(intact, active, ByteUse::kEntries).end - 20;
   const auto corrupted = world.disk().clone();
   corrupted->flip(active, byte, 1);
   Seen seen;
@@ -206,7 +206,7 @@ TEST(VerifyTest, ATornTailIsToldAndIsNoDamage) {
   EXPECT_EQ(totals.count(FindingKind::kTorn), 1U);
   ASSERT_NE(seen.naming(active, byte), nullptr);
   EXPECT_EQ(seen.naming(active)->kind, FindingKind::kTorn);
-  // As recovery judges it.
+  // Recovery must agree.
   LogFixture next(std::move(*(*corrupted->root()->open_directory("groups"))->open_directory("3")),
                   1);
   ASSERT_TRUE(next.open().has_value());
@@ -215,24 +215,24 @@ TEST(VerifyTest, ATornTailIsToldAndIsNoDamage) {
   EXPECT_EQ(next.report().torn->bytes, seen.naming(active)->bytes);
 }
 
-TEST(VerifyTest, ADamagedTailThatWasFlushedIsToldFromATornOne) {
+TEST(VerifyTest, FlushedCorruptTailIsNotATornWrite) {
   VerifyFixture world;
   world.fill();
   world.mark();
-  Seen whole;
-  world.scrub(whole);
+  Seen intact;
+  world.scrub(intact);
   const std::string active = std::string(kWorldLog) + "/" +
                              segment_file_name(SegmentId(world.log().log().usage().segments));
-  const std::uint64_t byte = range_of(whole, active, ByteUse::kEntries).end - 20;
+  const std::uint64_t byte = range_of(intact, active, ByteUse::kEntries).end - 20;
   world.disk().flip(active, byte, 1);
   Seen seen;
   ASSERT_EQ(world.scrub(seen).count(FindingKind::kCorruption), 1U);
   ASSERT_NE(seen.naming(active, byte), nullptr);
   EXPECT_THAT(seen.naming(active, byte)->what, HasSubstr("payload"));
-  EXPECT_THAT(seen.naming(active, byte)->meaning, StartsWith("no torn write"));
+  EXPECT_THAT(seen.naming(active, byte)->meaning, StartsWith("not a torn write"));
 }
 
-TEST(VerifyTest, AHeaderThatACrashLostIsToldFromADamagedOne) {
+TEST(VerifyTest, DistinguishesTornHeaderFromCorruptHeader) {
   for (const int flushes : {0, 1, 2}) {
     VerifyFixture world;
     for (int i = 0; i < flushes; ++i) {
@@ -245,16 +245,16 @@ TEST(VerifyTest, AHeaderThatACrashLostIsToldFromADamagedOne) {
     world.disk().put(path, file);
     Seen seen;
     const VerifyTotals totals = world.scrub(seen);
-    // The second frame says that the first was flushed, and so the header before it.
+    // The second frame proves that the first frame, and hence the header, was flushed.
     EXPECT_EQ(totals.count(FindingKind::kTorn), flushes == 1 ? 1U : 0U);
     EXPECT_EQ(totals.count(FindingKind::kCorruption), flushes == 2 ? 1U : 0U);
     expect_covered(world.disk(), seen);
   }
 }
 
-// What checksums cannot tell: bytes that were changed together with them.
+// The frame checksum cannot detect bytes that changed before it was computed.
 
-TEST(VerifyTest, ARecordBatchIsCheckedByItsOwnChecksumToo) {
+TEST(VerifyTest, ChecksRecordBatchChecksum) {
   VerifyFixture world;
   SegmentedLog& log = world.log().log();
   ASSERT_EQ(log.space(1000), SpaceStatus::kReady);
@@ -277,10 +277,10 @@ TEST(VerifyTest, ARecordBatchIsCheckedByItsOwnChecksumToo) {
   ASSERT_TRUE(world.log().flush().has_value());
   Seen seen;
   ASSERT_EQ(world.scrub(seen).count(FindingKind::kCorruption), 1U);
-  EXPECT_THAT(seen.findings.front().what, HasSubstr("its record batch is damaged"));
+  EXPECT_THAT(seen.findings.front().what, HasSubstr("its record batch is corrupt"));
 }
 
-TEST(VerifyTest, AnEntryThatWasExchangedBreaksTheChain) {
+TEST(VerifyTest, ReplacedEntryBreaksHashChain) {
   VerifyFixture world;
   world.fill();
   const SegmentId id(1);
@@ -302,25 +302,25 @@ TEST(VerifyTest, AnEntryThatWasExchangedBreaksTheChain) {
   EXPECT_THAT(seen.findings.front().what, HasSubstr("entry 2 does not continue the log"));
 }
 
-TEST(VerifyTest, AFooterOfOtherEntriesIsFound) {
+TEST(VerifyTest, ReportsFooterThatDoesNotMatchEntries) {
   VerifyFixture world;
   world.fill();
-  Seen whole;
-  world.scrub(whole);
+  Seen intact;
+  world.scrub(intact);
   const std::string path = std::string(kWorldLog) + "/" + segment_file_name(SegmentId(1));
-  const ByteRange range = range_of(whole, path, ByteUse::kFooter);
+  const ByteRange range = range_of(intact, path, ByteUse::kFooter);
   std::vector<std::byte> file = world.disk().contents(path);
   const auto footer = std::span(file).subspan(range.begin, range.end - range.begin);
-  // The last append time, and the checksum over it.
+  // Change the last append time and recompute the checksum.
   footer.back() ^= std::byte{1};
   store_le<std::uint32_t>(footer, 4, crc32c(Bytes(footer).subspan(8)));
   world.disk().put(path, file);
   Seen seen;
   ASSERT_EQ(world.scrub(seen).count(FindingKind::kCorruption), 1U);
-  EXPECT_THAT(seen.findings.front().what, HasSubstr("tells of other entries"));
+  EXPECT_THAT(seen.findings.front().what, HasSubstr("does not match the entries"));
 }
 
-TEST(VerifyTest, MissingFilesAreNamed) {
+TEST(VerifyTest, ReportsMissingFiles) {
   for (const std::string path :
        {"identity", "hard-state", "groups/3/manifest", "groups/3/0000000000000002.seg"}) {
     VerifyFixture world;
@@ -336,7 +336,7 @@ TEST(VerifyTest, MissingFilesAreNamed) {
   }
 }
 
-TEST(VerifyTest, AMissingGroupIsNamed) {
+TEST(VerifyTest, ReportsMissingGroup) {
   for (const std::uint32_t number : {1U, kWorldGroup}) {
     VerifyFixture world;
     world.write_snapshot_file(Index(0));
@@ -355,7 +355,7 @@ TEST(VerifyTest, AMissingGroupIsNamed) {
   }
 }
 
-TEST(VerifyTest, AFileCutShortIsNamedWhereItEnds) {
+TEST(VerifyTest, ReportsTruncatedFileAtItsEnd) {
   VerifyFixture world;
   world.fill();
   const std::string path = "groups/3/0000000000000001.seg";
@@ -382,7 +382,7 @@ TEST(VerifyTest, ADirectoryInUseIsRefused) {
   EXPECT_THAT(seen.maps, IsEmpty());
 }
 
-TEST(VerifyTest, WhatIsNoDataDirectoryIsRefused) {
+TEST(VerifyTest, RejectsNonDataDirectory) {
   SimDisk disk;
   Seen seen;
   const auto totals = verify_data_directory(*disk.root(), {}, seen);
@@ -390,7 +390,7 @@ TEST(VerifyTest, WhatIsNoDataDirectoryIsRefused) {
   EXPECT_EQ(totals.error().code(), Errc::kNotFound);
 }
 
-TEST(VerifyTest, LeftoversAndUnknownNamesAreNoDamage) {
+TEST(VerifyTest, OrphanAndUnknownFilesAreNotCorruption) {
   VerifyFixture world;
   world.fill();
   const std::vector<std::byte> some(5000, std::byte{7});
@@ -406,8 +406,8 @@ TEST(VerifyTest, LeftoversAndUnknownNamesAreNoDamage) {
   expect_covered(world.disk(), seen);
 }
 
-// After the switch to a snapshot it may be the only state that the log goes on from.
-TEST(VerifyTest, AnImageWithoutItsNameYetIsNotToBeRemoved) {
+// After the switch to a snapshot, this file may be the only state that the log continues from.
+TEST(VerifyTest, WarnsAgainstRemovingStagedSnapshotFile) {
   VerifyFixture world;
   world.fill();
   world.write_snapshot_file(Index(5));
@@ -421,11 +421,11 @@ TEST(VerifyTest, AnImageWithoutItsNameYetIsNotToBeRemoved) {
   EXPECT_EQ(world.scrub(seen).count(FindingKind::kLeftover), 1U);
   const Finding* const finding = seen.naming("images/3/image.part");
   ASSERT_NE(finding, nullptr);
-  EXPECT_THAT(finding->what, HasSubstr("without its name yet"));
+  EXPECT_THAT(finding->what, HasSubstr("not yet installed"));
   EXPECT_THAT(finding->meaning, HasSubstr("do not remove"));
 }
 
-TEST(VerifyTest, ALogWhoseFilesWerePutBackIsFoundByItsImage) {
+TEST(VerifyTest, ReportsLogThatEndsBeforeSnapshot) {
   VerifyFixture world;
   world.fill();
   world.write_snapshot_file(Index(1000));
@@ -435,8 +435,8 @@ TEST(VerifyTest, ALogWhoseFilesWerePutBackIsFoundByItsImage) {
   EXPECT_THAT(seen.naming("images/3")->what, HasSubstr("entries are missing"));
 }
 
-// The log's first segment still begins after entry 0: with a skip.
-TEST(VerifyTest, ACleanedLogWithoutAnImageIsFoundWhereTheDirectoryOfImagesIsGoneToo) {
+// The first segment of the log still starts after entry 0, with a skip frame.
+TEST(VerifyTest, ReportsCleanedLogWithoutSnapshotFile) {
   for (const bool directory : {true, false}) {
     VerifyFixture world;
     world.fill();
@@ -448,8 +448,8 @@ TEST(VerifyTest, ACleanedLogWithoutAnImageIsFoundWhereTheDirectoryOfImagesIsGone
     ASSERT_TRUE(job->run().has_value());
     log.complete_clean(std::move(job), true);
     ASSERT_GT(log.first_index(), Index(1));
-    Seen whole;
-    EXPECT_EQ(world.scrub(whole).count(FindingKind::kCorruption), 0U);
+    Seen intact;
+    EXPECT_EQ(world.scrub(intact).count(FindingKind::kCorruption), 0U);
     for (const auto& file : world.disk().files()) {
       if (file.path.starts_with("images/")) world.disk().erase(file.path);
     }
@@ -465,7 +465,7 @@ TEST(VerifyTest, ACleanedLogWithoutAnImageIsFoundWhereTheDirectoryOfImagesIsGone
   }
 }
 
-TEST(VerifyTest, AnotherGroupsLogIsNotTakenForThisOne) {
+TEST(VerifyTest, ReportsLogOfAnotherGroup) {
   VerifyFixture world;
   world.fill();
   for (const auto& file : world.disk().files()) {
@@ -478,7 +478,7 @@ TEST(VerifyTest, AnotherGroupsLogIsNotTakenForThisOne) {
   EXPECT_THAT(seen.naming("groups/1/manifest")->what, StartsWith("it belongs to group 2"));
 }
 
-TEST(VerifyTest, AnotherSegmentIsNotTakenForThisOne) {
+TEST(VerifyTest, ReportsSegmentWithWrongFileName) {
   VerifyFixture world;
   world.fill();
   const std::string path = "groups/3/0000000000000001.seg";
@@ -490,7 +490,7 @@ TEST(VerifyTest, AnotherSegmentIsNotTakenForThisOne) {
   expect_covered(world.disk(), seen);
 }
 
-TEST(VerifyTest, BlocksThatTheDiskRefusesAreNamedAndTheRestIsRead) {
+TEST(VerifyTest, ReportsUnreadableBlocksAndContinues) {
   VerifyFixture world;
   world.fill();
   const std::string path = "groups/3/0000000000000001.seg";
@@ -503,13 +503,13 @@ TEST(VerifyTest, BlocksThatTheDiskRefusesAreNamedAndTheRestIsRead) {
   world.scrub(seen);
   ASSERT_NE(seen.naming(path), nullptr);
   EXPECT_EQ(seen.naming(path)->byte, 0U);
-  EXPECT_THAT(seen.naming(path)->what, StartsWith("the disk does not read it"));
+  EXPECT_THAT(seen.naming(path)->what, StartsWith("read error"));
   expect_covered(world.disk(), seen);
 }
 
-// Of a small file all blocks are refused: whether it is whole nobody knows, and to replace it might
-// lose votes.
-TEST(VerifyTest, SmallFilesThatTheDiskRefusesAreNotCalledLost) {
+// All blocks of a small file are unreadable. The file may be intact, and replacing it could lose
+// votes.
+TEST(VerifyTest, UnreadableSmallFilesAreUncheckedNotLost) {
   VerifyFixture world;
   world.fill();
   for (const std::string path : {"identity", "hard-state", "groups/3/manifest"}) {
@@ -521,8 +521,8 @@ TEST(VerifyTest, SmallFilesThatTheDiskRefusesAreNotCalledLost) {
     std::size_t unchecked = 0;
     for (const Finding& finding : seen.findings) {
       if (finding.path != path) continue;
-      EXPECT_THAT(finding.what, testing::AnyOf(StartsWith("could not be read: "),
-                                               StartsWith("the disk does not read it: ")));
+      EXPECT_THAT(finding.what,
+                  testing::AnyOf(StartsWith("could not be read: "), StartsWith("read error: ")));
       EXPECT_THAT(finding.meaning, testing::Not(HasSubstr("restore")));
       if (finding.kind == FindingKind::kUnchecked) ++unchecked;
     }
@@ -531,7 +531,7 @@ TEST(VerifyTest, SmallFilesThatTheDiskRefusesAreNotCalledLost) {
   }
 }
 
-TEST(VerifyTest, AVoteThatMayStandInRefusedBlocksIsNotCalledLost) {
+TEST(VerifyTest, VoteInUnreadableBlocksIsUncheckedNotLost) {
   VerifyFixture world;
   for (std::size_t copy = 0; copy < kHardStateSlotCopies; ++copy) {
     world.disk().fail({.op = jepsen::DiskOp::kRead,
@@ -541,11 +541,13 @@ TEST(VerifyTest, AVoteThatMayStandInRefusedBlocksIsNotCalledLost) {
   }
   Seen seen;
   EXPECT_EQ(world.scrub(seen).count(FindingKind::kUnchecked), 1U);
-  EXPECT_THAT(texts(seen), testing::Contains(HasSubstr("the newest vote of group 1 may stand")));
+  EXPECT_THAT(
+      texts(seen),
+      testing::Contains(HasSubstr("the newest vote of group 1 may be in unreadable blocks")));
   expect_covered(world.disk(), seen);
 }
 
-TEST(VerifyTest, TheDatabaseIsJudgedByItsOwnChecker) {
+TEST(VerifyTest, DatabaseIsVerifiedByItsOwnChecker) {
   VerifyFixture world;
   ASSERT_TRUE(world.disk().root()->open_directory("state").has_value());
   world.disk().put("state/000005.ldb", std::vector<std::byte>(10));

@@ -7,7 +7,7 @@ int main(int argc, char** argv) {
                       .to_stderr = lignum::LogFormat::kShort});
   log.info("the shop opens", {{"items", 3}});
 
-  // Everything about one order has its number.
+  // Every record about this order carries the order number.
   const lignum::Logger order = log.with({{"order", 4711}});
   order.info("paid", {{"amount", 42.5}, {"by", "card"}});
   order.warn("the parcel is late", {{"days", 2}});

@@ -2,7 +2,7 @@
 
 #include <iostream>
 
-// Appends one record where a node listens; succeeds, too, where the library says that none does.
+// Appends one record. Also succeeds if the library reports that no node is reachable.
 int main(int argc, char** argv) {
   lignum::ClientOptions options;
   options.endpoints = {argc > 1 ? argv[1] : "127.0.0.1:1"};

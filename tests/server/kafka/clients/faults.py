@@ -165,7 +165,7 @@ def fail_coordinator(cluster, groups, fault):
         cluster.nodes[port].send_signal(signal.SIGSTOP)
     wait_for("new coordinator", lambda: coordinator_of(others, name) in others)
     print(f"coordinator {fault}: another one after {time.monotonic() - start:.1f} s")
-    # The first answers of the new coordinator have the last commits of the old one.
+    # The first responses of the new coordinator contain the last commits of the old one.
     time.sleep(2)
     pauses = for_each(groups, lambda group: group.seconds_until_commits(start))
     time.sleep(max(0, start + SESSION + 10 - time.monotonic()))
@@ -243,4 +243,4 @@ def forgotten(rig):
         assert [key for key in keys if key.startswith(client)] == list(producer.sent), client
     returned = {(each[2], each[3]) for each in others.stored_batches("t", 0) if each[3] > 0}
     print("ids and epochs after the returns:", sorted(returned))
-    assert len(returned) == 2 * len(producers), "a producer was not forgotten"
+    assert len(returned) == 2 * len(producers), "a producer was not evicted"

@@ -1,4 +1,4 @@
-"""Starts nodes and drivers, and ends them."""
+"""Starts and stops nodes and client drivers."""
 
 import contextlib
 import json
@@ -31,7 +31,7 @@ def value_of(key):
 
 
 class Rig(contextlib.ExitStack):
-    """The processes and files of one proof. Leaving the `with` block kills the processes."""
+    """The processes and files of one scenario. Leaving the `with` block kills the processes."""
 
     def __init__(self, arguments, name):
         super().__init__()
@@ -130,21 +130,21 @@ class Cluster:
         node = wait_for("leader", lambda: self.status()["groups"][group]["leader"])
         return self.ports[node - 1]
 
-    def driver(self, client, verb, **options):
-        return Driver(self.rig, client, verb, {"bootstrap": self.bootstrap} | options)
+    def driver(self, client, operation, **options):
+        return Driver(self.rig, client, operation, {"bootstrap": self.bootstrap} | options)
 
 
 class Driver:
     """One running driver. `lines` has the time and the words of each line that it printed."""
 
-    def __init__(self, rig, client, verb, options):
+    def __init__(self, rig, client, operation, options):
         rig.started += 1
-        self.name = f"{rig.started}-{client}-{verb}"
+        self.name = f"{rig.started}-{client}-{operation}"
         self.lines = []
         self.sent = {}
         self.process = rig.start(
             self.name,
-            [*rig.driver_command(client), client, verb, *(f"{k}={v}" for k, v in options.items())],
+            [*rig.driver_command(client), client, operation, *(f"{k}={v}" for k, v in options.items())],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, process_group=0)
         rig.callback(self.kill)
         self.reader = threading.Thread(

@@ -14,7 +14,7 @@ import faults
 import usage
 from harness import CLIENTS, HERE, Rig
 
-PROOFS = {proof.__name__.replace("_", "-"): proof for proof in (
+SCENARIOS = {scenario.__name__.replace("_", "-"): scenario for scenario in (
     basics.one_node, basics.three_nodes, basics.five_nodes, faults.leader_kills,
     faults.coordinator, faults.forgotten, usage.tools, usage.rsyslog, usage.logins,
     usage.messages)}
@@ -27,15 +27,16 @@ def absolute(path):
 def parse_arguments():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("bin", type=absolute, help="directory with logd, logctl and jepsen")
-    parser.add_argument("proofs", nargs="*", help=f"default: all of {', '.join(PROOFS)}")
+    parser.add_argument("scenarios", nargs="*", metavar="scenario",
+                        help=f"default: all of {', '.join(SCENARIOS)}")
     parser.add_argument("--clients", type=absolute, default=HERE.parents[3] / "build/kafka-clients",
                         help="directory that install.sh has filled")
     parser.add_argument("--only", action="append", choices=CLIENTS, help="run only this client")
     parser.add_argument("--port", type=int, default=7900, help="the first of five ports")
     parser.add_argument("--keep", action="store_true", help="keep logs and data after a success")
     arguments = parser.parse_args()
-    if unknown := set(arguments.proofs) - PROOFS.keys():
-        parser.error(f"unknown proof: {', '.join(unknown)}")
+    if unknown := set(arguments.scenarios) - SCENARIOS.keys():
+        parser.error(f"unknown scenario: {', '.join(unknown)}")
     if not (arguments.clients / "go-driver").exists():
         parser.error(f"no clients in {arguments.clients}; run {HERE / 'install.sh'}")
     return arguments
@@ -46,10 +47,10 @@ def main():
     arguments = parse_arguments()
     arguments.work = absolute(tempfile.mkdtemp(prefix="kafka-clients-"))
     failures = 0
-    for name in arguments.proofs or PROOFS:
+    for name in arguments.scenarios or SCENARIOS:
         print(f"== {name}")
         with Rig(arguments, name) as rig, rig.case(name):
-            PROOFS[name](rig)
+            SCENARIOS[name](rig)
         failures += rig.failures
     if failures or arguments.keep:
         print(f"{failures} failures. Logs and data are in {arguments.work}")

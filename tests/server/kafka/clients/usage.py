@@ -82,10 +82,10 @@ def rsyslog(rig):
     print(f"ok: {len(lines)} lines")
 
 
-def first_complaint(cluster, client, verb, value=None, **options):
+def first_complaint(cluster, client, operation, value=None, **options):
     """Runs a driver that is expected to fail."""
-    driver = cluster.driver(client, verb, **options)
-    if verb == "produce":
+    driver = cluster.driver(client, operation, **options)
+    if operation == "produce":
         with contextlib.suppress(BrokenPipeError):
             driver.send("k", value=value)
             driver.process.stdin.close()
@@ -137,8 +137,8 @@ def check_login(cluster, client, login):
     seen = {"SASL_PLAINTEXT": in_clear,
             "wrong key": writing(**login | {"key": "lgn_wrong"}),
             "no login": writing(),
-            "no right to write": writing("other", **login),
-            "no right to the group": first_complaint(
+            "no permission to write": writing("other", **login),
+            "no permission on the group": first_complaint(
                 cluster, client, "consume", topic=f"app-{client}", group="other", **login)}
     print(f"{client} writes and reads with a login",
           *(f"  {case}: {message}" for case, message in seen.items()), sep="\n")
@@ -167,12 +167,12 @@ def messages(rig):
     """Prints what users see of the features that Lignum lacks."""
     cluster = Cluster(rig, 1)
     write(cluster, "franz-go", "t", [("k", "none")])
-    cases = {"transactions": {"verb": "produce", "transaction": "x"},
-             "compaction, which must cause no error": {"verb": "compact", "topic": "compacted"},
-             "group.protocol=consumer": {"verb": "consume", "group": "g", "protocol": "consumer"},
-             "2 MiB": {"verb": "produce", "value": "x" * (2 << 20)},
+    cases = {"transactions": {"operation": "produce", "transaction": "x"},
+             "compaction, which must cause no error": {"operation": "compact", "topic": "compacted"},
+             "group.protocol=consumer": {"operation": "consume", "group": "g", "protocol": "consumer"},
+             "2 MiB": {"operation": "produce", "value": "x" * (2 << 20)},
              "2 MiB, the client's limit raised":
-                 {"verb": "produce", "value": "x" * (2 << 20), "large": "true"}}
+                 {"operation": "produce", "value": "x" * (2 << 20), "large": "true"}}
     for name, case in cases.items():
         print(name)
         for client in rig.chosen(MAIN_CLIENTS):

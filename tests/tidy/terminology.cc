@@ -1,0 +1,95 @@
+// Keeps retired words out of identifiers, comments, messages and documents (docs/STYLE.md).
+
+#include <algorithm>
+#include <array>
+#include <cctype>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "tests/tidy/rules.h"
+#include "tests/tidy/tree.h"
+
+namespace lignum::tidy {
+
+namespace {
+
+struct RetiredWord {
+  std::string_view word;
+  std::string_view replacement;
+};
+
+// Only words without a standard meaning in this field. "Image", "packed" and "floor" have one.
+constexpr std::array kRetiredWords = std::to_array<RetiredWord>({
+    {"anew", "again"},
+    {"catalogue", "cluster metadata"},
+    {"finder", "search index"},
+    {"folder", "directory"},
+    {"lane", "reactor"},
+    {"seat", "hosted group"},
+    {"seated", "hosted"},
+    {"sieve", "index filter"},
+    {"somebody", "a named subject"},
+    {"upkeep", "housekeeping"},
+    {"verb", "command"},
+    {"whoever", "a named subject"},
+});
+
+// Files that discuss the retired words.
+constexpr std::array<std::string_view, 2> kExemptPaths = {"docs/STYLE.md", "tests/tidy/"};
+
+// Lines that contain one of these are exempt.
+constexpr std::array<std::string_view, 3> kExemptText = {
+    "http::verb", "http/verb.hpp",  // Beast
+    "\"lane {}\"",                  // names a random stream, so recorded seeds depend on it
+};
+
+// Splits at non-letters and at the start of each CamelCase part, and converts to lower case.
+std::vector<std::string> lowercase_words(std::string_view line) {
+  std::vector<std::string> words;
+  unsigned char previous = ' ';
+  for (const char letter : line) {
+    const auto c = static_cast<unsigned char>(letter);
+    if (std::isalpha(c) != 0) {
+      if (std::isalpha(previous) == 0 || (std::islower(previous) != 0 && std::isupper(c) != 0)) {
+        words.emplace_back();
+      }
+      words.back() += static_cast<char>(std::tolower(c));
+    }
+    previous = c;
+  }
+  return words;
+}
+
+void check_terms(std::string_view text, const std::string& path, int line, Findings& findings) {
+  for (std::string_view word : lowercase_words(text)) {
+    if (word.ends_with('s')) word.remove_suffix(1);
+    const auto* const retired = std::ranges::find(kRetiredWords, word, &RetiredWord::word);
+    if (retired == kRetiredWords.end()) continue;
+    if (std::ranges::any_of(kExemptText, [&](auto exempt) { return text.contains(exempt); }))
+      return;
+    findings.push_back(
+        {path, line,
+         "'" + std::string(word) + "' is retired; use " + std::string(retired->replacement)});
+  }
+}
+
+}  // namespace
+
+Findings check_terminology(const Tree& tree) {
+  Findings findings;
+  for (const auto& file : tree.files()) {
+    const std::string& path = file.first;
+    if (std::ranges::any_of(kExemptPaths, [&](auto exempt) { return path.starts_with(exempt); })) {
+      continue;
+    }
+    check_terms(path, path, 0, findings);
+    int number = 0;
+    for (const std::string_view line : lines_of(file.second)) {
+      check_terms(line, path, ++number, findings);
+    }
+  }
+  return findings;
+}
+
+}  // namespace lignum::tidy
