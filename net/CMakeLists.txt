@@ -36,7 +36,7 @@ lignum_library(lignum_tls
     tls/tls_engine.cc
     tls/tls_session.cc
   PUBLIC lignum_base
-  PRIVATE fmt::fmt OpenSSL::SSL OpenSSL::Crypto)
+  PRIVATE lignum_formats fmt::fmt OpenSSL::SSL OpenSSL::Crypto)
 
 lignum_library(lignum_wire
   SOURCES

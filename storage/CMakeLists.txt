@@ -12,6 +12,7 @@ lignum_library(lignum_formats
     format/record_batch_builder.cc
     format/record_batch_reader.cc
     format/record_codec.cc
+    text/encoding.cc
     text/utf8.cc
     io/sleep.cc
   PUBLIC lignum_base
@@ -132,4 +133,4 @@ lignum_library(lignum_object
   APART
     object/s3_store.cc
   PUBLIC lignum_base
-  PRIVATE lignum_files lignum_text Boost::headers fmt::fmt OpenSSL::Crypto PkgConfig::CURL)
+  PRIVATE lignum_files lignum_formats lignum_text Boost::headers fmt::fmt OpenSSL::Crypto PkgConfig::CURL)

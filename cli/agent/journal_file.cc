@@ -23,6 +23,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::cli {
 
@@ -38,11 +39,7 @@ std::uint64_t number_at(std::span<const char> bytes, std::size_t offset) {
 
 std::string id_at(std::span<const char> bytes, std::size_t offset) {
   constexpr std::size_t kIdBytes = 16;
-  std::string id;
-  for (const char byte : bytes.subspan(offset, kIdBytes)) {
-    id += fmt::format("{:02x}", static_cast<unsigned char>(byte));
-  }
-  return id;
+  return encode_hex(std::string_view(bytes.subspan(offset, kIdBytes)));
 }
 
 // A cursor is text: s=NUMBERING;i=NUMBER;b=BOOT;m=MICROSECONDS;t=TIME;x=HASH. `name`: such as

@@ -27,6 +27,7 @@
 #include "raft/base/types.h"
 #include "storage/format/level.h"
 #include "storage/format/record_fields.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::cli {
 
@@ -127,10 +128,7 @@ std::string record_name(std::string_view name) {
   if (name.starts_with("CONTAINER_PARTIAL_")) name.remove_prefix(name.find('P'));
   const bool trusted = is_trusted(name);
   name.remove_prefix(std::min(name.find_first_not_of('_'), name.size()));
-  std::string lower(name);
-  for (char& letter : lower) {
-    if (letter >= 'A' && letter <= 'Z') letter = static_cast<char>(letter - 'A' + 'a');
-  }
+  const std::string lower = ascii_lowercase(name);
   return trusted ? lower : free_name(lower);
 }
 

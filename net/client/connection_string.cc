@@ -19,6 +19,7 @@
 #include "net/tls/cluster_keys.h"
 #include "net/tls/tls_session.h"
 #include "raft/base/error.h"
+#include "storage/text/encoding.h"
 
 namespace lignum {
 
@@ -137,9 +138,8 @@ Result<std::vector<std::string>> parse_cluster_keys(std::string_view text) {
 }  // namespace
 
 Result<ConnectionString> parse_connection_string(std::string_view text) {
-  const std::size_t first = text.find_first_not_of(kSpace);
-  if (first == std::string_view::npos) return refuse("it is empty");
-  text = text.substr(first, text.find_last_not_of(kSpace) + 1 - first);
+  text = strip(text, kSpace);
+  if (text.empty()) return refuse("it is empty");
   if (!text.starts_with(kScheme)) return refuse(fmt::format("it must begin with {}", kScheme));
   if (text.find_first_of(kSpace) != std::string_view::npos) {
     return refuse("it contains a space or a line break; copy it as one line");

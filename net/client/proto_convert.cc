@@ -4,8 +4,6 @@
 #include <chrono>
 #include <cstdint>
 #include <optional>
-#include <string>
-#include <string_view>
 #include <utility>
 
 #include "net/client/client.h"
@@ -16,21 +14,11 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::net {
 
 namespace {
-
-std::string hexadecimal(std::string_view bytes) {
-  constexpr std::string_view kDigits = "0123456789abcdef";
-  std::string text;
-  for (const char c : bytes) {
-    const auto byte = static_cast<unsigned char>(c);
-    text += kDigits.at(byte >> 4U);
-    text += kDigits.at(byte & 15U);
-  }
-  return text;
-}
 
 Errc code_of(std::uint32_t code) {
   const bool known = code >= 1 && code <= static_cast<std::uint32_t>(kErrcLast);
@@ -82,7 +70,7 @@ StreamDescription description_of(const wire::DescribeStreamReply& reply) {
     found->bytes = status.bytes();
     found->last_append = status.last_append_us();
     found->producers = status.producers();
-    found->chain = hexadecimal(status.chain());
+    found->chain = encode_hex(status.chain());
     if (status.has_unavailable()) {
       found->unavailable =
           Error(code_of(status.unavailable().code()), status.unavailable().message());
@@ -111,7 +99,7 @@ NodePoolStat pool_stat_of(const wire::PoolStatus& pool) {
 
 NodeStat stat_of(const wire::StatReply& reply) {
   NodeStat stat;
-  stat.cluster_id = hexadecimal(reply.cluster_id());
+  stat.cluster_id = encode_hex(reply.cluster_id());
   stat.node = NodeId(reply.node_id());
   stat.version = reply.version();
   stat.uptime = std::chrono::milliseconds(reply.uptime_ms());

@@ -20,7 +20,6 @@
 #include <cstdint>
 #include <ctime>
 #include <memory>
-#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -28,6 +27,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::net {
 
@@ -97,29 +97,13 @@ std::shared_ptr<EVP_PKEY> signer_from(const Digest& bytes) {
   return {key, EVP_PKEY_free};
 }
 
-std::string base64url(std::span<const std::uint8_t> bytes) {
-  std::string text(4 * ((bytes.size() + 2) / 3) + 1, '\0');
-  const int length = EVP_EncodeBlock(reinterpret_cast<std::uint8_t*>(text.data()), bytes.data(),
-                                     static_cast<int>(bytes.size()));
-  text.resize(static_cast<std::size_t>(length));
-  text.erase(std::min(text.find('='), text.size()));
-  std::ranges::replace(text, '+', '-');
-  std::ranges::replace(text, '/', '_');
-  return text;
-}
-
-// Returns null unless `text` is exactly what base64url() returns for an Ed25519 public key.
+// Returns null unless `text` is exactly an Ed25519 public key in base64url.
 std::shared_ptr<EVP_PKEY> parse_public_key(std::string_view text) {
-  std::array<std::uint8_t, kEd25519Bytes + 1> bytes{};
-  std::string padded = std::string(text) + "=";
-  if (padded.size() != bytes.size() / 3 * 4) return nullptr;
-  std::ranges::replace(padded, '-', '+');
-  std::ranges::replace(padded, '_', '/');
-  const int length =
-      EVP_DecodeBlock(bytes.data(), reinterpret_cast<const std::uint8_t*>(padded.data()),
-                      static_cast<int>(padded.size()));
-  if (length < 0 || base64url(std::span(bytes).first(kEd25519Bytes)) != text) return nullptr;
-  return {EVP_PKEY_new_raw_public_key(EVP_PKEY_ED25519, nullptr, bytes.data(), kEd25519Bytes),
+  const auto bytes = decode_base64url(text);
+  if (!bytes || bytes->size() != kEd25519Bytes) return nullptr;
+  return {EVP_PKEY_new_raw_public_key(EVP_PKEY_ED25519, nullptr,
+                                      reinterpret_cast<const std::uint8_t*>(bytes->data()),
+                                      kEd25519Bytes),
           EVP_PKEY_free};
 }
 
@@ -227,10 +211,8 @@ Result<void> add_names(X509& certificate, const std::vector<std::string>& names)
 }  // namespace
 
 Result<std::shared_ptr<const ClusterKeys>> ClusterKeys::derive(std::string_view token) {
-  token = token.substr(0, token.find_last_not_of(" \t\r\n") + 1);
-  const bool digits = std::ranges::all_of(token, [](char digit) {
-    return (digit >= '0' && digit <= '9') || (digit >= 'a' && digit <= 'f');
-  });
+  token = strip_right(token);
+  const bool digits = is_lowercase_hex(token);
   if (token.size() != kTokenDigits || !digits) {
     return fail(Errc::kInvalidArgument,
                 "a cluster token must have 64 lowercase hexadecimal digits; copy the file 'token' "
@@ -307,7 +289,7 @@ std::string public_key_of(const X509& certificate) {
   std::array<std::uint8_t, kEd25519Bytes> bytes{};
   std::size_t length = bytes.size();
   CHECK(EVP_PKEY_get_raw_public_key(key, bytes.data(), &length) == 1 && length == bytes.size());
-  return base64url(bytes);
+  return encode_base64url({reinterpret_cast<const char*>(bytes.data()), bytes.size()});
 }
 
 }  // namespace lignum::net

@@ -53,6 +53,7 @@
 #include "storage/node/identity_file.h"
 #include "storage/node/leveldb_state_store.h"
 #include "storage/node/state_store.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::server {
 
@@ -255,21 +256,15 @@ std::uint64_t generate_number() {
 
 std::string generate_token() {
   // The cluster keys are derived from the token, so it must come from the kernel's CSPRNG.
-  std::array<std::uint8_t, 32> bytes{};
+  std::array<char, 32> bytes{};
   CHECK(::getentropy(bytes.data(), bytes.size()) == 0);
-  return fmt::format("{:02x}", fmt::join(bytes, ""));
+  return encode_hex({bytes.data(), bytes.size()});
 }
 
 std::string generate_user_key() {
-  constexpr std::string_view kDigits =
-      "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-  std::array<std::uint8_t, 43> bytes{};
+  std::array<char, 32> bytes{};
   CHECK(::getentropy(bytes.data(), bytes.size()) == 0);
-  // 32 bytes are 42 characters and 4 bits.
-  bytes.back() &= 0x3CU;
-  std::string key = "lgn_";
-  for (const std::uint8_t byte : bytes) key += kDigits[byte % kDigits.size()];
-  return key;
+  return "lgn_" + encode_base64url({bytes.data(), bytes.size()});
 }
 
 Result<Joined> find_cluster(storage::Directory& root, const Options& options, TokenFile& token,

@@ -5,7 +5,6 @@
 #include <openssl/evp.h>
 
 #include <algorithm>
-#include <cctype>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -33,6 +32,7 @@
 #include "server/http/request.h"
 #include "server/service/authorization.h"
 #include "server/settings/options.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::server::http {
 
@@ -52,9 +52,7 @@ bool is_forwarded(const std::pair<std::string, std::string>& header) {
     return name == "forwarded" || name == "via" || name.starts_with("x-forwarded-");
   }
   return !std::ranges::all_of(value | std::views::split(','), [](const auto& part) {
-    const std::string_view address(part);
-    const std::size_t start = std::min(address.find_first_not_of(' '), address.size());
-    return is_loopback(address.substr(start));
+    return is_loopback(strip_left(std::string_view(part), " "));
   });
 }
 
@@ -78,7 +76,7 @@ bool has_body(const Request& request) {
   return (!length.empty() && length != "0") || !request.header("transfer-encoding").empty();
 }
 
-// Nothing if it is not base64.
+// Returns nothing if `text` is not base64. Unlike decode_base64(), accepts noncanonical input.
 std::optional<std::string> decode(std::string_view text) {
   std::string out(text.size(), '\0');
   const int bytes = EVP_DecodeBlock(reinterpret_cast<unsigned char*>(out.data()),
@@ -92,12 +90,6 @@ std::optional<std::string> decode(std::string_view text) {
   return out;
 }
 
-bool is_word(std::string_view text, std::string_view word) {
-  return std::ranges::equal(text, word, [](unsigned char left, unsigned char right) {
-    return std::tolower(left) == std::tolower(right);
-  });
-}
-
 std::shared_ptr<const net::Login> make_login(std::string_view user, std::string_view key) {
   return std::make_shared<const net::Login>(
       net::Login{.user = std::string(user), .key = net::hash_key(key)});
@@ -108,10 +100,9 @@ std::shared_ptr<const net::Login> make_login(std::string_view user, std::string_
 Result<std::shared_ptr<const net::Login>> login_of(std::string_view authorization) {
   if (authorization.empty()) return nullptr;
   const std::string_view scheme = authorization.substr(0, authorization.find(' '));
-  std::string_view rest = authorization.substr(scheme.size());
-  rest.remove_prefix(std::min(rest.find_first_not_of(' '), rest.size()));
-  if (is_word(scheme, "bearer") && !rest.empty()) return make_login({}, rest);
-  const std::string text = is_word(scheme, "basic") ? decode(rest).value_or("") : "";
+  const std::string_view rest = strip_left(authorization.substr(scheme.size()), " ");
+  if (equal_ignoring_case(scheme, "bearer") && !rest.empty()) return make_login({}, rest);
+  const std::string text = equal_ignoring_case(scheme, "basic") ? decode(rest).value_or("") : "";
   const std::size_t colon = text.find(':');
   if (colon == std::string::npos) {
     return fail(Errc::kUnauthenticated,

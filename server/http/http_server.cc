@@ -18,7 +18,6 @@
 #include <boost/beast/http/parser.hpp>
 #include <boost/beast/http/string_body.hpp>
 #include <boost/system/error_code.hpp>
-#include <cctype>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -43,6 +42,7 @@
 #include "server/http/transport.h"
 #include "server/http/worker_pool.h"
 #include "server/settings/options.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::server::http {
 
@@ -82,19 +82,13 @@ constexpr auto kAwait = asio::as_tuple(asio::use_awaitable);
 
 std::string_view view_of(beast::string_view text) { return {text.data(), text.size()}; }
 
-std::string lower(std::string_view text) {
-  std::string out(text);
-  std::ranges::transform(out, out.begin(), [](unsigned char c) { return std::tolower(c); });
-  return out;
-}
-
 // "https://Logs.example:443" and "logs.example" have the same authority.
 std::string authority_of(std::string_view text) {
   if (const std::size_t scheme = text.find("://"); scheme != std::string_view::npos) {
     text.remove_prefix(scheme + 3);
   }
   if (text.ends_with(":443") || text.ends_with(":80")) text = text.substr(0, text.rfind(':'));
-  return lower(text);
+  return ascii_lowercase(text);
 }
 
 // Prevents cross-site request forgery: any web page can make a browser send requests to this
@@ -149,7 +143,8 @@ Result<void> parse(Parser& parser, std::string& input) {
 Result<void> take_head(Parser& parser, Request& request) {
   request.method = view_of(parser.get().method_string());
   for (const auto& field : parser.get()) {
-    request.headers.emplace_back(lower(view_of(field.name_string())), view_of(field.value()));
+    request.headers.emplace_back(ascii_lowercase(view_of(field.name_string())),
+                                 view_of(field.value()));
   }
   parser.get().clear();
   TRY(set_target(request, view_of(parser.get().target())));
@@ -411,7 +406,7 @@ class HttpSession {
 
   asio::awaitable<Result<void>> read_body() {
     if (parser_->is_done()) co_return Result<void>();
-    if (lower(exchange_->request().header("expect")) == "100-continue") {
+    if (ascii_lowercase(exchange_->request().header("expect")) == "100-continue") {
       co_await connection_->send("HTTP/1.1 100 Continue\r\n\r\n", Clock::now() + kSilenceMax);
     }
     parser_->eager(true);

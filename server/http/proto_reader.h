@@ -1,22 +1,13 @@
 #pragma once
 
-// Helpers for the Loki and OTLP formats: text encodings and a reader for the protobuf wire format.
+// A reader for the protobuf wire format, used for Loki and OTLP requests.
 
 #include <google/protobuf/io/coded_stream.h>
 
 #include <cstdint>
-#include <string>
 #include <string_view>
 
 namespace lignum::server::http {
-
-// Appends `text` to `out` as a JSON string, with its quotes. Bytes that are not UTF-8 become
-// U+FFFD.
-void append_json(std::string_view text, std::string& out);
-// With padding (RFC 4648, section 4).
-[[nodiscard]] std::string base64(std::string_view bytes);
-// Uses lowercase digits.
-[[nodiscard]] std::string hexadecimal(std::string_view bytes);
 
 // Reads a protobuf message field by field, without copying it.
 //

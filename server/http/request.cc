@@ -4,7 +4,6 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <cctype>
 #include <charconv>
 #include <cstddef>
 #include <cstdint>
@@ -21,6 +20,7 @@
 
 #include "raft/base/error.h"
 #include "storage/format/compression.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::server::http {
 
@@ -53,12 +53,7 @@ Result<std::string> unescape(std::string_view text, bool plus_is_space) {
 }
 
 // Header tokens are case-insensitive, and may be surrounded by white space.
-std::string normalized_token(std::string_view text) {
-  text.remove_prefix(std::min(text.find_first_not_of(" \t"), text.size()));
-  std::string token(text.substr(0, text.find_last_not_of(" \t") + 1));
-  std::ranges::transform(token, token.begin(), [](unsigned char c) { return std::tolower(c); });
-  return token;
-}
+std::string normalized_token(std::string_view text) { return ascii_lowercase(strip(text, " \t")); }
 
 Result<std::vector<std::byte>> decode_content(const std::string& coding, std::string_view body,
                                               std::size_t bytes_max, const MemoryCheck& check) {

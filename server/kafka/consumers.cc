@@ -4,7 +4,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <cctype>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
@@ -34,6 +33,7 @@
 #include "server/kafka/protocol/consumer_messages.h"
 #include "server/service/authorization.h"
 #include "server/state/shard/consumer_table.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::server::kafka {
 
@@ -264,9 +264,8 @@ void list_here(DataGroup& group, std::vector<ShardKey> shards,
 
 // An empty filter passes everything. As in Kafka, case is ignored.
 bool passes(const std::vector<std::string>& filter, const std::string& value) {
-  const auto lower = [](unsigned char letter) { return std::tolower(letter); };
   return filter.empty() || std::ranges::any_of(filter, [&](const std::string& wanted) {
-           return std::ranges::equal(wanted, value, {}, lower, lower);
+           return equal_ignoring_case(wanted, value);
          });
 }
 

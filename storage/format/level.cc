@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <array>
-#include <cctype>
 #include <charconv>
 #include <cstddef>
 #include <cstdint>
@@ -14,6 +13,7 @@
 
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "storage/text/encoding.h"
 
 namespace lignum {
 
@@ -47,13 +47,6 @@ constexpr std::array<Level, 8> kSyslog = {Level::kFatal, Level::kAlert, Level::k
                                           Level::kError, Level::kWarn,  Level::kNotice,
                                           Level::kInfo,  Level::kDebug};
 
-bool same_ignoring_case(std::string_view left, std::string_view right) {
-  return std::equal(left.begin(), left.end(), right.begin(), right.end(), [](char a, char b) {
-    return std::tolower(static_cast<unsigned char>(a)) ==
-           std::tolower(static_cast<unsigned char>(b));
-  });
-}
-
 std::size_t range_of(Level level) {
   std::size_t found = 0;
   for (std::size_t i = 0; i < kRanges.size(); ++i) {
@@ -85,12 +78,12 @@ std::string_view level_name(Level level) { return kRanges.at(range_of(level)).fi
 
 std::optional<Level> level_from_name(std::string_view name) {
   for (const auto& [range, first] : kRanges) {
-    if (same_ignoring_case(name, range)) {
+    if (equal_ignoring_case(name, range)) {
       return first;
     }
   }
   for (const auto& [alias, level] : kAliases) {
-    if (same_ignoring_case(name, alias)) {
+    if (equal_ignoring_case(name, alias)) {
       return level;
     }
   }

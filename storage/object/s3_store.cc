@@ -33,6 +33,7 @@
 #include "raft/base/types.h"
 #include "storage/io/sleep.h"
 #include "storage/object/object_store.h"
+#include "storage/text/encoding.h"
 #include "storage/text/units.h"
 
 namespace lignum::storage {
@@ -56,21 +57,6 @@ std::string digest(const char* algorithm, Bytes bytes) {
   CHECK(EVP_Q_digest(nullptr, algorithm, nullptr, bytes.data(), bytes.size(), out.data(), &size) ==
         1);
   return {reinterpret_cast<const char*>(out.data()), size};
-}
-
-std::string as_hex(std::string_view bytes) {
-  std::string text;
-  for (const char byte : bytes) text += fmt::format("{:02x}", static_cast<unsigned char>(byte));
-  return text;
-}
-
-std::string as_base64(std::string_view bytes) {
-  std::string text(2 * bytes.size() + 4, '\0');
-  const int size = EVP_EncodeBlock(reinterpret_cast<unsigned char*>(text.data()),
-                                   reinterpret_cast<const unsigned char*>(bytes.data()),
-                                   static_cast<int>(bytes.size()));
-  text.resize(static_cast<std::size_t>(size));
-  return text;
 }
 
 // Percent-encodes as the signature requires; libcurl 7.88 signs a query string verbatim.
@@ -328,12 +314,12 @@ Result<S3Reply> S3Store::exchange(const S3Request& request) {
   set(CURLOPT_URL, url.c_str());
   // libcurl 7.88 does not send the hash by itself (curl/curl#8810).
   std::vector<std::string> lines = {"x-amz-content-sha256: " +
-                                    as_hex(digest("SHA256", request.body))};
+                                    encode_hex(digest("SHA256", request.body))};
   if (!options_.session_token.empty())
     lines.push_back("x-amz-security-token: " + options_.session_token);
   if (request.method == "PUT") {
     // The one checksum that all stores verify. Buckets with Object Lock demand it.
-    lines.push_back("Content-MD5: " + as_base64(request.md5));
+    lines.push_back("Content-MD5: " + encode_base64(request.md5));
     lines.emplace_back("Content-Type: application/octet-stream");
     set(CURLOPT_POSTFIELDSIZE_LARGE, static_cast<curl_off_t>(request.body.size()));
     set(CURLOPT_POSTFIELDS,
@@ -532,7 +518,7 @@ Result<void> S3Store::put(const std::string& name, Bytes bytes) {
   const std::string version = header("x-amz-version-id");
   versioned_ = versioned_ || (!version.empty() && version != "null");
   expires_ = expires_ || !header("x-amz-expiration").empty();
-  if (header("ETag").contains(as_hex(md5))) return {};
+  if (header("ETag").contains(encode_hex(md5))) return {};
   // With some kinds of encryption the ETag is not the MD5.
   TRY_ASSIGN(stored, get(name));
   if (std::ranges::equal(stored, bytes)) return {};

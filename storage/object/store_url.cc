@@ -21,6 +21,7 @@
 #include "storage/object/directory_store.h"
 #include "storage/object/object_store.h"
 #include "storage/object/s3_store.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::storage {
 
@@ -42,8 +43,7 @@ bool has_only(std::string_view text, std::string_view signs) {
 }
 
 std::string_view trimmed(std::string_view text) {
-  text.remove_prefix(std::min(text.find_first_not_of(" \t"), text.size()));
-  return text.substr(0, text.find_last_not_of(" \t\r") + 1);
+  return strip_right(strip_left(text, " \t"), " \t\r");
 }
 
 // Lines NAME=VALUE, as a shell and systemd read them. A missing file has none.

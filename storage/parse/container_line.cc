@@ -8,6 +8,7 @@
 
 #include "raft/base/types.h"
 #include "storage/parse/json_members.h"
+#include "storage/text/encoding.h"
 #include "storage/text/time_parser.h"
 
 namespace lignum::storage {
@@ -79,8 +80,7 @@ std::optional<ContainerLine> read_docker(std::string_view line) {
 
 bool is_container_id(std::string_view text) {
   constexpr std::size_t kIdBytes = 64;
-  return text.size() == kIdBytes &&
-         text.find_first_not_of("0123456789abcdef") == std::string_view::npos;
+  return text.size() == kIdBytes && is_lowercase_hex(text);
 }
 
 }  // namespace

@@ -18,6 +18,7 @@
 #include "storage/parse/json_members.h"
 #include "storage/parse/level_parser.h"
 #include "storage/parse/line_parser.h"
+#include "storage/text/encoding.h"
 #include "storage/text/time_parser.h"
 
 namespace lignum::storage {
@@ -97,11 +98,6 @@ struct Candidate {
   bool vague = false;
   friend auto operator<=>(const Candidate&, const Candidate&) = default;
 };
-
-std::string_view without_space(std::string_view text) {
-  const std::size_t begin = std::min(text.find_first_not_of(' '), text.size());
-  return text.substr(begin, text.find_last_not_of(' ') + 1 - begin);
-}
 
 std::optional<int> whole_number(std::string_view text) {
   int number = 0;
@@ -209,7 +205,7 @@ class RoleResolver {
   std::optional<Level> level_of(const JsonMember& member) {
     if (member.written == "null") return std::nullopt;
     const std::string text = without_colors(member.text());
-    const std::string_view word = without_space(text);
+    const std::string_view word = strip(text, " ");
     std::optional<Level> level;
     if (const auto number = whole_number(word)) {
       const auto scale = scale_of(member, *number);

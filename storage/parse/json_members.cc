@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::storage {
 
@@ -38,12 +39,6 @@ std::string characters_of(std::string_view quoted) {
                                        {.allow_invalid_utf8 = true});
   const json::string& text = read.as_string();
   return {text.data(), text.size()};
-}
-
-std::string_view without_space(std::string_view json) {
-  constexpr std::string_view kSpace = " \t\r\n";
-  const std::size_t begin = json.find_first_not_of(kSpace);
-  return json.substr(begin, json.find_last_not_of(kSpace) + 1 - begin);
 }
 
 }  // namespace
@@ -102,8 +97,8 @@ std::vector<JsonMember> json_members(std::string_view object) {
     }
     if (c == ':' && depth == 1) begin = at + 1;
     if ((c == ',' || c == '}') && depth == 1 && begin != 0) {
-      members.push_back({.name = characters_of(name),
-                         .written = without_space(object.substr(begin, at - begin))});
+      members.push_back(
+          {.name = characters_of(name), .written = strip(object.substr(begin, at - begin))});
       begin = 0;
     }
     if (c == '{' || c == '[') ++depth;

@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "storage/format/level.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::storage {
 
@@ -61,14 +62,6 @@ constexpr std::array<Word, 35> kWords = {{
     {"f", Level::kFatal},
 }};
 
-std::string lower(std::string_view text) {
-  std::string out(text);
-  for (char& c : out) {
-    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
-  }
-  return out;
-}
-
 bool is_digit(char c) { return c >= '0' && c <= '9'; }
 
 // Go's slog writes INFO+2, OpenTelemetry ERROR3, PostgreSQL DEBUG1 and MongoDB D2 for levels in
@@ -83,7 +76,7 @@ std::string_view without_step(std::string_view word) {
 }  // namespace
 
 std::optional<Level> level_from_word(std::string_view word) {
-  const std::string name = lower(without_step(word));
+  const std::string name = ascii_lowercase(without_step(word));
   if (name.empty()) return std::nullopt;
   if (const auto level = level_from_name(name)) return level;
   const auto* const found = std::ranges::find(kWords, name, &Word::first);
@@ -162,8 +155,7 @@ std::optional<Level> any_level(std::string_view word) {
 
 // As "core:error" in "[core:error]".
 std::optional<Level> bracketed_level(std::string_view inner) {
-  inner.remove_prefix(std::min(inner.find_first_not_of(' '), inner.size()));
-  inner = inner.substr(0, inner.find_last_not_of(' ') + 1);
+  inner = strip(inner, " ");
   const std::size_t colon = inner.find(':');
   if (colon != std::string_view::npos) inner.remove_prefix(colon + 1);
   // MySQL.

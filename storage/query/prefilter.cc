@@ -12,6 +12,7 @@
 #include "storage/query/labels.h"
 #include "storage/query/match_guard.h"
 #include "storage/query/unicode.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::query {
 
@@ -42,9 +43,7 @@ bool Prefilter::has_literal(const std::string& literal, std::string_view some) {
   if (!may_continue(some.size())) return false;
   if (lowercase_.size() != records_.size()) {
     lowercase_.resize(records_.size());
-    std::ranges::transform(records_, lowercase_.begin(), [](char c) {
-      return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-    });
+    std::ranges::transform(records_, lowercase_.begin(), [](char c) { return ascii_lower(c); });
     needs_decoding_ = may_hide_tokens(records_);
   }
   const auto at = static_cast<std::size_t>(some.data() - records_.data());

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "raft/base/check.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::query {
 
@@ -75,8 +76,6 @@ bool is_invisible(std::int32_t code) {
 
 bool is_continuation(char c) { return (static_cast<unsigned char>(c) & 0xC0U) == 0x80U; }
 bool is_ascii_byte(char c) { return static_cast<unsigned char>(c) < 0x80U; }
-char ascii_lower(char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c; }
-
 bool is_ascii_word(std::int32_t code) {
   return (code >= 'a' && code <= 'z') || (code >= 'A' && code <= 'Z') ||
          (code >= '0' && code <= '9') || code == '_';

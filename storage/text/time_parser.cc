@@ -16,6 +16,7 @@
 #include <utility>
 
 #include "raft/base/types.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::storage {
 
@@ -87,7 +88,6 @@ constexpr std::array<ZoneName, 25> kZones = {{{"UTC", 0},
 
 bool is_digit(char c) { return c >= '0' && c <= '9'; }
 bool is_letter(char c) { return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z'); }
-char lower(char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c; }
 
 // Reads one format from the front of a text.
 class Scanner {
@@ -146,7 +146,7 @@ class Scanner {
     const std::string_view word = text_.substr(at_, letters);
     for (std::size_t i = 0; i < kCount; ++i) {
       if (letters != 3 && letters != names.at(i).size()) continue;
-      if (!std::ranges::equal(word, names.at(i).substr(0, letters), {}, lower)) continue;
+      if (!std::ranges::equal(word, names.at(i).substr(0, letters), {}, ascii_lower)) continue;
       at_ += letters;
       return static_cast<int>(i);
     }
@@ -228,8 +228,8 @@ class Scanner {
     constexpr std::string_view kNarrow = "\u202f";
     const std::string_view rest = text_.substr(at_);
     const std::size_t space = rest.starts_with(' ') ? 1 : rest.starts_with(kNarrow) ? 3 : 0;
-    const char half = lower(peek(space));
-    if ((half != 'a' && half != 'p') || lower(peek(space + 1)) != 'm') return;
+    const char half = ascii_lower(peek(space));
+    if ((half != 'a' && half != 'p') || ascii_lower(peek(space + 1)) != 'm') return;
     if (is_letter(peek(space + 2)) || time_.hour > 12) return;
     at_ += space + 2;
     time_.hour = time_.hour % 12 + (half == 'p' ? 12 : 0);
@@ -333,12 +333,6 @@ std::optional<TimeUs> moment_in(const ParsedTime& written, int year) {
   return seconds * kUsPerSecond + written.microsecond;
 }
 
-std::string_view without_space(std::string_view text) {
-  constexpr std::string_view kSpace = " \t\r\n";
-  const std::size_t begin = std::min(text.find_first_not_of(kSpace), text.size());
-  return text.substr(begin, text.find_last_not_of(kSpace) + 1 - begin);
-}
-
 }  // namespace
 
 std::optional<ParsedTime> leading_time(std::string_view text, std::string_view format) {
@@ -386,7 +380,7 @@ std::optional<TimeUs> unix_time(std::string_view number) {
 }
 
 std::optional<TimeUs> read_time(std::string_view text, TimeUs now) {
-  text = without_space(text);
+  text = strip(text);
   if (const auto time = unix_time(text)) return time;
   const auto written = leading_time(text);
   if (!written || written->length != text.size() || !written->has_time_of_day) return std::nullopt;

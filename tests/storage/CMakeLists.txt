@@ -27,6 +27,7 @@ lignum_test(storage_verify_tests
   SOURCES verify/verify_test.cc verify/verify_corruption_test.cc
   LIBRARIES lignum_verify lignum_sim LABELS "unit;stress")
 
+lignum_test(encoding_tests SOURCES text/encoding_test.cc LIBRARIES lignum_formats LABELS unit)
 lignum_test(query_tests SOURCES query/match_guard_test.cc query/query_test.cc
   LIBRARIES lignum_query lignum_formats LABELS unit)
 lignum_test(parse_tests

@@ -19,6 +19,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::net {
 
@@ -110,14 +111,12 @@ BackupKey::BackupKey(std::string_view text)
     : content_key_(hmac_sha256(text, "lignum backup content 1")),
       cipher_key_(hmac_sha256(text, "lignum backup cipher 1")),
       record_key_(hmac_sha256(text, "lignum backup record 1")) {
-  for (const char byte : hmac_sha256(text, "lignum backup id 1").substr(0, kBackupKeyIdBytes)) {
-    id_ += fmt::format("{:02x}", static_cast<unsigned char>(byte));
-  }
+  id_ = encode_hex(hmac_sha256(text, "lignum backup id 1").substr(0, kBackupKeyIdBytes));
 }
 
 Result<BackupKey> BackupKey::parse(std::string_view text) {
   if (text.size() == kPrefix.size() + kBackupKeyDigits && text.starts_with(kPrefix) &&
-      text.find_first_not_of("0123456789abcdef", kPrefix.size()) == std::string_view::npos) {
+      is_lowercase_hex(text.substr(kPrefix.size()))) {
     return BackupKey(text);
   }
   return fail(Errc::kInvalidArgument,

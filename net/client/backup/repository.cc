@@ -27,6 +27,7 @@
 #include "raft/entry.h"
 #include "storage/format/record_batch.h"
 #include "storage/object/object_store.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::net {
 
@@ -45,16 +46,6 @@ std::string hash_of(Bytes bytes) {
   CHECK(EVP_Q_digest(nullptr, "SHA256", nullptr, bytes.data(), bytes.size(),
                      reinterpret_cast<unsigned char*>(hash.data()), nullptr) == 1);
   return hash;
-}
-
-std::string to_digits(std::string_view bytes) {
-  std::string digits;
-  for (const char byte : bytes) digits += fmt::format("{:02x}", static_cast<unsigned char>(byte));
-  return digits;
-}
-
-bool are_digits(std::string_view text) {
-  return text.find_first_not_of("0123456789abcdef") == std::string_view::npos;
 }
 
 std::vector<std::byte> encode(const google::protobuf::MessageLite& message) {
@@ -115,7 +106,7 @@ Result<Message> decode_sealed(Bytes file, std::string_view path, std::string_vie
       .signature = text.substr(size + kSealStart.size(), kSignatureBytes)};
   if (!signature.is_valid()) return altered("its signature is invalid");
   // The id appears in messages.
-  if (message.key_id().size() > kHashBytes || !are_digits(message.key_id())) {
+  if (message.key_id().size() > kHashBytes || !is_lowercase_hex(message.key_id())) {
     return altered("the id of its backup key is malformed");
   }
   const auto key = keys.find(message.key_id());
@@ -170,7 +161,7 @@ std::string backup_time(TimeUs moment) {
                      clock.subseconds().count());
 }
 
-std::string cluster_name(std::string_view id) { return to_digits(id); }
+std::string cluster_name(std::string_view id) { return encode_hex(id); }
 
 std::string cluster_id(std::string_view name) {
   constexpr std::string_view kDigits = "0123456789abcdef";
@@ -212,7 +203,7 @@ bool is_corruption(const Error& error) {
 Result<std::vector<std::string>> BackupRepository::clusters(storage::ObjectStore& store) {
   TRY_ASSIGN(names, store.directories());
   std::erase_if(names, [](const std::string& name) {
-    return name.size() != kClusterDigits || !are_digits(name);
+    return name.size() != kClusterDigits || !is_lowercase_hex(name);
   });
   return names;
 }
@@ -227,8 +218,8 @@ Result<storage::StoredObjects> BackupRepository::objects(Part part) {
   // Foreign files are neither read nor deleted.
   std::erase_if(found, [part](const storage::StoredObjects::value_type& each) {
     const std::string& name = each.first;
-    if (part == Part::kData) return name.size() != 2 * kHashBytes || !are_digits(name);
-    return name.find('T') != kDateDigits || !are_digits(name.substr(0, kDateDigits));
+    if (part == Part::kData) return name.size() != 2 * kHashBytes || !is_lowercase_hex(name);
+    return name.find('T') != kDateDigits || !is_lowercase_hex(name.substr(0, kDateDigits));
   });
   return found;
 }
@@ -257,7 +248,7 @@ Result<schema::BackupRecord> BackupRepository::backup(const std::string& name) {
   const std::string path = path_of(Part::kBackups) + "/" + name;
   std::string hash;
   TRY_ASSIGN(bytes, get_checked(store_, path, [&](Bytes found) -> Result<void> {
-               hash = to_digits(hash_of(found));
+               hash = encode_hex(hash_of(found));
                if (name.ends_with("-" + hash)) return {};
                return fail(Errc::kCorrupt,
                            fmt::format("{} is corrupt: its hash is {}", path, hash));
@@ -280,13 +271,14 @@ Result<std::string> BackupRepository::put_backup(const schema::BackupRecord& bac
                                                  const BackupSigner& sign) {
   TRY_ASSIGN(sealed, encode_sealed(backup, path_of(Part::kBackups), keys_, sign));
   const Bytes bytes = std::as_bytes(std::span(sealed));
-  std::string name = fmt::format("{}-{}", backup_time(order_of(backup)), to_digits(hash_of(bytes)));
+  std::string name =
+      fmt::format("{}-{}", backup_time(order_of(backup)), encode_hex(hash_of(bytes)));
   TRY(store_.put(path_of(Part::kBackups) + "/" + name, bytes));
   return name;
 }
 
 std::string BackupRepository::name_of(const schema::ObjectName& object) {
-  return to_digits(object.sha256());
+  return encode_hex(object.sha256());
 }
 
 std::string BackupRepository::path_of(const schema::ObjectName& object) const {

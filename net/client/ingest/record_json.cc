@@ -24,6 +24,7 @@
 #include "raft/base/types.h"
 #include "storage/format/level.h"
 #include "storage/format/record_fields.h"
+#include "storage/text/encoding.h"
 #include "storage/text/units.h"
 #include "storage/text/utf8.h"
 
@@ -33,54 +34,16 @@ namespace {
 
 namespace json = boost::json;
 
-constexpr std::string_view kDigits =
-    "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-
 std::string_view text_of(Bytes bytes) {
   return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
-}
-
-std::string base64(std::string_view bytes) {
-  std::string out;
-  for (std::size_t i = 0; i < bytes.size(); i += 3) {
-    const std::size_t count = std::min<std::size_t>(3, bytes.size() - i);
-    std::uint32_t group = 0;
-    for (std::size_t j = 0; j < 3; ++j) {
-      group = group << 8 | (j < count ? static_cast<unsigned char>(bytes[i + j]) : 0U);
-    }
-    for (std::size_t j = 0; j < 4; ++j) {
-      out += j <= count ? kDigits[group >> (18 - 6 * j) & 63U] : '=';
-    }
-  }
-  return out;
 }
 
 // Returns a string for valid UTF-8, and {"base64": "..."} otherwise.
 json::value json_text(std::string_view bytes) {
   if (is_utf8(bytes)) return json::string(bytes.data(), bytes.size());
   json::object wrapped;
-  wrapped["base64"] = base64(bytes);
+  wrapped["base64"] = encode_base64(bytes);
   return wrapped;
-}
-
-// Returns nothing unless `text` is canonical base64 (RFC 4648, section 4).
-std::optional<std::string> from_base64(std::string_view text) {
-  std::string out;
-  if (text.size() % 4 != 0) return std::nullopt;
-  for (std::size_t i = 0; i < text.size(); i += 4) {
-    std::uint32_t group = 0;
-    std::size_t digits = 0;
-    for (; digits < 4 && text[i + digits] != '='; ++digits) {
-      const std::size_t digit = kDigits.find(text[i + digits]);
-      if (digit == std::string_view::npos) return std::nullopt;
-      group |= static_cast<std::uint32_t>(digit) << (18 - 6 * digits);
-    }
-    for (std::size_t j = 1; j < digits; ++j)
-      out += static_cast<char>(group >> (24 - 8 * j) & 0xFFU);
-  }
-  // Reject embedded padding and nonzero trailing bits.
-  if (base64(out) != text) return std::nullopt;
-  return out;
 }
 
 std::unexpected<Error> wrong(std::string_view member, const json::value& value,
@@ -111,7 +74,7 @@ Result<std::string> bytes_of(std::string_view member, const json::value& value) 
   const json::object* wrapped = value.if_object();
   const json::value* inner = wrapped == nullptr ? nullptr : wrapped->if_contains("base64");
   if (inner != nullptr && inner->is_string() && wrapped->size() == 1) {
-    if (auto bytes = from_base64(string_in(*inner))) return *std::move(bytes);
+    if (auto bytes = decode_base64(string_in(*inner))) return *std::move(bytes);
   }
   return wrong(member, value, R"(text, null or {"base64":"..."})");
 }

@@ -14,6 +14,7 @@
 #include "net/client/logger/record_buffer.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
+#include "storage/text/encoding.h"
 #include "storage/text/utf8.h"
 
 namespace lignum::net {
@@ -22,22 +23,6 @@ namespace {
 
 bool is_control(char character) {
   return static_cast<unsigned char>(character) < ' ' || character == '\x7F';
-}
-
-void escape_control(char character, std::string& out) {
-  switch (character) {
-    case '\n':
-      out += "\\n";
-      break;
-    case '\r':
-      out += "\\r";
-      break;
-    case '\t':
-      out += "\\t";
-      break;
-    default:
-      fmt::format_to(std::back_inserter(out), "\\u{:04x}", static_cast<unsigned char>(character));
-  }
 }
 
 std::tm calendar(std::time_t seconds, LogFormat format) {
@@ -70,7 +55,7 @@ void print_short(const DecodedLogRecord& record, std::string& out) {
   fmt::format_to(std::back_inserter(out), " {:<5} ", level_name(record.level));
   for (const char character : record.text) {
     if (is_control(character) && character != '\n' && character != '\t') {
-      escape_control(character, out);
+      append_json_escape(character, out, JsonStyle::kLogLine);
     } else {
       out += character;
     }
@@ -122,20 +107,7 @@ void print_json(const DecodedLogRecord& record, std::string& out) {
 }  // namespace
 
 void add_quoted(std::string_view text, std::string& out) {
-  out += '"';
-  while (!text.empty()) {
-    const std::size_t bytes = character_bytes(text);
-    if (bytes == 0) {
-      out += "\\ufffd";
-    } else if (is_control(text.front())) {
-      escape_control(text.front(), out);
-    } else {
-      if (text.front() == '"' || text.front() == '\\') out += '\\';
-      out += text.substr(0, bytes);
-    }
-    text.remove_prefix(std::max<std::size_t>(bytes, 1));
-  }
-  out += '"';
+  append_json(text, out, JsonStyle::kLogLine);
 }
 
 void add_logfmt_pair(std::string_view name, std::string_view value, std::string& out) {

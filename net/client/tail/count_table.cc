@@ -25,6 +25,7 @@
 #include "raft/base/types.h"
 #include "storage/format/level.h"
 #include "storage/query/counting.h"
+#include "storage/text/encoding.h"
 #include "storage/text/time_zone.h"
 #include "storage/text/units.h"
 #include "storage/text/utf8.h"
@@ -159,9 +160,7 @@ Result<CountBy> CountTable::parse_by(std::string_view text) {
   };
   CountBy by;
   for (const auto part : std::views::split(text, ',')) {
-    std::string_view key(part.begin(), part.end());
-    key.remove_prefix(std::min(key.size(), key.find_first_not_of(' ')));
-    key = key.substr(0, key.find_last_not_of(' ') + 1);
+    const std::string_view key = strip(std::string_view(part), " ");
     const auto interval = parse_duration(key);
     if (key.empty() || (interval && interval->count() <= 0)) return refuse(kHowToCount);
     if ((interval && by.interval > 0) || (key == "level" && by.level) || key == by.field) {

@@ -19,6 +19,7 @@
 #include "raft/membership.h"
 #include "raft/recovery.h"
 #include "storage/format/checksums.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::server {
 
@@ -32,9 +33,7 @@ std::string print(const ReplicaId& replica) {
 }
 
 std::string print_hex(Bytes bytes) {
-  std::string text;
-  for (const std::byte each : bytes) text += fmt::format("{:02x}", std::to_integer<unsigned>(each));
-  return text;
+  return encode_hex({reinterpret_cast<const char*>(bytes.data()), bytes.size()});
 }
 
 std::uint32_t checksum(std::string_view text) { return crc32c(std::as_bytes(std::span(text))); }

@@ -23,6 +23,7 @@
 #include "server/http/loki/logql/lexer.h"
 #include "server/http/loki/replies.h"
 #include "server/http/request.h"
+#include "storage/text/encoding.h"
 #include "storage/text/units.h"
 
 namespace lignum::server::http {
@@ -179,8 +180,7 @@ Result<std::uint64_t> loki_line_limit(const Request& request, std::string_view n
 
 Result<bool> loki_is_backward(const Request& request) {
   const std::string text = request.parameter("direction").value_or("backward");
-  std::string direction = text;
-  for (char& c : direction) c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
+  const std::string direction = ascii_lowercase(text);
   if (direction == "backward" || direction == "forward") return direction == "backward";
   return fail(Errc::kInvalidArgument,
               fmt::format("direction: '{}' must be forward or backward", text));

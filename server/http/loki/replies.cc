@@ -24,7 +24,7 @@
 #include "server/http/loki/logql/lexer.h"
 #include "server/http/loki/logql/parsers.h"
 #include "server/http/loki/logql/stages.h"
-#include "server/http/proto_reader.h"
+#include "storage/text/encoding.h"
 #include "storage/text/utf8.h"
 
 namespace lignum::server::http {

@@ -27,6 +27,7 @@
 #include "server/http/push_batch.h"
 #include "storage/parse/field_mapping.h"
 #include "storage/parse/level_parser.h"
+#include "storage/text/encoding.h"
 
 // Field numbers are those of opentelemetry/proto/{collector/logs,logs,resource,common}/v1.
 
@@ -46,7 +47,7 @@ std::string_view find_field(std::string_view message, int number) {
 
 // An all-zero ID is treated as absent.
 std::string id_text(std::string_view id) {
-  return std::ranges::all_of(id, [](char c) { return c == '\0'; }) ? "" : hexadecimal(id);
+  return std::ranges::all_of(id, [](char c) { return c == '\0'; }) ? "" : encode_hex(id);
 }
 
 class ProtobufDecoder {
@@ -111,7 +112,7 @@ class ProtobufDecoder {
       }
       read_record_field(in, log);
     }
-    if (in.corrupt()) records_.add_attribute("damaged", base64(message), log.attributes);
+    if (in.corrupt()) records_.add_attribute("damaged", encode_base64(message), log.attributes);
     records_.add(std::move(log));
   }
 
@@ -156,7 +157,7 @@ class ProtobufDecoder {
     while (in.next() && !records_.full()) {
       if (in.field() == number) add_attribute(in.bytes(), fields);
     }
-    if (in.corrupt()) records_.add_attribute("damaged", base64(message), fields);
+    if (in.corrupt()) records_.add_attribute("damaged", encode_base64(message), fields);
     return fields;
   }
 
@@ -169,8 +170,8 @@ class ProtobufDecoder {
       if (in.field() == 1) name = in.bytes();
       if (in.field() == 2) value = in.bytes();
     }
-    records_.add_attribute(name, in.corrupt() ? base64(pair) : otlp_text(value, records_.memory()),
-                           fields);
+    records_.add_attribute(
+        name, in.corrupt() ? encode_base64(pair) : otlp_text(value, records_.memory()), fields);
   }
 
   OtlpRecords& records_;

@@ -19,6 +19,7 @@
 #include "net/wire/memory_meter.h"
 #include "server/http/json_body.h"
 #include "server/http/proto_reader.h"
+#include "storage/text/encoding.h"
 #include "storage/text/utf8.h"
 
 namespace lignum::server::http {
@@ -85,7 +86,7 @@ class WireValueWriter {
   }
 
   void append_base64(std::string_view bytes) {
-    if (has_capacity(2 * bytes.size())) append_json(base64(bytes), out_);
+    if (has_capacity(2 * bytes.size())) append_json(encode_base64(bytes), out_);
   }
 
   void append_array(std::string_view array, std::size_t depth) {
@@ -252,14 +253,14 @@ void append_value(const json::value& value, std::size_t depth, std::string& out)
 std::string otlp_text(std::string_view bytes, net::MemoryMeter& memory) {
   if (!memory.scratch(2 * bytes.size())) return "";
   const WireValue value(bytes);
-  if (value.corrupt) return base64(bytes);
+  if (value.corrupt) return encode_base64(bytes);
   switch (value.kind) {
     case kNothing:
       return "";
     case kString:
       return std::string(value.bytes);
     case kBytes:
-      return base64(value.bytes);
+      return encode_base64(value.bytes);
     case kArray:
     case kMap:
       return WireValueWriter(memory).text_of(bytes);

@@ -20,6 +20,7 @@
 #include "raft/base/error.h"
 #include "server/base/stream_settings.h"
 #include "storage/format/record_batch.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::server {
 
@@ -171,9 +172,7 @@ std::optional<std::string> canonical_value(const ConfigDef& def, std::string_vie
     case ConfigType::kList:
       return canonical_list(def, text);
     case ConfigType::kBoolean:
-      for (char& each : value) {
-        if (each >= 'A' && each <= 'Z') each = static_cast<char>(each - 'A' + 'a');
-      }
+      value = ascii_lowercase(text);
       break;
     case ConfigType::kString:
       break;

@@ -20,6 +20,7 @@
 #include "raft/base/error.h"
 #include "storage/query/labels.h"
 #include "storage/query/unicode.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::server::http {
 
@@ -28,8 +29,6 @@ namespace {
 bool is_digit(char c) { return c >= '0' && c <= '9'; }
 bool is_letter(char c) { return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_'; }
 bool in_name(char c) { return is_letter(c) || is_digit(c) || c == '.' || c == '-' || c == ':'; }
-char to_lower(char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c; }
-
 std::optional<double> float_of(std::string_view text) {
   if (text.starts_with('+') && !text.starts_with("+-")) text.remove_prefix(1);
   double number = 0;
@@ -87,8 +86,7 @@ std::optional<double> bytes_of(std::string_view text) {
   const auto number = float_of(digits);
   if (!number) return std::nullopt;
   take_span(text, " \t");
-  std::string unit(text.substr(0, text.find_last_not_of(" \t") + 1));
-  std::ranges::transform(unit, unit.begin(), to_lower);
+  std::string unit = ascii_lowercase(strip_right(text, " \t"));
   if (unit.ends_with('b')) unit.pop_back();
   double bytes = *number;
   if (!unit.empty()) {
@@ -146,7 +144,7 @@ bool LogqlLexer::take(std::string_view symbol) {
 
 bool LogqlLexer::take_word(std::string_view word) {
   skip_space();
-  if (!std::ranges::equal(text_.substr(at_, word.size()), word, {}, to_lower)) return false;
+  if (!std::ranges::equal(text_.substr(at_, word.size()), word, {}, ascii_lower)) return false;
   std::string_view rest = text_.substr(at_ + word.size());
   // A hyphen continues a name in json-id, but not in offset-5m.
   if (rest.size() > 1 && rest.front() == '-' && !is_letter(rest[1])) rest = {};
@@ -234,7 +232,7 @@ std::string_view LogqlLexer::take_number() {
   }
   for (++at_; at_ < text_.size(); ++at_) {
     const char c = text_[at_];
-    const bool signs_exponent = (c == '-' || c == '+') && to_lower(text_[at_ - 1]) == 'e';
+    const bool signs_exponent = (c == '-' || c == '+') && ascii_lower(text_[at_ - 1]) == 'e';
     const bool is_ascii = static_cast<unsigned char>(c) < 0x80U;
     if (!is_digit(c) && !is_letter(c) && c != '.' && is_ascii && !signs_exponent) break;
   }

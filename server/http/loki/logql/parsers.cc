@@ -27,22 +27,15 @@
 #include "server/http/loki/logql/stages.h"
 #include "storage/query/match_guard.h"
 #include "storage/query/unicode.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::server::http {
 
 namespace {
 
-constexpr std::string_view kSpace = " \t\r\n";
 constexpr std::size_t kNone = std::string_view::npos;
 
-void skip_space(std::string_view& text) {
-  text.remove_prefix(std::min(text.size(), text.find_first_not_of(kSpace)));
-}
-
-std::string_view trimmed(std::string_view text) {
-  skip_space(text);
-  return text.substr(0, text.find_last_not_of(kSpace) + 1);
-}
+void skip_space(std::string_view& text) { text = strip_left(text); }
 
 // Removes `c`, and the space before it, if it is next.
 bool skip(std::string_view& text, char c) {
@@ -175,7 +168,7 @@ bool add_members(std::string_view object, const std::string& outer, std::size_t 
                  LokiLabels& labels) {
   if (depth == kJsonDepthMax) return false;
   return visit_members(object, [&](std::string_view member, std::string_view written) {
-    member = trimmed(member);
+    member = strip(member);
     const std::string path =
         outer + (outer.empty() || member.empty() ? "" : "_") + std::string(member);
     // The enclosing objects have their paths, too.
