@@ -3,9 +3,12 @@
 // The environment in which a replica runs: clocks, tasks, thread pools, a timer and the network.
 
 #include <cstdint>
+#include <expected>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
+#include <utility>
 
 #include "net/peer/peer_message.h"
 #include "raft/base/error.h"
@@ -40,8 +43,8 @@ enum class Pool : std::uint8_t {
 enum class Severity : std::uint8_t { kDebug, kInfo, kWarn, kError };
 
 // Lets tasks and callbacks detect whether the object that created them still exists. Declare it as
-// the last member, and capture `alive = lifetime_.flag()`. The flag is read and cleared on the
-// object's reactor.
+// the last member, and wrap callbacks in guard(). The flag is read and cleared on the object's
+// reactor.
 class Lifetime {
  public:
   Lifetime() = default;
@@ -49,6 +52,16 @@ class Lifetime {
   Lifetime(const Lifetime&) = delete;
   Lifetime& operator=(const Lifetime&) = delete;
 
+  // Returns a callback that calls `callback`, or does nothing once the object has been destroyed.
+  template <class Callback>
+  [[nodiscard]] auto guard(Callback callback) const {
+    return [alive = flag(), inner = std::move(callback)]<class... Args>(Args&&... args) mutable {
+      if (*alive) inner(std::forward<Args>(args)...);
+    };
+  }
+
+  // For callbacks that must still reply after the object is gone, or that are created on another
+  // thread.
   [[nodiscard]] std::shared_ptr<const bool> flag() const { return alive_; }
 
  private:
@@ -78,6 +91,24 @@ class Env {
   // kFlush runs (see disk_failed). The queues of the other pools are bounded: if one is full,
   // `work` does not run and `done` receives kOverloaded.
   virtual void run(Pool pool, Work work, WorkDone done) = 0;
+
+  // Like run() above, but passes the value that `job` returns to `done`. `done` receives an error
+  // only if `job` did not run; a job that can fail makes T a Result.
+  template <class T>
+  void run(Pool pool, std::move_only_function<T()> job,
+           std::move_only_function<void(Result<T>)> done) {
+    auto value = std::make_shared<std::optional<T>>();
+    run(
+        pool,
+        [value, compute = std::move(job)]() mutable -> Result<void> {
+          value->emplace(compute());
+          return {};
+        },
+        [value, then = std::move(done)](const Result<void>& outcome) mutable {
+          if (!outcome) return then(Result<T>(std::unexpect, outcome.error()));
+          then(Result<T>(std::in_place, std::move(**value)));
+        });
+  }
 
   // Sets the callback of the timer. Called once, by the replica, before the first wake_at().
   virtual void on_wake(std::function<void()> callback) = 0;

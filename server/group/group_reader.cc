@@ -5,7 +5,6 @@
 #include <cstdint>
 #include <expected>
 #include <functional>
-#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -169,20 +168,16 @@ void GroupReader::fetch(const GroupBatchesRequest& request, Reply<GroupBatches> 
   const Index first = replica_.log().index_at(request.after);
   const Index to = replica_.applied().index;
   if (first > to) return finish(request, {}, to, std::move(reply));
-  auto items = std::make_shared<Result<std::vector<storage::RetainedItem>>>();
-  env_.run(
-      Pool::kRead,
-      [read = replica_.log().read_retained(Index(first.value() - 1), to, kBytesMax),
-       items]() mutable -> Result<void> {
-        *items = read();
-        return {};
-      },
-      [this, alive = lifetime_.flag(), request, items, to,
-       reply = std::move(reply)](const Result<void>& outcome) mutable {
-        if (!outcome) return reply(refuse(outcome.error()));
-        if (!*alive) return reply(refuse(Errc::kShuttingDown, "the node is shutting down"));
-        finish(request, std::move(*items), to, std::move(reply));
-      });
+  using Items = Result<std::vector<storage::RetainedItem>>;
+  env_.run<Items>(Pool::kRead,
+                  replica_.log().read_retained(Index(first.value() - 1), to, kBytesMax),
+                  [this, alive = lifetime_.flag(), request, to,
+                   reply = std::move(reply)](Result<Items> items) mutable {
+                    if (!items) return reply(refuse(items.error()));
+                    if (!*alive)
+                      return reply(refuse(Errc::kShuttingDown, "the node is shutting down"));
+                    finish(request, std::move(*items), to, std::move(reply));
+                  });
 }
 
 bool GroupReader::is_retained(const EntryHeader& batch) const {

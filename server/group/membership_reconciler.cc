@@ -132,9 +132,7 @@ std::optional<std::int64_t> MembershipReconciler::on_timer(const Now& now) {
   if (next_tick_ <= now.monotonic_us) {
     next_tick_ = now.monotonic_us + kTickUs;
     // Stale metadata must not remove a member that has just joined.
-    metadata_.when_current([this, alive = lifetime_.flag()] {
-      if (*alive) step();
-    });
+    metadata_.when_current(lifetime_.guard([this] { step(); }));
   }
   return next_tick_;
 }

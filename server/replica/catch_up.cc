@@ -115,24 +115,19 @@ void CatchUp::read(const raft::Fetch& fetch) {
   Index to = std::min(fetch.last, log_.last().index);
   if (!recent_.empty()) to = std::min(to, Index(recent_.first().value() - 1));
   std::shared_ptr<storage::ReadPlan> plan = log_.read(fetch.first, to, fetch.bytes_max);
-  auto entries = std::make_shared<Result<std::vector<Entry>>>(std::vector<Entry>{});
   ++reads_;
-  env_.run(
-      Pool::kRead,
-      [plan = std::move(plan), entries]() -> Result<void> {
-        *entries = plan->run();
-        return {};
-      },
-      [this, alive = lifetime_.flag(), fetch, entries](const Result<void>& outcome) {
-        if (!*alive) return;
+  using Entries = Result<std::vector<Entry>>;
+  env_.run<Entries>(
+      Pool::kRead, [plan = std::move(plan)] { return plan->run(); },
+      lifetime_.guard([this, fetch](Result<Entries> entries) {
         --reads_;
-        if (!outcome || (!*entries && is_shortage(entries->error()))) {
+        if (!entries || (!*entries && is_shortage(entries->error()))) {
           waiting_.push_back(fetch);
           return;
         }
         if (*entries) trim_to(**entries, fetch.bytes_max);
         supply_(fetch, std::move(*entries));
-      });
+      }));
 }
 
 bool CatchUp::reading() const {

@@ -97,21 +97,19 @@ void Housekeeper::begin(Checkpoints::SnapshotFile snapshot_file) {
   checkpoints_without_snapshot_file_ = snapshot_file == Checkpoints::SnapshotFile::kNeeded
                                            ? 0
                                            : checkpoints_without_snapshot_file_ + 1;
-  checkpoints_->begin(applied_, machine_, snapshot_file,
-                      [this, alive = lifetime_.flag()](const Result<void>& outcome) {
-                        if (!*alive) return;
-                        error_.reset();
-                        if (outcome) {
-                          bytes_unsaved_ -= bytes_being_saved_;
-                        } else {
-                          env_.report(Severity::kWarn,
-                                      fmt::format("group {}: checkpoint failed: {}", group_.value(),
-                                                  outcome.error().describe()));
-                          error_ = outcome.error();
-                        }
-                        clean();
-                        ended_();
-                      });
+  checkpoints_->begin(
+      applied_, machine_, snapshot_file, lifetime_.guard([this](const Result<void>& outcome) {
+        error_.reset();
+        if (outcome) {
+          bytes_unsaved_ -= bytes_being_saved_;
+        } else {
+          env_.report(Severity::kWarn, fmt::format("group {}: checkpoint failed: {}",
+                                                   group_.value(), outcome.error().describe()));
+          error_ = outcome.error();
+        }
+        clean();
+        ended_();
+      }));
 }
 
 void Housekeeper::clean() {
@@ -121,8 +119,7 @@ void Housekeeper::clean() {
   if (clean_job_ == nullptr) return;
   env_.run(
       Pool::kBackground, [job = clean_job_.get()] { return job->run(); },
-      [this, alive = lifetime_.flag()](const Result<void>& outcome) {
-        if (!*alive) return;
+      lifetime_.guard([this](const Result<void>& outcome) {
         log_.complete_clean(std::move(clean_job_), outcome.has_value());
         if (!outcome) {
           env_.report(Severity::kWarn, fmt::format("group {}: cleaning failed: {}", group_.value(),
@@ -132,7 +129,7 @@ void Housekeeper::clean() {
           clean();
         }
         ended_();
-      });
+      }));
 }
 
 }  // namespace lignum::server

@@ -105,11 +105,10 @@ void LogWriter::put_restore(Held held) {
         *passing = outcome.error();
         return {};
       },
-      [this, alive = lifetime_.flag(), passing](const Result<void>& outcome) {
-        if (!*alive) return;
+      lifetime_.guard([this, passing](const Result<void>& outcome) {
         if (!*passing) return flushed(outcome);
         require_reopen(**passing, "cannot install a snapshot");
-      });
+      }));
 }
 
 // As after a crash, the disk holds either the old log or the new one, so it must be reopened.
@@ -168,9 +167,7 @@ void LogWriter::launch() {
     return;
   }
   // These operations write nothing, so there is no flush to wait for.
-  env_.post([this, alive = lifetime_.flag()] {
-    if (*alive) flushed({});
-  });
+  env_.post(lifetime_.guard([this] { flushed({}); }));
 }
 
 void LogWriter::flush(const PendingFlush& pending) {
@@ -193,11 +190,10 @@ void LogWriter::flush(const PendingFlush& pending) {
         *blocked = true;
         return {};
       },
-      [this, alive = lifetime_.flag(), shortage](const Result<void>& outcome) {
-        if (!*alive) return;
+      lifetime_.guard([this, shortage](const Result<void>& outcome) {
         if (!*shortage) return flushed(outcome);
         wait_for_resources(**shortage);
-      });
+      }));
 }
 
 void LogWriter::wait_for_resources(const Error& shortage) {

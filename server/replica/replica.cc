@@ -141,11 +141,10 @@ void Replica::on_snapshot_ready(const net::SnapshotOffer& offer) {
 void Replica::schedule_pump() {
   if (pump_posted_) return;
   pump_posted_ = true;
-  env_.post([this, alive = lifetime_.flag()] {
-    if (!*alive) return;
+  env_.post(lifetime_.guard([this] {
     pump_posted_ = false;
     pump();
-  });
+  }));
 }
 
 void Replica::pump() {
@@ -503,9 +502,7 @@ Replica::Replica(ReplicaDeps deps, AppliedPosition applied, StateMachine& machin
   log_->on_preparation([this] {
     if (!log_->prepare_error() || !directory_sync_failed()) space_guard_.on_preparation();
   });
-  env_.on_wake([this, alive = lifetime_.flag()] {
-    if (*alive) on_timer();
-  });
+  env_.on_wake(lifetime_.guard([this] { on_timer(); }));
 }
 
 void Replica::start() {

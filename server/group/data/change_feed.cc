@@ -77,11 +77,10 @@ void ChangeFeed::on_restored() {
 
 void ChangeFeed::schedule_wake() {
   if (parked_.empty() || std::exchange(wake_posted_, true)) return;
-  env_.post([this, alive = lifetime_.flag()] {
-    if (!*alive) return;
+  env_.post(lifetime_.guard([this] {
     wake_posted_ = false;
     wake();
-  });
+  }));
 }
 
 void ChangeFeed::wake() {

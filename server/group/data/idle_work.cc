@@ -29,11 +29,11 @@ void IdleWork::run_next() {
   if (job_ == nullptr) return;
   env_.run(
       Pool::kIdle, [job = job_] { return job->run(); },
-      [this, alive = lifetime_.flag()](const Result<void>& outcome) {
-        if (!*alive || stopped_) return;
+      lifetime_.guard([this](const Result<void>& outcome) {
+        if (stopped_) return;
         if (!outcome) return complete(outcome);
         publish();
-      });
+      }));
 }
 
 void IdleWork::publish() {
@@ -44,11 +44,11 @@ void IdleWork::publish() {
         *started = true;
         return job->publish();
       },
-      [this, alive = lifetime_.flag(), started](const Result<void>& outcome) {
-        if (!*alive || stopped_) return;
+      lifetime_.guard([this, started](const Result<void>& outcome) {
+        if (stopped_) return;
         unpublished_ = !*started;
         if (*started) complete(outcome);
-      });
+      }));
 }
 
 void IdleWork::complete(const Result<void>& outcome) {

@@ -65,9 +65,7 @@ void ShardMover::on_applied(ShardKey stored) {
   if (section == nullptr || (!section->successor && net::section_of(stored) == 0)) return;
   update_router(stored, *section);
   // Post, to avoid re-entering the replica.
-  deps_.env.post([this, stored, alive = lifetime_.flag()] {
-    if (*alive) check_section(stored);
-  });
+  deps_.env.post(lifetime_.guard([this, stored] { check_section(stored); }));
 }
 
 void ShardMover::end() {
@@ -103,9 +101,9 @@ void ShardMover::on_tick(const Now& now) {
   }
   for (const ShardKey stored : due) check_section(stored);
   if (deps_.replica.core().membership().recovery <= deps_.state.compared()) return;
-  deps_.when_current([this, alive = lifetime_.flag()] {
-    if (*alive && deps_.replica.admitting()) compare();
-  });
+  deps_.when_current(lifetime_.guard([this] {
+    if (deps_.replica.admitting()) compare();
+  }));
 }
 
 void ShardMover::compare() {
@@ -205,14 +203,14 @@ void ShardMover::make_offer(ShardKey stored, GroupId to) {
   send_request(stored, to, std::move(request), {}, [this, stored, to, by] {
     if (deps_.env.now().monotonic_us > by) return;
     // The plan may have been withdrawn.
-    deps_.when_current([this, stored, to, alive = lifetime_.flag()] {
-      if (!*alive || !deps_.replica.admitting() || holds_appends()) return;
+    deps_.when_current(lifetime_.guard([this, stored, to] {
+      if (!deps_.replica.admitting() || holds_appends()) return;
       const auto table = deps_.router.table();
       const net::PlannedMove* const plan = plan_of(*table, stored);
       if (plan == nullptr || plan->to != to) return;
       seal(stored, encode_seal_shard(stored, to));
       open_.insert_or_assign(stored, Wait::kNothing);
-    });
+    }));
   });
 }
 

@@ -261,18 +261,14 @@ void ShardReader::fetch(const ReadRequest& request, const ShardBounds& bounds,
       plan = replica_.log().read_shard(request.shard, options);
     }
   }
-  auto fetched = std::make_shared<Fetched>();
-  env_.run(
+  env_.run<Fetched>(
       Pool::kRead,
-      [plan = std::move(plan), request, below = bounds.next, fetched]() -> Result<void> {
-        *fetched = run(*plan, request, below);
-        return {};
-      },
-      [this, alive = lifetime_.flag(), request, bounds, fetched, reserved,
-       reply = std::move(reply)](const Result<void>& outcome) mutable {
-        fetched->reserved = reserved;
-        if (!outcome) return reply(refuse(outcome.error()));
+      [plan = std::move(plan), request, below = bounds.next] { return run(*plan, request, below); },
+      [this, alive = lifetime_.flag(), request, bounds, reserved,
+       reply = std::move(reply)](Result<Fetched> fetched) mutable {
+        if (!fetched) return reply(refuse(fetched.error()));
         if (!*alive) return reply(shutting_down());
+        fetched->reserved = reserved;
         finish(request, bounds, std::move(*fetched), std::move(reply));
       });
 }
@@ -440,9 +436,7 @@ void ShardReader::on_restored() {
 void ShardReader::schedule_wake() {
   if (wake_posted_) return;
   wake_posted_ = true;
-  env_.post([this, alive = lifetime_.flag()] {
-    if (*alive) wake_ready();
-  });
+  env_.post(lifetime_.guard([this] { wake_ready(); }));
 }
 
 std::vector<ShardKey> ShardReader::parked_shards() const {

@@ -48,9 +48,7 @@ LogRepairer::LogRepairer(Deps deps)
 }
 
 void LogRepairer::start(std::uint32_t after_ticks) {
-  deps_.env.on_wake([this, alive = lifetime_.flag()] {
-    if (*alive) on_timer();
-  });
+  deps_.env.on_wake(lifetime_.guard([this] { on_timer(); }));
   deps_.env.wake_at(deps_.env.now().monotonic_us + deps_.tick_us);
   if (after_ticks == 0) return begin();
   backing_off_ = true;
@@ -60,14 +58,12 @@ void LogRepairer::start(std::uint32_t after_ticks) {
 void LogRepairer::run(Work work, std::function<void(const Result<void>&)> then, Pool pool) {
   busy_ = true;
   ticks_left_.reset();
-  deps_.env.run(
-      pool, std::move(work),
-      [this, alive = lifetime_.flag(), then = std::move(then)](const Result<void>& outcome) {
-        if (!*alive) return;
-        busy_ = false;
-        if (stopped_) return deps_.env.post(std::exchange(stopped_, nullptr));
-        if (!finished_) then(outcome);
-      });
+  deps_.env.run(pool, std::move(work),
+                lifetime_.guard([this, then = std::move(then)](const Result<void>& outcome) {
+                  busy_ = false;
+                  if (stopped_) return deps_.env.post(std::exchange(stopped_, nullptr));
+                  if (!finished_) then(outcome);
+                }));
 }
 
 void LogRepairer::wait_for_preallocation() {
@@ -334,13 +330,12 @@ void LogRepairer::on_request(const net::RepairRequest& request) {
         reply->items = std::move(items);
         return {};
       },
-      [this, alive = lifetime_.flag(), reply](const Result<void>& outcome) {
-        if (!*alive) return;
+      lifetime_.guard([this, reply](const Result<void>& outcome) {
         serving_ = false;
         if (!outcome) return;
         if (!reply->items.empty()) reply->status = RepairStatus::kItems;
         if (!finished_) send(std::move(*reply));
-      });
+      }));
 }
 
 void LogRepairer::send(net::RepairReply reply) {
@@ -388,9 +383,7 @@ std::string LogRepairer::describe_missing() const {
 
 void LogRepairer::finish() {
   finished_ = true;
-  deps_.env.post([this, alive = lifetime_.flag()] {
-    if (*alive) deps_.on_complete(repaired_);
-  });
+  deps_.env.post(lifetime_.guard([this] { deps_.on_complete(repaired_); }));
 }
 
 void LogRepairer::stop(Task done) {

@@ -2,8 +2,6 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <expected>
-#include <memory>
 #include <utility>
 #include <vector>
 
@@ -29,27 +27,20 @@ void LogScrubber::tick(std::int64_t now) {
   }
   if (at_ == Index()) pass_began_ = now;
   busy_ = true;
-  auto read = std::make_shared<storage::RetainedRead>(
-      deps_.log.read_retained(at_, to, deps_.pace.chunk_bytes));
-  auto reached = std::make_shared<Result<Index>>(at_);
-  deps_.env.run(
+  deps_.env.run<Result<Index>>(
       Pool::kRead,
-      [read, reached]() -> Result<void> {
-        const auto items = (*read)();
-        if (!items) {
-          *reached = std::unexpected(items.error());
-        } else if (!items->empty()) {
-          const storage::RetainedItem& last = items->back();
-          *reached = last.skip_to ? last.skip_to->id.index : last.entry.header.index;
-        }
-        return {};
+      [read = deps_.log.read_retained(at_, to, deps_.pace.chunk_bytes),
+       from = at_]() mutable -> Result<Index> {
+        TRY_ASSIGN(items, read());
+        if (items.empty()) return from;
+        const storage::RetainedItem& last = items.back();
+        return last.skip_to ? last.skip_to->id.index : last.entry.header.index;
       },
-      [this, alive = lifetime_.flag(), now, reached, to](const Result<void>& outcome) {
-        if (!*alive) return;
+      lifetime_.guard([this, now, to](const Result<Result<Index>>& reached) {
         busy_ = false;
         next_at_ = now + deps_.pace.chunk_interval_us;
-        if (outcome) on_read(*reached, to);
-      });
+        if (reached) on_read(*reached, to);
+      }));
 }
 
 void LogScrubber::on_read(const Result<Index>& reached, Index to) {

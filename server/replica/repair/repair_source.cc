@@ -88,11 +88,10 @@ void RepairSource::on_request(const net::RepairRequest& request) {
   if (request.last) return serve(request, std::move(reply));
   if (deps_.core.role() != raft::Role::kLeader) return send(std::move(reply));
   busy_.insert(request.from);
-  deps_.confirm([this, alive = lifetime_.flag(), reply](const Result<void>& confirmed) {
-    if (!*alive) return;
+  deps_.confirm(lifetime_.guard([this, reply](const Result<void>& confirmed) {
     busy_.erase(reply.to);
     if (confirmed) serve_log_end(reply);
-  });
+  }));
 }
 
 void RepairSource::serve(const net::RepairRequest& request, net::RepairReply reply) {
@@ -158,8 +157,7 @@ void RepairSource::read(net::RepairReply reply,
         *outcome = fill(*out);
         return {};
       },
-      [this, alive = lifetime_.flag(), out, outcome](const Result<void>& ran) {
-        if (!*alive) return;
+      lifetime_.guard([this, out, outcome](const Result<void>& ran) {
         busy_.erase(out->to);
         if (ran && !*outcome && outcome->error().code() == Errc::kCorrupt) {
           deps_.on_corruption(outcome->error());
@@ -168,7 +166,7 @@ void RepairSource::read(net::RepairReply reply,
         if (!ran || !*outcome) return;
         if (!out->items.empty()) out->status = RepairStatus::kItems;
         send(std::move(*out));
-      });
+      }));
 }
 
 void RepairSource::on_request(const net::RepairSnapshotFileRequest& request) {
@@ -188,15 +186,14 @@ void RepairSource::on_request(const net::RepairSnapshotFileRequest& request) {
       [this, request, chunk, held = snapshot_file_] {
         return read_snapshot_file(deps_, request, held, *chunk);
       },
-      [this, alive = lifetime_.flag(), chunk, least = request.least](const Result<void>& outcome) {
-        if (!*alive) return;
+      lifetime_.guard([this, chunk, least = request.least](const Result<void>& outcome) {
         reads_snapshot_file_ = false;
         // The error may be transient, so do not reply that there is no file.
         if (!outcome) return;
         snapshot_file_ = chunk->source;
         if (!snapshot_file_) deps_.need_snapshot_file(least);
         send(std::move(chunk->reply));
-      });
+      }));
 }
 
 void RepairSource::tick() {

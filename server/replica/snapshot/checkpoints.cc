@@ -310,10 +310,9 @@ void Checkpoints::begin(const AppliedPosition& position, StateMachine& machine,
                          .value = encode_position(position, incarnation_)});
   env_.run(
       Pool::kBackground, [this, plan] { return write(*plan); },
-      [this, plan, alive = lifetime_.flag(),
-       done = std::move(done)](const Result<void>& outcome) mutable {
-        if (*alive) completed(*plan, outcome, std::move(done));
-      });
+      lifetime_.guard([this, plan, done = std::move(done)](const Result<void>& outcome) mutable {
+        completed(*plan, outcome, std::move(done));
+      }));
 }
 
 Result<void> Checkpoints::write(Plan& plan) const {

@@ -167,23 +167,21 @@ void SnapshotReceiver::on_snapshot_file(const net::SnapshotFileChunk& chunk) {
 
 void SnapshotReceiver::run(Work work, std::function<void()> then) {
   busy_ = true;
-  deps_.env.run(
-      Pool::kBackground, std::move(work),
-      [this, alive = lifetime_.flag(), then = std::move(then)](const Result<void>& outcome) {
-        if (!*alive) return;
-        busy_ = false;
-        idle_ticks_ = 0;
-        if (stopped_) return drop_all();
-        if (!outcome && outcome.error().code() != Errc::kOverloaded) {
-          give_up(outcome.error());
-        } else if (outcome) {
-          then();
-        }
-        if (busy_ || !next_offer_) return;
-        const net::SnapshotOffer next = *next_offer_;
-        next_offer_.reset();
-        on_offer(next, Index());
-      });
+  deps_.env.run(Pool::kBackground, std::move(work),
+                lifetime_.guard([this, then = std::move(then)](const Result<void>& outcome) {
+                  busy_ = false;
+                  idle_ticks_ = 0;
+                  if (stopped_) return drop_all();
+                  if (!outcome && outcome.error().code() != Errc::kOverloaded) {
+                    give_up(outcome.error());
+                  } else if (outcome) {
+                    then();
+                  }
+                  if (busy_ || !next_offer_) return;
+                  const net::SnapshotOffer next = *next_offer_;
+                  next_offer_.reset();
+                  on_offer(next, Index());
+                }));
 }
 
 void SnapshotReceiver::verify() {

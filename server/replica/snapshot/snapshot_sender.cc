@@ -102,9 +102,8 @@ void SnapshotSender::open(Transfer& transfer) {
   env_.run(
       Pool::kBackground,
       [this, out] { return open_snapshot_file(checkpoints_.snapshot_files(), incarnation_, *out); },
-      [this, alive = lifetime_.flag(), out, to = transfer.request.to,
-       number = transfer.number](const Result<void>& outcome) {
-        if (!*alive) return;
+      lifetime_.guard([this, out, to = transfer.request.to,
+                       number = transfer.number](const Result<void>& outcome) {
         ++reads_done_;
         Transfer* const mine = find(to, number);
         if (mine == nullptr) return;
@@ -115,7 +114,7 @@ void SnapshotSender::open(Transfer& transfer) {
           // The next tick retries.
           need_snapshot_file_();
         }
-      });
+      }));
 }
 
 void SnapshotSender::opened(Transfer& transfer,
@@ -226,9 +225,7 @@ void SnapshotSender::send_later(Transfer& transfer, const std::shared_ptr<Body>&
   transfer.busy = true;
   ++reads_started_;
   env_.run(Pool::kRead, std::move(read),
-           [this, alive = lifetime_.flag(), body,
-            number = transfer.number](const Result<void>& outcome) {
-             if (!*alive) return;
+           lifetime_.guard([this, body, number = transfer.number](const Result<void>& outcome) {
              ++reads_done_;
              Transfer* const mine = find(body->to, number);
              if (mine == nullptr) return;
@@ -242,7 +239,7 @@ void SnapshotSender::send_later(Transfer& transfer, const std::shared_ptr<Body>&
                    fmt::format("group {}: cannot send a snapshot to node {}: {}", group_.value(),
                                body->to.node.value(), outcome.error().describe()));
              }
-           });
+           }));
 }
 
 void SnapshotSender::send_position(Transfer& transfer, net::SnapshotPull pull) {
