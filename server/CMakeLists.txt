@@ -204,7 +204,11 @@ lignum_library(lignum_http
 # The WebSocket of Boost 1.83 (Debian 13) uses std::aligned_storage, which C++23 deprecates.
 set_source_files_properties(http/web_socket.cc PROPERTIES
   COMPILE_OPTIONS -Wno-deprecated-declarations)
-set(page ${CMAKE_CURRENT_SOURCE_DIR}/http/ui/index.html)
+set(page ${CMAKE_CURRENT_BINARY_DIR}/page.html)
+add_custom_command(OUTPUT ${page}
+  COMMAND ${CMAKE_COMMAND} -DOUTPUT=${page} -P ${CMAKE_CURRENT_SOURCE_DIR}/http/ui/build_page.cmake
+  DEPENDS http/ui/app.css http/ui/app.js http/ui/build_page.cmake http/ui/index.html
+  VERBATIM)
 set_source_files_properties(http/ui/page.cc PROPERTIES
   COMPILE_DEFINITIONS "LIGNUM_PAGE=\"${page}\"" OBJECT_DEPENDS ${page})
 

@@ -1,0 +1,2831 @@
+'use strict';
+
+// ---------------------------------------------------------------- limits
+const kRowsMax = 5000;        // of the live tail; older ones are dropped
+const kRowsReadMax = 20000;   // when reading back
+const kCharactersMax = 64e6;  // of all rows together
+const kPage = 500;            // records read at once
+const kShownMax = 2000;       // characters of a record in the list
+const kLinesMax = 12;         // lines of a record in the list
+const kCountedMax = 64e3;     // characters in which the lines of a record are counted
+const kHiddenMs = 60e3;       // a hidden page stops following after this time
+const kStreamsShownMax = 300;
+const kFieldsMax = 300;       // names of fields; further ones are not listed
+const kSampleMax = 1000;      // loaded records in which fields are looked for
+const kValuesMax = 50;        // of a field in the panel
+const kCountingMax = 2;       // requests for values at one time; further ones wait
+const kSeriesMax = 8;         // values in the chart; further ones are "others"
+const kSuggestionsMax = 30;
+const kDownloadMax = 100000;  // records; the user is told if there are more
+const kRecentMax = 15;        // queries; older ones are dropped
+const kSavedMax = 100;        // queries; further ones are refused
+
+// ---------------------------------------------------------------- small things
+const $ = id => document.getElementById(id);
+const second = 1000;
+const minute = 60 * second;
+const hour = 60 * minute;
+const day = 24 * hour;
+
+// Creates an element. Children are elements or text: a record never brings markup into the page.
+function make(tag, attributes = {}, ...children) {
+  const element = document.createElement(tag);
+  for (const [name, value] of Object.entries(attributes)) {
+    if (name.startsWith('on')) element.addEventListener(name.slice(2), value);
+    else element.setAttribute(name, value);
+  }
+  element.append(...children);
+  return element;
+}
+
+function makeSvg(tag, attributes = {}) {
+  const element = document.createElementNS('http://www.w3.org/2000/svg', tag);
+  for (const [name, value] of Object.entries(attributes)) element.setAttribute(name, value);
+  return element;
+}
+
+function icon(name) {
+  const picture = makeSvg('svg', {class: 'icon', 'aria-hidden': 'true'});
+  picture.append(makeSvg('use', {href: '#i-' + name}));
+  return picture;
+}
+
+const iconButton = (name, title, onclick, more = {}) => make('button',
+  {class: 'small', 'data-action': name, title, 'aria-label': title, onclick, ...more}, icon(name));
+
+// Replaces the children of `box` if the new ones differ. The focus stays on the control with the same
+// `data-key`.
+function refill(box, children) {
+  const isSame = (child, i) => child.isEqualNode(box.children[i]);
+  if (children.length === box.children.length && children.every(isSame)) return;
+  const key = box.contains(document.activeElement) && document.activeElement.dataset.key;
+  box.replaceChildren(...children);
+  if (key) box.querySelector(`[data-key="${CSS.escape(key)}"]`)?.focus({preventScroll: true});
+}
+
+// Makes the buttons in `box` a switch. `use` gets the value of the one that the user chooses.
+function makeSwitch(box, value, use) {
+  const mark = chosen => {
+    for (const button of box.children) button.setAttribute('aria-pressed', button.value === chosen);
+  };
+  for (const button of box.children) {
+    button.onclick = () => {
+      mark(button.value);
+      use(button.value);
+    };
+  }
+  mark(value);
+}
+
+// A menu opens below its button. `prepare` fills it.
+function makeMenu(menu, button, prepare = () => {}) {
+  menu.addEventListener('beforetoggle', event => {
+    if (event.newState !== 'open') return;
+    const {bottom, left} = button.getBoundingClientRect();
+    const width = parseFloat(getComputedStyle(menu).width);
+    menu.style.top = bottom + 6 + 'px';
+    menu.style.left = Math.max(8, Math.min(left, innerWidth - width - 8)) + 'px';
+    menu.style.maxHeight = `calc(100dvh - ${bottom + 14}px)`;
+    prepare();
+  });
+}
+
+const counted = n => n.toLocaleString('en');
+const plural = (n, noun) => `${counted(n)} ${noun}${n === 1 ? '' : 's'}`;
+const two = n => String(n).padStart(2, '0');
+const sum = numbers => numbers.reduce((all, one) => all + one, 0);
+
+// 950, 1.2k, 34M
+function short(n) {
+  for (const [unit, size] of [['G', 1e9], ['M', 1e6], ['k', 1e3]]) {
+    if (n >= size) return (n / size).toFixed(n < 10 * size ? 1 : 0) + unit;
+  }
+  return n < 10 && n % 1 ? n.toFixed(1) : String(Math.round(n));
+}
+
+function bytes(n) {
+  let unit = 0;
+  for (; n >= 1024 && unit < 5; ++unit) n /= 1024;
+  return n.toFixed(n < 10 && unit ? 1 : 0) + ' ' + ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'][unit];
+}
+
+function duration(ms) {
+  for (const [unit, size] of [['d', day], ['h', hour], ['min', minute], ['s', second]]) {
+    if (ms >= size) return Math.floor(ms / size) + ' ' + unit;
+  }
+  return Math.max(0, Math.round(ms)) + ' ms';
+}
+
+// Some browsers forbid to remember anything.
+function remember(name, value) {
+  try {
+    if (value !== undefined) localStorage.setItem(name, value);
+    return localStorage.getItem(name);
+  } catch {
+    return value;
+  }
+}
+
+// A remembered list, without the items that are not valid.
+function rememberedList(name, isValid = item => typeof item === 'string') {
+  try {
+    return JSON.parse(remember(name)).filter(isValid);
+  } catch {
+    return [];
+  }
+}
+
+// A Date whose UTC parts are those to show: of UTC itself, or of the local time.
+let isUtc = remember('utc') === 'true';
+const offsetAt = ms => isUtc ? 0 : new Date(ms).getTimezoneOffset() * minute;
+const shownDate = ms => new Date(ms - offsetAt(ms));
+// As +05:30.
+function offsetText(ms) {
+  const minutes = Math.abs(offsetAt(ms)) / minute;
+  return `${offsetAt(ms) > 0 ? '-' : '+'}${two(Math.floor(minutes / 60))}:${two(minutes % 60)}`;
+}
+
+const months = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec'];
+const dateOf = ms => `${months[shownDate(ms).getUTCMonth()]} ${two(shownDate(ms).getUTCDate())}`;
+const dayOf = ms => Math.floor((ms - offsetAt(ms)) / day);
+
+function clock(ms, {date = dayOf(ms) !== dayOf(Date.now()), seconds = true, millis = false} = {}) {
+  const time = shownDate(ms);
+  let text = `${two(time.getUTCHours())}:${two(time.getUTCMinutes())}`;
+  if (seconds) text += ':' + two(time.getUTCSeconds());
+  if (millis) text += '.' + String(time.getUTCMilliseconds()).padStart(3, '0');
+  return date ? `${dateOf(ms)} ${text}` : text;
+}
+
+// Colours of terminals are not shown.
+const plain = text => text.replace(/\x1b\[[0-9;?]*[ -/]*[@-~]/g, '');
+
+let toastTimer;
+function say(text) {
+  $('toast').textContent = text;
+  $('toast').hidden = false;
+  clearTimeout(toastTimer);
+  toastTimer = setTimeout(() => $('toast').hidden = true, 2 * second);
+}
+
+async function copy(text) {
+  try {
+    await navigator.clipboard.writeText(text);
+  } catch {
+    // Browsers allow it only over HTTPS and on localhost.
+    const area = make('textarea');
+    area.value = text;
+    document.body.append(area);
+    area.select();
+    document.execCommand('copy');
+    area.remove();
+  }
+  say('Copied');
+}
+
+// ---------------------------------------------------------------- what is shown, and the URL
+// Without `since`, `until` and `at` the page is live; `span` is then the time that the chart shows.
+// `at` is STREAM/SHARD/OFFSET: a record that is shown with those around it.
+// `by` is the field that the chart is grouped by. `order` applies only between `since` and `until`.
+const state = {};
+const kSpan = 15 * minute;
+
+function readAddress() {
+  const given = new URLSearchParams(location.hash.slice(1));
+  state.streams = given.get('streams') || '*';
+  state.query = given.get('q') || '';
+  state.span = Number(given.get('span')) * second || kSpan;
+  state.since = Date.parse(given.get('since')) || null;
+  state.until = state.since && (Date.parse(given.get('until')) || now());
+  state.at = given.get('at');
+  state.order = given.get('order') === 'event-time' ? 'event-time' : 'append-time';
+  state.by = canCountBy(given.get('by') || '') ? given.get('by') : 'level';
+}
+
+const isoTime = ms => new Date(ms).toISOString();
+
+function addressOf({streams, query, span, since, until, at, by, order}) {
+  const parts = {q: query, at};
+  if (by !== 'level') parts.by = by;
+  if (order === 'event-time') parts.order = order;
+  if (streams !== '*') parts.streams = streams;
+  if (since) Object.assign(parts, {since: isoTime(since), until: isoTime(until)});
+  else if (!at && span !== kSpan) parts.span = span / second;
+  const readable = text => encodeURIComponent(text).replace(/%20/g, '+')
+    .replace(/%2C/g, ',').replace(/%2F/g, '/').replace(/%3A/g, ':');
+  return '#' + Object.entries(parts).filter(([, value]) => value)
+    .map(([name, value]) => `${name}=${readable(value)}`).join('&');
+}
+
+const isLive = () => !state.since && !state.at;
+const isByEventTime = () => state.order === 'event-time' && Boolean(state.since) && !state.at;
+
+function go(change) {
+  denied = '';
+  Object.assign(state, change);
+  history.pushState(null, '', addressOf(state));
+  show();
+}
+
+const live = {since: null, until: null, at: null};
+
+// ---------------------------------------------------------------- the login
+// {name, header}: the user, and the value of the header Authorization. It is kept until the tab is
+// closed. Pages of other sites cannot use it, as they could use one that the browser keeps. New tabs
+// get it from those that are open.
+let login = null;
+try {
+  login = JSON.parse(sessionStorage.getItem('login'));
+} catch {
+  // Some browsers forbid to remember anything.
+}
+const tabs = new BroadcastChannel('login');
+tabs.onmessage = ({data}) => {
+  if (data === 'ask') {
+    if (login) tabs.postMessage(login);
+  } else if (data === 'forget') {
+    keepLogin(null);
+    location.reload();
+  } else if ($('login').open && !$('login-name').value) {
+    useLogin(data);
+  }
+};
+
+function keepLogin(found) {
+  login = found;
+  try {
+    if (login) sessionStorage.setItem('login', JSON.stringify(login));
+    else sessionStorage.removeItem('login');
+  } catch {
+    // The user logs in again after a reload.
+  }
+}
+
+function useLogin(found) {
+  keepLogin(found);
+  $('login').close();
+  showUser();
+  show();
+  pollCluster();
+  pollStreams();
+}
+
+function showUser() {
+  $('logout').hidden = !login;
+  $('logout').textContent = login ? `Log out ${login.name}` : '';
+}
+
+function askForLogin(why) {
+  if ($('login').open) return;
+  // Without a login it would only say that one is needed.
+  $('login-error').textContent = login || !/^(log in|authentication required)/.test(why) ? why : '';
+  keepLogin(null);
+  showUser();
+  $('login').showModal();
+  tabs.postMessage('ask');
+}
+
+// The page is of no use without it.
+$('login').addEventListener('cancel', event => event.preventDefault());
+// lignum://NAME:KEY@ADDRESSES/KEY-OF-THE-CLUSTER
+$('login-form').addEventListener('paste', event => {
+  const line = event.clipboardData.getData('text').trim().match(/^lignum:\/\/([^:]+):([^@/]+)/);
+  if (!line) return;
+  event.preventDefault();
+  [, $('login-name').value, $('login-key').value] = line;
+});
+$('login-form').addEventListener('submit', async event => {
+  event.preventDefault();
+  const name = $('login-name').value.trim();
+  const text = new TextEncoder().encode(`${name}:${$('login-key').value.trim()}`);
+  const found = {name, header: `Basic ${btoa(String.fromCharCode(...text))}`};
+  try {
+    const headers = {Authorization: found.header};
+    const response = await fetch('/v1/cluster', {headers, credentials: 'omit'});
+    if (!response.ok) throw await refusalOf(response);
+    $('login-form').reset();
+    useLogin(found);
+  } catch (error) {
+    $('login-error').textContent = troubleOf(error);
+  }
+});
+$('logout').onclick = () => {
+  tabs.postMessage('forget');
+  keepLogin(null);
+  location.reload();
+};
+
+// ---------------------------------------------------------------- the server
+class Refusal extends Error {
+  constructor(status, message) {
+    super(message);
+    this.status = status;
+  }
+}
+
+async function refusalOf(response) {
+  const text = await response.text();
+  try {
+    return new Refusal(response.status, JSON.parse(text).error);
+  } catch {
+    const what = `the server answers ${response.status} ${text.slice(0, 300)}`;
+    return new Refusal(response.status, what);
+  }
+}
+
+async function get(path, signal, headers = {}) {
+  if (login) headers.Authorization = login.header;
+  // The browser shall neither add a login of its own nor ask for one.
+  const response = await fetch(path, {signal, headers, credentials: 'omit'});
+  if (response.ok) return response;
+  const refusal = await refusalOf(response);
+  if (refusal.status === 401) askForLogin(refusal.message);
+  throw refusal;
+}
+
+const troubleOf = error => error.status ? error.message : 'no connection to this node';
+
+// The server's clock may differ from this one. What is relative to now uses the server's.
+let clockDifference = 0;
+const now = () => Date.now() + clockDifference;
+function learnClock(response) {
+  const difference = Date.parse(response.headers.get('Date')) + 500 - Date.now();
+  clockDifference = Math.abs(difference) > 2 * second ? difference : 0;
+}
+
+function pathOf(names, what, parameters) {
+  const given = Object.entries(parameters).filter(([, value]) => value);
+  const encoded = names.split(',').map(encodeURIComponent).join(',');
+  return `/v1/streams/${encoded}/${what}?${new URLSearchParams(given)}`;
+}
+
+function parse(line) {
+  try {
+    return JSON.parse(line);
+  } catch {
+    return {msg: line, fields: {}, level: null};
+  }
+}
+
+const rowsOf = lines =>
+  lines.filter(Boolean).map(line => ({record: parse(line), size: line.length}));
+
+// Reads records and passes their rows to `take` as they arrive. Returns the cursor after them.
+async function readRecords(names, parameters, signal, take) {
+  const response = await get(pathOf(names, 'records', parameters), signal);
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+  let rest = '';
+  let cursor = null;
+  for (;;) {
+    const {value, done} = await reader.read();
+    const lines = (rest + (value || '')).split('\n');
+    rest = done ? '' : lines.pop();
+    const isGap = line => line.startsWith('{"gap":');
+    for (const {gap} of lines.filter(isGap).map(parse)) {
+      say(`Offsets ${gap.from} to ${gap.to - 1} of ${gap.stream}/${gap.shard} ` +
+          (gap.reason === 'trimmed' ? 'were deleted' : 'cannot be read'));
+    }
+    const found = rowsOf(lines.filter(line => !isGap(line)));
+    if (found.at(-1)?.record.cursor) cursor = found.pop().record.cursor;
+    if (found.length) take(found);
+    if (done) return cursor;
+  }
+}
+
+// ---------------------------------------------------------------- records in memory
+// A row is {n, size, record} or {n, size, note, tone, time}. `n` rises by one from row to row, and
+// can be negative; `size` is in characters. Rows in view have an `element`, wrapped ones a `height`.
+let rows = [];
+let waiting = [];      // rows that arrived and are not in `rows` yet
+let unseen = 0;        // rows that arrived since the user paused
+let following = true;  // keeps the newest record in view
+let isStale = false;   // the rows belong to what was shown before
+let staleTimer;
+
+const positionOf = record => `${record.stream}/${record.shard}/${record.offset}`;
+const timeOf = ({event_time: time}) => /^\d+$/.test(time) ? Number(time) : Date.parse(time);
+
+function clearRows() {
+  isStale = false;
+  rows = [];
+  waiting = [];
+  unseen = 0;
+  if (!state.at) choose(null);
+  list.scrollTop = lastTop = 0;
+  draw();
+}
+
+// Called before something else is shown. The old rows stay for a moment, so that nothing flickers.
+function expectRows() {
+  isStale = true;
+  waiting = [];
+  clearTimeout(staleTimer);
+  staleTimer = setTimeout(() => isStale && clearRows(), 400);
+}
+
+// Drops the oldest rows beyond the limits. Returns true if there were any.
+function shorten(rows, max) {
+  let keep = 0;
+  for (let size = 0; keep < Math.min(max, rows.length) && size < kCharactersMax; ++keep) {
+    size += rows[rows.length - 1 - keep].size;
+  }
+  return rows.splice(0, rows.length - keep).length > 0;
+}
+
+const isFull = max =>
+  !isStale && (rows.length >= max || sum(rows.map(row => row.size)) > kCharactersMax);
+
+function appendRows(added, max) {
+  if (isStale) clearRows();
+  let n = rows.length ? rows.at(-1).n : 0;
+  for (const row of added) {
+    row.n = ++n;
+    rows.push(row);
+  }
+  if (shorten(rows, max)) reach.top = '';  // What was dropped can be read again.
+  draw();
+}
+
+// `added` begins with the newest one.
+function prependRows(added) {
+  if (isStale) clearRows();
+  let n = rows.length ? rows[0].n : 0;
+  for (const row of added) row.n = --n;
+  rows = added.reverse().concat(rows);
+  keepPlace(added);
+  draw();
+}
+
+// New rows of the live tail. They wait for the next frame, or until the user looks at them.
+function receive(added) {
+  waiting = waiting.concat(added);
+  if (!following) unseen += added.length;
+  shorten(waiting, kRowsMax);  // The page may be hidden, or paused for long.
+  draw();
+}
+
+// Says something between the records.
+function note(text, tone = '') {
+  const last = waiting.at(-1) || rows.at(-1);
+  if (last?.note !== text) receive([{note: text, tone, time: now(), size: text.length}]);
+}
+
+// ---------------------------------------------------------------- the parts of a record
+const kBinary = '(binary) ';
+// The file position that the agent records for its own use.
+const kPosition = 'file_position';
+// Members of a JSON message that say what the record says itself.
+const kOwnMembers = /^(msg|message|level|time|ts|timestamp|@timestamp)$/;
+
+const textOf = value => typeof value === 'string' ? value : value === null ? '' : kBinary + value?.base64;
+
+function jsonOf(text) {
+  if (!text.startsWith('{')) return null;
+  // A long number, such as an id, must keep all its digits.
+  const exact = (key, value, context) =>
+    Math.abs(value) > Number.MAX_SAFE_INTEGER && context?.source && typeof value === 'number' ?
+      JSON.rawJSON(context.source) : value;
+  try {
+    return JSON.parse(text, /\d{16}/.test(text) ? exact : undefined);
+  } catch {
+    return null;
+  }
+}
+
+// The members of JSON as fields: {"user":{"id":7}} is user.id=7.
+function membersOf(value, name = '') {
+  if (JSON.isRawJSON?.(value)) return [[name, value.rawJSON]];
+  if (value === null || typeof value !== 'object') return [[name, String(value)]];
+  if (Array.isArray(value)) return value.flatMap(item => membersOf(item, name));
+  const inner = key => name ? `${name}.${key}` : key;
+  return Object.entries(value).flatMap(([key, member]) => membersOf(member, inner(key)));
+}
+
+// The logfmt pairs of a message, as [name, value] (docs/query.md).
+function pairsOf(message) {
+  if (message.startsWith('{') || !message.includes('=')) return [];
+  const token = /"(?:[^"\\]|\\.)*"|([\w.\/@$\x80-\uffff-]+)=(?!=)(?:"((?:[^"\\]|\\.?)*)"?|([^ \t\r\n]*))|[^ \t\r\n]+/gs;
+  const unescaped = text => text.replace(/\\(["\\\/bfnrt]|u[\da-fA-F]{4})/g, one => JSON.parse(`"${one}"`));
+  return [...plain(message).matchAll(token)].filter(([, name]) => name)
+    .map(([, name, inQuotes, bare]) => [name, bare ?? unescaped(inQuotes)]);
+}
+
+// Returns {message, fields, inMessage}. `fields` maps each name, as a query writes it, to its values.
+// If the message is JSON with a member msg, `message` is this member. Otherwise `inMessage` names the
+// fields that can be read in `message`.
+const knownParts = new WeakMap();
+function partsOf(record) {
+  if (knownParts.has(record)) return knownParts.get(record);
+  const parts = {message: textOf(record.msg), fields: new Map(), inMessage: new Set()};
+  const add = ([name, value]) => parts.fields.get(name)?.push(value) || parts.fields.set(name, [value]);
+  if (record.key !== null && record.key !== undefined) add(['key', textOf(record.key)]);
+  for (const [name, values] of Object.entries(record.fields || {})) {
+    for (const text of [values].flat().map(textOf)) {
+      const members = membersOf(jsonOf(text) || {}, name);
+      (members.length ? members : [[name, text]]).forEach(add);
+    }
+  }
+  const json = jsonOf(parts.message) || {};
+  const inner = [json.msg, json.message].find(text => typeof text === 'string');
+  const pairs = pairsOf(parts.message).filter(([name]) => !Object.hasOwn(record.fields || {}, name));
+  const members = [...membersOf(json), ...pairs];
+  for (const member of members.filter(([name]) => !kOwnMembers.test(name))) {
+    add(member);
+    if (!inner) parts.inMessage.add(member[0]);
+  }
+  if (inner) parts.message = inner;
+  knownParts.set(record, parts);
+  return parts;
+}
+
+const valuesOf = (record, name) =>
+  name === 'level' ? [record.level].filter(Boolean) : partsOf(record).fields.get(name) || [];
+
+// At most `max` characters of the message.
+const messageOf = (record, max = Infinity) => plain(partsOf(record).message.slice(0, max));
+
+const loadedRecords = () => isStale ? [] : rows.filter(row => row.record).map(row => row.record);
+
+// ---------------------------------------------------------------- the list
+// Only the rows in view, and some above and below, have elements.
+const list = $('list');
+const rowsBox = $('rows');
+const narrow = matchMedia('(max-width: 760px)');
+const kEdge = 28;          // height of #above
+const kRowHeight = 22;     // of rows that are not wrapped
+const kOverscan = 200;
+let wraps = false;
+let wrapColumns = 80;      // characters in a wrapped line, roughly
+let viewHeight = 0;
+let viewWidth = 0;
+let isDrawing = false;
+let drawnAt = 0;
+let lastTop = 0;           // where the list was scrolled to
+let selected = null;       // a row
+
+function draw() {
+  if (!isDrawing) requestAnimationFrame(drawNow);
+  isDrawing = true;
+}
+
+// Until it is drawn, the height of a wrapped row is a guess.
+function heightOf(row) {
+  if (!wraps) return kRowHeight;
+  if (row.height) return row.height;
+  const text = row.record ? messageOf(row.record, kShownMax) : row.note;
+  const lines = text.split('\n').length + Math.floor(text.length / wrapColumns);
+  return row.height = (narrow.matches ? 31 : 2) + 20 * Math.min(kLinesMax, lines);
+}
+
+const heightsOf = rows => sum(rows.map(heightOf));
+const topOf = row => kEdge + heightsOf(rows.slice(0, row.n - rows[0].n));
+
+// Rows that come above the view do not move it.
+function keepPlace(added) {
+  if (following) return;
+  const height = heightsOf(added);
+  $('sheet').style.height = $('sheet').offsetHeight + height + 'px';
+  list.scrollTop += height;
+  lastTop = list.scrollTop;
+}
+
+function drawNow(time) {
+  if (following && waiting.length) {
+    // New records are drawn 20 times a second, which is fast enough to read.
+    if (time - drawnAt < 50) return requestAnimationFrame(drawNow);
+    const added = waiting;
+    waiting = [];
+    unseen = 0;
+    appendRows(added, kRowsMax);
+  }
+  isDrawing = false;
+  drawnAt = time;
+
+  let total = heightsOf(rows);
+  const from = following ? total - viewHeight : list.scrollTop - kEdge;
+  let first = 0;
+  let top = 0;
+  while (first < rows.length && top + heightOf(rows[first]) < from - kOverscan) {
+    top += heightOf(rows[first++]);
+  }
+  let last = first;
+  for (let bottom = top; last < rows.length && bottom < from + viewHeight + kOverscan; ++last) {
+    bottom += heightOf(rows[last]);
+  }
+  const wanted = rows.slice(first, last);
+  place(wanted);
+  const hasDates = wanted.some(({element}) => element.time.textContent.length > 12);
+  $('list-box').style.setProperty('--time-width', hasDates ? '19ch' : '12ch');
+  rowsBox.style.transform = `translateY(${top}px)`;
+
+  // Corrects the guesses.
+  let moved = 0;
+  if (wraps) {
+    const heights = wanted.map(row => row.element.offsetHeight);
+    for (const [i, row] of wanted.entries()) {
+      const difference = heights[i] - row.height;
+      total += difference;
+      if (top < from) moved += difference;
+      top += row.height;
+      row.height = heights[i];
+    }
+  }
+  $('sheet').style.height = total + 'px';
+  if (following) list.scrollTop = total + 2 * kEdge;
+  else if (moved) list.scrollTop += moved;
+  lastTop = list.scrollTop;
+  markWords(wanted);
+  showTexts();
+}
+
+// Gives each row an element. Elements of rows that left the view are used again.
+function place(wanted) {
+  const stay = new Set(wanted);
+  const free = [...rowsBox.children].filter(element => !stay.has(element.row));
+  if (free.length < rowsBox.children.length) for (const element of free) element.remove();
+  let next = rowsBox.firstChild;
+  for (const row of wanted) {
+    if (row.element?.row !== row || !row.element.parentNode) {
+      row.element = free.shift() || newRowElement();
+      fill(row.element, row);
+    }
+    if (row.element === next) next = next.nextSibling;
+    else rowsBox.insertBefore(row.element, next);
+  }
+  for (const element of free) {
+    element.row = null;
+    element.remove();
+  }
+}
+
+function newRowElement() {
+  const element = make('div', {class: 'row', role: 'option'});
+  const part = name => element[name] = make('span', {class: name});
+  element.append(part('time'), part('level'), part('stream'), part('cells'), part('text'));
+  element.text.append(part('msg'), part('more'), part('fields'));
+  return element;
+}
+
+// The colours of the levels.
+const groups = {error: 'error', critical: 'error', alert: 'error', fatal: 'error', warn: 'warn',
+                notice: 'info', info: 'info', debug: 'debug', trace: 'debug'};
+const groupOf = level => groups[level] || 'none';
+
+// Each stream has a colour.
+function hueOf(name) {
+  let hash = 7;
+  for (const c of name || '') hash = (hash * 31 + c.charCodeAt(0)) % 3600;
+  return hash / 10;
+}
+
+function fill(element, row) {
+  const {record} = row;
+  element.row = row;
+  element.id = 'row' + row.n;
+  element.className = record ? 'row' : 'row note';
+  element.setAttribute('aria-selected', row === selected);
+  element.dataset.group = record ? groupOf(record.level) : '';
+  element.dataset.tone = row.tone || '';
+  const time = record ? timeOf(record) : row.time;
+  element.time.textContent = clock(time, {millis: true});
+  if (!record) {
+    for (const part of ['level', 'stream', 'cells', 'more', 'fields']) element[part].textContent = '';
+    element.msg.textContent = row.note;
+    return;
+  }
+  element.dataset.position = positionOf(record);
+  element.level.textContent = record.level === 'critical' ? 'crit' : record.level || '';
+  element.stream.textContent = record.stream;
+  element.stream.style.setProperty('--hue', hueOf(record.stream));
+  element.cells.replaceChildren(...shownColumns.map(column =>
+    cellOf(column, plain(valuesOf(record, column.name).join(', ').slice(0, 200)))));
+
+  const lines = messageOf(record, kCountedMax).trimEnd().split('\n');
+  const shown = lines.splice(0, wraps ? kLinesMax : 1).join('\n');
+  element.msg.textContent = shown.length > kShownMax ? shown.slice(0, kShownMax) + '…' : shown;
+  const late = Date.parse(record.time) - time;
+  if (lines.length) element.more.textContent = '+' + plural(lines.length, 'line');
+  else element.more.textContent = late > minute ? duration(late) + ' late' : '';
+  element.fields.textContent = fieldsText(record);
+}
+
+// The fields of a record in the list. Those with a word of the filter come first, and are shown from
+// there on: a stack trace is long.
+function fieldsText(record) {
+  const kLong = 100;
+  const found = [];
+  const others = [];
+  const {fields, inMessage} = partsOf(record);
+  for (const [name, values] of fields) {
+    if (inMessage.has(name) || columns.includes(name)) continue;
+    const text = plain(values.join(', '));
+    const at = name === kPosition ? -1 : spansOf(text)[0]?.[0] ?? -1;
+    if (at < 0 && !followsMessage(name)) continue;
+    const begin = at + 30 > kLong ? at - 30 : 0;
+    const part = text.slice(begin, begin + kLong).replace(/\s+/g, ' ');
+    (at < 0 ? others : found).push(`${name}=${begin ? '…' : ''}${part}`);
+  }
+  return [...found, ...others].slice(0, 12).join(' ');
+}
+
+// The form in which the server compares text (docs/query.md, "Words and case"). Returns {form, spans};
+// `spans` has the [start, end] in `text` of each unit of `form`, and is null if they are the same.
+function normalized(text, isFolded) {
+  if (!/[^\0-\x7f]/.test(text)) return {form: isFolded ? text.toLowerCase() : text, spans: null};
+  const fold = c => c.toLowerCase().toUpperCase().toLowerCase();
+  let form = '';
+  const spans = [];
+  for (const {index, 0: cluster} of text.matchAll(/.[\p{M}\u1160-\u11ff\uff9e\uff9f]*/gsu)) {
+    let part = cluster.replace(/(?!\u200b)[\p{Cf}\ufe00-\ufe0f\u{e0100}-\u{e01ef}]/gu, '')
+      .replace(/[\p{L}\p{Nd}\p{Zs}\uff00-\uffef]/gu, c => c.normalize('NFKD'));
+    if (isFolded) part = [...part].map(fold).join('').replace(/i\u0307+/g, 'i');
+    form += part.normalize('NFC');
+    while (spans.length < form.length) spans.push([index, index + cluster.length]);
+  }
+  return {form, spans};
+}
+
+const kUnspaced = String.raw`[\u0e00-\u0eff\u1000-\u109f\u1100-\u11ff\u1780-\u17ff\u1950-\u19df` +
+    String.raw`\u1a20-\u1aaf\u3000-\ua4cf\ua960-\ua97f\ua9e0-\ua9ff\uaa60-\uaadf\uac00-\ud7ff` +
+    String.raw`\uf900-\ufaff\u{1aff0}-\u{1b16f}\u{20000}-\u{3ffff}]`;
+const kInWord = String.raw`(?:[_\p{Nd}]|(?!${kUnspaced})[\p{L}\p{Nl}])`;
+const kBoundary = String.raw`(?!\p{M})(?:(?!${kInWord})|(?<!${kInWord}\p{M}*))`;
+
+// Returns {isFolded, pattern}; the pattern is for normalized text. Null if nothing is left to find.
+function wordOf(text, hasWildcards) {
+  const isFolded = !/[\p{Lu}\p{Lt}]/u.test(text);
+  const parts = (hasWildcards ? text.split('*') : [text])
+    .map(part => normalized(part, isFolded).form.replace(/[.*+?^${}()|[\]\\]/g, '\\$&'));
+  const body = parts.filter(Boolean).join('\\S*?');
+  const start = parts[0] && String.raw`(?:${kBoundary}|(?<=\d\d[Tt])(?=\d\d))`;
+  const end = parts.at(-1) && String.raw`(?:${kBoundary}|(?<=\d\d)(?=[Tt]\d\d))`;
+  return body ? {isFolded, pattern: new RegExp(start + body + end, 'gu')} : null;
+}
+
+// The [start, end] of each word of the filter in `text`, from left to right.
+function spansOf(text) {
+  const forms = [];
+  return (words || []).flatMap(({isFolded, pattern}) => {
+    const {form, spans} = forms[+isFolded] ??= normalized(text, isFolded);
+    return [...form.matchAll(pattern)].map(({index, 0: {length}}) =>
+      spans ? [spans[index][0], spans[index + length - 1][1]] : [index, index + length]);
+  }).sort((a, b) => a[0] - b[0]);
+}
+
+// Words of the filter are highlighted by the browser, without more elements.
+let words = null;
+function findWords(query) {
+  // Quoted phrases and words. Not those after a '-'. Text such as id=7 may be a word, too.
+  const phrase = /(?<=^|[\s(]|msg:|message:)"((?:[^"\\]|\\.)+)"(?=$|[\s)])/g;
+  const word = /(?<=^|[\s(])([^\s"'`()~!-][^\s"'`()]*)(?=$|[\s)])/g;
+  const bare = [...query.replace(/"[^"]*"/g, '""').matchAll(word)]
+    .map(match => match[1].replace(/^(msg|message):/, ''))
+    .filter(text => !/^(AND|OR|NOT|and|or|&&|\|\|)$/.test(text));
+  const found = [...[...query.matchAll(phrase)].map(match => wordOf(match[1].replace(/\\(["\\])/g, '$1'), false)),
+                 ...bare.map(text => wordOf(text, true))].filter(Boolean);
+  words = found.length && window.Highlight ? found : null;
+  if (!words) CSS.highlights?.delete('found');
+}
+
+function markWords(wanted) {
+  if (!words) return;
+  const ranges = [];
+  const boxes = wanted.flatMap(({element}) =>
+    [element.msg, element.fields, ...element.cells.children]);
+  if (!$('detail').hidden) boxes.push(...$('detail-body').querySelectorAll('pre, dd span'));
+  for (const {firstChild: text} of boxes) {
+    for (const [startOffset, endOffset] of spansOf(text?.data || '')) {
+      ranges.push(new StaticRange({startContainer: text, startOffset, endContainer: text, endOffset}));
+    }
+  }
+  CSS.highlights.set('found', new Highlight(...ranges));
+}
+
+function layOut() {
+  wraps = narrow.matches || $('wrap').getAttribute('aria-pressed') === 'true';
+  list.classList.toggle('wrap', wraps);
+  wrapColumns = Math.max(20, Math.floor((viewWidth - (narrow.matches ? 22 : 300)) / 7.6));
+  for (const row of rows) {
+    row.height = 0;
+    if (row.element) row.element.row = null;
+  }
+  draw();
+}
+
+new ResizeObserver(() => {
+  const isWider = viewWidth !== list.clientWidth;
+  viewHeight = list.clientHeight;
+  viewWidth = list.clientWidth;
+  if (!isWider) return draw();
+  showColumns();
+  layOut();
+}).observe(list);
+
+list.addEventListener('scroll', () => {
+  if (list.scrollTop === lastTop) return;  // drawNow() has scrolled.
+  const isUp = list.scrollTop < lastTop;
+  const below = list.scrollHeight - list.clientHeight - list.scrollTop;
+  lastTop = list.scrollTop;
+  if (isUp && below > 4) pause();
+  else if (!isUp && below < 2 && isLive()) resume();
+  draw();
+  if (list.scrollTop < kOverscan) readOlder();
+  if (below < 2 * kOverscan) readNewer();
+}, {passive: true});
+
+function pause() {
+  if (!following) return;
+  following = false;
+  unseen = waiting.length;
+  showLive();
+}
+
+function resume() {
+  following = true;
+  showLive();
+  draw();
+}
+
+// The texts above, below and instead of the rows.
+function showTexts() {
+  const {top, bottom} = reach;
+  const above = {busy: 'Looking for older records …', end: 'There are no older records'};
+  const below = {
+    busy: 'Reading …',
+    end: state.at ? 'There are no newer records' : 'The selected time ends here',
+    full: 'Select a shorter time to see the rest',
+  };
+  $('above').textContent = rows.length && above[top] || '';
+  $('below').textContent = rows.length && !isLive() && below[bottom] || '';
+  $('pill').hidden = following || !unseen;
+  $('pill-text').textContent = plural(unseen, 'new record');
+  if (rows.length) $('first').hidden = true;
+
+  const isEmpty = !rows.length && !isStale && $('filter-error').hidden && $('first').hidden;
+  const isConnecting = source && !source.isOpen && !denied;
+  const isBusy = top === 'busy' || bottom === 'busy' || isConnecting;
+  $('nothing').hidden = !isEmpty;
+  $('nothing-button').hidden = isBusy || !state.query;
+  let text = 'There are no records. New ones appear here.';
+  if (denied) text = denied;
+  else if (isBusy) text = 'Searching …';
+  else if (!isLive()) text = 'There are no such records in this time.';
+  else if (state.query) text = 'No record matches the filter yet. New ones appear here.';
+  $('nothing-text').textContent = text;
+  if (isEmpty && !isBusy && state.query) askForHint();
+}
+
+// Why nothing is found: a field that no record has, for example.
+async function askForHint() {
+  const {signal} = current;
+  if (hintedFor === signal) return;
+  hintedFor = signal;
+  try {
+    const response = await get(pathOf(state.streams, 'hint', {query: state.query}), signal);
+    const {hint} = await response.json();
+    if (!signal.aborted) $('nothing-hint').textContent = hint ? `Hint: ${hint}` : '';
+  } catch {
+    // It is only a hint.
+  }
+}
+
+// ---------------------------------------------------------------- reading
+let source = null;                    // ends the live tail; `isOpen` while records may come
+let denied = '';                      // why the user may not see what is chosen
+let lastId = '';                      // where a new one continues
+let retryTimer;
+let retryMs = second;
+let current = new AbortController();  // of all requests for what is shown
+let hintedFor = null;                 // the signal of `current` when a hint was asked for
+// How far the rows reach: '' (there may be more), 'busy', 'end' or 'full'.
+const reach = {top: '', bottom: '', cursor: null, since: null};
+
+// Shows what `state` says.
+function show() {
+  current.abort();
+  current = new AbortController();
+  clearTimeout(retryTimer);
+  source?.abort();
+  source = null;
+  lastId = '';
+  Object.assign(reach, {top: '', bottom: '', cursor: null, since: null});
+  following = isLive();
+  showError('');
+  $('nothing-hint').textContent = '';
+  findWords(state.query);
+  expectRows();
+  expectCounts();
+  expectValues();
+  if (state.at) {
+    showAround();
+  } else if (state.since) {
+    readCounts();
+    readNewer();
+  } else {
+    follow();
+  }
+  showControls();
+}
+
+// Server-sent events (docs/http.md). An EventSource could show no login, and does not say why it was
+// refused.
+async function* eventsOf(response) {
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+  let rest = '';
+  for (;;) {
+    const {value, done} = await reader.read();
+    if (done) return;
+    const events = (rest + value).split('\n\n');
+    rest = events.pop();
+    for (const text of events) {
+      const event = {event: 'message', id: '', data: []};
+      for (const line of text.split('\n')) {
+        const [, name, content] = line.match(/^(\w+): (.*)$/) || [];
+        if (name === 'data') event.data.push(content);
+        else if (name) event[name] = content;
+      }
+      yield event;
+    }
+  }
+}
+
+async function follow(after = '') {
+  source?.abort();
+  const tail = new AbortController();
+  source = tail;
+  try {
+    const path = pathOf(state.streams, 'records', {query: state.query, after});
+    const response = await get(path, tail.signal, {Accept: 'text/event-stream'});
+    tail.isOpen = true;
+    retryMs = second;
+    denied = '';
+    setConnected(true);
+    if (!after) startLive();
+    for await (const event of eventsOf(response)) {
+      if (tail !== source) return;
+      if (event.id) lastId = event.id;
+      if (event.data.length) takeEvent(event);
+    }
+    if (tail === source) setConnected(false);
+  } catch (error) {
+    if (tail !== source) return;
+    if (error.status === 400) return showError(error.message);
+    if (error.status === 401) return;
+    if (error.status === 403) deny(error.message);
+    else if (!error.status) setConnected(false);
+    // A stream that does not exist yet may be created.
+    else if (error.status !== 404) note(error.message, 'bad');
+  }
+  if (tail !== source) return;
+  tail.isOpen = false;
+  draw();
+  followLater();
+}
+
+function deny(why) {
+  denied = why;
+  Object.assign(chart, {bars: new Map(), isBusy: false});
+  $('chart-note').textContent = '';
+  drawChart();
+  showLive();
+}
+
+function takeEvent({event, data}) {
+  if (event === 'message') {
+    const arrivals = rowsOf(data);
+    for (const {record} of arrivals) countLive(record);
+    return receive(arrivals);
+  }
+  const told = parse(data[0]);
+  if (event === 'gap') {
+    const {stream, shard, from, to, reason} = told;
+    note(`Records of ${stream}/${shard} were deleted before they could be shown: ` +
+         `offsets ${from} to ${to}${reason ? `, ${reason}` : ''}`, 'bad');
+  } else if (event === 'waiting') {
+    if (told.reason) note(`Waiting: ${told.reason}`, 'bad');
+    else note('New records arrive again');
+  } else if (event === 'error') {
+    note(told.error || data[0], 'bad');
+  }
+}
+
+// The tail begins with new records. The older ones are read backwards, so that the newest appear at
+// once even if few match.
+function startLive() {
+  readCounts();
+  readOlder();
+}
+
+function followLater() {
+  clearTimeout(retryTimer);
+  retryTimer = setTimeout(() => lastId ? follow(lastId) : show(), retryMs);
+  retryMs = Math.min(15 * second, retryMs * 2);
+}
+
+// Runs `read`, which returns how far the rows reach then.
+async function reading(side, read) {
+  const {signal} = current;
+  reach[side] = 'busy';
+  draw();
+  let result = '';
+  try {
+    result = await read(signal);
+    denied = '';
+    if (!signal.aborted) noteRecent();
+  } catch (error) {
+    if (signal.aborted) return;
+    if (error.status === 400) showError(error.message);
+    else if (error.status === 403) deny(error.message);
+    else if (error.status !== 404 && error.status !== 401) say(troubleOf(error));
+  }
+  if (signal.aborted) return;
+  reach[side] = result;
+  if (isStale) clearRows();
+  surveyFields();
+  draw();
+}
+
+// The microsecond after a time of the server, as parameter of a request.
+function justAfter(time) {
+  const seconds = BigInt(Date.parse(time.slice(0, 19) + 'Z')) / 1000n;
+  const micros = seconds * 1000000n + BigInt(time.slice(20, 26)) + 1n;
+  return `@${micros / 1000000n}.${String(micros % 1000000n).padStart(6, '0')}`;
+}
+
+async function readOlder() {
+  if (reach.top || state.since || isFull(following ? kRowsMax : kRowsReadMax)) return;
+  const present = () => isStale ? [] : rows.filter(row => row.record);
+  const oldest = present()[0]?.record;
+  const parameters = {query: state.query, reverse: 'true', limit: kPage};
+  if (oldest) {
+    Object.assign(parameters, {until: oldest.time, by: 'append'});
+    // Records that were appended together have the same time. If the last page ended between them, it
+    // is read again from its first record with this time.
+    if (oldest.time !== reach.since) {
+      parameters.until = justAfter(oldest.time);
+      parameters.limit += present().filter(({record}) => record.time === oldest.time).length;
+    }
+  }
+  await reading('top', async signal => {
+    let found = 0;
+    await readRecords(state.streams, parameters, signal, read => {
+      found += read.length;
+      // The tail may have shown some of them already.
+      const shown = [...present(), ...waiting].filter(row => row.record);
+      const positions = new Set(shown.map(({record}) => positionOf(record)));
+      const older = read.filter(({record}) => !positions.has(positionOf(record)));
+      if (older.length && !signal.aborted) prependRows(older);
+    });
+    return found < parameters.limit ? 'end' : '';
+  });
+}
+
+async function readNewer() {
+  if (reach.bottom || isLive()) return;
+  if (isFull(kRowsReadMax)) {
+    reach.bottom = 'full';
+    return draw();
+  }
+  if (isByEventTime()) return readLater();
+  const parameters = {query: state.query, limit: kPage, cursor: 'true'};
+  if (state.until) parameters.until = isoTime(state.until);
+  if (reach.cursor) parameters.after = reach.cursor;
+  else if (state.at) Object.assign(parameters, {since: reach.since, by: 'append'});
+  else parameters.since = isoTime(state.since);
+  await reading('bottom', async signal => {
+    let found = 0;
+    const cursor = await readRecords(state.streams, parameters, signal, read => {
+      found += read.length;
+      // A cursor knows nothing of `since`.
+      const fitting = read.filter(({record}) => !state.since || timeOf(record) >= state.since);
+      if (fitting.length && !signal.aborted) appendRows(fitting, kRowsReadMax);
+    });
+    if (signal.aborted) return '';
+    reach.cursor = cursor;
+    return found < kPage || !cursor ? 'end' : '';
+  });
+}
+
+// The next records by event time. This order has no cursor, so a page begins with the millisecond in
+// which the one before it ended.
+async function readLater() {
+  const present = isStale ? [] : rows.filter(row => row.record).map(row => row.record);
+  const since = present.length ? timeOf(present.at(-1)) : state.since;
+  const known = new Set(present.filter(record => timeOf(record) === since).map(positionOf));
+  const parameters = {query: state.query, order: state.order, since: isoTime(since),
+                      until: isoTime(state.until), limit: kPage + known.size};
+  await reading('bottom', async signal => {
+    let found = 0;
+    await readRecords(state.streams, parameters, signal, read => {
+      found += read.length;
+      const later = read.filter(({record}) => !known.has(positionOf(record)));
+      if (later.length && !signal.aborted) appendRows(later, kRowsReadMax);
+    });
+    return found < parameters.limit ? 'end' : '';
+  });
+}
+
+// A record with those before and after it, in the order of the appends.
+async function showAround() {
+  const {signal} = current;
+  const [, stream, shard, offset] = state.at.match(/^(.+)\/(\d+)\/(\d+)$/) || [];
+  let record = null;
+  await reading('bottom', async () => {
+    if (!stream) return 'end';
+    const take = read => record = read[0].record;
+    await readRecords(stream, {shard, from: offset, limit: 1}, signal, take);
+    return record?.offset === Number(offset) ? '' : 'end';
+  });
+  if (signal.aborted) return;
+  if (reach.bottom) return say('This record does not exist any more');
+  if (!record) return;
+  reach.since = record.time;
+  chart.center = timeOf(record);
+  readCounts();
+  let row;
+  // Many records may have been appended together with it, and so have the same time.
+  while (!row && !reach.bottom && !signal.aborted) {
+    await readNewer();
+    row = rows.find(row => row.record && positionOf(row.record) === state.at);
+  }
+  if (!row || signal.aborted) return;
+  choose(row);
+  await readOlder();
+  if (!signal.aborted) list.scrollTop = topOf(row) - viewHeight / 3;
+}
+
+// A hidden page closes its connection: browsers allow only six for each server.
+let hiddenTimer;
+document.addEventListener('visibilitychange', () => {
+  clearTimeout(hiddenTimer);
+  if (document.hidden) {
+    hiddenTimer = setTimeout(() => {
+      if (!source || !following) return;
+      source.abort();
+      source = null;
+    }, kHiddenMs);
+    return;
+  }
+  if (!source && isLive()) show();
+  pollCluster();
+  pollStreams();
+});
+
+// ---------------------------------------------------------------- the chart
+// The groups of levels from the bottom of a bar to its top: name in the legend, and query.
+const kGroups = {
+  error: ['errors', 'level:>=error'],
+  warn: ['warnings', 'level:warn'],
+  info: ['info', 'level:info..notice'],
+  debug: ['debug', 'level:trace..debug'],
+  none: ['no level', '-level:*'],
+};
+// A bar maps keys to counts. A key is a group of levels; or the value of a field, null for records
+// without the field, or kOthers.
+const kOthers = Symbol('others');
+
+const kSteps = [1, 2, 5, 10, 15, 30].map(n => n * second).concat(
+  [1, 2, 5, 10, 15, 30].map(n => n * minute), [1, 2, 3, 6, 12].map(n => n * hour),
+  [1, 7, 30].map(n => n * day));
+const kBarsMax = 120;
+
+// The server's tzdata may lack the name of the browser's zone. Bars then use its present offset.
+let isZoneUnknown = false;
+const barOffsetAt = ms => offsetAt(isZoneUnknown ? Date.now() : ms);
+function zoneName() {
+  if (isUtc) return 'UTC';
+  return isZoneUnknown ? offsetText(Date.now()) : Intl.DateTimeFormat().resolvedOptions().timeZone;
+}
+
+// The start of the bar that contains a time, as the server defines it (docs/query.md, "Intervals of counts").
+function barStart(time, step) {
+  const origin = step % (7 * day) ? 0 : 4 * day;
+  const offset = barOffsetAt(time);
+  const shown = Math.floor((time - offset - origin) / step) * step + origin;
+  if (step % day === 0 && !isUtc && !isZoneUnknown) {
+    const date = new Date(shown);
+    return new Date(date.getUTCFullYear(), date.getUTCMonth(), date.getUTCDate()).getTime();
+  }
+  let [before, after] = [shown + offset, Math.floor(time)];
+  if (barOffsetAt(before) === offset) return before;
+  while (after - before > 1) {
+    const middle = Math.floor((before + after) / 2);
+    if (barOffsetAt(middle) === offset) after = middle;
+    else before = middle;
+  }
+  return before - barOffsetAt(before) < shown ? after : barStart(before, step);
+}
+
+// A change of the clock makes a bar shorter or longer.
+function barEnd(start, step) {
+  const ends = [0.5, 1, 1.5, 2].map(bars => barStart(start + bars * step, step));
+  return ends.find(end => end > start) ?? start + step;
+}
+
+const chart = {
+  from: 0,
+  to: 0,
+  step: second,
+  hasRange: false,      // `from` and `to` belong to what `state` says
+  bars: new Map(),      // start -> bar
+  values: null,         // that have a colour of their own; null until the server has named them
+  hasOthers: false,
+  liveSince: Infinity,  // later records are counted as they arrive, not by the server
+  center: null,         // time of the record that `state.at` names
+  isBusy: false,        // the old bars stay, but pale, until the new ones are counted
+  isComplete: true,
+  request: null,
+  add(time, key, count) {
+    if (this.values && typeof key === 'string' && !this.values.includes(key)) {
+      // A new value may be among the others already, so its own count would be too small.
+      if (this.hasOthers || this.values.length >= kSeriesMax) key = kOthers;
+      else this.values.push(key);
+    }
+    this.hasOthers ||= key === kOthers;
+    const start = barStart(time, this.step);
+    if (!this.bars.has(start)) this.bars.set(start, new Map());
+    increase(this.bars.get(start), key, count);
+  },
+};
+
+const increase = (counts, key, count = 1) => counts.set(key, (counts.get(key) || 0) + count);
+const mostFrequentFirst = counts => [...counts].sort((a, b) => b[1] - a[1]);
+
+function totalsOf(bars) {
+  const totals = new Map();
+  for (const [, bar] of bars) for (const [key, count] of bar) increase(totals, key, count);
+  return totals;
+}
+
+function setChartRange() {
+  let length = state.span;
+  if (state.since) length = state.until - state.since;
+  else if (state.at) length = 10 * minute;
+  chart.step = kSteps.find(step => length / step <= kBarsMax) || kSteps.at(-1);
+  if (state.since) chart.to = state.until;
+  else if (state.at) chart.to = Math.min(now(), chart.center + length / 2);
+  else chart.to = barEnd(barStart(now() - 1, chart.step), chart.step);
+  chart.from = chart.to - length;
+}
+
+function countLive(record) {
+  const time = timeOf(record);
+  const key = state.by === 'level' ? groupOf(record.level) : valuesOf(record, state.by)[0] ?? null;
+  if (time >= chart.liveSince) chart.add(time, key, 1);
+  ++arrived;
+}
+
+// Called before something else is shown.
+function expectCounts() {
+  chart.request?.abort();
+  Object.assign(chart, {isBusy: true, hasRange: false, center: null});
+  $('chart-note').textContent = '';
+  drawChart();
+}
+
+// Adds the server's counts to those of the records that have arrived meanwhile.
+function takeCounts({rows: counts}) {
+  const entriesOf = ({levels, values, others, none}) => levels ?
+      Object.entries(levels).map(([level, count]) => [groupOf(level), count]) :
+      [...Object.entries(values), [kOthers, others], [null, none]].filter(([, count]) => count);
+  const bars = counts.map(row => [Date.parse(row.time), entriesOf(row)]);
+  const keys = mostFrequentFirst(totalsOf(bars)).map(([key]) => key);
+  const arrivals = chart.bars;
+  chart.bars = new Map();
+  chart.hasOthers = keys.includes(kOthers);
+  if (state.by !== 'level') chart.values = keys.filter(key => typeof key === 'string');
+  for (const [start, bar] of [...bars, ...arrivals]) {
+    for (const [key, count] of bar) chart.add(start, key, count);
+  }
+}
+
+const errorText = most => `Approximate: each value may have up to ${plural(most, 'more record')}`;
+
+async function readCounts() {
+  chart.request?.abort();
+  const request = new AbortController();
+  const liveSince = isLive() ? now() : Infinity;
+  Object.assign(chart, {request, liveSince, bars: new Map(), values: null, isBusy: true,
+                        hasRange: true});
+  setChartRange();
+  drawChart();
+  const parameters = {query: state.query, step: chart.step / second + 's', tz: zoneName(),
+                      since: isoTime(chart.from), until: isoTime(Math.min(chart.to, liveSince))};
+  if (state.by !== 'level') Object.assign(parameters, {by: state.by, limit: kSeriesMax});
+  const asked = get(pathOf(state.streams, 'counts', parameters), request.signal);
+  showFields();
+  const patience = setTimeout(() => $('chart-note').textContent = 'Counting …', second);
+  let counts = {rows: [], complete: false};
+  let text = '';
+  try {
+    counts = await (await asked).json();
+    if (!counts.complete) text = 'There are too many records to count them all';
+    if (counts.error_max) text = errorText(counts.error_max);
+  } catch (error) {
+    if (error.status === 400 && error.message.startsWith('tz:') && !isZoneUnknown) {
+      isZoneUnknown = true;
+      if (!request.signal.aborted) readCounts();
+    } else if (error.status === 400) showError(error.message);
+    else if (![401, 403, 404].includes(error.status)) text = `Not counted: ${troubleOf(error)}`;
+  }
+  clearTimeout(patience);
+  if (request.signal.aborted) return;
+  takeCounts(counts);
+  $('chart-note').textContent = text;
+  Object.assign(chart, {isBusy: false, isComplete: counts.complete});
+  drawChart();
+}
+
+// The records in the list stay.
+function groupBy(name) {
+  state.by = name;
+  history.pushState(null, '', addressOf(state));
+  if (chart.hasRange) readCounts();
+  showGroupings();
+}
+$('by').onchange = () => groupBy($('by').value);
+
+function showGroupings() {
+  const names = [...new Set([...fieldNames().filter(canGroupBy), state.by])];
+  refill($('by'), names.map(name => make('option', {value: name}, name)));
+  $('by').value = state.by;
+}
+
+// The parts of the bars from the bottom to the top: [{key, count, label, colour, term}].
+function seriesOf(totals) {
+  let series = Object.entries(kGroups).map(([key, [label, term]]) =>
+    ({key, label, term, colour: `var(--bar-${key})`}));
+  if (chart.values) {
+    const isEverywhere = chart.isComplete && !totals.has(null);
+    const one = (key, colour) => ({key, colour, label: labelOf(key),
+                                   term: termsOf(state.by, key, {isStrict: !isEverywhere})?.only});
+    series = [...chart.values.map((value, i) => one(value, `var(--series-${i})`)),
+              {key: kOthers, label: 'others', colour: 'var(--bar-others)'},
+              {...one(null, 'var(--bar-none)'), label: `no ${state.by}`}];
+  }
+  return series.filter(({key}) => totals.has(key)).map(one => ({...one, count: totals.get(one.key)}));
+}
+
+const legendParts = ({colour, label, count}) => [
+  make('span', {class: 'swatch', style: `background: ${colour}`}), make('span', {class: 'cut'}, label),
+  make('span', {class: 'count'}, (chart.isComplete ? '' : '≥ ') + counted(count))];
+
+// The buttons stay while only their numbers change, or a click could be lost.
+function showLegend(series) {
+  const id = JSON.stringify(series.map(({label, term, colour}) => [label, term, colour]));
+  if ($('legend').shownId !== id) {
+    $('legend').shownId = id;
+    $('legend').replaceChildren(...series.map(one => make('button', one.term ?
+      {title: `Only these: ${one.term}`, onclick: () => addTerm(one.term)} : {disabled: ''},
+      ...legendParts(one))));
+  }
+  for (const [i, one] of series.entries()) {
+    $('legend').children[i].lastChild.textContent = legendParts(one).at(-1).textContent;
+  }
+}
+
+function drawChart() {
+  $('chart-box').setAttribute('aria-busy', chart.isBusy);
+  if (chart.isBusy) return;
+  if (isLive()) setChartRange();
+  const {from, to, step, bars, center} = chart;
+  const width = $('chart').clientWidth;
+  const height = $('chart').clientHeight;
+  const scale = width / (to - from);
+  for (const start of bars.keys()) if (barEnd(start, step) <= from) bars.delete(start);
+
+  const shown = [...bars].filter(([start]) => start < to);
+  const most = Math.max(1, ...shown.map(([, bar]) => sum([...bar.values()])));
+  const series = seriesOf(totalsOf(shown));
+  const outlines = series.map(() => '');
+  for (const [start, bar] of shown) {
+    const left = Math.max(0, (start - from) * scale);
+    const right = Math.min(width, (barEnd(start, step) - from) * scale);
+    const w = Math.max(1, right - left - (step * scale > 4 ? 1 : 0)).toFixed(1);
+    let y = height;
+    for (const [i, {key}] of series.entries()) {
+      if (!bar.has(key)) continue;
+      // A few errors stay visible beside many other records.
+      const h = Math.max(key === 'error' ? 2 : 1, bar.get(key) / most * (height - 6));
+      outlines[i] += `M${left.toFixed(1)} ${y.toFixed(1)}h${w}v-${h.toFixed(1)}h-${w}z`;
+      y -= h;
+    }
+  }
+  refill($('bars'), series.map(({colour}, i) =>
+    makeSvg('path', {d: outlines[i], style: `fill: ${colour}`})));
+  showLegend(series);
+  const all = plural(sum(series.map(({count}) => count)), 'record');
+  $('bars').setAttribute('aria-label', `Records over time: ${chart.isComplete ? '' : 'at least '}${all}`);
+  $('chart-mark').hidden = !center;
+  $('chart-mark').style.left = (center - from) * scale + 'px';
+  drawAxis(scale, width);
+}
+
+function drawAxis(scale, width) {
+  const {from, to} = chart;
+  const every = kSteps.find(step => step * scale > (to - from > day ? 110 : 84)) || kSteps.at(-1);
+  const labels = [];
+  for (let time = barStart(from, every); time < to; time = barEnd(time, every)) {
+    const x = (time - from) * scale;
+    if (x < 24 || x > width - 24) continue;
+    const text = every >= day ? dateOf(time) :
+        clock(time, {seconds: every < minute, date: to - from > day});
+    const label = make('span', {}, text);
+    label.style.left = x + 'px';
+    labels.push(label);
+  }
+  $('axis').replaceChildren(...labels);
+}
+
+// Dragging selects a time. A click selects one bar.
+const drag = {start: null};
+
+function dragged(event) {
+  const area = $('chart').getBoundingClientRect();
+  const part = Math.min(1, Math.max(0, (event.clientX - area.left) / area.width));
+  const time = chart.from + part * (chart.to - chart.from);
+  const start = drag.start ?? time;
+  const {step} = chart;
+  return {time, since: barStart(Math.min(time, start), step),
+          until: barEnd(barStart(Math.max(time, start), step), step)};
+}
+
+function showDragged(event) {
+  const {since, until} = dragged(event);
+  const width = $('chart').clientWidth;
+  const scale = width / (chart.to - chart.from);
+  const left = Math.max(0, (since - chart.from) * scale);
+  const right = Math.min(width, (until - chart.from) * scale);
+  $('chart-hover').hidden = $('chart-tip').hidden = false;
+  $('chart-hover').style.left = left + 'px';
+  $('chart-hover').style.width = right - left + 'px';
+  const inside = [...chart.bars].filter(([start]) => start >= since && start < until);
+  const series = chart.isBusy ? [] : seriesOf(totalsOf(inside));
+  const tip = $('chart-tip');
+  tip.replaceChildren(make('b', {}, `${clock(since)} – ${clock(until)}`),
+    ...series.reverse().map(one => make('div', {}, ...legendParts(one))));
+  const middle = (left + right - tip.offsetWidth) / 2;
+  tip.style.left = Math.max(0, Math.min(width - tip.offsetWidth, middle)) + 'px';
+}
+
+function endDrag() {
+  drag.start = null;
+  $('chart-hover').hidden = $('chart-tip').hidden = true;
+}
+
+$('chart').addEventListener('pointerdown', event => {
+  if (event.button) return;
+  $('chart').setPointerCapture(event.pointerId);
+  drag.start = dragged(event).time;
+  showDragged(event);
+});
+$('chart').addEventListener('pointermove', showDragged);
+$('chart').addEventListener('pointerleave', () => drag.start === null && endDrag());
+$('chart').addEventListener('pointercancel', endDrag);
+$('chart').addEventListener('pointerup', event => {
+  if (drag.start === null) return;
+  const {since, until} = dragged(event);
+  endDrag();
+  go({since, until, at: null});
+});
+new ResizeObserver(drawChart).observe($('chart'));
+
+// ---------------------------------------------------------------- the cluster
+// The tone and the text of a node's state.
+function stateOf(node) {
+  if (!node.answers) return ['bad', 'not responding'];
+  if (node.disk_full) return ['bad', 'disk full'];
+  if (node.percent_rebuilt !== undefined) return ['warn', `rebuilding ${node.percent_rebuilt} %`];
+  if (node.draining) return ['warn', 'draining'];
+  return ['good', `${counted(node.behind)} behind`];
+}
+
+function verdict({nodes, groups, can_lose: spare}) {
+  const all = plural(nodes.length, 'node');
+  const silent = nodes.filter(node => !node.answers).length;
+  const orphans = groups.filter(group => !group.leader && !group.starting).length;
+  const wrongClock = nodes.find(node => Math.abs(node.clock_ahead_ms) >= 1000);
+  const full = nodes.find(node => node.disk_full);
+  const renewal = nodes.find(node => node.certificate?.error);
+  const rebuilding = nodes.some(node => node.percent_rebuilt !== undefined);
+  const loses = spare > 0 ? `can lose ${spare}` : 'can lose none';
+  if (spare < 0) return ['bad', `${silent} of ${all} silent: appends are refused`];
+  if (orphans) return ['bad', `${plural(orphans, 'group')} without a leader`];
+  if (full) return ['bad', `the disk of node ${full.node} is full`];
+  if (silent) return ['warn', `${silent} of ${all} silent · ${loses}`];
+  if (wrongClock) {
+    const off = duration(Math.round(Math.abs(wrongClock.clock_ahead_ms) / second) * second);
+    return ['warn', `the clock of node ${wrongClock.node} is off by ${off}`];
+  }
+  if (renewal) return ['warn', `node ${renewal.node} needs a new TLS certificate`];
+  if (rebuilding || nodes.length > 2 && spare === 0) return ['warn', `${all} · ${loses} yet`];
+  return ['good', nodes.length === 1 ? all : `${all} · ${loses}`];
+}
+
+function showHealth([tone, text]) {
+  $('health').dataset.tone = tone;
+  if ($('health-text').textContent !== text) $('health-text').textContent = text;
+}
+
+const dot = tone => make('span', {class: 'dot', 'data-tone': tone});
+
+function nodeLine(node) {
+  const [tone, text] = stateOf(node);
+  let facts = '';
+  let more = node.error || '';
+  if (node.answers) {
+    facts = `leads ${node.leads} · ${bytes(node.disk_free_bytes)} free · `;
+    more = `leads ${plural(node.leads, 'group')}, version ${node.version}, ` +
+        `up for ${duration(node.uptime_ms)}`;
+  }
+  return make('li', {'data-node': node.node, 'data-tone': tone, title: more}, dot(tone),
+    make('span', {}, `Node ${node.node}`), make('span', {class: 'address'}, node.address),
+    make('span', {class: 'state'}, facts + text));
+}
+
+function showCluster(cluster) {
+  showHealth(verdict(cluster));
+  $('version').textContent = cluster.version;
+  $('health-dots').replaceChildren(...cluster.nodes.slice(0, 9).map(node => dot(stateOf(node)[0])));
+  $('nodes').replaceChildren(...cluster.nodes.map(nodeLine));
+  $('nodes').classList.remove('old');
+  clientAddress = cluster.nodes.find(({node}) => node === cluster.node)?.address || '';
+}
+
+makeMenu($('nodes-box'), $('health'));
+
+// Calls `poll` again and again while the page is visible, never twice at the same time.
+function repeatedly(ms, poll) {
+  let timer;
+  let isBusy = false;
+  return async function again() {
+    clearTimeout(timer);
+    if (isBusy || document.hidden || $('login').open) return;
+    isBusy = true;
+    try {
+      await poll();
+    } finally {
+      isBusy = false;
+      timer = setTimeout(again, ms);
+    }
+  };
+}
+
+const pollCluster = repeatedly(4 * second, async () => {
+  try {
+    const response = await get('/v1/cluster');
+    learnClock(response);
+    showCluster(await response.json());
+  } catch (error) {
+    showHealth(['bad', error.status === 401 ? 'not logged in' : troubleOf(error)]);
+    $('health-dots').replaceChildren(dot('bad'));
+    $('nodes').classList.add('old');
+  }
+});
+
+// ---------------------------------------------------------------- the streams
+const kHistory = 30;              // points of a sparkline
+let streams = null;               // null until the server has sent them
+const rates = new Map();          // name -> {appended, at, rate, history}
+const streamButtons = new Map();  // name -> button
+
+function learnRate({name, appended}) {
+  const at = performance.now();
+  if (appended === undefined) return void rates.set(name, {history: [], rate: 0});
+  const last = rates.get(name);
+  const history = last?.history || [];
+  if (last?.at) history.push(Math.max(0, appended - last.appended) / (at - last.at) * second);
+  if (history.length > kHistory) history.shift();
+  const recent = history.slice(-4);
+  rates.set(name, {appended, at, history, rate: sum(recent) / (recent.length || 1)});
+}
+
+const pollStreams = repeatedly(3 * second, async () => {
+  let list;
+  try {
+    list = await (await get('/v1/streams?counters=true')).json();
+  } catch {
+    return;  // pollCluster() reports it.
+  }
+  const isMissing = streams && !chosenStreams().length;
+  streams = list.streams;
+  streams.sort((a, b) => a.name < b.name ? -1 : 1);
+  streams.forEach(learnRate);
+  // The stream that the page waits for was created.
+  if (isMissing && chosenStreams().length && isLive() && !rows.length && !waiting.length) show();
+  showStreams();
+  showFirstSteps();
+});
+
+// A test for names and patterns with commas between them.
+function matcherOf(names) {
+  const patterns = names.replace(/[.+^${}()|[\]\\]/g, '\\$&')
+    .replace(/\*/g, '.*').replace(/\?/g, '.');
+  const whole = new RegExp(`^(${patterns.split(',').filter(Boolean).join('|')})$`);
+  return stream => whole.test(stream.name);
+}
+const chosenStreams = () => (streams || []).filter(matcherOf(state.streams));
+
+const allButton = make('button', {id: 'all-streams', onclick: () => chooseStreams('*')},
+  make('span', {class: 'name'}, 'All streams'), make('span', {class: 'rate'}));
+
+function newStreamButton(name) {
+  const choose = event => chooseStreams(name, event.ctrlKey || event.metaKey || event.shiftKey);
+  const button = make('button', {'data-stream': name, onclick: choose},
+    make('span', {class: 'name'}, name));
+  const picture = makeSvg('svg', {class: 'spark', 'aria-hidden': 'true'});
+  button.line = makeSvg('polyline');
+  button.rate = make('span', {class: 'rate'});
+  picture.append(button.line);
+  button.append(picture, button.rate);
+  streamButtons.set(name, button);
+  return button;
+}
+
+function rateText({appended, last_append: last}, {rate, history}) {
+  if (appended === 0) return 'empty';
+  const idle = now() - Date.parse(last);
+  if (idle > minute) return `${duration(idle)} ago`;
+  return history.length ? short(rate) + '/s' : '';
+}
+
+function streamButton(stream) {
+  const button = streamButtons.get(stream.name) || newStreamButton(stream.name);
+  const known = rates.get(stream.name);
+  const {history} = known;
+  const size = stream.appended === undefined ? 'Its size is not known at present' :
+    `${plural(stream.appended, 'record')} since it was created, ${bytes(stream.bytes)}`;
+  button.title = `${size}\nCtrl or Cmd adds it to the others`;
+  button.rate.textContent = rateText(stream, known);
+  const most = Math.max(1, ...history);
+  const points = history.map((rate, i) =>
+    `${(48 * i / (history.length - 1)).toFixed(1)},${(15 - 13 * rate / most).toFixed(1)}`);
+  button.line.setAttribute('points', history.length > 1 ? points.join(' ') : '');
+  return button;
+}
+
+function showStreams() {
+  // While the user types, only what fits is listed.
+  const typed = document.activeElement === $('names') ? $('names').value : '';
+  const find = typed.split(',').at(-1).trim();
+  const fits = /[*?]/.test(find) ? matcherOf(find) : ({name}) => name.includes(find);
+  const found = (streams || []).filter(fits);
+  const isChosen = matcherOf(state.streams);
+  const buttons = found.slice(0, kStreamsShownMax).map(streamButton);
+  for (const [i, button] of buttons.entries()) {
+    button.setAttribute('aria-pressed', state.streams !== '*' && isChosen(found[i]));
+  }
+  const rate = sum([...rates.values()].map(known => known.rate));
+  allButton.setAttribute('aria-pressed', state.streams === '*');
+  allButton.lastChild.textContent = rate ? short(rate) + '/s' : '';
+  if (!find) buttons.unshift(allButton);
+  // The buttons stay in place if they can, and with them the focus.
+  const {children} = $('streams');
+  const isSame = (button, i) => button === children[i];
+  if (children.length !== buttons.length || !buttons.every(isSame)) {
+    $('streams').replaceChildren(...buttons);
+  }
+  $('streams-more').textContent = found.length > kStreamsShownMax ?
+      `${counted(found.length - kStreamsShownMax)} more: type a part of the name` : '';
+  const longest = Math.max(6, ...chosenStreams().map(({name}) => name.length));
+  $('list-box').style.setProperty('--stream-width', Math.min(24, longest) + 'ch');
+}
+
+function chooseStreams(name, isAdded = false) {
+  let names = [name];
+  if (isAdded && state.streams !== '*') {
+    const before = state.streams.split(',');
+    names = before.includes(name) ? before.filter(other => other !== name) : [...before, name];
+  }
+  if (!isAdded && narrow.matches) showSide(false);
+  go({streams: names.join(',') || '*', at: null});
+}
+
+// What the user typed. A part of a name is enough.
+function namesOf(typed) {
+  const names = typed.split(',').map(name => name.trim()).filter(Boolean).join(',');
+  const found = (streams || []).filter(({name}) => name.includes(names));
+  if (!names) return '*';
+  if (/[*?,]/.test(names) || !found.length || found.some(({name}) => name === names)) return names;
+  return found.length === 1 ? found[0].name : `*${names}*`;
+}
+
+const showNames = () => $('names').value = state.streams === '*' ? '' : state.streams;
+$('names').addEventListener('input', showStreams);
+$('names').addEventListener('focus', () => $('names').select());
+$('names').addEventListener('blur', () => {
+  showNames();
+  showStreams();
+});
+$('names-form').addEventListener('submit', event => {
+  event.preventDefault();
+  const names = namesOf($('names').value);
+  $('names').blur();
+  if (narrow.matches) showSide(false);
+  go({streams: names, at: null});
+});
+
+function showSide(isShown) {
+  document.body.classList.toggle('no-side', !isShown);
+  $('side-button').setAttribute('aria-expanded', isShown);
+  showFields();
+}
+const isSideShown = () => !document.body.classList.contains('no-side');
+$('side-button').onclick = $('fields-button').onclick = () => showSide(!isSideShown());
+$('main').addEventListener('pointerdown', () => narrow.matches && showSide(false));
+narrow.addEventListener('change', () => showSide(!narrow.matches));
+
+// ---------------------------------------------------------------- fields and their values
+// What the loaded records of these streams have shown. Names stay when the filter changes.
+// name -> {counts, width, isConstant, isUnique, isSure, isOdd}
+const fields = new Map();
+const survey = {streams: null, size: 0, records: 0, newest: null, suggested: null};
+// What the server has counted. name -> {query, request, result, error, isOld, at, ms}
+const tallies = new Map();
+const opened = new Set(rememberedList('opened'));
+const closed = new Set(rememberedList('closed'));
+const expanded = new Set();  // fields that show more than the first values
+const insisted = new Set();  // fields that look unique, and that the user wants counted
+
+// These names have another meaning in a query.
+const canFilterBy = name => !/^(|level|_time|_exists_|msg|message)$|[\0-\x1f\ufffd]/.test(name);
+// The parameter `by` is a list, and may have a duration.
+const canCountBy = name => name === 'level' ||
+    canFilterBy(name) && !/,|^ | $|^([\d.]+([nuµm]?s|[mhdwy]))+$/.test(name);
+const canGroupBy = name => canCountBy(name) && !fields.get(name)?.isOdd;
+const fieldNames = () => ['level', ...[...fields.keys()].filter(name => name !== 'level').sort()];
+const isOpen = name => opened.has(name) || !closed.has(name) && !!survey.suggested?.includes(name);
+const asksServer = name => canGroupBy(name) && (!fields.get(name)?.isUnique || insisted.has(name));
+const labelOf = value => value === null ? 'none' : plain(value.slice(0, 300)).trim() || 'empty';
+
+// Whether values, in the order of their records, look like ids: the server would have to read all
+// records to count them. New ids keep coming, even if each one is in several records.
+function looksUnique(values, isAll) {
+  const mostly = (some, test) => some.filter(test).length > some.length / 2;
+  if (mostly(values, value => /^[\da-f-]{16,}$/i.test(value))) return true;
+  const older = new Set(values.slice(0, values.length >> 1));
+  return !isAll && mostly(values.slice(values.length >> 1), value => !older.has(value));
+}
+
+// Looks at the loaded records.
+function surveyFields() {
+  if (isStale) return;
+  const loaded = loadedRecords();
+  const records = loaded.slice(-kSampleMax);
+  Object.assign(survey, {size: rows.length, newest: rows.at(-1), records: records.length});
+  const isAll = loaded.length < kPage && (reach.top === 'end' || reach.bottom === 'end');
+  const found = new Map([['level', records.map(record => valuesOf(record, 'level'))]]);
+  for (const record of records) {
+    for (const [name, values] of partsOf(record).fields) {
+      if (name === kPosition || !canFilterBy(name)) continue;
+      found.get(name)?.push(values) || found.set(name, [values]);
+    }
+  }
+  for (const field of fields.values()) field.counts = new Map();
+  for (const [name, lists] of found) {
+    if (!records.length || !fields.has(name) && fields.size >= kFieldsMax) continue;
+    const field = fields.get(name) || {counts: new Map(), width: 0};
+    const values = lists.flatMap(list => [...new Set(list)]);
+    for (const value of values) {
+      increase(field.counts, value);
+      field.width = Math.max(field.width, value.length);
+    }
+    const without = records.length - lists.filter(list => list.length).length;
+    if (without) field.counts.set(null, without);
+    field.isConstant = records.length > 1 && field.counts.size === 1;
+    // The server counts only the first value of a list, and has another text for binary ones.
+    field.isOdd ||= lists.some(list => list.length > 1 || list[0]?.startsWith(kBinary));
+    field.isUnique = field.isSure || name !== 'level' && looksUnique(values, isAll);
+    field.isSure = field.isUnique && values.length >= 100;
+    fields.set(name, field);
+  }
+  if (records.length && !survey.suggested) {
+    // The fields that most records have, and that have few values.
+    const isTelling = ([name, {counts, width}]) => name !== 'level' && asksServer(name) &&
+        counts.size > 1 && counts.size <= kValuesMax && width <= 40 &&
+        (counts.get(null) || 0) < records.length / 2;
+    const telling = [...fields].filter(isTelling).sort(([, a], [, b]) => a.counts.size - b.counts.size)
+      .map(([name]) => name).slice(0, 3);
+    survey.suggested = telling.length ? telling : ['level'];
+  }
+  showColumns();
+  showGroupings();
+  showFields();
+}
+
+// Called before something else is shown. The old values stay for a moment, without their numbers.
+function expectValues() {
+  for (const tally of tallies.values()) {
+    tally.request?.abort();
+    Object.assign(tally, {request: null, error: '', isOld: true});
+  }
+  insisted.clear();
+  suggestedValues.clear();
+  Object.assign(survey, {size: -1, records: null});
+  if (survey.streams === state.streams) return;
+  Object.assign(survey, {streams: state.streams, suggested: null});
+  fields.clear();
+  tallies.clear();
+}
+
+// The most frequent values in the time of the chart: {values: [[value, count]], others, errorMax, total}.
+let counting = 0;
+const waitingToCount = [];
+async function countValues(name, parameters, signal) {
+  while (counting >= kCountingMax) await new Promise(wake => waitingToCount.push(wake));
+  ++counting;
+  try {
+    signal.throwIfAborted();
+    const path = pathOf(state.streams, 'counts',
+      {...parameters, by: name, since: isoTime(chart.from), until: isoTime(chart.to)});
+    const text = await (await get(path, signal)).text();
+    const lines = text.split('\n').filter(Boolean).map(line => JSON.parse(line));
+    const values = lines.filter(line => !line.others).map(line => [line.value, line.records]);
+    const {records: others = 0, error_max: errorMax = 0} = lines.find(line => line.others) || {};
+    return {values: mostFrequentFirst(values), others, errorMax,
+            total: sum(lines.map(line => line.records))};
+  } finally {
+    --counting;
+    for (const wake of waitingToCount.splice(0)) wake();
+  }
+}
+
+async function readTally(name) {
+  if (!tallies.has(name)) tallies.set(name, {isOld: true});
+  const tally = tallies.get(name);
+  const request = new AbortController();
+  const at = now();
+  Object.assign(tally, {request, error: ''});
+  let outcome;
+  try {
+    outcome = {result: await countValues(name, {query: state.query, limit: kValuesMax}, request.signal)};
+  } catch (error) {
+    outcome = {result: null, error: troubleOf(error)};
+  }
+  if (request.signal.aborted) return;
+  Object.assign(tally, outcome, {request: null, isOld: false, at, ms: now() - at});
+  showFields();
+}
+
+// Asks for the values of these fields, and for no others. While the page follows new records they
+// are counted again: seldom, and more seldom if it took long.
+function wantTallies(names) {
+  for (const [name, tally] of tallies) {
+    if (names.includes(name)) continue;
+    tally.request?.abort();
+    tally.request = null;
+  }
+  if (!chart.hasRange || !$('filter-error').hidden || denied) return;
+  const isMoving = isLive() && following && source?.isOpen && !isPointedAt();
+  for (const name of names) {
+    const {request, isOld = true, at, ms} = tallies.get(name) || {};
+    const isDue = isMoving && !insisted.has(name) && now() - at > Math.max(15 * second, 30 * ms);
+    if (!request && (isOld || isDue)) readTally(name);
+  }
+}
+
+// Values must not move away under the pointer.
+const canHover = matchMedia('(hover: hover)');
+const isPointedAt = () => canHover.matches && $('fields').matches(':hover');
+
+function valueLine(name, [value, count], total, isStrict) {
+  const terms = termsOf(name, value, {isStrict});
+  const inForce = terms && [terms.only, termsOf(name, value, {isStrict: !isStrict}).only]
+    .find(term => hasTerm(state.query, term));
+  const use = action => () => {
+    if (narrow.matches) showSide(false);
+    action();
+  };
+  const key = JSON.stringify([name, value]);
+  const percent = 100 * count / total;
+  const share = percent < 1 ? '<1' : percent > 99 && count < total ? '>99' : Math.round(percent);
+  const only = make('button', {'data-action': 'only', 'data-key': key, 'aria-pressed': !!inForce},
+    make('span', {class: value?.trim() ? 'cut' : 'cut soft'}, labelOf(value)),
+    make('span', {class: 'count'}, counted(count)), make('span', {class: 'count share'}, share + '%'));
+  const line = make('div', {class: 'value', style: `--part: ${percent.toFixed(1)}%`}, only);
+  only.disabled = !terms;
+  if (!terms) return line;
+  only.title = inForce ? `Remove ${inForce} from the filter` : `Only these: ${terms.only}`;
+  only.onclick = use(() =>
+    inForce ? go({query: withoutTerm(state.query, inForce), at: null}) : addTerm(terms.only));
+  line.append(iconButton('not', `Not these: ${terms.not}`, use(() => addTerm(terms.not, inForce))));
+  return line;
+}
+
+function fieldBody(name) {
+  const kFirst = 5;
+  const body = make('div', {class: 'field-body'});
+  const action = (text, act) => make('button', {'data-key': 'more ' + name, onclick: () => {
+    act();
+    showFields();
+  }}, text);
+  const tally = asksServer(name) ? tallies.get(name) || {isOld: true} : null;
+  if (tally?.error) {
+    body.append(make('p', {}, `Not counted: ${tally.error}. `,
+                     action('Try again', () => tallies.delete(name))));
+    return body;
+  }
+  // The live tail also shows records that are older than the chart.
+  const isLocal = !tally || !tally.isOld && !tally.result.total && survey.records > 0;
+  const {values = [], others = 0, errorMax, total} = isLocal ?
+      {values: mostFrequentFirst(fields.get(name)?.counts || []), total: survey.records} :
+      tally.result || {};
+  const isOld = isLocal ? survey.records === null : tally.isOld;
+  body.setAttribute('aria-busy', isOld);
+  const isStrict = isLocal || isOld || values.some(([value]) => value === null);
+  const shown = values.slice(0, expanded.has(name) ? kValuesMax : kFirst);
+  body.append(...shown.map(pair => valueLine(name, pair, total || Infinity, isStrict)));
+  if (!shown.length) {
+    const isWaiting = isOld && $('filter-error').hidden && !denied;
+    body.append(make('p', {}, isWaiting ? 'Counting …' : 'No records'));
+    return body;
+  }
+  const rest = others + sum(values.slice(shown.length).map(([, count]) => count));
+  const more = make('p', {}, make('span', {class: 'count'}, rest ? `${counted(rest)} with other values ` : ''));
+  if (expanded.has(name)) more.append(action('Fewer', () => expanded.delete(name)));
+  else if (values.length > kFirst) more.append(action('More', () => expanded.add(name)));
+  if (more.textContent) body.append(more);
+  if (errorMax) body.append(make('p', {}, errorText(errorMax)));
+  if (isLocal && !isOld) {
+    const note = make('p', {}, `Counted in ${plural(total, 'loaded record')} only. `);
+    if (!tally && canGroupBy(name)) note.append(action('Count all', () => insisted.add(name)));
+    body.prepend(note);
+  }
+  return body;
+}
+
+function toggleField(name) {
+  const [from, to] = isOpen(name) ? [opened, closed] : [closed, opened];
+  from.delete(name);
+  to.add(name);
+  remember('opened', JSON.stringify([...opened].slice(-kFieldsMax)));
+  remember('closed', JSON.stringify([...closed].slice(-kFieldsMax)));
+  showFields();
+}
+
+function fieldSection(name) {
+  const head = make('div', {class: 'field-head'},
+    make('button', {'aria-expanded': isOpen(name), 'data-key': 'open ' + name, title: name,
+                    onclick: () => toggleField(name)}, icon('open'), make('span', {class: 'cut'}, name)));
+  const tool = (action, title, isOn, onclick) => head.append(
+    iconButton(action, title, onclick, {'aria-pressed': isOn, 'data-key': `${action} ${name}`}));
+  if (name !== 'level') {
+    tool('columns', `Show ${name} as a column`, columns.includes(name), () => toggleColumn(name));
+  }
+  if (canGroupBy(name)) {
+    tool('chart', `Group the chart by ${name}`, state.by === name,
+         () => groupBy(state.by === name ? 'level' : name));
+  }
+  return make('div', {'data-field': name}, head, isOpen(name) ? fieldBody(name) : '');
+}
+
+function showFields() {
+  const find = $('fields-find').value.trim().toLowerCase();
+  const names = fields.size ? fieldNames().filter(name => name.toLowerCase().includes(find)) : [];
+  const wanted = isSideShown() ? names.filter(name => isOpen(name) && asksServer(name)) : [];
+  wantTallies(wanted);
+  if (!isSideShown()) return;
+  let none = 'The fields of the records appear here.';
+  if (fields.size) none = 'No loaded record has such a field.';
+  const sections = names.length ? names.map(fieldSection) : [make('p', {}, none)];
+  if (fields.size >= kFieldsMax) sections.push(make('p', {}, `At most ${kFieldsMax} fields are listed.`));
+  refill($('fields'), sections);
+  $('fields-find').hidden = fields.size < 8 && !find;
+  const times = wanted.map(name => tallies.get(name))
+    .filter(tally => tally?.result?.total && !tally.isOld);
+  const at = Math.min(...times.map(tally => tally.at));
+  $('fields-time').textContent = isLive() && times.length ? `${timeText()}, as of ${clock(at)}` : '';
+}
+$('fields-find').addEventListener('input', showFields);
+
+// ---------------------------------------------------------------- columns
+const kOwnColumns = ['time', 'level', 'stream'];
+let columns = rememberedList('columns');             // names of fields, from left to right
+const omitted = new Set(rememberedList('omitted'));  // of kOwnColumns
+let rest = remember('rest') || 'all';                // which other fields follow the message
+let shownColumns = [];                               // [{name, width}]: those that these streams have
+let shownLayout = '';
+
+const followsMessage = name => name !== kPosition && name !== 'key' &&
+    (rest === 'changing' ? !fields.get(name)?.isConstant : rest !== 'none');
+const cellOf = ({name, width}, ...content) =>
+  make('span', {class: 'cell', 'data-field': name, style: `--width: ${width}ch`}, ...content);
+
+function showColumns() {
+  const names = columns.filter(name => fields.has(name));
+  const widths = names.map(name => Math.min(40, Math.max(name.length + 1, fields.get(name).width)));
+  // The message keeps a part of the line.
+  const scale = Math.min(1, (viewWidth / 7.6 - 22) * .6 / sum(widths.map(width => width + 2)));
+  shownColumns = names.map((name, i) =>
+    ({name, width: Math.max(Math.min(8, widths[i]), Math.floor(widths[i] * scale))}));
+  for (const name of kOwnColumns) {
+    const isPointless = name === 'stream' && /^[^,*?]+$/.test(state.streams);
+    $('list-box').classList.toggle('no-' + name, omitted.has(name) || isPointless);
+  }
+  const layout = JSON.stringify([shownColumns, rest, [...omitted], fieldNames().filter(followsMessage)]);
+  if (layout === shownLayout) return;
+  shownLayout = layout;
+  const label = text => make('span', {class: 'cut'}, text);
+  $('heads').replaceChildren(...kOwnColumns.map(name => make('span', {class: name}, label(name))),
+    ...shownColumns.map(column => cellOf(column, label(column.name),
+      iconButton('close', `Remove the column ${column.name}`, () => toggleColumn(column.name)))),
+    make('span', {}, label('message')));
+  layOut();
+}
+
+function toggleColumn(name) {
+  columns = columns.includes(name) ? columns.filter(other => other !== name) : [...columns, name];
+  remember('columns', JSON.stringify(columns));
+  showColumns();
+  showFields();
+}
+
+function toggleOwnColumn(name) {
+  if (!omitted.delete(name)) omitted.add(name);
+  remember('omitted', JSON.stringify([...omitted]));
+  showColumns();
+}
+
+makeMenu($('view'), $('view-button'), () => {
+  const line = (name, isOn, toggle) => make('label', {},
+    make('input', {type: 'checkbox', value: name, onchange: () => toggle(name), ...isOn && {checked: ''}}),
+    make('span', {class: 'cut'}, name));
+  const own = kOwnColumns.filter(name => name !== 'stream' || /[,*?]/.test(state.streams));
+  const names = new Set([...shownColumns.map(({name}) => name), ...fieldNames().slice(1)]);
+  $('columns').replaceChildren(...own.map(name => line(name, !omitted.has(name), toggleOwnColumn)),
+    ...[...names].map(name => line(name, columns.includes(name), toggleColumn)));
+});
+makeSwitch($('rest'), rest, value => {
+  rest = value;
+  remember('rest', rest);
+  showColumns();
+});
+
+// ---------------------------------------------------------------- download
+let extent = 'list';
+
+// As 2026-12-01T11:00:00.000+01:00.
+function writtenTime(record) {
+  const ms = timeOf(record);
+  if (Number.isNaN(shownDate(ms).getTime())) return String(record.event_time);
+  return shownDate(ms).toISOString().replace('Z', isUtc ? 'Z' : offsetText(ms));
+}
+
+// The columns, and the fields that follow the message.
+function exportedNames(record) {
+  const {fields} = partsOf(record);
+  const others = [...fields.keys()].filter(name => !columns.includes(name) && followsMessage(name));
+  return [...columns.filter(name => fields.has(name)), ...others];
+}
+
+function textLine(record) {
+  const {fields, inMessage} = partsOf(record);
+  const pair = (name, value) => `${name}=${/^[^\s"\0-\x1f]+$/.test(value) ? value : JSON.stringify(value)}`;
+  const pairs = exportedNames(record).filter(name => !inMessage.has(name))
+    .flatMap(name => fields.get(name).map(value => pair(name, value)));
+  const parts = [writtenTime(record), record.level, record.stream, messageOf(record).trimEnd(), ...pairs];
+  return parts.filter(Boolean).join(' ') + '\n';
+}
+
+function csvCell(text) {
+  // A spreadsheet would run it as a formula.
+  if (/^[\t\r]|^\s*[=+\-@]/.test(text) && !/^-\d+(\.\d+)?$/.test(text)) text = "'" + text;
+  return /[",;\t\r\n]|^ | $/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
+}
+
+// Adds a sentence to `notes` if fields are left out.
+function csvLines(records, notes) {
+  const all = new Set([...shownColumns.map(({name}) => name), ...records.flatMap(exportedNames)]);
+  const names = [...all].slice(0, kFieldsMax);
+  if (names.length < all.size) notes.push(`The file has the first ${kFieldsMax} fields. NDJSON has all.`);
+  const line = cells => cells.map(csvCell).join(',') + '\r\n';
+  const cellsOf = record => [writtenTime(record), record.level || '', record.stream, messageOf(record),
+                             ...names.map(name => partsOf(record).fields.get(name)?.join(', ') ?? '')];
+  // Without a byte order mark, Excel does not read UTF-8.
+  return ['\ufeff', line([...kOwnColumns, 'message', ...names]), ...records.map(cellsOf).map(line)];
+}
+
+const formats = {
+  txt: ['text/plain', records => records.map(textLine)],
+  ndjson: ['application/x-ndjson', records => records.map(record => JSON.stringify(record) + '\n')],
+  csv: ['text/csv', csvLines],
+};
+
+// The records in the time of the chart, as far as the limits allow: {records, isCut}.
+async function recordsInTime(signal) {
+  const parameters = {query: state.query, since: isoTime(chart.from), until: isoTime(chart.to),
+                      limit: kDownloadMax + 1, order: isByEventTime() && state.order};
+  const full = new AbortController();
+  const records = [];
+  let size = 0;
+  try {
+    await readRecords(state.streams, parameters, AbortSignal.any([signal, full.signal]), read => {
+      for (const row of read) {
+        if (records.length >= kDownloadMax || size > kCharactersMax) return full.abort();
+        records.push(row.record);
+        size += row.size;
+      }
+      $('download-text').textContent = `Reading … ${plural(records.length, 'record')}`;
+    });
+  } catch (error) {
+    if (!full.signal.aborted) throw error;
+  }
+  return {records, isCut: full.signal.aborted};
+}
+
+let isDownloading = false;
+async function download(format) {
+  const {signal} = current;
+  isDownloading = true;
+  showDownload();
+  try {
+    const {records, isCut} = extent === 'list' ? {records: loadedRecords()} : await recordsInTime(signal);
+    const all = plural(records.length, 'record');
+    const notes = [isCut ? `The file has only the first ${all}. Select a shorter time.` : `Downloaded ${all}.`];
+    const [type, linesOf] = formats[format];
+    const href = URL.createObjectURL(new Blob(linesOf(records, notes), {type}));
+    say(notes.join(' '));
+    const name = state.streams.replace(/[^\w.-]+/g, '-').replace(/^[-.]+|-+$/g, '') || 'lignum';
+    const time = shownDate(now()).toISOString().slice(0, 19).replaceAll(':', '');
+    make('a', {href, download: `${name}-${time}.${format}`}).click();
+    setTimeout(() => URL.revokeObjectURL(href), minute);
+    $('download').hidePopover();
+  } catch (error) {
+    say(`Not downloaded: ${signal.aborted ? 'something else is shown now' : troubleOf(error)}`);
+  }
+  isDownloading = false;
+  showDownload();
+}
+
+function showDownload() {
+  const loaded = loadedRecords().length;
+  const hasMore = !(state.since || reach.top === 'end') || !(isLive() || reach.bottom === 'end');
+  $('download-text').textContent = extent === 'list' ?
+      `${plural(loaded, 'record')} in the list.${hasMore && loaded ? ' More are loaded when you scroll.' : ''}` :
+      `${timeText()}: all records that match, up to ${counted(kDownloadMax)}.`;
+  const isPossible = $('filter-error').hidden && (extent === 'list' ? loaded : chart.hasRange);
+  for (const button of $('formats').children) button.disabled = isDownloading || !isPossible;
+}
+
+for (const button of $('formats').children) button.onclick = () => download(button.value);
+makeMenu($('download'), $('download-button'), showDownload);
+makeSwitch($('extent'), extent, value => {
+  extent = value;
+  showDownload();
+});
+
+// ---------------------------------------------------------------- one record
+function select(row) {
+  const before = selected;
+  selected = row;
+  for (const changed of [before, row]) {
+    changed?.element?.setAttribute('aria-selected', changed === row);
+  }
+  if (row) list.setAttribute('aria-activedescendant', 'row' + row.n);
+  else list.removeAttribute('aria-activedescendant');
+}
+
+function choose(row) {
+  select(row);
+  if (row) showDetail(row.record);
+  else $('detail').hidden = true;
+}
+
+// A line of the record's table. `terms` are those of termsOf().
+function detailLine(name, value, terms) {
+  const cell = make('dd', {}, make('span', {}, value));
+  if (terms) {
+    const {only, not} = terms;
+    cell.append(iconButton('only', `Only these: ${only}`, () => addTerm(only, not)),
+                iconButton('not', `Not these: ${not}`, () => addTerm(not, only)));
+  }
+  return make('div', {'data-field': name}, make('dt', {}, name), cell);
+}
+
+const fieldLine = ([name, value]) =>
+  detailLine(name, plain(value), canFilterBy(name) ? termsOf(name, value) : null);
+
+function showDetail(record) {
+  const {stream, shard, offset, level} = record;
+  const time = timeOf(record);
+  const late = Date.parse(record.time) - time;
+  const message = plain(textOf(record.msg));
+  const json = jsonOf(message);
+  const lines = [
+    detailLine('time', clock(time, {date: true, millis: true}) +
+                       (late > second ? `, appended ${duration(late)} later` : '')),
+    detailLine('level', level || 'none', termsOf('level', level || null)),
+    detailLine('stream', stream),
+  ];
+  if (state.streams !== stream) {
+    lines[2].lastChild.append(
+      iconButton('only', 'Only this stream', () => go({streams: stream, at: null})));
+  }
+  const pairs = [...partsOf(record).fields].slice(0, kFieldsMax)
+    .flatMap(([name, values]) => values.slice(0, kValuesMax).map(value => [name, value]));
+  pairs.sort(([a], [b]) => (a === kPosition) - (b === kPosition));
+  $('detail-title').textContent = `${stream}/${shard}, offset ${counted(offset)}`;
+  const text = json ? JSON.stringify(json, null, 2) : message;
+  $('detail-body').replaceChildren(
+    make('pre', {id: 'detail-message', tabindex: 0}, text),
+    make('dl', {}, ...lines, ...pairs.map(fieldLine)));
+  const omittedValues = sum([...partsOf(record).fields.values()].map(({length}) => length)) - pairs.length;
+  if (omittedValues) {
+    $('detail-body').append(make('p', {}, `Not shown: ${plural(omittedValues, 'more value')}. The JSON has all.`));
+  }
+  $('detail-body').scrollTop = 0;
+  $('around').hidden = state.at === positionOf(record);
+  $('detail').hidden = false;
+  draw();
+}
+
+function closeDetail() {
+  $('detail').hidden = true;
+  list.focus({preventScroll: true});
+}
+
+const around = record => ({...live, query: '', at: positionOf(record)});
+$('detail-close').onclick = closeDetail;
+$('copy-json').onclick = () => copy(JSON.stringify(selected.record));
+$('copy-link').onclick = () => {
+  const {record} = selected;
+  copy(location.href.split('#')[0] + addressOf({streams: record.stream, ...around(record)}));
+};
+$('around').onclick = () => go(around(selected.record));
+
+list.addEventListener('click', event => {
+  const row = event.target.closest('.row')?.row;
+  if (!row?.record || String(getSelection())) return;
+  pause();
+  choose(row);
+  reveal(row);
+});
+
+// Scrolls as little as possible. The detail may have made the list smaller.
+function reveal(row) {
+  const top = topOf(row);
+  const hiddenBelow = top + heightOf(row) + kRowHeight - list.scrollTop - list.clientHeight;
+  if (top < list.scrollTop + kRowHeight) list.scrollTop = top - kRowHeight;
+  else if (hiddenBelow > 0) list.scrollTop += hiddenBelow;
+}
+
+function moveSelection(step) {
+  const records = rows.filter(row => row.record);
+  if (!records.length) return;
+  pause();
+  const bottom = list.scrollTop + viewHeight;
+  let at = records.indexOf(selected);
+  if (at >= 0) at = Math.min(records.length - 1, Math.max(0, at + step));
+  else at = Math.max(0, records.findLastIndex(row => topOf(row) + kRowHeight <= bottom));
+  const row = records[at];
+  if ($('detail').hidden) select(row);
+  else choose(row);
+  reveal(row);
+}
+
+// ---------------------------------------------------------------- filter
+const isBare = text => /^[\w@%+/][\w.@%+/-]*$/.test(text) && !text.includes('..');
+const inQuotes = text => '"' + text.replace(/[\\"]/g, '\\$&') + '"';
+const quoted = text => isBare(text) ? text : inQuotes(text);
+const quotedName = name => /^[A-Za-z_@$]([\w@$./-]*[\w@$])?$/.test(name) ? name : inQuotes(name);
+
+// The terms {only, not} for the records in which a field has this value, and for all others. The value
+// null means records without the field. Returns null if a query cannot say it.
+// host=a also finds this text in records without a field host. With `isStrict` it does not.
+function termsOf(name, value, {isStrict = false} = {}) {
+  if (value === null) return {only: `-${quotedName(name)}:*`, not: `${quotedName(name)}:*`};
+  if (name === 'level') return {only: `level:${value}`, not: `-level:${value}`};
+  if (value.length > 1000 || value.startsWith(kBinary) || value.includes('\ufffd')) return null;
+  // After '=' a star is a wildcard, even in quotes. And the filter has only one line.
+  if (/[*\0-\x1f]/.test(value)) {
+    const literal = value.replace(/[.*+?^${}()|[\]\\]/g, '\\$&')
+      .replace(/[\0-\x1f]/g, c => '\\x' + c.charCodeAt(0).toString(16).padStart(2, '0'));
+    // In quotes, a backslash needs another one only before a quote or a backslash.
+    const pattern = `"(?-im)^${literal.replace(/\\(?=[\\"])|"/g, '\\$&')}$"`;
+    return {only: `${quotedName(name)}=~${pattern}`, not: `${quotedName(name)}!~${pattern}`};
+  }
+  const key = isStrict ? inQuotes(name) : quotedName(name);
+  return {only: `${key}=${quoted(value)}`, not: `${key}!=${quoted(value)}`};
+}
+
+// The query with '_' for each character in quotes, and for the quotes. The last one may be open.
+const masked = query => query.replace(/"(\\.|[^"])*"?|(?<=^|[\s(:=~!{,-])(['`])(\\.|(?!\2).)*\2?/g,
+                                      text => '_'.repeat(text.length));
+
+// The parts of a query between the spaces that are outside of quotes and parentheses.
+function splitQuery(query) {
+  const parts = [''];
+  let depth = 0;
+  for (const [i, c] of masked(query).split('').entries()) {
+    if (c === '(' && !depth++ && /^(OR|or|\|\|)$/.test(parts.at(-1))) parts.push('');
+    if (/\s/.test(c) && !depth) parts.push('');
+    else parts[parts.length - 1] += query[i];
+    if (c === ')' && depth && !--depth) parts.push('');
+  }
+  return parts.filter(Boolean);
+}
+
+const hasOr = query => splitQuery(query).some(part => /^(OR|or|\|\|)("|$)/.test(part));
+const isAnd = part => /^(AND|and|&&)$/.test(part);
+
+// Where the term stands in the parts of a query, if it holds for all records that the query finds.
+const placeOfTerm = (parts, term) =>
+  parts.findIndex((part, i) => part === term && !/^NOT$|[:=~<>]$/.test(parts[i - 1] || ''));
+const hasTerm = (query, term) => !hasOr(query) && placeOfTerm(splitQuery(query), term) >= 0;
+
+function withoutTerm(query, term) {
+  if (!hasTerm(query, term)) return query;
+  const parts = splitQuery(query);
+  parts.splice(placeOfTerm(parts, term), 1);
+  return parts.filter((part, i) => !isAnd(part) || i && i < parts.length - 1 && !isAnd(parts[i - 1]))
+    .join(' ');
+}
+
+// Adds a term to the filter, and removes the one that says the opposite.
+function addTerm(term, opposite) {
+  if (hasTerm(state.query, term)) return;
+  let query = withoutTerm(state.query, opposite);
+  if (hasOr(query)) query = `(${query})`;
+  // Without AND, two values of one field would mean either, and "error:" would take the term as value.
+  const name = term.slice(0, masked(term).search(/(?<!!)=(?!~)|$/)).replace(/^"|"$/g, '');
+  const needsAnd = query.includes(name) || /[:=~<>]$/.test(query);
+  go({query: [query, term].filter(Boolean).join(needsAnd ? ' AND ' : ' '), at: null});
+}
+
+// Shows what the server does not understand. The old records stay, but pale.
+function showError(text) {
+  if (text) isStale = false;
+  list.classList.toggle('refused', text !== '');
+  $('filter-error').hidden = text === '';
+  $('filter-error').textContent = text;
+  $('filter').setAttribute('aria-invalid', text !== '');
+  showLive();
+  draw();
+  if (text) showFields();
+}
+
+function applyFilter() {
+  const query = $('filter').value.trim();
+  if (query !== state.query) go({query, at: null});
+}
+$('filter-form').addEventListener('submit', event => {
+  event.preventDefault();
+  applyFilter();
+  list.focus();
+});
+$('filter-clear').onclick = $('nothing-button').onclick = () => go({query: '', at: null});
+
+// ---------------------------------------------------------------- completion
+const examples = {
+  'timeout': 'a word, in the message or a field',
+  '"connection refused"': 'words in this order',
+  'level:>=warn': 'a level and above',
+  'host=web1': 'the value of a field',
+  'status:>=500': 'numbers',
+  'timeout OR refused': 'either',
+  '-healthcheck': 'without a word',
+  '~"time.?out \\d+ ms"': 'a pattern',
+};
+const kLevels = ['error', 'warn', 'info', 'debug', 'trace', 'notice', 'critical', 'alert', 'fatal'];
+const suggestedValues = new Map();  // name -> values that the server has named
+let suggestions = [];               // [{label, hint, text, begin, end}]: `text` replaces begin..end
+let active = -1;                    // the one that the arrow keys have chosen
+
+// The values of a field, the most frequent first. Those of the server come later. They do not depend
+// on the filter, which the user is changing.
+function valuesToSuggest(name) {
+  if (name === 'level') return kLevels;
+  if (fields.has(name) && asksServer(name) && chart.hasRange && !suggestedValues.has(name)) {
+    const {signal} = current;
+    suggestedValues.set(name, []);
+    countValues(name, {limit: 1000}, signal).then(({values}) => {
+      if (signal.aborted) return;
+      suggestedValues.set(name, values.map(([value]) => value));
+      if (isSuggesting) suggest(suggestions[active]?.text);
+    }, () => {});  // The values of the loaded records remain.
+  }
+  const loaded = mostFrequentFirst(fields.get(name)?.counts || []).map(([value]) => value);
+  return [...new Set([...suggestedValues.get(name) || [], ...loaded])].filter(value => value !== null);
+}
+
+// Those that contain what is typed. Those that begin with it come first.
+function fitting(texts, typed) {
+  const place = text => text.toLowerCase().indexOf(typed.toLowerCase());
+  const rank = text => text === typed ? 0 : place(text) ? 2 : 1;
+  return texts.filter(text => place(text) >= 0).sort((a, b) => rank(a) - rank(b));
+}
+
+function suggestionsFor(query, caret) {
+  if (!query) {
+    return Object.entries(examples).map(([text, hint]) => ({label: text, hint, text, begin: 0, end: 0}));
+  }
+  const mask = masked(query);
+  const [term, sign] = mask.slice(0, caret).match(/(?<=^|[\s(])([-!]?)[^\s(]*$/);
+  const begin = caret - term.length + sign.length;
+  const end = caret + mask.slice(caret).search(/[\s)]|$/);
+  const unquoted = text => text.replace(/^(["'`])(.*?)\1?$/, '$2').replace(/\\(["\\])/g, '$1');
+  const operator = mask.slice(begin, caret).match(/[:=!<>~]+/);
+  if (!operator) {
+    const typed = query.slice(begin, caret);
+    // The name of a term that is complete otherwise is replaced alone.
+    const nameEnd = caret + mask.slice(caret, end).search(/[:=!<>~]|$/);
+    return fitting(fieldNames(), unquoted(typed)).map(name => ({
+      label: name, hint: 'field', begin, end: nameEnd,
+      text: quotedName(name) + (nameEnd < end ? '' : name === 'level' ? ':' : '=')}));
+  }
+  const written = query.slice(begin, begin + operator.index);
+  const name = unquoted(written);
+  const typed = unquoted(query.slice(begin + operator.index + operator[0].length, caret));
+  if (operator[0].includes('~')) return [];
+  const textFor = value => {
+    if (name === 'level' || !operator[0].match(/^:?[!=]?=$/)) return written + operator[0] + quoted(value);
+    const terms = termsOf(name, value, {isStrict: written !== name});
+    return terms?.[operator[0].includes('!') ? 'not' : 'only'];
+  };
+  return fitting(valuesToSuggest(name), typed).filter(value => termsOf(name, value)).map(value =>
+    ({label: labelOf(value), hint: '', begin, end, text: textFor(value) + (end < query.length ? '' : ' ')}));
+}
+
+let isSuggesting = false;
+// `kept` is the text of the suggestion that stays chosen.
+function suggest(kept) {
+  isSuggesting = true;
+  suggestions = suggestionsFor($('filter').value, $('filter').selectionStart).slice(0, kSuggestionsMax);
+  $('suggestions').replaceChildren(...suggestions.map((one, i) =>
+    make('li', {id: 'suggestion' + i, role: 'option', onclick: () => accept(one)},
+      make('code', {class: 'cut'}, one.label), make('span', {class: 'soft cut'}, one.hint))));
+  activate(suggestions.findIndex(({text}) => text === kept));
+}
+
+function stopSuggesting() {
+  isSuggesting = false;
+  suggestions = [];
+  activate(-1);
+}
+
+function activate(index) {
+  active = index;
+  $('suggestions').hidden = !suggestions.length;
+  $('filter').setAttribute('aria-expanded', suggestions.length > 0);
+  const options = [...$('suggestions').children];
+  for (const [i, option] of options.entries()) option.setAttribute('aria-selected', i === active);
+  if (active < 0) return $('filter').removeAttribute('aria-activedescendant');
+  $('filter').setAttribute('aria-activedescendant', options[active].id);
+  options[active].scrollIntoView({block: 'nearest'});
+}
+
+// After a name come its values. Anything else completes a term, and is used at once if it can be.
+function accept({text, begin, end}) {
+  $('filter').setRangeText(text, begin, end, 'end');
+  if (/[:=]$/.test(text)) return suggest();
+  stopSuggesting();
+  const mask = masked($('filter').value);
+  if (mask.split('(').length === mask.split(')').length) applyFilter();
+}
+
+$('filter').addEventListener('input', () => suggest());
+$('filter').addEventListener('click', () => suggest());
+$('filter').addEventListener('focus', () => $('filter').value || suggest());
+$('filter').addEventListener('blur', () => {
+  stopSuggesting();
+  applyFilter();
+});
+// The focus stays in the filter, and the keyboard of a phone stays open.
+$('suggestions').addEventListener('mousedown', event => event.preventDefault());
+$('filter').addEventListener('keydown', event => {
+  const {key} = event;
+  const {length} = suggestions;
+  if (event.isComposing) return;
+  const hasBegun = /\S$/.test(masked($('filter').value).slice(0, $('filter').selectionStart));
+  if (key === 'ArrowDown' && !length) suggest();
+  else if (!length) return;
+  else if (key === 'ArrowDown') activate((active + 1) % length);
+  else if (key === 'ArrowUp') activate((active > 0 ? active : length) - 1);
+  else if (key === 'Enter' && active >= 0) accept(suggestions[active]);
+  else if (key === 'Tab' && !event.shiftKey && (active >= 0 || hasBegun)) {
+    accept(suggestions[Math.max(0, active)]);
+  } else if (key === 'Escape') stopSuggesting();
+  else if (/^(ArrowLeft|ArrowRight|Home|End)$/.test(key)) return stopSuggesting();
+  else return;
+  event.preventDefault();
+  event.stopPropagation();
+});
+
+// ---------------------------------------------------------------- saved and recent queries
+// A query is {address, name}. Each user of a browser has their own. They are read for each use,
+// because another tab may have changed them.
+const queriesKey = kind => login ? `${kind} ${login.name}` : kind;
+const queriesOf = kind => rememberedList(queriesKey(kind), item => /^#/.test(item?.address));
+const keepQueries = (kind, queries) => remember(queriesKey(kind), JSON.stringify(queries));
+
+// Called when the server has accepted the filter.
+function noteRecent() {
+  if (!state.query) return;
+  const address = addressOf({streams: state.streams, query: state.query, span: kSpan});
+  const others = queriesOf('recent').filter(query => query.address !== address);
+  keepQueries('recent', [{address}, ...others].slice(0, kRecentMax));
+}
+
+function queryLine(kind, {address, name}) {
+  const given = new URLSearchParams(address.slice(1));
+  const query = given.get('q') || '';
+  const streams = given.get('streams') || '*';
+  const use = () => {
+    $('queries').hidePopover();
+    // A recent query keeps the time and the chart. A saved one brings its own.
+    if (kind === 'recent') return go({streams, query, at: null});
+    history.pushState(null, '', address);
+    showAddress();
+  };
+  const remove = () => {
+    keepQueries(kind, queriesOf(kind).filter(other => other.address !== address || other.name !== name));
+    showQueries();
+  };
+  const where = streams === '*' ? 'all streams' : streams;
+  const button = make('button', {title: query, onclick: use},
+    name ? make('b', {class: 'cut'}, name) : '',
+    make('span', {class: 'cut'}, make('code', {}, query), make('span', {class: 'soft'}, ` in ${where}`)));
+  return make('li', {}, button, iconButton('close', `Remove ${name || query}`, remove));
+}
+
+function showQueries() {
+  for (const kind of ['saved', 'recent']) {
+    $(kind).replaceChildren(...queriesOf(kind).map(query => queryLine(kind, query)));
+  }
+  $('recent-none').hidden = $('recent').children.length > 0;
+}
+
+makeMenu($('queries'), $('queries-button'), showQueries);
+$('save-form').addEventListener('submit', event => {
+  event.preventDefault();
+  const name = $('save-name').value.trim() || state.query || state.streams;
+  const others = queriesOf('saved').filter(query => query.name !== name);
+  if (others.length >= kSavedMax) return say(`${kSavedMax} queries are saved. Remove one first.`);
+  keepQueries('saved', [{name, address: addressOf(state)}, ...others]);
+  if (queriesOf('saved')[0]?.name !== name) say('This browser does not let the page save anything');
+  $('save-form').reset();
+  showQueries();
+});
+
+// ---------------------------------------------------------------- time
+const spans = new Map([[5 * minute, '5 min'], [kSpan, '15 min'], [hour, '1 hour'],
+                       [6 * hour, '6 hours'], [day, '1 day'], [7 * day, '7 days']]);
+for (const [span, text] of spans) {
+  const use = () => {
+    $('times').hidePopover();
+    go({...live, span});
+  };
+  $('spans').append(make('button', {'data-span': span / second, onclick: use}, text));
+}
+
+function showRange() {
+  const written = ms => shownDate(ms).toISOString().slice(0, 19);
+  $('since').value = written(chart.from);
+  $('until').value = written(chart.to);
+}
+makeMenu($('times'), $('when'), showRange);
+$('times-form').addEventListener('submit', event => {
+  event.preventDefault();
+  const times = [$('since'), $('until')].map(({value}) => Date.parse(value + (isUtc ? 'Z' : '')));
+  const since = Math.min(...times);
+  $('times').hidePopover();
+  go({since, until: Math.max(...times, since + second), at: null});
+});
+
+function timeText() {
+  if (state.at) return 'Around a record';
+  if (!state.since) return `Last ${spans.get(state.span) || duration(state.span)}`;
+  const isOneDay = dayOf(state.since) === dayOf(state.until);
+  return `${clock(state.since)} – ${clock(state.until, isOneDay ? {date: false} : {})}`;
+}
+
+// New records cannot be ordered by event time, so that choice fixes the time of the live chart.
+function useOrder(order) {
+  const fixes = order === 'event-time' && (isLive() || state.at);
+  go(fixes ? {order, since: chart.from, until: chart.to, at: null} : {order});
+}
+
+makeSwitch($('zone'), isUtc ? 'utc' : 'local', value => {
+  isUtc = value === 'utc';
+  remember('utc', isUtc);
+  layOut();
+  if (chart.hasRange) readCounts();
+  showRange();
+  showControls();
+  if (!$('detail').hidden) showDetail(selected.record);
+});
+
+// ---------------------------------------------------------------- live
+let isConnected = true;  // the live tail is
+let arrived = 0;         // records of the live tail
+let arrivedBefore = 0;   // a second ago
+
+function setConnected(is) {
+  if (isConnected === is) return;
+  isConnected = is;
+  showLive();
+  pollCluster();
+}
+
+function showLive() {
+  const states = {
+    past: ['', 'Back to live', 'Follow new records (l)'],
+    refused: ['', 'Stopped', 'The filter is not understood'],
+    denied: ['bad', 'No permission', 'The user may not read these streams'],
+    lost: ['bad', 'Connecting', ''],
+    live: ['good', 'Live', 'Pause (space)'],
+    paused: ['warn', 'Paused', 'Continue (space)'],
+  };
+  let kind = following ? 'live' : 'paused';
+  if (!isLive()) kind = 'past';
+  else if (!$('filter-error').hidden) kind = 'refused';
+  else if (denied) kind = 'denied';
+  else if (!isConnected) kind = 'lost';
+  const [tone, text, title] = states[kind];
+  $('live').dataset.state = kind;
+  $('live').title = title;
+  $('live').firstChild.dataset.tone = tone;
+  $('live-text').textContent = text;
+}
+
+function toggleLive() {
+  if (!isLive()) go(live);
+  else if (following) pause();
+  else resume();
+}
+$('live').onclick = toggleLive;
+$('pill').onclick = resume;
+
+function showControls() {
+  // After a suggestion the user continues to type.
+  if ($('filter').value.trim() !== state.query) $('filter').value = state.query;
+  $('when-text').textContent =
+      timeText() + (isUtc ? ', UTC' : '') + (isByEventTime() ? ', by event time' : '');
+  makeSwitch($('order'), state.order, useOrder);
+  for (const button of $('spans').children) {
+    button.setAttribute('aria-pressed', isLive() && button.dataset.span * second === state.span);
+  }
+  document.title = state.streams === '*' ? 'Lignum' : `${state.streams} · Lignum`;
+  if (document.activeElement !== $('names')) showNames();
+  showLive();
+  showColumns();
+  showGroupings();
+  showFields();
+  showStreams();
+  showFirstSteps();
+}
+
+$('wrap').onclick = () => {
+  $('wrap').setAttribute('aria-pressed', $('wrap').getAttribute('aria-pressed') !== 'true');
+  layOut();
+};
+
+// ---------------------------------------------------------------- first steps
+let clientAddress = '';  // for logctl
+let way = 'curl';
+// curl asks for the key.
+const user = () => login ? `--user ${login.name} ` : '';
+const ways = {
+  curl: url => `curl ${user()}-d 'hello world' ${url}
+
+# With a level and fields
+curl ${user()}${url} \\
+  -H 'Content-Type: application/json' \\
+  -d '{"level":"warn","msg":"disk nearly full","host":"db1"}'`,
+
+  OpenTelemetry: (url, name) => `export OTEL_SERVICE_NAME=${name}
+export OTEL_LOGS_EXPORTER=otlp
+export OTEL_EXPORTER_OTLP_LOGS_ENDPOINT=${location.origin}/v1/logs
+export OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf${login ? `
+export OTEL_EXPORTER_OTLP_LOGS_HEADERS="Authorization=Bearer%20$KEY"` : ''}`,
+
+  Python: url => `import json
+from urllib.request import Request, urlopen
+
+record = {"level": "info", "msg": "hello from Python", "user": 7}
+urlopen(Request("${url}",
+                json.dumps(record).encode(), {"Content-Type": "application/json"${login ? `,
+                                              "Authorization": "Bearer " + key` : ''}}))`,
+
+  logctl: (url, name) => {
+    const isUsual = !clientAddress || clientAddress === '127.0.0.1:7400';
+    const endpoint = isUsual || login ? '' : `--endpoints ${clientAddress} `;
+    return `echo 'hello world' | logctl ${endpoint}append ${name} --create`;
+  },
+};
+for (const name of Object.keys(ways)) {
+  const use = () => {
+    way = name;
+    showFirstSteps();
+  };
+  $('ways').append(make('button', {role: 'tab', 'data-way': name, onclick: use}, name));
+}
+$('first-search').onclick = () => go({streams: '*', query: quoted(state.streams)});
+$('way-copy').onclick = () => copy($('way-code').textContent);
+
+function showFirstSteps() {
+  const chosen = chosenStreams();
+  const isEmpty = streams && isLive() && !state.query && !denied && !rows.some(row => row.record) &&
+      !waiting.length && chosen.every(({appended}) => appended === 0);
+  $('first').hidden = !isEmpty;
+  if (!isEmpty) return;
+  const isName = /^[\w.-]+$/.test(state.streams);
+  let title = 'Send the first record';
+  if (streams.length && isName) {
+    title = chosen.length ? `${state.streams} is empty` : `There is no stream ${state.streams} yet`;
+  }
+  $('first-title').textContent = title;
+  $('first-text').textContent = 'A stream is created when its first record arrives.' + (login ?
+    ` You see the streams that ${login.name} has access to; administrators grant permissions with: ` +
+    `logctl users set ${login.name} --read 'app-*'` : '');
+  // It may be the id of a request.
+  $('first-search').hidden = !streams.length || chosen.length || /[*?,]/.test(state.streams);
+  $('first-search').textContent = `Search all records for ${state.streams}`;
+  for (const tab of $('ways').children) tab.setAttribute('aria-selected', tab.dataset.way === way);
+  const name = isName ? state.streams : 'app';
+  const code = ways[way](`${location.origin}/v1/streams/${name}/records`, name);
+  // The text stays if it can, and with it the user's selection.
+  if ($('way-code').textContent !== code) $('way-code').textContent = code;
+}
+
+// ---------------------------------------------------------------- keys and colours
+const keys = {
+  '/': ['filter', () => $('filter').focus()],
+  's': ['find a stream', () => {
+    showSide(true);
+    $('names').focus();
+  }],
+  'Space': ['pause, or continue', toggleLive],
+  'j': ['next record', () => moveSelection(1)],
+  'k': ['previous record', () => moveSelection(-1)],
+  'Enter': ['open the record', () => selected && choose(selected)],
+  'Esc': ['close', closeDetail],
+  'g': ['to the oldest', () => {
+    pause();
+    list.scrollTop = 0;
+  }],
+  'G': ['to the newest', () => {
+    if (isLive()) resume();
+    else list.scrollTop = list.scrollHeight;
+  }],
+  'l': ['back to live', () => isLive() ? resume() : go(live)],
+  'w': ['wrap long lines', () => $('wrap').click()],
+  'v': ['choose columns', () => $('view-button').click()],
+  'q': ['saved and recent queries', () => $('queries-button').click()],
+  'd': ['download', () => $('download-button').click()],
+  '?': ['this list', () => $('help').showModal()],
+};
+for (const [key, [meaning]] of Object.entries(keys)) {
+  $('keys').append(make('dt', {}, make('kbd', {}, key)), make('dd', {}, meaning));
+}
+$('help-button').onclick = () => $('help').showModal();
+
+document.addEventListener('keydown', event => {
+  const {key, target} = event;
+  if (event.ctrlKey || event.metaKey || event.altKey || $('help').open) return;
+  // Esc closes an open menu.
+  if (key === 'Escape' && document.querySelector(':popover-open')) return;
+  if (target.matches('input, select')) {
+    if (key === 'Escape') target.blur();
+    return;
+  }
+  if (target.matches('button, pre') && (key === ' ' || key === 'Enter')) return;
+  const names = {' ': 'Space', Escape: 'Esc', ArrowDown: 'j', ArrowUp: 'k'};
+  const found = keys[names[key] || key];
+  if (!found) return;
+  event.preventDefault();
+  found[1]();
+});
+
+const colours = document.documentElement.dataset;
+if (remember('theme')) colours.theme = remember('theme');
+$('theme').onclick = () => {
+  const system = matchMedia('(prefers-color-scheme: dark)').matches ? 'dark' : 'light';
+  colours.theme = (colours.theme || system) === 'dark' ? 'light' : 'dark';
+  remember('theme', colours.theme);
+};
+
+// ---------------------------------------------------------------- start
+setInterval(() => {
+  if (document.hidden) return;
+  if (isLive()) drawChart();
+  const hasNewRows = survey.size !== rows.length || survey.newest !== rows.at(-1);
+  if (hasNewRows && !isPointedAt()) surveyFields();
+  else showFields();
+  const rate = arrived - arrivedBefore;
+  arrivedBefore = arrived;
+  if ($('live').dataset.state === 'live') {
+    $('live-text').textContent = rate ? `Live ${short(rate)}/s` : 'Live';
+  }
+}, second);
+function showAddress() {
+  denied = '';
+  readAddress();
+  show();
+}
+addEventListener('popstate', showAddress);
+if (narrow.matches) showSide(false);
+showUser();
+showAddress();
+pollCluster();
+pollStreams();
