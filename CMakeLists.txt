@@ -149,7 +149,7 @@ endfunction()
 
 function(lignum_test name)
   cmake_parse_arguments(ARG "" "" "SOURCES;APART;LIBRARIES;LABELS" ${ARGN})
-  if(unit IN_LIST ARG_LABELS AND lignum_core_floor)
+  if(unit IN_LIST ARG_LABELS AND lignum_core_directory)
     list(APPEND ARG_LABELS core)
   endif()
   add_executable(${name} ${ARG_SOURCES} ${ARG_APART})

@@ -1,12 +1,12 @@
-# What reads nothing but the sources has nothing to show to a sanitizer.
+# The tidy tests only read source files, so sanitizers and coverage do not apply.
 if(NOT LIGNUM_SANITIZE AND NOT LIGNUM_COVERAGE)
   set(on_sources tidy)
 endif()
 foreach(directory raft conformance support storage net server server/http server/kafka cli jepsen
     e2e bench ${on_sources} fuzz)
-  # Their unit tests also get the label "core": they need half of the compiling that all need.
+  # Unit tests in these directories are also labelled "core", a subset that builds in half the time.
   string(REGEX MATCH "^(raft|conformance|storage|net|server|server/kafka)$"
-    lignum_core_floor ${directory})
+    lignum_core_directory ${directory})
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${directory}/CMakeLists.txt)
     add_subdirectory(${directory})
   endif()

@@ -82,6 +82,10 @@ lignum_test(server_state_tests
   APART state/producer_eviction_test.cc state/shard_state_test.cc state/state_random_test.cc
   LIBRARIES lignum_state LABELS "unit;stress")
 
+lignum_test(server_consumer_tests
+  SOURCES consumers/consumer_membership_random_test.cc consumers/consumer_membership_test.cc
+    state/consumer_table_test.cc
+  LIBRARIES lignum_group fmt::fmt LABELS unit stress)
 lignum_test(server_search_tests
   SOURCES search/search_test.cc LIBRARIES lignum_search lignum_sim fmt::fmt LABELS "unit;stress")
 lignum_test(server_space_tests

@@ -1,5 +1,4 @@
-lignum_test(sim_disk_tests
-  SOURCES io/disk_reserve_test.cc ../jepsen/sim/sim_disk_test.cc LIBRARIES lignum_sim LABELS unit)
+lignum_test(disk_reserve_tests SOURCES io/disk_reserve_test.cc LIBRARIES lignum_sim LABELS unit)
 lignum_test(formats_tests
   SOURCES format/checksum_test.cc format/compression_test.cc format/level_test.cc
   APART format/record_batch_test.cc

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <cctype>
+#include <cstddef>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -48,12 +49,14 @@ constexpr std::array<std::string_view, 3> kExemptText = {
 std::vector<std::string> lowercase_words(std::string_view line) {
   std::vector<std::string> words;
   unsigned char previous = ' ';
-  for (const char letter : line) {
-    const auto c = static_cast<unsigned char>(letter);
+  for (std::size_t i = 0; i < line.size(); ++i) {
+    const auto c = static_cast<unsigned char>(line[i]);
+    const auto next = static_cast<unsigned char>(i + 1 < line.size() ? line[i + 1] : ' ');
     if (std::isalpha(c) != 0) {
-      if (std::isalpha(previous) == 0 || (std::islower(previous) != 0 && std::isupper(c) != 0)) {
-        words.emplace_back();
-      }
+      // In "StartsANewTerm", both A and N begin a word.
+      const bool camel_case =
+          std::isupper(c) != 0 && (std::islower(previous) != 0 || std::islower(next) != 0);
+      if (std::isalpha(previous) == 0 || camel_case) words.emplace_back();
       words.back() += static_cast<char>(std::tolower(c));
     }
     previous = c;

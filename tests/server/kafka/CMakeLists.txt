@@ -1,6 +1,5 @@
 lignum_test(kafka_tests
-  SOURCES codec_test.cc ../state/consumer_table_test.cc
-    ../consumers/consumer_membership_random_test.cc ../consumers/consumer_membership_test.cc
+  SOURCES codec_test.cc
   LIBRARIES lignum_kafka fmt::fmt
   LABELS unit stress)
 target_compile_definitions(kafka_tests PRIVATE
